@@ -71,7 +71,7 @@ impl ConsumerBuilder {
 
     /// Makes the consumer a member of a consumer group. The first member creates the group. A
     /// member reads its share of the ranges from the group's committed offsets;
-    /// [`from`](Self::from) applies only where there is none. `name` has 1 to 238 of the characters
+    /// [`from`](Self::from) applies only where there is none. `name` has 1 to 117 of the characters
     /// `a-z A-Z 0-9 . _ -`. Building fails after [`range`](Self::range) or `follow(false)`.
     pub fn group(self, name: impl Into<String>) -> GroupConsumerBuilder {
         GroupConsumerBuilder::new(self, name.into())

@@ -1,15 +1,15 @@
-//! Lists, describes, resets and deletes consumer groups, without joining them.
+//! Resets and deletes consumer groups, without joining them.
 
+use super::describe::kafka_label;
 use super::log::{self, GroupLog};
 use super::upkeep::LogNeeds;
-use super::{GroupInfo, GroupMember, GroupRange, GroupTopic};
 use crate::consumer::{ReadFrom, TopicReader, resolve};
 use crate::error::{Error, GroupAdminError, require_range};
 use crate::{Client, Offsets};
 use client_core::group::liveness::FailureDetector;
 use seam_group::entry::GroupEntry;
-use seam_group::state::{FoldOutcome, MemberInfo, TopicShares};
-use seam_group::{group_of, topic_of};
+use seam_group::state::{FoldOutcome, MemberInfo};
+use seam_group::topic_of;
 use seam_wire::Offset;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -53,70 +53,13 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// Returns the names of all groups, sorted.
-    pub async fn list(&self) -> Result<Vec<String>, Error> {
-        let topics = self.client.admin().list_topics().await?;
-        let groups = topics.iter().filter_map(|topic| group_of(&topic.name));
-        Ok(groups.map(str::to_owned).collect())
-    }
-
-    /// Returns a group's members, and its owner, committed offset and lag in each range.
-    pub async fn describe(&self, group: &str) -> Result<GroupInfo, GroupAdminError> {
-        let log = GroupLog::read(&self.client, group).await?;
-        let mut topics = Vec::new();
-        for (name, topic) in log.state().topics() {
-            topics.push(self.describe_topic(name.clone(), topic).await?);
-        }
-        let members = log.state().members().iter().map(|(id, it)| GroupMember {
-            id: id.to_string(),
-            label: it.label.clone(),
-            session_timeout_ms: it.session_timeout_ms,
-            topics: it.topics.iter().cloned().collect(),
-        });
-        Ok(GroupInfo {
-            name: group.to_owned(),
-            generation: log.state().generation(),
-            members: members.collect(),
-            topics,
-        })
-    }
-
-    async fn describe_topic(
-        &self,
-        topic: String,
-        state: &TopicShares,
-    ) -> Result<GroupTopic, Error> {
-        let found = log::find(&self.client, &topic).await?;
-        // The offsets of a deleted topic do not apply to a new topic with the same name.
-        let recreated = found.filter(|it| it.id != state.id);
-        let unread = recreated.map(|it| vec![Default::default(); it.ranges as usize]);
-        let mut ranges = Vec::new();
-        for (range, share) in (0u32..).zip(unread.as_ref().unwrap_or(&state.shares)) {
-            let ends = match found {
-                Some(_) => Some(self.client.offsets(&topic, range).await?),
-                None => None,
-            };
-            let committed = share.committed;
-            let resume_at = |ends: Offsets| committed.unwrap_or_default().max(ends.earliest);
-            ranges.push(GroupRange {
-                range,
-                owner: share.owner.map(|id| id.to_string()),
-                moving_to: share.next_owner.map(|id| id.to_string()),
-                committed,
-                earliest: ends.map(|ends| ends.earliest),
-                end: ends.map(|ends| ends.latest),
-                lag: ends.map(|ends| resume_at(ends).until(ends.latest)),
-            });
-        }
-        Ok(GroupTopic { topic, ranges })
-    }
-
     /// Sets the group's committed offsets in the ranges `only` of `topic`, or in all ranges if
     /// `only` is empty. Returns the new offsets by range index once the group's log confirms them.
     /// The group must exist, and an explicit offset must lie within each range.
     ///
     /// Without `force`, fails while a running member consumes the topic, and may take a session
     /// timeout to evict dead members. With `force`, running members continue from the new offsets.
+    /// Kafka members count whatever they consume, and `force` makes them join again.
     pub async fn reset(
         &self,
         group: &str,
@@ -195,7 +138,7 @@ impl Groups {
 
     /// Deletes a group and its committed offsets. Without `force`, fails while the group has a
     /// running member, and may take a session timeout to evict dead members. With `force`, running
-    /// members stop with an error.
+    /// native members stop with an error, and Kafka members create the group again.
     pub async fn delete(&self, group: &str, force: bool) -> Result<(), GroupAdminError> {
         // Force must work even if the log cannot be read.
         if !force {
@@ -203,10 +146,7 @@ impl Groups {
                 .await?
                 .wait_until_idle(None)
                 .await?;
-        } else if log::find(&self.client, &log::topic(group)?)
-            .await?
-            .is_none()
-        {
+        } else if log::find(&self.client, &topic_of(group)).await?.is_none() {
             return Err(GroupAdminError::Unknown {
                 group: group.to_owned(),
             });
@@ -219,10 +159,13 @@ impl Groups {
 /// A `topic` of `None` means any topic.
 impl GroupLog<'_> {
     /// Waits until `topic` has no subscriber, and evicts members whose session times out. Fails as
-    /// soon as a subscriber appends an entry.
+    /// soon as a subscriber appends an entry, and at once if the group has Kafka members.
     async fn wait_until_idle(&mut self, topic: Option<&str>) -> Result<(), GroupAdminError> {
         let (mut detector, start) = (FailureDetector::default(), self.state().next());
         loop {
+            if !self.state().kafka_members().is_empty() {
+                return Err(self.in_use(topic));
+            }
             match self.subscribers(topic).map(|it| it.last_seen).max() {
                 None => return Ok(()),
                 Some(newest) if newest >= start => return Err(self.in_use(topic)),
@@ -245,9 +188,11 @@ impl GroupLog<'_> {
     }
 
     fn in_use(&self, topic: Option<&str>) -> GroupAdminError {
+        let native = self.subscribers(topic).map(|it| it.label.clone());
+        let kafka = self.state().kafka_members().iter().map(kafka_label);
         GroupAdminError::InUse {
             group: self.group.clone(),
-            members: self.subscribers(topic).map(|it| it.label.clone()).collect(),
+            members: native.chain(kafka).collect(),
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::clock::micros;
 use crate::consumer::{ConsumerBuilder, ReadFrom, TopicReader};
 use crate::error::{Error, require, require_in};
 use client_core::group::member::MemberSettings;
+use seam_group::log::{SNAPSHOT_BYTES, SNAPSHOT_RECORDS};
 use seam_group::state::MAX_LABEL_BYTES;
 use std::sync::Arc;
 use std::time::Duration;
@@ -192,8 +193,8 @@ impl GroupConsumerBuilder {
             auto_commit_us: self.auto_commit.map(micros),
             release_patience_us: micros(self.release_patience),
             commit_deadline_us: micros(self.commit_timeout),
-            snapshot_records: log::SNAPSHOT_RECORDS,
-            snapshot_bytes: log::SNAPSHOT_BYTES,
+            snapshot_records: SNAPSHOT_RECORDS,
+            snapshot_bytes: SNAPSHOT_BYTES,
         };
         let needs = LogNeeds {
             client: thread::client_for(client, ping_ms)?,

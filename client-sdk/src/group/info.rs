@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 pub struct GroupMember {
     /// The member's unique id, as it appears in [`GroupRange::owner`].
     pub id: String,
-    /// The name that the application gave the member.
+    /// The name that the application gave the member. For a Kafka member it is the
+    /// `group.instance.id` or else the `client.id`, then `@` and the member's address.
     pub label: String,
-    /// Other members evict this one after it has been silent for this long.
+    /// The group evicts this member after it has been silent for this long.
     pub session_timeout_ms: u64,
     /// The names of the topics that the member consumes.
     pub topics: Vec<String>,
@@ -58,12 +59,15 @@ pub struct GroupTopic {
 }
 
 /// The state of a consumer group. A member that was killed stays listed until another member, or a
-/// reset without force, evicts it.
+/// reset without force, evicts it. Kafka members are evicted by their router.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupInfo {
     pub name: String,
-    /// Rises whenever the members change, or a range moves or is reset.
+    /// Rises whenever the members change, or a range moves or is reset. With a
+    /// `kafka_protocol_type`, it is the generation that Kafka clients see.
     pub generation: u64,
+    /// Set if the latest members were Kafka clients: `consumer`, or for example `connect`.
+    pub kafka_protocol_type: Option<String>,
     pub members: Vec<GroupMember>,
     pub topics: Vec<GroupTopic>,
 }

@@ -4,25 +4,21 @@ use crate::error::{ConsumeError, Error, GroupAdminError, require};
 use crate::query::{self, FoundTopic};
 use crate::{Client, ConsumedRecord, Consumer, Offsets, Producer, ReadFrom, Record};
 use seam_group::entry::{GroupEntry, Subscription};
+use seam_group::log::{is_plain_name, recent_start, topic_of};
 use seam_group::replay::{Folded, LogRecord, Replay};
 use seam_group::state::Group;
-use seam_group::topic_of;
-use seam_wire::topic::validate_name;
 use seam_wire::{ErrorCode, Offset, WireError};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// A snapshot of the group's state is due once the log has grown by this many records.
-pub const SNAPSHOT_RECORDS: u64 = 1_000;
-/// A snapshot is also due once the log has grown by this many bytes of record values.
-pub const SNAPSHOT_BYTES: u64 = 256 << 10;
+/// A call that concerns many groups reads this many logs at a time.
+pub const LOGS_AT_ONCE: usize = 32;
 
-/// Checks the group's name and returns the name of its log.
+/// Checks the name of a group that a member wants to join, and returns the name of its log.
 pub fn topic(group: &str) -> Result<String, Error> {
-    let topic = topic_of(group);
-    let message = "a group needs a name of 1 to 238 of the characters a-z A-Z 0-9 . _ -";
-    require(!group.is_empty() && validate_name(&topic).is_ok(), message)?;
-    Ok(topic)
+    let message = "a group needs a name of 1 to 117 of the characters a-z A-Z 0-9 . _ -";
+    require(is_plain_name(group), message)?;
+    Ok(topic_of(group))
 }
 
 pub fn subscription(topic: &str, FoundTopic { id, ranges }: FoundTopic) -> Subscription {
@@ -73,8 +69,20 @@ pub struct GroupLog<'c> {
 impl<'c> GroupLog<'c> {
     /// Opens the log and folds it up to its current end.
     pub async fn read(client: &'c Client, group: &str) -> Result<Self, GroupAdminError> {
-        let (topic, group) = (topic(group)?, group.to_owned());
-        let reader = match reader(client, &topic).await {
+        Self::read_as(client, &topic_of(group), group.to_owned()).await
+    }
+
+    /// Like [`Self::read`], for a caller that knows only the log's name and appends nothing.
+    pub async fn read_topic(client: &'c Client, log: &str) -> Result<Self, GroupAdminError> {
+        Self::read_as(client, log, log.to_owned()).await
+    }
+
+    async fn read_as(
+        client: &'c Client,
+        log: &str,
+        group: String,
+    ) -> Result<Self, GroupAdminError> {
+        let reader = match reader(client, log).await {
             Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {
                 return Err(GroupAdminError::Unknown { group });
             }
@@ -94,9 +102,7 @@ impl<'c> GroupLog<'c> {
             replay,
             reader,
         };
-        // The end of the log nearly always holds a snapshot.
-        let recent = Offset(latest.0.saturating_sub(2 * SNAPSHOT_RECORDS));
-        if recent > earliest {
+        if let Some(recent) = recent_start(&(earliest..latest)) {
             log.fold_all(ReadFrom::Offset(recent), latest).await?;
         }
         if log.replay.group().is_none() {

@@ -3,6 +3,7 @@
 mod admin;
 mod builder;
 mod control;
+mod describe;
 mod event;
 mod feed;
 mod info;

@@ -1,33 +1,18 @@
 //! Creates a group's log, keeps it as safe as the topics that the group reads, and removes deleted
 //! topics from the group. Only the creation has to wait for metad.
 
-use super::log::{self, GroupLog};
+use super::log::{self, GroupLog, LOGS_AT_ONCE};
 use crate::query::ATTEMPT_TIMEOUT;
-use crate::{AlterTopic, Client, Error, GroupAdminError, Groups, TopicConfig, TopicInfo};
+use crate::{AlterTopic, Client, Error, GroupAdminError, Groups, TopicInfo};
 use futures::future::join_all;
 use seam_group::entry::GroupEntry;
-use seam_group::group_of;
+use seam_group::log::{as_safe_as, config_like, group_of, is_hashed};
 use seam_wire::ErrorCode;
 use seam_wire::admin::request::ListTopics;
 use std::collections::BTreeSet;
 use tokio::time::timeout;
 
-/// The segment size of a group's log. Small segments let retention trim it early.
-const SEGMENT_BYTES: u64 = 1 << 20;
-/// The retention of a group's log. It spans many snapshots.
-const RETENTION_BYTES: u64 = 8 << 20;
 const DEFAULT_EXPIRE_MS: u64 = 30 * 24 * 3_600_000;
-/// A change of a topic reads this many groups' logs at a time.
-const LOGS_AT_ONCE: usize = 32;
-
-/// Returns the change that gives a log at least the replicas and the ack quorum of a topic.
-fn as_safe_as(topic: &TopicConfig, log: &TopicConfig) -> AlterTopic {
-    AlterTopic {
-        replicas: Some(log.replicas.max(topic.replicas)),
-        ack_quorum: Some(log.ack_quorum.max(topic.ack_quorum)),
-        ..AlterTopic::default()
-    }
-}
 
 /// What a member asks of its group's log.
 #[derive(Clone)]
@@ -48,15 +33,7 @@ impl LogNeeds {
         if log::find(&self.client, &self.log).await?.is_none() {
             let admin = self.client.admin();
             let model = admin.describe_topic(&self.consumed).await?.config;
-            let config = TopicConfig {
-                replicas: model.replicas,
-                ack_quorum: model.ack_quorum,
-                placement: model.placement,
-                segment_bytes: SEGMENT_BYTES,
-                retention_bytes: RETENTION_BYTES,
-                expire_ms: self.expire_ms.unwrap_or(DEFAULT_EXPIRE_MS),
-                ..TopicConfig::default()
-            };
+            let config = config_like(&model, self.expire_ms.unwrap_or(DEFAULT_EXPIRE_MS));
             match admin.create_internal_topic(&self.log, config).await {
                 Err(error) if error.code() == Some(ErrorCode::AlreadyExists) => {}
                 created => return created.map(drop),
@@ -119,15 +96,16 @@ impl Groups {
 
     /// Raises `log` if it belongs to a group that may read `topic`.
     async fn raise_log(&self, what: &str, log: &TopicInfo, topic: &TopicInfo) -> Result<(), Error> {
-        let Some(group) = group_of(&log.name) else {
+        let name = &log.name;
+        if group_of(name).is_none() && !is_hashed(name) {
             return Ok(());
-        };
-        match timeout(ATTEMPT_TIMEOUT, GroupLog::read(&self.client, group)).await {
+        }
+        match timeout(ATTEMPT_TIMEOUT, GroupLog::read_topic(&self.client, name)).await {
             Ok(Ok(read)) if !read.state().topics().contains_key(&topic.name) => return Ok(()),
             Ok(Ok(_)) => {}
             // A log is small, so needless copies cost less than lost commits.
             Ok(Err(_)) | Err(_) => {
-                tracing::warn!(%group, "cannot read the group's topics; its log gets more copies");
+                tracing::warn!(%name, "cannot read the group's topics; its log gets more copies");
             }
         }
         let (admin, patch) = (self.client.admin(), as_safe_as(&topic.config, &log.config));

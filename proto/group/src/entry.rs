@@ -4,12 +4,17 @@
 //! A reader stops at an entry of a newer format, because skipping it would give the reader a
 //! different state than newer readers have. All readers skip a value that is not an entry.
 
+use super::kafka::KafkaChange;
 use super::state::Group;
 use seam_wire::codec::{self, CodecError, STORAGE_VERSION};
 use seam_wire::{Offset, TopicId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use thiserror::Error;
+
+/// The first byte of an entry that release 0.1.0 must stop at, because it would skip an unknown
+/// variant and drop an unknown field. The other bytes are encoded as in every entry.
+const FORMAT_OF_0_2: u8 = 3;
 
 /// Identifies a member from its join until it leaves or is evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -28,6 +33,17 @@ impl fmt::Display for MemberId {
         write!(f, "{:016x}.{}", self.session, self.rejoins)
     }
 }
+
+/// A Kafka group's coordinator, from the time when it took the group over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Writer {
+    /// A random number that the coordinator draws at each takeover.
+    pub id: u64,
+    /// The coordinator took its state from the entries below this offset.
+    pub read_until: Offset,
+}
+
+seam_wire::stored_as_row!(Writer: id, read_until);
 
 /// A topic to consume, as the entry's author looked it up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,7 +117,7 @@ pub enum GroupEntry {
     /// latest entry is still at `last_seen`, so an author that lags behind evicts nobody.
     Evict { member: MemberId, last_seen: Offset },
     /// An operator sets committed offsets. Without `force`, applies only while the topic has no
-    /// subscriber.
+    /// subscriber and the group has no Kafka member. With `force`, removes all Kafka members.
     Reset {
         /// A random number by which the author recognizes the entry.
         ticket: u64,
@@ -114,13 +130,15 @@ pub enum GroupEntry {
     Forget { topics: Vec<TopicId> },
     /// The state after all entries below offset `at`. A reader can start from it.
     Snapshot { at: Offset, group: Group },
+    /// A change by a Kafka group's coordinator. Ignored if `writer` is superseded.
+    Kafka { writer: Writer, change: KafkaChange },
 }
 
 /// Why a record's value cannot be decoded as an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum GroupEntryError {
     /// A newer version wrote the entry, with this format byte. The reader must stop.
-    #[error("the entry has format {0}, but this client reads up to {STORAGE_VERSION}; update it")]
+    #[error("the entry has format {0}, but this client reads up to {FORMAT_OF_0_2}; update it")]
     Newer(u8),
     /// The value is not an entry at all. Every reader skips it.
     #[error("the record is not a group entry")]
@@ -129,11 +147,31 @@ pub enum GroupEntryError {
 
 impl GroupEntry {
     pub fn encode(&self) -> Vec<u8> {
-        codec::store(self)
+        let mut bytes = codec::store(self);
+        if self.needs_0_2() {
+            bytes[0] = FORMAT_OF_0_2;
+        }
+        bytes
+    }
+
+    /// Whether release 0.1.0 would fold this entry into another state than later releases do.
+    fn needs_0_2(&self) -> bool {
+        match self {
+            GroupEntry::Kafka { .. } => true,
+            GroupEntry::Snapshot { group, .. } => group.round().is_some(),
+            GroupEntry::Member { .. }
+            | GroupEntry::Evict { .. }
+            | GroupEntry::Reset { .. }
+            | GroupEntry::Forget { .. } => false,
+        }
     }
 
     pub fn decode(value: &[u8]) -> Result<GroupEntry, GroupEntryError> {
-        codec::load(value).map_err(|why| match why {
+        let loaded = match value {
+            [FORMAT_OF_0_2, body @ ..] => codec::load(&[&[STORAGE_VERSION][..], body].concat()),
+            _ => codec::load(value),
+        };
+        loaded.map_err(|why| match why {
             CodecError::Newer { found, .. } => GroupEntryError::Newer(found),
             CodecError::Older { .. } | CodecError::Malformed(_) => GroupEntryError::Foreign,
         })

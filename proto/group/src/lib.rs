@@ -4,6 +4,8 @@
 //! | module | contents |
 //! | --- | --- |
 //! | [`entry`] | the entries of the log |
+//! | [`kafka`] | the rounds and commits of Kafka clients |
+//! | [`log`] | the name and the settings of the log's topic |
 //! | [`state`] | the folded state: members, generation, owners, committed offsets |
 //! | `assign` | the assignment of ranges to members |
 //! | [`replay`] | rebuilding the state from a log that retention may have trimmed |
@@ -13,19 +15,10 @@
 
 mod assign;
 pub mod entry;
+pub mod kafka;
+pub mod log;
 pub mod replay;
 pub mod seek;
 pub mod state;
 
-/// The name of a group's log is this prefix followed by the group's name.
-pub const TOPIC_PREFIX: &str = "seam.group.";
-
-/// Returns the name of the topic that holds the group's log.
-pub fn topic_of(group: &str) -> String {
-    format!("{TOPIC_PREFIX}{group}")
-}
-
-/// Returns the name of the group whose log is `topic`, or `None` for any other topic.
-pub fn group_of(topic: &str) -> Option<&str> {
-    topic.strip_prefix(TOPIC_PREFIX)
-}
+pub use log::{TOPIC_PREFIX, group_of, topic_of};

@@ -58,6 +58,8 @@ pub struct Replay {
     group: Option<Group>,
     /// The timestamp of each member's latest entry among the records that were read.
     written_ms: BTreeMap<MemberId, i64>,
+    /// The timestamp of the first record that was read.
+    first_ms: Option<i64>,
 }
 
 impl Replay {
@@ -79,6 +81,21 @@ impl Replay {
             .zip(self.written_ms.get(&witness));
         let ms = times.map_or(0, |(then, now)| now.saturating_sub(*then));
         u64::try_from(ms).unwrap_or(0).saturating_mul(1_000)
+    }
+
+    /// Returns an eviction for each native member whose latest entry is older than its session
+    /// timeout at the Unix time `now_ms`. It compares two clocks, as a native newcomer does.
+    pub fn overdue_evictions(&self, now_ms: i64) -> Vec<GroupEntry> {
+        let mut evictions = Vec::new();
+        for (&member, info) in self.group.iter().flat_map(Group::members) {
+            let written_ms = self.written_ms.get(&member).copied().or(self.first_ms);
+            let end_ms = written_ms.map(|ms| ms.saturating_add_unsigned(info.session_timeout_ms));
+            if end_ms.is_some_and(|end_ms| end_ms < now_ms) {
+                let last_seen = info.last_seen;
+                evictions.push(GroupEntry::Evict { member, last_seen });
+            }
+        }
+        evictions
     }
 
     /// Declares that the whole log has been read, and returns the state. An empty log gives an
@@ -107,6 +124,7 @@ impl Replay {
     /// one afterwards. Once the state is known, panics if the record is not the next one.
     pub fn take(&mut self, record: &LogRecord) -> Result<Vec<Folded>, ReplayError> {
         let (at, value) = (record.offset, &record.value);
+        self.first_ms.get_or_insert(record.timestamp_ms);
         let entry = match GroupEntry::decode(value) {
             Ok(entry) => Some(entry),
             Err(GroupEntryError::Foreign) => None,

@@ -16,7 +16,8 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Subcommand)]
 #[command(after_help = "\
 A group divides a topic's ranges among its members and stores how far they have read. Its first
-member creates it: `seam consume TOPIC --group NAME`, or the SDK's `consumer(topic).group(name)`.")]
+member creates it: `seam consume TOPIC --group NAME`, or the SDK's `consumer(topic).group(name)`.
+The commands also work on the groups of Kafka clients.")]
 pub enum GroupCommand {
     /// Show the names of all groups.
     #[command(after_help = "Example:\n  seam group list")]
@@ -58,7 +59,8 @@ waits until its session times out.")]
     #[command(after_help = "Example:\n  seam group delete billing --yes")]
     Delete {
         group: String,
-        /// Delete the group even if it has members. They stop with an error.
+        /// Delete the group even if it has members. They stop with an error, but Kafka clients
+        /// create the group again.
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -141,7 +143,9 @@ fn describe(group: &GroupInfo, out: &mut Out) -> Result<()> {
         return out.json(group);
     }
     let (name, generation) = (&group.name, group.generation);
-    out.line(format!("group {name}, generation {generation}\n"))?;
+    let kind = group.kafka_protocol_type.as_ref();
+    let kind = kind.map_or_else(String::new, |it| format!(", Kafka clients ({it})"));
+    out.line(format!("group {name}, generation {generation}{kind}\n"))?;
     let member_row = |member: &GroupMember| {
         let ranges = group.topics.iter().flat_map(|topic| &topic.ranges);
         let owned = ranges.filter(|range| range.owner.as_ref() == Some(&member.id));

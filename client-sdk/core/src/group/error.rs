@@ -15,6 +15,9 @@ pub enum GroupError {
     /// A newer member has joined with the same instance name.
     #[error("group {group:?}: a newer member is {instance:?}; give each process its own name")]
     Replaced { group: String, instance: String },
+    /// Kafka clients are members of the group. The two kinds of members do not mix.
+    #[error("group {group:?} has Kafka clients as members; stop them first, or use another group")]
+    KafkaMembers { group: String },
     /// No live node can serve the group's log. The member reports this once and keeps trying.
     #[error("the log of group {group:?} is unavailable: {detail}")]
     NoCopy { group: String, detail: String },

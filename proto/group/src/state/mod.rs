@@ -6,7 +6,10 @@
 //! - A range moves between live members only at its owner's `Release`.
 //! - Committed offsets only rise, unless an operator resets them or their owner seeks.
 //! - Each new owner of a range has a higher term.
+//!
+//! These rules are for native members. `kafka` has those for Kafka clients.
 
+mod kafka;
 mod share;
 mod topics;
 
@@ -14,6 +17,7 @@ pub use share::Share;
 
 use super::assign::{assign, assigned_count};
 use super::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
+use kafka::KafkaState;
 use seam_wire::{Offset, TopicId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,6 +61,9 @@ pub struct TopicShares {
     pub id: TopicId,
     /// One share for each range, by range index.
     pub shares: Vec<Share>,
+    /// The texts that Kafka clients committed with their offsets, by range index. None is empty.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    metadata: BTreeMap<u32, String>,
 }
 
 /// The result of folding one record, which means applying it to the group's state.
@@ -72,6 +79,8 @@ pub enum FoldOutcome {
     Stale,
     /// A reset was ignored, because this many members consume the topic.
     InUse(usize),
+    /// Ignored, because native and Kafka members do not mix and the group has the other kind.
+    OtherKind,
     /// Ignored, because the entry would exceed the named limit.
     Full(&'static str),
 }
@@ -90,6 +99,8 @@ pub struct Group {
     records_since_snapshot: u64,
     /// The bytes of these records' values.
     bytes_since_snapshot: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    kafka: Option<KafkaState>,
 }
 
 impl Group {
@@ -103,6 +114,7 @@ impl Group {
         self.generation
     }
 
+    /// Returns the native members.
     pub fn members(&self) -> &BTreeMap<MemberId, MemberInfo> {
         &self.members
     }
@@ -162,7 +174,7 @@ impl Group {
                 force,
                 topic,
                 offsets,
-            }) => self.reset(*force, topic, offsets),
+            }) => self.reset(offset, *force, topic, offsets),
             Some(GroupEntry::Forget { topics }) => {
                 self.forget(&topics.iter().copied().collect());
                 FoldOutcome::Applied
@@ -171,6 +183,9 @@ impl Group {
                 self.records_since_snapshot = 0;
                 self.bytes_since_snapshot = 0;
                 FoldOutcome::Applied
+            }
+            Some(GroupEntry::Kafka { writer, change }) => {
+                self.apply_change(offset, *writer, change)
             }
             None => FoldOutcome::Stale,
         }
@@ -237,6 +252,9 @@ impl Group {
     }
 
     fn join(&mut self, id: MemberId, member: MemberInfo, topics: &[Subscription]) -> FoldOutcome {
+        if !self.kafka_members().is_empty() {
+            return FoldOutcome::OtherKind;
+        }
         if member.label.len() > MAX_LABEL_BYTES {
             return FoldOutcome::Full("bytes in a label");
         }
@@ -256,6 +274,7 @@ impl Group {
             return FoldOutcome::Full("members");
         }
         topics.iter().for_each(|topic| self.add_topic(topic));
+        self.become_native();
         self.members.insert(id, member);
         self.generation += 1;
         topics.iter().for_each(|it| self.rebalance(&it.topic));
@@ -290,11 +309,12 @@ impl Group {
 
     fn reset(
         &mut self,
+        at: Offset,
         force: bool,
         topic: &Subscription,
         offsets: &[(u32, Offset)],
     ) -> FoldOutcome {
-        let subscribers = self.subscribers(&topic.topic).len();
+        let subscribers = self.subscribers(&topic.topic).len() + self.kafka_members().len();
         if subscribers > 0 && !force {
             return FoldOutcome::InUse(subscribers);
         }
@@ -303,10 +323,12 @@ impl Group {
         }
         self.generation += 1;
         self.add_topic(topic);
-        let generation = self.generation;
+        self.end_round(at);
+        let known = self.topics.get_mut(&topic.topic).expect("it was added");
         for (range, offset) in offsets {
-            if let Some(share) = self.share_mut(&topic.topic, *range) {
-                share.restart_at(*offset, generation);
+            if let Some(share) = known.shares.get_mut(*range as usize) {
+                share.restart_at(*offset, self.generation);
+                known.metadata.remove(range);
             }
         }
         FoldOutcome::Applied
@@ -340,6 +362,8 @@ impl Group {
 
     /// Panics if the state breaks a rule that must hold at every offset.
     pub fn assert_invariants(&self) {
+        let is_one_kind = self.members.is_empty() || self.kafka_members().is_empty();
+        assert!(is_one_kind, "violated: all members are of one kind");
         for (name, TopicShares { shares, .. }) in &self.topics {
             let check = |holds: bool, rule| assert!(holds, "violated: {rule}: {name} {shares:?}");
             let members = self.subscribers(name);
@@ -358,3 +382,6 @@ impl Group {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

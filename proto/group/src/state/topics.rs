@@ -3,10 +3,10 @@
 use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, Share, TopicShares};
 use crate::entry::Subscription;
 use seam_wire::TopicId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns an upper bound for the bytes that a topic takes in a snapshot.
-fn snapshot_bytes(name: &str, ranges: usize) -> usize {
+pub(super) fn snapshot_bytes(name: &str, ranges: usize) -> usize {
     name.len() + 30 + 48 * ranges
 }
 
@@ -34,12 +34,15 @@ impl Group {
             }
             added += snapshot_bytes(&topic.topic, topic.ranges as usize);
         }
-        let known = self
-            .topics
-            .iter()
-            .map(|(name, it)| snapshot_bytes(name, it.shares.len()));
-        let is_full = added > 0 && added + known.sum::<usize>() > MAX_TOPIC_BYTES;
+        let is_full = added > 0 && added + self.topic_bytes() > MAX_TOPIC_BYTES;
         is_full.then_some(FoldOutcome::Full("ranges in existing topics"))
+    }
+
+    /// Returns an upper bound for the bytes that all topics take in a snapshot, without metadata.
+    pub(super) fn topic_bytes(&self) -> usize {
+        let topics = self.topics.iter();
+        let sizes = topics.map(|(name, it)| snapshot_bytes(name, it.shares.len()));
+        sizes.sum()
     }
 
     /// Adds the topic if it is new. A re-created topic starts without offsets and subscribers.
@@ -49,9 +52,12 @@ impl Group {
             Some(old) => self.forget(&[old.id].into()),
             None => {}
         }
-        let (id, shares) = (found.id, vec![Share::default(); found.ranges as usize]);
-        self.topics
-            .insert(found.topic.clone(), TopicShares { id, shares });
+        let topic = TopicShares {
+            id: found.id,
+            shares: vec![Share::default(); found.ranges as usize],
+            metadata: BTreeMap::new(),
+        };
+        self.topics.insert(found.topic.clone(), topic);
     }
 
     pub(super) fn forget(&mut self, ids: &BTreeSet<TopicId>) {

@@ -343,6 +343,10 @@ impl Member {
                 let group = self.settings.group.clone();
                 self.stop(Effect::Failed(GroupError::Full { group, what }), out);
             }
+            (Action::Join { .. }, FoldOutcome::OtherKind) => {
+                let group = self.settings.group.clone();
+                self.stop(Effect::Failed(GroupError::KafkaMembers { group }), out);
+            }
             (Action::Join { .. }, FoldOutcome::Stale) => self.stop(Effect::TopicDeleted, out),
             (Action::Join { .. }, _) if is_current && self.phase == MemberPhase::Joining => {
                 self.on_joined(now);

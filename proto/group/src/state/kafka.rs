@@ -1,0 +1,194 @@
+//! Folds the entries of Kafka coordinators (ADR 63).
+//!
+//! - An entry applies only if its writer wrote, or had read, the last one that applied. So a
+//!   coordinator changes nothing once its successor has written.
+//! - A group never has native and Kafka members at once. Both kinds use the same committed offsets.
+
+use super::topics::snapshot_bytes;
+use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, Share, TopicShares};
+use crate::entry::Writer;
+use crate::kafka::{KafkaChange, KafkaMember, MAX_ROUND_BYTES, Place, Round, TopicPlaces};
+use seam_wire::{Offset, TopicId, codec};
+use serde::{Deserialize, Serialize};
+
+/// The most bytes that the metadata of all commits may take. With the limits on the round, the
+/// topics and the name, it keeps a snapshot below 4 MiB.
+const MAX_ALL_METADATA_BYTES: usize = 1 << 20;
+/// The longest string of Kafka's protocol.
+const MAX_NAME_BYTES: usize = i16::MAX as usize;
+
+/// The part of a group's state that exists once a coordinator has written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct KafkaState {
+    /// The group's name, if its log is named by a hash.
+    name: Option<String>,
+    round: Round,
+    /// The offset of the last applied entry of a coordinator, or of a reset that ended the round.
+    last_entry: Offset,
+    /// The id of that entry's writer. `None` if it was an operator's reset.
+    last_writer: Option<u64>,
+}
+
+impl TopicShares {
+    fn has_commits(&self) -> bool {
+        self.shares.iter().any(|share| share.committed.is_some())
+    }
+
+    fn metadata_of(&self, range: u32) -> &str {
+        self.metadata.get(&range).map_or("", String::as_str)
+    }
+
+    fn set(&mut self, place: &Place) {
+        let Some(share) = self.shares.get_mut(place.range as usize) else {
+            return;
+        };
+        share.committed = place.offset;
+        if place.offset.is_none() || place.metadata.is_empty() {
+            self.metadata.remove(&place.range);
+        } else {
+            self.metadata.insert(place.range, place.metadata.clone());
+        }
+    }
+}
+
+impl Group {
+    /// Returns the last round, or `None` if no coordinator has written to this log.
+    pub fn round(&self) -> Option<&Round> {
+        self.kafka.as_ref().map(|kafka| &kafka.round)
+    }
+
+    /// Returns the members of the last round.
+    pub fn kafka_members(&self) -> &[KafkaMember] {
+        self.round().map_or(&[], |round| &round.members)
+    }
+
+    /// Returns the group's name, if its log is named by a hash and has an entry.
+    pub fn name(&self) -> Option<&str> {
+        self.kafka.as_ref()?.name.as_deref()
+    }
+
+    /// Returns the committed offset and its metadata in the range with index `range`. A commit to
+    /// an earlier topic of this name does not count.
+    pub fn place(&self, topic: &str, id: TopicId, range: u32) -> Option<(Offset, &str)> {
+        let topic = self.topics.get(topic).filter(|it| it.id == id)?;
+        let offset = topic.shares.get(range as usize)?.committed?;
+        Some((offset, topic.metadata_of(range)))
+    }
+
+    /// Whether any range has a committed offset.
+    pub fn has_commits(&self) -> bool {
+        self.topics.values().any(TopicShares::has_commits)
+    }
+
+    /// Whether somebody else has made a change that `writer` had not read. That is final.
+    pub fn has_superseded(&self, writer: Writer) -> bool {
+        self.kafka.as_ref().is_some_and(|kafka| {
+            kafka.last_writer != Some(writer.id) && kafka.last_entry >= writer.read_until
+        })
+    }
+
+    /// Returns why `change` cannot apply to this state, whoever writes it.
+    pub fn refusal_of_change(&self, change: &KafkaChange) -> Option<FoldOutcome> {
+        if !self.members.is_empty() {
+            return Some(FoldOutcome::OtherKind);
+        }
+        match change {
+            KafkaChange::Round(round) => (codec::store(round).len() > MAX_ROUND_BYTES)
+                .then_some(FoldOutcome::Full("bytes of members and assignments")),
+            KafkaChange::Offsets(topics) => self.refusal_of_places(topics),
+            KafkaChange::Alive => None,
+            KafkaChange::Name(name) => {
+                (name.len() > MAX_NAME_BYTES).then_some(FoldOutcome::Full("bytes in its name"))
+            }
+        }
+    }
+
+    fn refusal_of_places(&self, topics: &[TopicPlaces]) -> Option<FoldOutcome> {
+        let (mut added_topics, mut added_metadata) = (0, 0);
+        for TopicPlaces { topic, places } in topics {
+            let known = self.topics.get(&topic.topic);
+            if known.is_some_and(|it| it.id > topic.id) {
+                return Some(FoldOutcome::Stale);
+            }
+            if topic.ranges > MAX_RANGES || places.iter().any(|it| it.range >= topic.ranges) {
+                return Some(FoldOutcome::Full("ranges in a topic"));
+            }
+            let before = known.map_or(0, |it| snapshot_bytes(&topic.topic, it.shares.len()));
+            let after = snapshot_bytes(&topic.topic, topic.ranges as usize);
+            added_topics += after.saturating_sub(before);
+            for place in places {
+                let before = known.map_or(0, |it| it.metadata_of(place.range).len());
+                added_metadata += place.metadata.len().saturating_sub(before);
+            }
+        }
+        if added_topics > 0 && added_topics + self.topic_bytes() > MAX_TOPIC_BYTES {
+            return Some(FoldOutcome::Full("ranges in existing topics"));
+        }
+        let stored = self.topics.values().flat_map(|it| it.metadata.values());
+        let is_full = added_metadata > 0
+            && added_metadata + stored.map(String::len).sum::<usize>() > MAX_ALL_METADATA_BYTES;
+        is_full.then_some(FoldOutcome::Full("bytes of metadata in commits"))
+    }
+
+    pub(super) fn apply_change(
+        &mut self,
+        at: Offset,
+        writer: Writer,
+        change: &KafkaChange,
+    ) -> FoldOutcome {
+        if self.has_superseded(writer) {
+            return FoldOutcome::Stale;
+        }
+        if let Some(refusal) = self.refusal_of_change(change) {
+            return refusal;
+        }
+        let kafka = self.kafka.get_or_insert_default();
+        (kafka.last_entry, kafka.last_writer) = (at, Some(writer.id));
+        match change {
+            KafkaChange::Round(round) => kafka.round.clone_from(round),
+            KafkaChange::Offsets(topics) => topics.iter().for_each(|it| self.set_places(it)),
+            KafkaChange::Alive => {}
+            KafkaChange::Name(name) => kafka.name = Some(name.clone()),
+        }
+        FoldOutcome::Applied
+    }
+
+    /// Also adds the topic or its new ranges, and removes a topic that loses its last commit.
+    fn set_places(&mut self, TopicPlaces { topic, places }: &TopicPlaces) {
+        self.add_topic(topic);
+        let known = self.topics.get_mut(&topic.topic).expect("it was added");
+        let ranges = known.shares.len().max(topic.ranges as usize);
+        known.shares.resize(ranges, Share::default());
+        places.iter().for_each(|place| known.set(place));
+        if !known.has_commits() {
+            self.topics.remove(&topic.topic);
+        }
+    }
+
+    /// Removes all Kafka members for the forced reset at `at`, and supersedes their coordinator.
+    /// Only a new join makes a Kafka client ask for its offsets again.
+    pub(super) fn end_round(&mut self, at: Offset) {
+        if let Some(kafka) = &mut self.kafka
+            && !kafka.round.members.is_empty()
+        {
+            (kafka.last_entry, kafka.last_writer) = (at, None);
+            kafka.round = Round {
+                generation: kafka.round.generation.saturating_add(1),
+                protocol_type: std::mem::take(&mut kafka.round.protocol_type),
+                ..Round::default()
+            };
+        }
+    }
+
+    /// Drops what only Kafka clients use, because a native member joins. Its commits would outdate
+    /// the metadata, and its snapshots must fit into a record of 1 MiB.
+    pub(super) fn become_native(&mut self) {
+        if let Some(kafka) = &mut self.kafka {
+            kafka.round = Round {
+                generation: kafka.round.generation,
+                ..Round::default()
+            };
+            self.topics.values_mut().for_each(|it| it.metadata.clear());
+        }
+    }
+}

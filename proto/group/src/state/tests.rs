@@ -1,0 +1,207 @@
+//! Tests the fold of coordinators' entries, alone and beside native members and operators.
+
+use super::FoldOutcome::{Applied, Full, InUse, OtherKind, Stale};
+use super::{FoldOutcome, Group};
+use crate::entry::{Action, GroupEntry, MemberId, Subscription, Writer};
+use crate::kafka::{KafkaChange, KafkaMember, MAX_ROUND_BYTES, Place, Round, TopicPlaces};
+use crate::replay::{LogRecord, Replay};
+use seam_wire::codec::{self, CodecError};
+use seam_wire::{Offset, TopicId};
+
+fn fold(group: &mut Group, entry: &GroupEntry) -> FoldOutcome {
+    let bytes = entry.encode();
+    assert_eq!(GroupEntry::decode(&bytes).as_ref(), Ok(entry));
+    let outcome = group.fold(group.next(), bytes.len(), Some(entry));
+    group.assert_invariants();
+    outcome
+}
+
+fn write(group: &mut Group, writer: Writer, change: KafkaChange) -> FoldOutcome {
+    fold(group, &GroupEntry::Kafka { writer, change })
+}
+
+/// Returns a coordinator that has read all of the log so far.
+fn take_over(group: &Group, id: u64) -> Writer {
+    let read_until = group.next();
+    Writer { id, read_until }
+}
+
+fn new_group() -> (Group, Writer) {
+    (Group::default(), take_over(&Group::default(), 1))
+}
+
+fn topic(id: u64, ranges: u32) -> Subscription {
+    let (topic, id) = ("t".to_owned(), TopicId(id));
+    Subscription { topic, id, ranges }
+}
+
+/// Commits `offset` in every range of `topic`.
+fn commit_in(topic: Subscription, offset: Option<u64>, metadata: &str) -> KafkaChange {
+    let place = |range| Place {
+        range,
+        offset: offset.map(Offset),
+        metadata: metadata.to_owned(),
+    };
+    let places = (0..topic.ranges).map(place).collect();
+    KafkaChange::Offsets(vec![TopicPlaces { topic, places }])
+}
+
+fn commit(offset: u64) -> KafkaChange {
+    commit_in(topic(1, 1), Some(offset), "note")
+}
+
+fn place(group: &Group) -> Option<(Offset, &str)> {
+    group.place("t", TopicId(1), 0)
+}
+
+fn round(members: usize, assignment_bytes: usize) -> KafkaChange {
+    let member = KafkaMember {
+        assignment: vec![0u8; assignment_bytes].into(),
+        ..KafkaMember::default()
+    };
+    KafkaChange::Round(Round {
+        members: vec![member; members],
+        ..Round::default()
+    })
+}
+
+fn native(act: Action) -> GroupEntry {
+    let (session, rejoins, seq) = (7, 0, 0);
+    let member = MemberId { session, rejoins };
+    GroupEntry::Member { member, seq, act }
+}
+
+fn join() -> GroupEntry {
+    native(Action::Join {
+        label: String::new(),
+        is_instance: false,
+        session_timeout_ms: 8_000,
+        topics: vec![topic(1, 1)],
+    })
+}
+
+fn snapshot(group: &Group) -> GroupEntry {
+    let (at, group) = (group.next(), group.clone());
+    GroupEntry::Snapshot { at, group }
+}
+
+fn record(offset: u64, entry: &GroupEntry) -> LogRecord {
+    LogRecord {
+        offset: Offset(offset),
+        timestamp_ms: 1_000,
+        value: entry.encode().into(),
+    }
+}
+
+#[test]
+fn of_two_coordinators_only_the_one_that_writes_first_counts() {
+    let (mut group, old) = new_group();
+    assert_eq!(write(&mut group, old, commit(1)), Applied);
+    let early = take_over(&group, 2);
+    assert_eq!(write(&mut group, old, commit(2)), Applied);
+    assert_eq!(write(&mut group, early, commit(3)), Stale);
+    assert!(!group.has_superseded(old));
+    let new = take_over(&group, 3);
+    assert_eq!(write(&mut group, new, commit(4)), Applied);
+    assert_eq!(write(&mut group, old, commit(5)), Stale);
+    assert_eq!(place(&group), Some((Offset(4), "note")));
+}
+
+#[test]
+fn commits_go_back_follow_their_topic_and_can_be_deleted() {
+    let (mut group, writer) = new_group();
+    write(&mut group, writer, commit(9));
+    write(&mut group, writer, commit_in(topic(1, 3), Some(2), ""));
+    assert_eq!(place(&group), Some((Offset(2), "")));
+    write(&mut group, writer, commit(1));
+    assert_eq!(group.place("t", TopicId(1), 2), Some((Offset(2), "")));
+    assert_eq!(group.place("t", TopicId(2), 0), None);
+
+    write(&mut group, writer, commit_in(topic(2, 1), Some(5), ""));
+    assert_eq!(write(&mut group, writer, commit(9)), Stale);
+    assert_eq!(group.place("t", TopicId(2), 2), None);
+    assert!(group.has_commits());
+    write(&mut group, writer, commit_in(topic(2, 1), None, ""));
+    assert!(group.topics().is_empty());
+}
+
+#[test]
+fn the_kinds_take_turns_and_share_their_offsets() {
+    let (mut group, writer) = new_group();
+    write(&mut group, writer, round(1, 0));
+    write(&mut group, writer, commit(5));
+    assert_eq!(fold(&mut group, &join()), OtherKind);
+    write(&mut group, writer, round(0, 0));
+    assert_eq!(fold(&mut group, &join()), Applied);
+    assert_eq!(write(&mut group, writer, round(1, 0)), OtherKind);
+    assert_eq!(write(&mut group, writer, commit(6)), OtherKind);
+    assert_eq!(place(&group), Some((Offset(5), "")));
+    fold(&mut group, &native(Action::Leave));
+    assert_eq!(write(&mut group, writer, round(1, 0)), Applied);
+}
+
+#[test]
+fn a_forced_reset_ends_the_round_and_fences_commits_in_flight() {
+    let reset = |force| GroupEntry::Reset {
+        ticket: 0,
+        force,
+        topic: topic(1, 1),
+        offsets: vec![(0, Offset(2))],
+    };
+    let (mut group, writer) = new_group();
+    write(&mut group, writer, round(2, 0));
+    write(&mut group, writer, commit(5));
+    assert_eq!(fold(&mut group, &reset(false)), InUse(2));
+    let reader = take_over(&group, 2);
+    assert_eq!(fold(&mut group, &reset(true)), Applied);
+    assert!(group.kafka_members().is_empty() && group.has_superseded(reader));
+    assert_eq!(write(&mut group, writer, commit(6)), Stale);
+    assert_eq!(place(&group), Some((Offset(2), "")));
+}
+
+#[test]
+fn a_snapshot_carries_the_round_the_metadata_and_the_fence() {
+    let (mut group, writer) = new_group();
+    write(&mut group, writer, KafkaChange::Name("a b".into()));
+    write(&mut group, writer, round(1, 3));
+    write(&mut group, writer, commit(5));
+    let (taken, mut replay) = (snapshot(&group), Replay::new());
+    replay.take(&record(3, &taken)).unwrap();
+    fold(&mut group, &taken);
+    assert_eq!(replay.group(), Some(&group));
+}
+
+#[test]
+fn release_0_1_stops_at_what_it_would_drop_and_at_nothing_else() {
+    let stops = |entry: &GroupEntry| {
+        let loaded = codec::load::<GroupEntry>(&entry.encode());
+        matches!(loaded, Err(CodecError::Newer { .. }))
+    };
+    let (mut group, writer) = new_group();
+    assert!(!stops(&join()) && !stops(&snapshot(&group)));
+    let change = KafkaChange::Alive;
+    let entry = GroupEntry::Kafka { writer, change };
+    fold(&mut group, &entry);
+    assert!(stops(&entry) && stops(&snapshot(&group)));
+}
+
+#[test]
+fn a_full_group_refuses_more_but_takes_replacements() {
+    let (mut group, writer) = new_group();
+    let too_large = write(&mut group, writer, round(1, MAX_ROUND_BYTES));
+    assert!(matches!(too_large, Full(_)));
+    let all = |bytes| commit_in(topic(1, 256), Some(1), &"m".repeat(bytes));
+    assert_eq!(write(&mut group, writer, all(4096)), Applied);
+    assert_eq!(write(&mut group, writer, all(4096)), Applied);
+    assert!(matches!(write(&mut group, writer, all(4097)), Full(_)));
+}
+
+#[test]
+fn a_coordinator_evicts_a_native_member_only_after_its_session() {
+    let mut replay = Replay::new();
+    replay.take(&record(0, &join())).unwrap();
+    assert!(replay.overdue_evictions(9_000).is_empty());
+    let evictions = replay.overdue_evictions(9_001);
+    replay.take(&record(1, &evictions[0])).unwrap();
+    assert!(replay.group().unwrap().members().is_empty());
+}
