@@ -117,6 +117,7 @@ pub fn needed_for(request: &AdminRequest) -> (Action, Resource<'_>) {
         AdminRequest::Members(MembersRequest::List)
         | AdminRequest::ListTopics
         | AdminRequest::ListNodes
+        | AdminRequest::ListRouters
         | AdminRequest::ListOrphans
         | AdminRequest::CheckZone(_)
         | AdminRequest::Health => (Action::Describe, Resource::Cluster),
@@ -137,9 +138,13 @@ fn needed_for_change(change: &AdminChange) -> (Action, Resource<'_>) {
             (Action::Delete, Resource::Topic(name))
         }
         AdminChange::CheckNode { reserve: false, .. } => (Action::Describe, Resource::Cluster),
+        AdminChange::RegisterRouter(router) => {
+            (Action::ActAsRouter, Resource::ProcessName(&router.name))
+        }
         AdminChange::CheckNode { reserve: true, .. }
         | AdminChange::DrainNode { .. }
         | AdminChange::RemoveNode { .. }
+        | AdminChange::RemoveRouter(_)
         | AdminChange::EndReservation { .. }
         | AdminChange::AcceptLoss { .. }
         | AdminChange::AcceptSealedLoss { .. }

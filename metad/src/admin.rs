@@ -49,7 +49,10 @@ impl AdminService {
     /// Hands a change to the planner and waits for the outcome.
     async fn change(&self, caller: &Caller, change: AdminChange) -> Result<AdminMessage, Status> {
         // These may be answered without a commit, which a deposed leader must not do.
-        if let AdminChange::CheckNode { .. } | AdminChange::EndReservation { .. } = change {
+        if let AdminChange::CheckNode { .. }
+        | AdminChange::EndReservation { .. }
+        | AdminChange::RemoveRouter(_) = change
+        {
             drop(self.lock_current().await?);
         }
         if (self.memory.is_short() || self.log.is_disk_full()) && self.adds_ranges(&change).await? {
@@ -105,6 +108,8 @@ impl AdminService {
             }
             (DrainNode { .. }, Answer::Recorded) => answer_to::<request::DrainNode>(&()),
             (RemoveNode { .. }, Answer::Recorded) => answer_to::<request::RemoveNode>(&()),
+            (RegisterRouter(_), Answer::Recorded) => answer_to::<request::RegisterRouter>(&()),
+            (RemoveRouter(_), Answer::Recorded) => answer_to::<request::RemoveRouter>(&()),
             (CheckNode { .. }, Answer::Checked(check)) => answer_to::<request::CheckNode>(&check),
             (EndReservation { .. }, Answer::Recorded) => answer_to::<request::EndReservation>(&()),
             (AcceptLoss { .. }, Answer::LossAccepted { epoch, candidate }) => {
@@ -168,6 +173,10 @@ impl AdminService {
             }
             AdminRequest::ListNodes => {
                 answer_to::<request::ListNodes>(&node_infos(&self.lock_current().await?))
+            }
+            AdminRequest::ListRouters => {
+                let guard = self.lock_current().await?;
+                answer_to::<request::ListRouters>(&guard.meta().routers().to_vec())
             }
             AdminRequest::Health => {
                 answer_to::<request::Health>(&cluster_health(&self.lock_current().await?))

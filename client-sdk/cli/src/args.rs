@@ -2,7 +2,7 @@
 
 use crate::cmd::{
     cluster, completion, consume, group, metad, nodes, observe, produce, range, ready, roll,
-    status, topic,
+    routers, status, topic,
 };
 use crate::dev;
 use crate::global::Global;
@@ -48,6 +48,8 @@ pub enum CliCommand {
     Range(range::RangeCommand),
     /// List the segd nodes; check, drain or remove one.
     Nodes(nodes::Nodes),
+    /// List the routers that serve Kafka clients, or remove one.
+    Routers(routers::Routers),
     /// Show the health of metad, the routers and the nodes, and which segments lack copies.
     Status(status::Status),
     /// Ask one process whether it is ready, so that the next one may stop.

@@ -91,6 +91,7 @@ async fn run(cli: Cli) -> Result<()> {
         CliCommand::Roll(roll) => roll.run(global, &mut out).await,
         CliCommand::Range(range) => range.run(global, &mut out).await,
         CliCommand::Nodes(nodes) => nodes.run(global, &mut out).await,
+        CliCommand::Routers(routers) => routers.run(global, &mut out).await,
         CliCommand::Metad(metad) => metad.run(global, &mut out).await,
         CliCommand::Cluster(cluster) => cluster.run(global, &mut out).await,
         CliCommand::Dev(dev) => dev::run(dev, &mut out).await,

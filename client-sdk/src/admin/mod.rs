@@ -4,6 +4,7 @@
 mod copies;
 mod forwarded;
 mod members;
+mod routers;
 
 pub use seam_grpc::StatusResponse as Status;
 pub use seam_wire::admin::{

@@ -12,6 +12,7 @@ use seam_wire::identity::DiskClaim;
 use seam_wire::meta::{NodeState, RollReason};
 use seam_wire::msg::Decision;
 use seam_wire::report::{GateStats, RollStats};
+use seam_wire::routers::RouterRegistration;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId, TraceContext};
 use serde::{Deserialize, Serialize};
@@ -137,6 +138,11 @@ pub enum Command {
     /// Adds a node, or brings it back after a restart or after it was marked dead. Refused for an
     /// outdated incarnation.
     RegisterNode(Registration),
+    /// Adds a router under the next broker id, or updates the addresses of a known name. Needs
+    /// format level 3.
+    RegisterRouter(RouterRegistration),
+    /// Forgets a router, if it is registered. Needs format level 3.
+    RemoveRouter { name: String },
     /// `Dead` marks this incarnation as dead, until the node registers again. `Draining` and `Live`
     /// set and clear an operator's drain order, which survives restarts. They never revive a dead
     /// node. Refused unless `incarnation` is the registered one.
@@ -259,6 +265,7 @@ impl Command {
             | KeepOrphan { .. }
             | RecordShortened { .. }
             | AcknowledgeLosses => None,
+            RegisterRouter(_) | RemoveRouter { .. } => None,
             RegisterNode(_) | SetNodeState { .. } => None,
             CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
             AddRanges { .. } | RaiseStarts(_) => None,

@@ -48,6 +48,8 @@ pub enum Refusal {
     NodeRemoved(NodeId),
     #[error("{0} is not leaving, or still has segments")]
     NodeInUse(NodeId),
+    #[error("the router cannot register: {0}")]
+    BadRouter(&'static str),
     #[error("{0} was reserved meanwhile: ask again")]
     ReservedMeanwhile(NodeId),
     /// `left` counts the nodes that would be neither dead nor leaving.

@@ -88,8 +88,8 @@ pub enum Action {
     Alter,
     /// Delete a topic, or its oldest records.
     Delete,
-    /// Drain, reserve or remove a node, change metad's members, accept or acknowledge a loss, or
-    /// finish an upgrade.
+    /// Drain, reserve or remove a node, change metad's members, accept or acknowledge a loss,
+    /// remove a router, or finish an upgrade.
     Operate,
     /// Ask one metad member for its status.
     AskStatus,
@@ -101,6 +101,8 @@ pub enum Action {
     Forward,
     /// Append to, read and query the segments on a node, and ping it.
     UseSegments,
+    /// At metad: register as a broker for Kafka clients. At another router: exchange heartbeats.
+    ActAsRouter,
     /// At metad: register, send heartbeats and reports, give up a journal, and fetch backups. At
     /// another node: replicate, recover and fetch segments.
     ActAsNode,
@@ -127,6 +129,7 @@ impl Action {
             Action::ReportUnreachable => (&[Router], "report unreachable nodes"),
             Action::Forward => (&[Router], "forward a client's call"),
             Action::UseSegments => (&[Router], "use a node's segments"),
+            Action::ActAsRouter => (&[Router], "act as a router"),
             Action::ActAsNode => (&[Segd], "act as a node"),
             Action::ActAsMember => (&[Metad], "act as a metad member"),
         }
@@ -140,7 +143,7 @@ pub enum Resource<'a> {
     Cluster,
     /// The topic with this name. It need not exist.
     Topic(&'a str),
-    /// The name of the node or metad member that the principal claims to be.
+    /// The name of the node, router or metad member that the principal claims to be.
     ProcessName(&'a str),
 }
 
@@ -226,6 +229,7 @@ mod tests {
             ReportUnreachable,
             Forward,
             UseSegments,
+            ActAsRouter,
         ];
         let allowed: [(Role, &[Action]); 4] = [
             (Role::Client, &client),

@@ -30,6 +30,7 @@ pub mod msg;
 mod quorum;
 pub mod report;
 pub mod roll;
+pub mod routers;
 pub mod space;
 pub mod table;
 pub mod topic;

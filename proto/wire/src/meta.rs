@@ -322,6 +322,9 @@ pub enum MetaItem {
     /// Says which history this update and the next ones belong to. Sent in a full snapshot, and
     /// when a leader's term begins.
     History(HistoryPoint),
+    /// All routers that serve Kafka clients, ordered by id. Needs format level 3. A full snapshot
+    /// leaves an empty list out.
+    Routers(Vec<crate::routers::RouterView>),
     /// Follows each `Topic` that has grown, or has an added setting other than the default.
     Additions(TopicAdditions),
     /// A client has deleted the records of `range` below `floor`. Segments may still hold them, so

@@ -30,6 +30,7 @@ fn golden_frames() {
     golden = family::<fetch::Fetched>(golden, "Fetched");
     golden = family::<backup::BackupMessage>(golden, "BackupMessage");
     golden = family::<identity::Hello>(golden, "Hello");
+    golden = family::<routers::RouterHeartbeat>(golden, "RouterHeartbeat");
     golden.check();
 }
 
@@ -60,5 +61,6 @@ fn golden_admin_messages() {
         .stored::<health::NodeCheck>("NodeCheck")
         .stored::<loss::SealedLoss>("SealedLoss")
         .stored::<members::MemberInfo>("MemberInfo")
+        .stored::<routers::RouterView>("RouterView")
         .check();
 }

@@ -17,6 +17,7 @@ pub mod ready;
 mod record_json;
 mod record_view;
 pub mod roll;
+pub mod routers;
 mod scale;
 mod sealed_loss;
 pub mod status;

@@ -160,6 +160,18 @@ impl Planner {
                 .copies
                 .accept_sealed_loss(cx, &self.nodes, &name, range_index, &consent)?,
             AdminChange::AcknowledgeLosses => Command::AcknowledgeLosses,
+            AdminChange::RegisterRouter(router) => {
+                // Check before proposing: a member of release 0.1.0 cannot read the command.
+                cx.meta.check_router(&router).map_err(invalid)?;
+                Command::RegisterRouter(router)
+            }
+            AdminChange::RemoveRouter(name) if cx.meta.has_router(&name) => {
+                Command::RemoveRouter { name }
+            }
+            AdminChange::RemoveRouter(_) => {
+                self.out.reply(reply, Answer::Recorded);
+                return Ok(());
+            }
             AdminChange::RollTopic { name, range_index } => {
                 let heads = find_heads(cx.meta, &name, range_index)?;
                 self.out.expect_rolls(reply, heads.len());

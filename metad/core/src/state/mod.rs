@@ -22,6 +22,7 @@ mod recent_rolls;
 mod reclaim;
 pub(crate) mod records;
 mod roll;
+mod routers;
 mod snapshot;
 mod table;
 mod topics;
@@ -100,6 +101,8 @@ pub struct Meta {
     removed_chosen: u64,
     /// Number of segments removed from `segments` that had never been in a chain.
     removed_unchosen: u64,
+    #[serde(default, skip_serializing_if = "routers::Routers::is_unused")]
+    routers: routers::Routers,
     /// The views that the current command has changed. Empty except during [`Meta::apply`].
     #[serde(skip)]
     changed: ChangedViews,
@@ -130,6 +133,7 @@ impl Applied {
 struct ChangedViews {
     /// A term has begun.
     term: bool,
+    routers: bool,
     node: Option<NodeId>,
     /// The final view of a node that was removed.
     forgotten_node: Option<NodeView>,
@@ -172,6 +176,7 @@ impl Meta {
             departures: Departures::default(),
             removed_chosen: 0,
             removed_unchosen: 0,
+            routers: Default::default(),
             changed: ChangedViews::default(),
         }
     }
@@ -206,6 +211,9 @@ impl Meta {
                 .filter(|_| changed.term)
                 .map(MetaItem::History),
         );
+        if changed.routers {
+            items.push(MetaItem::Routers(self.routers().to_vec()));
+        }
         let outcome = result.unwrap_or_else(|why| Outcome::Refused { why });
         Applied { outcome, items }
     }
@@ -224,6 +232,8 @@ impl Meta {
             } => self.record_shortened(*segment, *node, *committed),
             AcknowledgeLosses => self.acknowledge_losses(),
             RegisterNode(node) => self.register_node(node),
+            RegisterRouter(router) => self.register_router(router),
+            RemoveRouter { name } => self.remove_router(name),
             SetNodeState {
                 id,
                 incarnation,

@@ -269,6 +269,9 @@ impl Meta {
         let next_segment = self.next_segment();
         let ids = (next_segment > SegmentId(1)).then_some(MetaItem::Ids { next_segment });
         let history = self.history_point().map(MetaItem::History);
+        if !self.routers().is_empty() {
+            first.push(MetaItem::Routers(self.routers().to_vec()));
+        }
         let mut from = SegmentId(0);
         let segments = std::iter::from_fn(move || {
             let (&id, record) = self.segments.range(from..).next()?;

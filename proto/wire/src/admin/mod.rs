@@ -42,6 +42,8 @@ pub enum AdminRequest {
     RollHistory { name: String, last: u32 },
     /// Asks whether all nodes of the zone with this name may be stopped at once.
     CheckZone(String),
+    /// Asks for the routers that have registered to serve Kafka clients.
+    ListRouters,
 }
 
 /// An operator's request that changes the cluster's state. `name` is the name of a topic.
@@ -89,6 +91,11 @@ pub enum AdminChange {
     },
     /// Clears [`ClusterHealth::losses`](crate::health::ClusterHealth::losses), and deletes nothing.
     AcknowledgeLosses,
+    /// Gives a router its broker id, or updates its addresses. Only that router may ask for it.
+    /// Refused below format level 3.
+    RegisterRouter(crate::routers::RouterRegistration),
+    /// Forgets the router with this name, if it is registered.
+    RemoveRouter(String),
     /// Adds ranges until the topic has `total`. Refused if it has more.
     AddRanges { name: String, total: u32 },
     /// Deletes the records below each offset in the range with that index. Refused unless the topic

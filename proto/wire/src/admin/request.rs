@@ -9,6 +9,7 @@ use super::{
 use crate::health::{CheckFor, ClusterHealth, NodeCheck};
 use crate::loss::{self, LossConsent};
 use crate::members::{MemberAddr, MemberInfo, MembersRequest};
+use crate::routers::{RouterRegistration, RouterView};
 use crate::topic::{self, TopicConfig};
 use crate::{NodeId, Offset, SegmentId, TopicId};
 use serde::Serialize;
@@ -73,6 +74,11 @@ requests! {
         = Self::Change(AdminChange::CheckNode { node, purpose, reserve });
     CheckZone { zone: String } -> NodeCheck = Self::CheckZone(zone);
     EndReservation { node: NodeId } -> () = Self::Change(AdminChange::EndReservation { node });
+
+    ListRouters -> Vec<RouterView> = Self::ListRouters;
+    RegisterRouter { router: RouterRegistration } -> ()
+        = Self::Change(AdminChange::RegisterRouter(router));
+    RemoveRouter { name: String } -> () = Self::Change(AdminChange::RemoveRouter(name));
 
     Health -> ClusterHealth = Self::Health;
     SealedLoss { name: String, range_index: u32 } -> loss::SealedLoss

@@ -34,6 +34,7 @@ pub enum Family {
     Fetched = 11,
     Backup = 12,
     Hello = 13,
+    RouterHeartbeat = 14,
 }
 
 impl Family {
@@ -48,6 +49,7 @@ impl Family {
             11 => Ok(Family::Fetched),
             12 => Ok(Family::Backup),
             13 => Ok(Family::Hello),
+            14 => Ok(Family::RouterHeartbeat),
             _ => Err(FrameError::UnknownFamily(family)),
         }
     }

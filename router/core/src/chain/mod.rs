@@ -8,6 +8,7 @@ mod range;
 
 use range::RangeIndex;
 use seam_wire::meta::{MetaItem, MetaUpdate, NodeView, SegmentState, SegmentView, TopicView};
+use seam_wire::routers::RouterView;
 use seam_wire::{ErrorCode, NodeId, RangeId, SegmentId, TopicId, WireError};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +19,8 @@ pub struct Changes {
     pub ranges: BTreeSet<RangeId>,
     /// True if any node was added or changed, and after every snapshot.
     pub nodes: bool,
+    /// The registered routers, if they changed, and after every snapshot.
+    pub routers: Option<Vec<RouterView>>,
     /// True if the update was ignored because its version was not newer than the copy's.
     pub stale: bool,
 }
@@ -65,6 +68,7 @@ impl Chains {
         if update.reset {
             changes.ranges.extend(self.ranges.keys());
             changes.nodes = true;
+            changes.routers = Some(Vec::new());
             *self = Chains::default();
         }
         self.version = update.version;
@@ -88,6 +92,7 @@ impl Chains {
                     self.nodes.insert(node.id, node);
                 }
                 MetaItem::History(_) => {}
+                MetaItem::Routers(routers) => changes.routers = Some(routers),
                 MetaItem::Ids { next_segment } => {
                     self.next_segment = self.next_segment.max(next_segment)
                 }

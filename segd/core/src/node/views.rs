@@ -30,7 +30,7 @@ impl Node {
                 MetaItem::Topic(topic) if topic.deleted => {
                     metadata.deleted_topics.insert(topic.id);
                 }
-                MetaItem::Topic(_) | MetaItem::History(_) => {}
+                MetaItem::Topic(_) | MetaItem::History(_) | MetaItem::Routers(_) => {}
                 MetaItem::Additions(_) | MetaItem::Floor { .. } => {}
                 MetaItem::Node(node) => {
                     let was_stale = !metadata.is_current(self.id, self.incarnation);

@@ -21,6 +21,8 @@ pub(in crate::planner) enum Subject {
     RecordJournals,
     /// A node's registration or state.
     Node(NodeId),
+    /// The registration or removal of the router with this name.
+    Router(String),
     /// The creation of a topic with this name.
     CreateTopic(String),
     /// A topic's settings, its number of ranges or its deletion.
@@ -59,6 +61,8 @@ impl Subject {
             RecordShortened { segment, .. } => Subject::RecordShortened(*segment),
             AcknowledgeLosses => Subject::AcknowledgeLosses,
             RegisterNode(node) => Subject::Node(node.id),
+            RegisterRouter(router) => Subject::Router(router.name.clone()),
+            RemoveRouter { name } => Subject::Router(name.clone()),
             SetNodeState { id, .. } => Subject::Node(*id),
             CreateTopic { name, .. } => Subject::CreateTopic(name.clone()),
             AddRanges { topic, .. } | AlterTopic { topic, .. } | DeleteTopic { topic } => {
@@ -306,6 +310,8 @@ fn success_answer(cx: Context<'_>, command: &Command, outcome: &Outcome) -> Answ
             Command::DeleteTopic { .. }
             | Command::AcknowledgeLosses
             | Command::AcceptHoles(_)
+            | Command::RegisterRouter(_)
+            | Command::RemoveRouter { .. }
             | Command::RaiseStarts(_)
             | Command::SetNodeState { .. },
             _,

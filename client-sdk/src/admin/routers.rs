@@ -1,0 +1,21 @@
+//! Lists and removes the routers that have registered to serve Kafka clients.
+
+use super::Admin;
+use crate::error::Error;
+use seam_wire::admin::request;
+use seam_wire::routers::RouterView;
+
+impl Admin {
+    /// Returns the routers that have registered a Kafka listener, running or not, ordered by
+    /// broker id. Fails while metad's leader runs release 0.1.0.
+    pub async fn list_routers(&self) -> Result<Vec<RouterView>, Error> {
+        self.read("list routers", request::ListRouters).await
+    }
+
+    /// Forgets a router, so that the others stop dialing it. Succeeds if there is no such router.
+    /// Stop it first: a running router registers again, and gets a new broker id.
+    pub async fn remove_router(&self, name: &str) -> Result<(), Error> {
+        let request = request::RemoveRouter { name: name.into() };
+        self.change(&format!("remove {name}"), request).await
+    }
+}
