@@ -11,6 +11,7 @@ mod metadata;
 mod metrics;
 mod native;
 mod nodes;
+mod own_log;
 mod pings;
 mod program;
 mod range;

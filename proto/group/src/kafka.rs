@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 
 /// The longest [`Place::metadata`]. The coordinator refuses a longer one.
 pub const MAX_METADATA_BYTES: usize = 4096;
+/// The longest name of a group, which is the longest string of Kafka's protocol.
+pub const MAX_NAME_BYTES: usize = i16::MAX as usize;
 /// The most bytes that a [`Round`] may take in a snapshot.
 pub const MAX_ROUND_BYTES: usize = 2 << 20;
 /// The protocol type of consumers. Connect workers, for example, have another.

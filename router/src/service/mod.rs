@@ -8,6 +8,7 @@ mod access;
 mod admin;
 mod append;
 mod bounds;
+mod groups;
 mod offsets;
 mod read;
 
@@ -16,6 +17,7 @@ pub use crate::range::{Answer, AnswerSink, SinkError};
 pub use access::{RangeName, Service};
 pub use admin::{ADMIN_CALLS_PER_ROUTER, AdminAnswer};
 pub use append::{Appender, WritableRange};
+pub use groups::{GroupLog, GroupLogError};
 pub use read::Tail;
 
 use crate::config::RouterLimits;

@@ -7,15 +7,15 @@
 use super::topics::snapshot_bytes;
 use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, Share, TopicShares};
 use crate::entry::Writer;
-use crate::kafka::{KafkaChange, KafkaMember, MAX_ROUND_BYTES, Place, Round, TopicPlaces};
+use crate::kafka::{
+    KafkaChange, KafkaMember, MAX_NAME_BYTES, MAX_ROUND_BYTES, Place, Round, TopicPlaces,
+};
 use seam_wire::{Offset, TopicId, codec};
 use serde::{Deserialize, Serialize};
 
 /// The most bytes that the metadata of all commits may take. With the limits on the round, the
 /// topics and the name, it keeps a snapshot below 4 MiB.
 const MAX_ALL_METADATA_BYTES: usize = 1 << 20;
-/// The longest string of Kafka's protocol.
-const MAX_NAME_BYTES: usize = i16::MAX as usize;
 
 /// The part of a group's state that exists once a coordinator has written.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

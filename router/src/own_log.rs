@@ -1,0 +1,145 @@
+//! Lets the router itself append to a range and read it, on the paths that clients' records take.
+//!
+//! It checks no permission and does not know what the records mean. `service` does both.
+
+use crate::feeds::{FeedItem, FeedReader, Position};
+use crate::range::{Answer, AnswerSink, SinkError};
+use crate::router::{Router, unavailable};
+use bytes::Bytes;
+use router_core::forwarder::{ClientAppend, Input, ProducerSeq};
+use seam_transport::clock::unix_ms;
+use seam_wire::batch::{self, BatchBuilder, BatchHeader, BatchLimits, Compression, DecodedRecord};
+use seam_wire::{Offset, ProducerId, RangeId, WireError};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// One idempotent producer and one reader of a range.
+pub struct OwnLog {
+    router: Arc<Router>,
+    position: Position,
+    /// `None` while the reader belongs to no feed.
+    feed: Option<FeedReader>,
+    /// The stamp of the next batch. With it, the range can resend a batch after a recovery.
+    producer: ProducerSeq,
+}
+
+/// What a reader finds in a range.
+pub enum LogItem {
+    Record(DecodedRecord),
+    /// An operator has accepted the loss of these offsets.
+    Gap(Range<Offset>),
+}
+
+struct OneAnswer(mpsc::Sender<Answer>);
+
+impl AnswerSink for OneAnswer {
+    fn try_send(&self, answer: Answer) -> Result<(), SinkError> {
+        self.0.try_send(answer).map_err(|_| SinkError::Closed)
+    }
+}
+
+impl OwnLog {
+    /// The reader starts with the batch that holds `next`. Nothing is sent before the first call.
+    pub fn new(router: Arc<Router>, range: RangeId, next: Offset) -> Self {
+        let until = None;
+        OwnLog {
+            router,
+            position: Position { range, next, until },
+            feed: None,
+            producer: ProducerSeq {
+                id: ProducerId(rand::random::<u64>() >> 1),
+                epoch: 0,
+                base_sequence: 0,
+            },
+        }
+    }
+
+    pub fn range(&self) -> RangeId {
+        self.position.range
+    }
+
+    /// Returns the first offset that the reader has yet to deliver.
+    pub fn offset(&self) -> Offset {
+        self.position.next
+    }
+
+    /// Appends `values` as one batch of at most 8 MiB, and returns the offset after it.
+    ///
+    /// # Errors
+    /// Fails if no ack comes within `limit`. The batch may commit after an error or a cancellation.
+    /// If it does not, its sequence numbers are missing and later appends fail.
+    pub async fn append(
+        &mut self,
+        values: &[Vec<u8>],
+        limit: Duration,
+    ) -> Result<Offset, WireError> {
+        let (payload, producer) = (self.build(values)?, self.producer);
+        let count = values.len() as u32;
+        self.producer.base_sequence = batch::sequence_after(producer.base_sequence, count);
+
+        let (router, (sink, mut answers)) = (&self.router, mpsc::channel(1));
+        let sink = Box::new(OneAnswer(sink));
+        let (range, client) = router.ranges.join(router, self.position.range, sink);
+        let received = router.clock.now();
+        let append = ClientAppend {
+            client,
+            seq: 0,
+            producer: Some(producer),
+            payload,
+            received,
+            deadline: received.after_us(limit.as_micros() as u64),
+            trace: None,
+        };
+        range.step(Input::Append(append), None);
+        range.finish(client);
+        let answer = answers.recv().await;
+        let answer = answer.ok_or_else(|| unavailable("the router stops"))?;
+        Ok(answer.result?.plus(u64::from(count)))
+    }
+
+    fn build(&self, values: &[Vec<u8>]) -> Result<Bytes, WireError> {
+        let own = self.producer;
+        let stamp = Some((own.id, own.epoch, own.base_sequence));
+        let mut builder = BatchBuilder::new(Compression::None, stamp).limits(BatchLimits {
+            max_record_bytes: batch::MAX_BATCH_BYTES,
+            ..BatchLimits::default()
+        });
+        let now_ms = unix_ms() as i64;
+        for value in values {
+            builder.push(now_ms, None, Some(value.as_slice()), &[])?;
+        }
+        Ok(builder.build()?)
+    }
+
+    /// Waits for the next committed batches, and returns what they hold. Cancel safe.
+    pub async fn read(&mut self) -> Result<Vec<LogItem>, WireError> {
+        loop {
+            let join = || FeedReader::join(&self.router, self.position);
+            match self.feed.get_or_insert_with(join).next().await {
+                Some(FeedItem::Records(records)) => {
+                    self.position.next = records.next;
+                    return decode(records.payload.clone());
+                }
+                Some(FeedItem::End(Err(error))) => return Err(error),
+                Some(FeedItem::End(Ok(_))) => return Err(unavailable("the log's feed has ended")),
+                None => self.feed = None,
+            }
+        }
+    }
+}
+
+fn decode(batches: Bytes) -> Result<Vec<LogItem>, WireError> {
+    let mut items = Vec::new();
+    for bytes in batch::split(batches) {
+        let bytes = bytes?;
+        let header = BatchHeader::parse(&bytes)?;
+        if header.gap.is_some() {
+            items.push(LogItem::Gap(header.base_offset..header.next_offset()));
+        } else {
+            items.extend(batch::records(&bytes)?.into_iter().map(LogItem::Record));
+        }
+    }
+    Ok(items)
+}

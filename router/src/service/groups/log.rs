@@ -1,0 +1,193 @@
+//! A coordinator's hold on its group's log.
+//!
+//! A change counts only once the coordinator has read it back and the fold has applied it. So a
+//! coordinator that is cut off or superseded confirms nothing.
+
+use super::fold::FoldedLog;
+use super::upkeep::Upkeep;
+use super::{GroupLogError, STEP_LIMIT};
+use crate::service::{Session, offsets};
+use seam_group::entry::{GroupEntry, Writer};
+use seam_group::kafka::KafkaChange;
+use seam_group::log::{SNAPSHOT_BYTES, SNAPSHOT_RECORDS, is_plain_name, topic_of};
+use seam_group::state::{FoldOutcome, Group};
+use seam_transport::clock::unix_ms;
+use seam_wire::{ErrorCode, RangeId, WireError};
+use std::time::Duration;
+
+/// One group's log, read to its end.
+///
+/// After an error or a cancelled call the caller must drop it and open the log again. Only
+/// [`Self::follow`] is cancel safe, and only that call has no time limit.
+pub struct GroupLog {
+    session: Session,
+    /// The group's name.
+    name: String,
+    log: FoldedLog,
+    writer: Writer,
+    upkeep: Upkeep,
+}
+
+impl GroupLog {
+    pub(super) async fn open(
+        session: &Session,
+        name: &str,
+        range: RangeId,
+    ) -> Result<Self, GroupLogError> {
+        let log = FoldedLog::read(&session.router, range).await?;
+        if let Some(other) = log.state().name().filter(|it| *it != name) {
+            let detail = format!("the group {other:?} has the same hash; choose another name");
+            return Err(WireError::refused(ErrorCode::AlreadyExists, detail).into());
+        }
+        let writer = Writer {
+            id: rand::random(),
+            read_until: log.state().next(),
+        };
+        Ok(GroupLog {
+            session: session.clone(),
+            name: name.to_owned(),
+            log,
+            writer,
+            upkeep: Upkeep::new(session.clone(), range),
+        })
+    }
+
+    /// Returns the state as far as the log is read. It includes every write that has returned.
+    pub fn state(&self) -> &Group {
+        self.log.state()
+    }
+
+    /// Appends `changes` in order and reads them back. Returns the outcome of each: `Applied`,
+    /// `OtherKind`, `Full`, or `Stale` for a commit in a topic that was created again.
+    pub async fn write(
+        &mut self,
+        changes: Vec<KafkaChange>,
+    ) -> Result<Vec<FoldOutcome>, GroupLogError> {
+        // Even an entry that does not apply would stop members of release 0.1.0.
+        if self.has_native_members().await? {
+            return Ok(vec![FoldOutcome::OtherKind; changes.len()]);
+        }
+        let writer = self.writer;
+        let mut first = Vec::from_iter(self.upkeep.forget_deleted(self.state(), &changes));
+        if !is_plain_name(&self.name) && self.state().name().is_none() {
+            let change = KafkaChange::Name(self.name.clone());
+            first.push(GroupEntry::Kafka { writer, change });
+        }
+        self.append(first).await?;
+        self.upkeep.raise_copies(&changes);
+
+        // A change above the group's limits may not even fit into a batch.
+        let (mut refusals, mut entries) = (Vec::new(), Vec::new());
+        for change in changes {
+            let refusal = self.state().refusal_of_change(&change);
+            if refusal.is_none() {
+                entries.push(GroupEntry::Kafka { writer, change });
+            }
+            refusals.push(refusal);
+        }
+        let mut folded = self.append(entries).await?.into_iter();
+        let outcomes = refusals.into_iter().map(|it| it.or_else(|| folded.next()));
+        // An outcome is missing only if an operator has accepted the loss of its entry.
+        let outcomes: Option<Vec<_>> = outcomes.collect();
+        outcomes.ok_or(GroupLogError::Superseded)
+    }
+
+    /// Appends `entries` and reads them back. Returns the outcomes of this writer's changes.
+    ///
+    /// A due snapshot leads the batch, and a batch ends when the next one is due. So the log always
+    /// has a snapshot within its retention, at whatever moment the router dies.
+    async fn append(
+        &mut self,
+        entries: Vec<GroupEntry>,
+    ) -> Result<Vec<FoldOutcome>, GroupLogError> {
+        let (own, mut outcomes) = (self.writer, Vec::new());
+        let mut entries = entries.into_iter().peekable();
+        while entries.peek().is_some() {
+            let (mut values, mut bytes) = (Vec::from_iter(self.due_snapshot()), 0);
+            while bytes < SNAPSHOT_BYTES
+                && let Some(entry) = entries.next()
+            {
+                let value = entry.encode();
+                bytes += value.len() as u64;
+                values.push(value);
+            }
+            let end = self.log.records.append(&values, STEP_LIMIT).await?;
+            let note = |entry: GroupEntry, outcome: FoldOutcome| {
+                if matches!(entry, GroupEntry::Kafka { writer, .. } if writer == own) {
+                    outcomes.push(outcome);
+                }
+            };
+            self.log.fold_until(end, note).await?;
+            self.check_fence()?;
+        }
+        Ok(outcomes)
+    }
+
+    fn due_snapshot(&self) -> Option<Vec<u8>> {
+        let (records, bytes) = self.state().since_snapshot();
+        (records >= SNAPSHOT_RECORDS || bytes >= SNAPSHOT_BYTES).then(|| {
+            let (at, group) = (self.state().next(), self.state().clone());
+            GroupEntry::Snapshot { at, group }.encode()
+        })
+    }
+
+    fn check_fence(&self) -> Result<(), GroupLogError> {
+        if self.state().has_superseded(self.writer) {
+            return Err(GroupLogError::Superseded);
+        }
+        Ok(())
+    }
+
+    /// Reads up to the committed end, so that the state shows what others wrote before the call.
+    pub async fn refresh(&mut self) -> Result<(), GroupLogError> {
+        let (router, range) = (&self.session.router, self.log.records.range());
+        if router.metadata.read().deleted(range) {
+            return Err(GroupLogError::Superseded);
+        }
+        let end = offsets::latest(router, range).await?;
+        self.log.fold_until(end, |_, _| ()).await?;
+        self.check_fence()
+    }
+
+    /// Evicts the native members whose session has timed out, and returns whether others are left.
+    pub async fn has_native_members(&mut self) -> Result<bool, GroupLogError> {
+        if !self.state().members().is_empty() {
+            self.refresh().await?;
+            let evictions = self.log.replay.overdue_evictions(unix_ms() as i64);
+            self.append(evictions).await?;
+        }
+        Ok(!self.state().members().is_empty())
+    }
+
+    /// Folds what others write, until the log fails or this coordinator is superseded. Cancel safe.
+    pub async fn follow(&mut self) -> GroupLogError {
+        loop {
+            if let Err(error) = self.check_fence() {
+                return error;
+            }
+            if let Err(error) = self.log.fold_next().await {
+                return error.into();
+            }
+        }
+    }
+
+    /// Returns how often a group with members must write, so that its log does not expire.
+    pub fn alive_interval(&self) -> Duration {
+        self.upkeep.alive_interval()
+    }
+
+    /// Deletes the log. Fails as `Superseded` if the log has entries that the caller has not seen,
+    /// because it judged the group without them.
+    pub async fn delete(mut self) -> Result<(), GroupLogError> {
+        let seen = self.state().next();
+        self.refresh().await?;
+        if self.state().next() != seen {
+            return Err(GroupLogError::Superseded);
+        }
+        let topic = topic_of(&self.name);
+        match self.session.delete_topic(&topic, STEP_LIMIT).await {
+            Err(error) if error.code != ErrorCode::UnknownTopic => Err(error.into()),
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+}

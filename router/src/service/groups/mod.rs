@@ -1,0 +1,134 @@
+//! Finds, creates and lists the logs of consumer groups, for their coordinators (ADR 63).
+//!
+//! `fold` reads a log into the group's state, `log` writes to it, and `upkeep` adds what the log
+//! itself needs. What a coordinator decides is not here.
+
+mod fold;
+mod log;
+mod upkeep;
+
+pub use log::GroupLog;
+
+use super::{RangeName, Session};
+use crate::router::unavailable;
+use fold::FoldedLog;
+use seam_group::kafka::MAX_NAME_BYTES;
+use seam_group::log::{config_like, group_of, is_hashed, topic_of};
+use seam_wire::access::{Action, Resource, permit};
+use seam_wire::admin::request::DescribeHeads;
+use seam_wire::topic::TopicConfig;
+use seam_wire::{ErrorCode, RangeId, WireError};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The time limit of each step: a call to metad, an append, or the wait for the next records.
+const STEP_LIMIT: Duration = Duration::from_secs(5);
+/// How often the router looks for a log that metad has and its watch has not brought yet.
+const WATCH_INTERVAL: Duration = Duration::from_millis(10);
+/// metad deletes a group's log when nobody has written to it for this long.
+const EXPIRE_MS: u64 = 7 * 24 * 3_600_000;
+
+/// Why a coordinator cannot go on with a log. It must drop its state and open the log again.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum GroupLogError {
+    #[error("another router or an operator has changed or deleted the group")]
+    Superseded,
+    /// A write that fails so may still apply.
+    #[error("the group's log is unavailable: {0}")]
+    Unavailable(WireError),
+}
+
+impl From<WireError> for GroupLogError {
+    fn from(error: WireError) -> Self {
+        if error.code == ErrorCode::TopicDeleted {
+            return GroupLogError::Superseded;
+        }
+        GroupLogError::Unavailable(error)
+    }
+}
+
+impl Session {
+    /// Reads the log of the group `name` to its end, and writes nothing. Returns `None` if metad
+    /// confirms that there is no such group.
+    pub async fn open_group(&self, name: &str) -> Result<Option<GroupLog>, GroupLogError> {
+        let topic = topic_of(name);
+        if self.find_log(&topic)?.is_none() {
+            // The watch may lag. A consumer that is told of no commits skips or repeats records.
+            let question = DescribeHeads {
+                name: topic.clone(),
+            };
+            match self.admin(question.into(), STEP_LIMIT).await {
+                Ok(_) => {}
+                Err(error) if error.code == ErrorCode::UnknownTopic => return Ok(None),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        let range = self.wait_for_log(&topic).await?;
+        GroupLog::open(self, name, range).await.map(Some)
+    }
+
+    /// Like [`Self::open_group`], but first creates a missing log, as safe as a topic with the
+    /// settings `model`.
+    pub async fn create_group(
+        &self,
+        name: &str,
+        model: &TopicConfig,
+    ) -> Result<GroupLog, GroupLogError> {
+        if name.len() > MAX_NAME_BYTES {
+            let detail = format!("a group's name may have at most {MAX_NAME_BYTES} bytes");
+            return Err(WireError::refused(ErrorCode::InvalidArgument, detail).into());
+        }
+        let (topic, config) = (topic_of(name), config_like(model, EXPIRE_MS));
+        if self.find_log(&topic)?.is_none()
+            && let Err(error) = self.create_topic(&topic, config, STEP_LIMIT).await
+            && error.code != ErrorCode::AlreadyExists
+        {
+            return Err(error.into());
+        }
+        let range = self.wait_for_log(&topic).await?;
+        GroupLog::open(self, name, range).await
+    }
+
+    /// Returns the names of all groups, native ones too. If a name stands only in a log that cannot
+    /// be read, the router warns and leaves it out.
+    pub async fn group_names(&self) -> Result<Vec<String>, GroupLogError> {
+        permit(&self.principal, Action::Describe, Resource::Cluster).map_err(WireError::from)?;
+        let (mut names, hashed) = self.plain_names_and_hashed_logs();
+        for range in hashed {
+            match FoldedLog::read(&self.router, range).await {
+                Ok(log) => names.extend(log.state().name().map(str::to_owned)),
+                Err(error) if error.code == ErrorCode::TopicDeleted => {}
+                Err(error) => tracing::warn!(%range, %error, "cannot read the name of a group"),
+            }
+        }
+        Ok(names)
+    }
+
+    fn plain_names_and_hashed_logs(&self) -> (Vec<String>, Vec<RangeId>) {
+        let chains = self.router.metadata.read();
+        let plain = chains.topics().filter_map(|topic| group_of(&topic.name));
+        let hashed = chains.topics().filter(|topic| is_hashed(&topic.name));
+        let ranges = hashed.filter_map(|topic| topic.ranges.first().copied());
+        (plain.map(str::to_owned).collect(), ranges.collect())
+    }
+
+    /// Returns the range of the log `topic`, if the router knows it.
+    fn find_log(&self, topic: &str) -> Result<Option<RangeId>, WireError> {
+        match self.resolve(Action::Write, RangeName::new(topic.to_owned(), None, 0)) {
+            Err(error) if error.code == ErrorCode::UnknownTopic => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    async fn wait_for_log(&self, topic: &str) -> Result<RangeId, WireError> {
+        let deadline = Instant::now() + STEP_LIMIT;
+        while Instant::now() < deadline {
+            if let Some(range) = self.find_log(topic)? {
+                return Ok(range);
+            }
+            sleep(WATCH_INTERVAL).await;
+        }
+        let detail = format!("metad has not told this router of {topic} yet; try again shortly");
+        Err(unavailable(detail))
+    }
+}

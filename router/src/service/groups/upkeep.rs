@@ -1,0 +1,108 @@
+//! Keeps a group's log as safe as the topics that it has commits in, free of deleted topics, and
+//! from expiring. Nothing here makes a commit wait for metad.
+
+use super::{EXPIRE_MS, STEP_LIMIT};
+use crate::service::Session;
+use seam_group::entry::{GroupEntry, Subscription};
+use seam_group::kafka::{KafkaChange, TopicPlaces};
+use seam_group::log::as_safe_as;
+use seam_group::state::Group;
+use seam_wire::admin::request::AlterTopic;
+use seam_wire::{ErrorCode, RangeId};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The shortest time between two requests for more copies of one log.
+const RAISE_INTERVAL: Duration = Duration::from_secs(60);
+/// A group with members writes this often within the time in which its log would expire.
+const WRITES_PER_EXPIRY: u64 = 7;
+const MIN_ALIVE_INTERVAL: Duration = Duration::from_millis(500);
+
+pub struct Upkeep {
+    session: Session,
+    /// The range of the group's log.
+    log: RangeId,
+    /// When the router last asked metad for more copies of the log.
+    raised_at: Option<Instant>,
+}
+
+/// Returns the topics in which `changes` commit.
+fn topics_of(changes: &[KafkaChange]) -> impl Iterator<Item = &Subscription> {
+    fn commits(change: &KafkaChange) -> &[TopicPlaces] {
+        match change {
+            KafkaChange::Offsets(topics) => topics,
+            KafkaChange::Round(_) | KafkaChange::Alive | KafkaChange::Name(_) => &[],
+        }
+    }
+    changes.iter().flat_map(commits).map(|it| &it.topic)
+}
+
+impl Upkeep {
+    pub fn new(session: Session, log: RangeId) -> Self {
+        Upkeep {
+            session,
+            log,
+            raised_at: None,
+        }
+    }
+
+    /// Returns the entry that removes the deleted topics from `state`, if `changes` add a topic.
+    pub fn forget_deleted(&self, state: &Group, changes: &[KafkaChange]) -> Option<GroupEntry> {
+        if topics_of(changes).all(|topic| state.knows(topic)) {
+            return None;
+        }
+        let (chains, mut topics) = (self.session.router.metadata.read(), Vec::new());
+        for (name, topic) in state.topics() {
+            // A topic that is only unknown may be newer than the router's metadata.
+            let found = chains.find_topic(name, Some(topic.id));
+            if found.is_err_and(|error| error.code == ErrorCode::TopicDeleted) {
+                topics.push(topic.id);
+            }
+        }
+        (!topics.is_empty()).then_some(GroupEntry::Forget { topics })
+    }
+
+    /// Asks metad in the background for more copies of the log, if a topic of `changes` has more.
+    pub fn raise_copies(&mut self, changes: &[KafkaChange]) {
+        if self
+            .raised_at
+            .is_some_and(|at| at.elapsed() < RAISE_INTERVAL)
+        {
+            return;
+        }
+        let Some(request) = self.needed_raise(changes) else {
+            return;
+        };
+        self.raised_at = Some(Instant::now());
+        let (session, log) = (self.session.clone(), request.name.clone());
+        tokio::spawn(async move {
+            if let Err(error) = session.admin(request.into(), STEP_LIMIT).await {
+                tracing::warn!(%log, %error, "cannot give a group as many copies as its topics");
+            }
+        });
+    }
+
+    fn needed_raise(&self, changes: &[KafkaChange]) -> Option<AlterTopic> {
+        let chains = self.session.router.metadata.read();
+        let log = chains.topic_of(self.log)?;
+        let mut wanted = log.config.clone();
+        for topic in topics_of(changes) {
+            if let Ok(topic) = chains.find_topic(&topic.topic, Some(topic.id)) {
+                wanted = as_safe_as(&topic.config, &wanted).applied_to(&wanted);
+            }
+        }
+        (wanted != log.config).then(|| AlterTopic {
+            name: log.name.clone(),
+            patch: as_safe_as(&wanted, &log.config),
+        })
+    }
+
+    /// Returns a day, or less if an operator or a native member has shortened the log's expiry.
+    pub fn alive_interval(&self) -> Duration {
+        let chains = self.session.router.metadata.read();
+        let set_ms = chains.topic_of(self.log).map(|log| log.config.expire_ms);
+        let shorter_ms = set_ms.filter(|ms| (1..EXPIRE_MS).contains(ms));
+        let interval_ms = shorter_ms.unwrap_or(EXPIRE_MS) / WRITES_PER_EXPIRY;
+        Duration::from_millis(interval_ms).max(MIN_ALIVE_INTERVAL)
+    }
+}
