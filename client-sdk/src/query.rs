@@ -3,8 +3,11 @@
 use crate::client::{Client, Offsets};
 use crate::connection::RouterConnector;
 use crate::error::Error;
+use futures::stream::{self, BoxStream, StreamExt};
+use seam_wire::batch::MAX_RECORD_BYTES;
 use seam_wire::msg::{FromRouter, ToRouter};
 use seam_wire::{ErrorCode, RangeId, TopicId, WireError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -15,6 +18,8 @@ pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const METAD_HEAD_START: Duration = Duration::from_millis(500);
 /// How long a query retries while routers do not know the topic or range.
 const UNKNOWN_PATIENCE: Duration = Duration::from_secs(2);
+/// How often a producer or consumer asks whether its topic has gained ranges.
+const GROWTH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A query to the routers about a topic's ranges.
 pub(crate) struct RangeQuery {
@@ -100,6 +105,8 @@ impl RangeQuery {
 pub(crate) struct FoundTopic {
     pub id: TopicId,
     pub ranges: u32,
+    /// The topic's setting, or its default if only a router has answered.
+    pub max_record_bytes: usize,
 }
 
 /// Looks `topic` up within `request_timeout_ms`. Asks metad first, because routers may lag, and
@@ -111,23 +118,14 @@ pub(crate) async fn find_topic(client: &Client, topic: &str) -> Result<FoundTopi
         let found = described.map(|info| FoundTopic {
             id: TopicId(info.id),
             ranges: info.config.ranges,
+            max_record_bytes: info.config.max_record_bytes as usize,
         });
         Some(found).filter(|found| !found.as_ref().is_err_and(Error::is_retryable))
     };
     let ask_router = async {
         sleep(head_start).await;
-        let query = RangeQuery {
-            request: ToRouter::FindTopic {
-                topic: topic.into(),
-            },
-            timeout: client.request_timeout() - head_start,
-            unknown_patience: UNKNOWN_PATIENCE,
-        };
-        let parse = |answer: &FromRouter| match *answer {
-            FromRouter::TopicFound { id, ranges } if ranges > 0 => Some(FoundTopic { id, ranges }),
-            _ => None,
-        };
-        query.ask(client.connector()?, parse).await
+        let limit = client.request_timeout() - head_start;
+        find_at_router(client.connector()?, topic, limit).await
     };
     let failed = Error::during(format!("find topic {topic:?} while metad does not answer"));
     tokio::select! {
@@ -135,4 +133,53 @@ pub(crate) async fn find_topic(client: &Client, topic: &str) -> Result<FoundTopi
         Some(found) = ask_metad => found,
         found = ask_router => found.map_err(failed),
     }
+}
+
+async fn find_at_router(
+    routers: &RouterConnector,
+    topic: &str,
+    timeout: Duration,
+) -> Result<FoundTopic, WireError> {
+    let query = RangeQuery {
+        request: ToRouter::FindTopic {
+            topic: topic.into(),
+        },
+        timeout,
+        unknown_patience: UNKNOWN_PATIENCE,
+    };
+    let parse = |answer: &FromRouter| match *answer {
+        FromRouter::TopicFound { id, ranges } if ranges > 0 => Some(FoundTopic {
+            id,
+            ranges,
+            max_record_bytes: MAX_RECORD_BYTES,
+        }),
+        _ => None,
+    };
+    query.ask(routers, parse).await
+}
+
+/// Yields the topic's number of ranges every [`GROWTH_INTERVAL`] in which a router answers. A
+/// router may lag, so a number can be lower than an earlier one. Ends if the name passes on.
+pub(crate) fn range_counts(
+    routers: Arc<RouterConnector>,
+    topic: &str,
+    id: TopicId,
+) -> BoxStream<'static, u32> {
+    let counts = stream::unfold(
+        (routers, topic.to_owned()),
+        move |(routers, topic)| async move {
+            loop {
+                sleep(GROWTH_INTERVAL).await;
+                let answer = find_at_router(&routers, &topic, ATTEMPT_TIMEOUT).await;
+                match answer {
+                    Ok(found) if found.id == id => return Some((found.ranges, (routers, topic))),
+                    Ok(found) if found.id > id => return None,
+                    Ok(_) => {}
+                    // The streams of the known ranges report a failure that lasts.
+                    Err(error) => tracing::debug!(%topic, %error, "cannot look for added ranges"),
+                }
+            }
+        },
+    );
+    counts.fuse().boxed()
 }

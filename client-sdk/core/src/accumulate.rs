@@ -7,7 +7,7 @@
 use crate::Record;
 use bytes::Bytes;
 use seam_wire::Tick;
-use seam_wire::batch::{BatchBuilder, BatchError, BatchLimits, Compression};
+use seam_wire::batch::{BatchBuilder, BatchError, BatchLimits, Compression, MAX_RECORD_BYTES};
 use std::collections::VecDeque;
 
 /// A batch takes records for `deadline_us / SPREAD_DIVISOR`, or for the linger time if longer.
@@ -71,6 +71,8 @@ pub enum Pushed {
 #[derive(Debug)]
 pub struct Accumulator<T> {
     settings: BatchSettings,
+    /// The topic's limit for one record. A router refuses the whole batch of a larger one.
+    pub max_record_bytes: usize,
     /// Whether a router has announced its batch size limit. Until then `INITIAL_BATCH_BYTES`
     /// applies.
     router_limit_known: bool,
@@ -86,6 +88,7 @@ impl<T> Accumulator<T> {
     pub fn new(settings: BatchSettings) -> Self {
         Accumulator {
             settings,
+            max_record_bytes: MAX_RECORD_BYTES,
             router_limit_known: false,
             batches: VecDeque::new(),
             open_since: None,
@@ -112,6 +115,7 @@ impl<T> Accumulator<T> {
         let closed = self.open_since.take().is_some();
         let mut builder = BatchBuilder::new(settings.compression, None).limits(BatchLimits {
             max_batch_bytes: settings.max_batch_bytes,
+            max_record_bytes: self.max_record_bytes,
             ..BatchLimits::default()
         });
         builder.push(time, key, value, &record.headers)?;

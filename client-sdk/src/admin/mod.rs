@@ -5,6 +5,7 @@ mod copies;
 mod forwarded;
 mod members;
 mod routers;
+mod ranges;
 
 pub use seam_grpc::StatusResponse as Status;
 pub use seam_wire::admin::{
@@ -21,6 +22,7 @@ use crate::error::Error;
 use seam_transport::meta_client::{MetaClient, MetaError};
 use seam_wire::admin::TracedRoll;
 use seam_wire::admin::request::{self, Request};
+use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::loss::{LossConsent, SealedLoss};
 use seam_wire::topic::{TopicConfig, is_internal, validate_user_name};
 use seam_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
@@ -136,6 +138,16 @@ impl Admin {
     /// requests, each with its own timeout. If one fails, the topic stays changed: repeat the call.
     pub async fn alter_topic(&self, name: &str, patch: AlterTopic) -> Result<TopicInfo, Error> {
         let what = format!("alter topic {name:?}");
+        // metad of release 0.1.0 would ignore these two settings, and report success.
+        if (patch.max_record_bytes.is_some() || patch.cleanup.is_some())
+            && self.status().await?.format_level < LEVEL_OF_0_2
+        {
+            let why = "max-record-bytes and cleanup need `seam cluster finish-upgrade` first";
+            return Err(Error::during(what)(WireError::refused(
+                ErrorCode::InvalidArgument,
+                why,
+            )));
+        }
         let topic = self.alter_one_topic(&what, name, patch).await?;
         if (patch.replicas.is_some() || patch.ack_quorum.is_some()) && !is_internal(name) {
             self.client.groups().raise_logs(&topic).await?;

@@ -78,7 +78,8 @@ impl ConsumerBuilder {
     }
 
     /// Reads only the range with this index. By default the consumer reads all ranges, each in
-    /// order, interleaved as their records arrive.
+    /// order, interleaved as their records arrive. If it follows, it finds an added range within
+    /// about ten seconds, and reads that range from its start.
     pub fn range(mut self, index: u32) -> Self {
         self.range = Some(index);
         self

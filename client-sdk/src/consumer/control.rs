@@ -87,8 +87,9 @@ impl TopicReader {
 
 impl Consumer {
     /// Returns the number of ranges of the topic, even if the consumer reads only one.
+    /// Only a consumer that follows all ranges counts those that are added later.
     pub fn ranges(&self) -> u32 {
-        self.reader.source.found.ranges
+        self.reader.range_count
     }
 
     /// Delivers no more records of the range with this index until [`Self::resume`]. The other

@@ -2,7 +2,7 @@
 
 use super::control::Positions;
 use super::range::{RangeReader, ReadEvent};
-use super::{BatchCursor, ConsumerBuilder};
+use super::{BatchCursor, ConsumerBuilder, ReadFrom};
 use crate::connection::RouterConnector;
 use crate::error::{ConsumeError, Error, require, require_range};
 use crate::metrics::Counters;
@@ -57,6 +57,10 @@ pub(crate) struct TopicReader {
     aborts: BTreeMap<u32, AbortHandle>,
     /// Empty for a group member, which keeps its own positions.
     pub(super) positions: Positions,
+    /// The topic's number of ranges. It rises only through `growth`.
+    pub(super) range_count: u32,
+    /// Yields newer numbers of ranges, while the reader follows the whole topic.
+    growth: Option<BoxStream<'static, u32>>,
 }
 
 impl fmt::Debug for TopicReader {
@@ -75,6 +79,11 @@ impl TopicReader {
         };
         for range in indices {
             reader.restart(range, settings.from);
+        }
+        if settings.follow && settings.range.is_none() {
+            let source = &reader.source;
+            let routers = Arc::clone(&source.connector);
+            reader.growth = Some(query::range_counts(routers, &source.topic, source.found.id));
         }
         Ok(reader)
     }
@@ -115,6 +124,8 @@ impl TopicReader {
             ranges: SelectAll::new(),
             aborts: BTreeMap::new(),
             positions: Positions::default(),
+            range_count: found.ranges,
+            growth: None,
         })
     }
 
@@ -154,6 +165,18 @@ impl TopicReader {
         self.aborts.remove(&range).inspect(AbortHandle::abort);
     }
 
+    /// Reads added ranges from their start, because all their records are newer than the reader.
+    fn read_added_ranges(&mut self, cx: &mut Context<'_>) {
+        while let Some(growth) = &mut self.growth
+            && let Poll::Ready(Some(count)) = growth.poll_next_unpin(cx)
+        {
+            for range in self.range_count..count {
+                self.restart(range, ReadFrom::Earliest);
+            }
+            self.range_count = self.range_count.max(count);
+        }
+    }
+
     /// Polls for the next batch of any range. Yields `None` while no range is read or paused.
     /// Reading continues after a passing error. Any other error stops all ranges, so that nobody
     /// mistakes a part of the topic for the whole.
@@ -161,6 +184,7 @@ impl TopicReader {
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<BatchCursor, ConsumeError>>> {
+        self.read_added_ranges(cx);
         while let Some((range, event)) = ready!(self.ranges.poll_next_unpin(cx)) {
             let event = event.inspect(|event| self.positions.advance(range, event));
             return Poll::Ready(Some(match event {
@@ -173,6 +197,7 @@ impl TopicReader {
                 Ok(ReadEvent::NoCopy(error)) => Err(ConsumeError::NoCopy { range, error }),
                 Err(failure) => {
                     self.ranges.clear();
+                    self.growth = None;
                     self.positions = Positions::default();
                     Err(consume_error(self.source.topic.to_string(), range, failure))
                 }

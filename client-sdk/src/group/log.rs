@@ -21,7 +21,7 @@ pub fn topic(group: &str) -> Result<String, Error> {
     Ok(topic_of(group))
 }
 
-pub fn subscription(topic: &str, FoundTopic { id, ranges }: FoundTopic) -> Subscription {
+pub fn subscription(topic: &str, FoundTopic { id, ranges, .. }: FoundTopic) -> Subscription {
     let topic = topic.to_owned();
     Subscription { topic, id, ranges }
 }

@@ -90,8 +90,8 @@ impl ProducerBuilder {
 
     /// Sets the size limit of a batch before compression: 1 KiB to 8 MiB, default 1 MiB. A router's
     /// lower limit overrides it. The producer refuses a record that fits into no batch, or takes
-    /// more than 1 MiB with its key, headers and framing. A value alone may have 1,048,565 bytes,
-    /// and needs a batch that is 72 bytes larger.
+    /// more than the topic's `max_record_bytes` with its key, headers and framing. By default a
+    /// value alone may have 1,048,565 bytes, and needs a batch that is 72 bytes larger.
     pub fn max_batch_bytes(mut self, bytes: usize) -> Self {
         self.max_batch_bytes = bytes;
         self

@@ -29,10 +29,12 @@ pub(super) struct RangeInbox {
 }
 
 impl RangeInbox {
-    pub fn new(settings: BatchSettings) -> Self {
+    pub fn new(settings: BatchSettings, max_record_bytes: usize) -> Self {
+        let mut records = Accumulator::new(settings);
+        records.max_record_bytes = max_record_bytes;
         RangeInbox {
             queue: Mutex::new(SendQueue {
-                records: Accumulator::new(settings),
+                records,
                 closed: false,
                 trouble: None,
             }),

@@ -5,6 +5,7 @@ mod completion;
 mod diagnosis;
 mod failures;
 mod inbox;
+mod inboxes;
 mod producer_loop;
 mod traces;
 
@@ -13,6 +14,7 @@ pub use completion::{Completion, SendHandle};
 pub use failures::FlushError;
 
 use crate::clock::{micros, timestamp_ms};
+use crate::connection::RouterConnector;
 use crate::error::{Error, require_range};
 use crate::metrics::Counters;
 use crate::{Record, SendError, query};
@@ -21,15 +23,19 @@ use client_core::partition::range_of;
 use client_core::producer::{ProducerSettings, RangeProducer};
 pub use completion::OutcomeReceiver;
 use failures::Failures;
+use futures::StreamExt;
 use inbox::RangeInbox;
+use inboxes::Inboxes;
 use producer_loop::ProducerLoop;
-use seam_wire::batch::{BatchError, MAX_VALUE_BYTES};
+use seam_wire::batch::{BatchError, MAX_RECORD_BYTES, MAX_VALUE_BYTES};
+use seam_wire::topic::{MAX_RANGES, is_internal};
 use seam_wire::{ErrorCode, ProducerId, TopicId, WireError};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
+use tokio::task::JoinHandle;
 
 /// Writes records to a topic. Clones are cheap and share the buffer and the streams. The producer
 /// is always idempotent: its own retries never write a record twice.
@@ -68,7 +74,9 @@ struct ProducerShared {
     topic_id: TopicId,
     failures: Failures,
     /// One inbox for each range, by range index.
-    inboxes: Vec<RangeInbox>,
+    inboxes: Inboxes,
+    /// The topic's limit when the producer was built.
+    max_record_bytes: usize,
     /// Has one permit for each free byte of `max_buffer_bytes`. A record that is larger than the
     /// whole buffer takes all permits, so it waits for an empty buffer and is then alone in it.
     buffer: Semaphore,
@@ -78,6 +86,38 @@ struct ProducerShared {
 }
 
 impl ProducerShared {
+    /// Spawns a task for each range below the index `total` that has none.
+    fn start_ranges(self: &Arc<Self>, total: u32, routers: &RouterConnector) {
+        let settings = &self.settings;
+        let batching = BatchSettings {
+            linger_us: micros(settings.linger),
+            deadline_us: micros(settings.deadline),
+            max_batch_bytes: settings.max_batch_bytes,
+            compression: settings.compression,
+        };
+        let sending = ProducerSettings {
+            max_in_flight: settings.max_in_flight,
+            stop_on_failure: settings.stop_on_failure,
+            disk_full_patience_us: micros(settings.disk_full_wait),
+            ..ProducerSettings::default()
+        };
+        let new_inbox = || RangeInbox::new(batching, self.max_record_bytes);
+        for range in self.inboxes.grow(total, new_inbox) {
+            let mut machine = RangeProducer::new(ProducerId(rand::random()), sending);
+            machine.router_names = routers.router_names();
+            tokio::spawn(ProducerLoop::new(Arc::clone(self), range as u32, machine).run());
+        }
+    }
+
+    /// Starts the ranges that the topic gains.
+    async fn follow_growth(self: Arc<Self>, routers: Arc<RouterConnector>) {
+        let topic = &self.settings.topic;
+        let mut counts = query::range_counts(Arc::clone(&routers), topic, self.topic_id);
+        while let Some(total) = counts.next().await {
+            self.start_ranges(total, &routers);
+        }
+    }
+
     fn counters(&self) -> &Counters {
         &self.settings.client.inner.counters
     }
@@ -95,11 +135,16 @@ impl ProducerShared {
 }
 
 /// Closes the producer when its last clone is dropped. Accepted records are still sent.
-struct CloseOnDrop(Arc<ProducerShared>);
+struct CloseOnDrop {
+    shared: Arc<ProducerShared>,
+    /// The task that looks for added ranges.
+    growth: Option<JoinHandle<()>>,
+}
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        self.0.inboxes.iter().for_each(RangeInbox::close);
+        self.growth.iter().for_each(JoinHandle::abort);
+        self.shared.inboxes.close();
     }
 }
 
@@ -114,37 +159,31 @@ impl Producer {
     async fn start(settings: ProducerBuilder) -> Result<Producer, Error> {
         let ProducerBuilder { client, topic, .. } = &settings;
         let failed = Error::during(format!("produce to {topic:?}"));
-        let router_names = client.connector().map_err(failed)?.router_names();
-        let query::FoundTopic { id, ranges } = query::find_topic(client, topic).await?;
-        require_range(topic, settings.range.unwrap_or(0), ranges)?;
-        let batching = BatchSettings {
-            linger_us: micros(settings.linger),
-            deadline_us: micros(settings.deadline),
-            max_batch_bytes: settings.max_batch_bytes,
-            compression: settings.compression,
-        };
-        let sending = ProducerSettings {
-            max_in_flight: settings.max_in_flight,
-            stop_on_failure: settings.stop_on_failure,
-            disk_full_patience_us: micros(settings.disk_full_wait),
-            ..ProducerSettings::default()
-        };
+        let routers = Arc::clone(client.connector().map_err(failed)?);
+        let found = query::find_topic(client, topic).await?;
+        require_range(topic, settings.range.unwrap_or(0), found.ranges)?;
+        let may_grow = settings.range.is_none() && !is_internal(topic);
         let shared = Arc::new(ProducerShared {
-            topic_id: id,
+            topic_id: found.id,
             failures: Failures::default(),
-            inboxes: (0..ranges).map(|_| RangeInbox::new(batching)).collect(),
+            inboxes: Inboxes::new(if may_grow {
+                MAX_RANGES.max(found.ranges)
+            } else {
+                found.ranges
+            }),
+            max_record_bytes: found.max_record_bytes,
             buffer: Semaphore::new(settings.max_buffer_bytes),
             keyless_range: AtomicUsize::new(0),
             settings,
         });
-        for range in 0..ranges {
-            let mut machine = RangeProducer::new(ProducerId(rand::random()), sending);
-            machine.router_names.clone_from(&router_names);
-            tokio::spawn(ProducerLoop::new(Arc::clone(&shared), range, machine).run());
-        }
+        shared.start_ranges(found.ranges, &routers);
+        let growth = may_grow.then(|| tokio::spawn(Arc::clone(&shared).follow_growth(routers)));
         Ok(Producer {
             reported: Failures::default(),
-            _close_on_drop: Arc::new(CloseOnDrop(Arc::clone(&shared))),
+            _close_on_drop: Arc::new(CloseOnDrop {
+                shared: Arc::clone(&shared),
+                growth,
+            }),
             shared,
         })
     }
@@ -227,13 +266,14 @@ impl Producer {
 
     /// Refuses further records, on all clones, and then flushes. The streams end afterwards.
     pub async fn close(&self) -> Result<(), FlushError> {
-        self.shared.inboxes.iter().for_each(RangeInbox::close);
+        self.shared.inboxes.close();
         self.flush().await
     }
 
     /// Returns the number of ranges of the topic, even if the producer writes to only one.
+    /// Unless the settings fix the range, it counts an added range within about ten seconds.
     pub fn ranges(&self) -> u32 {
-        self.shared.inboxes.len() as u32
+        self.shared.inboxes.count() as u32
     }
 
     /// Returns the bytes of the buffer that are taken by records without an outcome, or reserved
@@ -308,10 +348,10 @@ impl Producer {
         let (inboxes, keyless) = (&self.shared.inboxes, &self.shared.keyless_range);
         let current = keyless.load(Ordering::Relaxed);
         let queue = &inboxes[current].queue;
-        if inboxes.len() == 1 || queue.lock().records.has_room_for(cost_of(record)) {
+        if inboxes.count() == 1 || queue.lock().records.has_room_for(cost_of(record)) {
             return current;
         }
-        let next = (current + 1) % inboxes.len();
+        let next = (current + 1) % inboxes.count();
         keyless.store(next, Ordering::Relaxed);
         next
     }
@@ -328,6 +368,9 @@ fn refusal(error: BatchError) -> SendError {
         return WireError::from(error).into();
     };
     let remedy = match what {
+        "bytes of the record" if limit != MAX_RECORD_BYTES => {
+            "split it, or raise the topic's max-record-bytes and build a new producer".into()
+        }
         "bytes of the record" => format!(
             "a value has at most {MAX_VALUE_BYTES} bytes, and less with a key or headers; split it"
         ),
@@ -365,7 +408,7 @@ mod tests {
         assert!(record.contains("at most 1048565 bytes"), "{record}");
         assert!(
             record.contains("split") && !record.contains("raise"),
-            "no setting raises this limit: {record}"
+            "no setting of the producer raises this limit: {record}"
         );
         let batch = refused(3 << 10, 2 << 10);
         assert!(batch.contains("raise max_batch_bytes"), "{batch}");

@@ -1,4 +1,4 @@
-//! `seam topic`: create, list, describe, alter, delete.
+//! `seam topic`: create, list, describe, alter, add-ranges, delete-records, delete.
 
 use super::topic_args::{AlterFlags, CreateFlags};
 use super::topic_view;
@@ -8,7 +8,7 @@ use crate::output::Out;
 use crate::session;
 use anyhow::Result;
 use clap::Subcommand;
-use seamlog::{AlterTopic, TopicConfig};
+use seamlog::{AlterTopic, Offset, TopicConfig};
 use serde_json::json;
 
 #[derive(Clone, Debug, Subcommand)]
@@ -21,7 +21,7 @@ Examples:
   seam topic create logs --retention-bytes 10GiB --retention-age 7d
   seam topic create slow --anticipation off       prepare no segment ahead, for comparison")]
     Create {
-        /// The name: 1 to 128 of the characters a-z A-Z 0-9 . _ -, not beginning with `.`, `-` or
+        /// The name: 1 to 249 of the characters a-z A-Z 0-9 . _ -, not beginning with `.`, `-` or
         /// `seam.`
         topic: String,
         #[command(flatten)]
@@ -50,6 +50,31 @@ Examples:
         topic: String,
         #[command(flatten)]
         settings: AlterFlags,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Add ranges to a topic. Most keys then belong to another range, and it cannot be undone.
+    #[command(after_help = "Example:\n  seam topic add-ranges events --total 8 --yes")]
+    AddRanges {
+        topic: String,
+        /// The number of ranges that the topic has afterwards: at most 256.
+        #[arg(long, value_name = "N")]
+        total: u32,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Delete the oldest records of a range.
+    #[command(after_help = "\
+Example:
+  seam topic delete-records events --range 0 --before 1000 --yes")]
+    DeleteRecords {
+        topic: String,
+        /// The index of the range, from 0.
+        #[arg(long, value_name = "INDEX")]
+        range: u32,
+        /// The first offset that stays: at most the end of the range.
+        #[arg(long, value_name = "OFFSET")]
+        before: u64,
         #[command(flatten)]
         consent: Consent,
     },
@@ -97,6 +122,27 @@ impl TopicCommand {
                 }
                 Ok(())
             }
+            TopicCommand::AddRanges {
+                topic,
+                total,
+                consent,
+            } => {
+                consent.ask(&format!("send most keys of {topic} to other ranges"))?;
+                topic_view::settings(&admin().await?.add_ranges(&topic, total).await?, out)
+            }
+            TopicCommand::DeleteRecords {
+                topic,
+                range,
+                before,
+                consent,
+            } => {
+                let place = format!("range {range} of {topic}");
+                consent.ask(&format!("delete the records below {before} from {place}"))?;
+                let admin = admin().await?;
+                let start = admin.delete_records(&topic, range, Offset(before)).await?;
+                let json = json!({ "topic": topic, "range": range, "start": start });
+                out.json_or_line(&json, format!("{place} starts at offset {start}"))
+            }
             TopicCommand::Delete { topic, consent } => {
                 consent.ask(&format!("delete {topic} with all its records"))?;
                 admin().await?.delete_topic(&topic).await?;
@@ -113,9 +159,15 @@ fn deleted_by(changes: &AlterTopic, now: &TopicConfig) -> Option<&'static str> {
     if lowers(changes.expire_ms, now.expire_ms) {
         return Some("everything, once nobody writes,");
     }
-    if lowers(changes.retention_bytes, now.retention_bytes)
-        || lowers(changes.retention_ms, now.retention_ms)
-    {
+    let retention = |config: &TopicConfig| {
+        if config.cleanup.applies_retention() {
+            (config.retention_bytes, config.retention_ms)
+        } else {
+            (0, 0)
+        }
+    };
+    let (new, old) = (retention(&changes.applied_to(now)), retention(now));
+    if lowers(Some(new.0), old.0) || lowers(Some(new.1), old.1) {
         return Some("the records beyond the new retention");
     }
     (changes.replicas? < now.replicas).then_some("copies of all records")

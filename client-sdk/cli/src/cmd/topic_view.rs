@@ -100,6 +100,9 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
         };
         out.line(format!("  {:<16} {value}", setting.flag.replace('-', " ")))?;
     }
+    if !topic.config.cleanup.applies_retention() {
+        out.line("this topic grows without bound: Seamlog compacts nothing, and retention is off")?;
+    }
     if topic.config.replicas == 1 {
         out.line("unprotected: each record has a single copy, and is lost with its disk")?;
     }

@@ -166,3 +166,23 @@ fn the_state_is_bounded_by_what_is_kept() {
     assert_eq!(made_used_reclaimed_open(&meta), [4_001, 2_001, 2_000, 0]);
     meta.assert_invariants();
 }
+
+#[test]
+fn a_floor_only_rises_and_reaches_every_watcher() {
+    let mut meta = chain_of(4);
+    let raise = |to| Command::RaiseStarts(vec![(RANGE, Offset(to))]);
+    let floor = MetaItem::Floor {
+        range: RANGE,
+        floor: Offset(15),
+    };
+    assert_eq!(meta.accepts(raise(15)).items, std::slice::from_ref(&floor));
+    assert_eq!(meta.is_unchanged_by(raise(12)), Outcome::Done);
+    let partly_unknown = Command::RaiseStarts(vec![(RANGE, Offset(30)), (RangeId(9), Offset(1))]);
+    assert_refused!(meta, partly_unknown, UnknownRange(_));
+    meta.accepts(trim(1, 2));
+    assert_eq!(start(&meta), 15);
+    let restored = Meta::restore(&meta.snapshot()).unwrap();
+    assert!(restored.all_items().contains(&floor));
+    meta.accepts(trim(2, 3));
+    assert_eq!(start(&meta), 20);
+}

@@ -1,6 +1,6 @@
 //! A simulated operator who uses the SDK's admin API: creates the topic, asks for rolls, drains
-//! nodes, finishes an upgrade and accepts losses (ADR 13). Requests may fail, as the cluster is
-//! under faults.
+//! nodes, adds ranges, deletes records, finishes an upgrade and accepts losses (ADR 13). Requests
+//! may fail, as the cluster is under faults.
 
 use super::coverage::Situation;
 use super::fault::Fault;
@@ -9,7 +9,7 @@ use super::settle::Stage;
 use super::trace::trace;
 use super::{MS, TOPIC, plan, world};
 use crate::host;
-use seamlog::Client;
+use seamlog::{Client, Offset};
 use std::collections::BTreeMap;
 
 /// The operator's minimum wait before accepting a loss after the faults have ended, so that live
@@ -19,9 +19,13 @@ const HEALED_PATIENCE_US: u64 = 3_000 * MS;
 /// Creates the topic, and starts tasks for the operator's later actions.
 pub async fn start(client: Client) {
     let plan = plan();
+    let mut config = plan.topic.clone();
+    if plan.reshape_every_us.is_some() {
+        config.ranges = 1;
+    }
     while world(|world| world.ranges().is_empty()) {
         host::sleep_us(120 * MS).await;
-        let _ = client.admin().create_topic(TOPIC, plan.topic.clone()).await;
+        let _ = client.admin().create_topic(TOPIC, config.clone()).await;
     }
     world(|world| world.operator = Some(client.clone()));
     let mut rng = Rng::new(plan.seed, 4);
@@ -41,6 +45,10 @@ pub async fn start(client: Client) {
     if let Some(at) = plan.upgrade_at_us {
         tokio::spawn(finish_upgrade(client.clone(), at));
     }
+    if let Some(interval_us) = plan.reshape_every_us {
+        tokio::spawn(add_ranges(client.clone(), interval_us));
+        tokio::spawn(delete_records(client.clone(), interval_us));
+    }
     if let Some(patience_us) = plan.operator_us {
         tokio::spawn(accept_losses(client, patience_us));
     }
@@ -56,6 +64,29 @@ async fn finish_upgrade(client: Client, at: u64) {
         host::sleep_us(200 * MS).await;
     }
     world(|world| world.reached(Situation::LevelRises, true));
+}
+
+/// The clients of a range that does not exist yet wait for it.
+async fn add_ranges(client: Client, interval_us: u64) {
+    let ranges = plan().topic.ranges;
+    for total in 2..=ranges {
+        host::sleep_us(interval_us).await;
+        while client.admin().add_ranges(TOPIC, total).await.is_err() {
+            host::sleep_us(200 * MS).await;
+        }
+    }
+}
+
+async fn delete_records(client: Client, interval_us: u64) {
+    let mut range = 0;
+    while world(|world| world.stage == Stage::Faults) {
+        host::sleep_us(interval_us).await;
+        range = (range + 1) % world(|world| world.ranges().len().max(1) as u32);
+        if let Ok(ends) = client.offsets(TOPIC, range).await {
+            let before = Offset(ends.earliest.0.midpoint(ends.latest.0));
+            let _ = client.admin().delete_records(TOPIC, range, before).await;
+        }
+    }
 }
 
 async fn drain(client: Client, node: u32, during: std::ops::Range<u64>) {

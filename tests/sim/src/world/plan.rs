@@ -187,6 +187,10 @@ pub struct Plan {
     /// tries to finish the upgrade. Otherwise it starts at the newest level.
     #[serde(default)]
     pub upgrade_at_us: Option<u64>,
+    /// If set, the topic starts with one range. At this interval an operator then adds the others
+    /// one by one, and deletes the older half of each range's records.
+    #[serde(default)]
+    pub reshape_every_us: Option<u64>,
     /// Whether metad moves copies to even out the disks.
     #[serde(default)]
     pub rebalance: bool,
@@ -249,6 +253,7 @@ impl Plan {
             episodes: Vec::new(),
             rebalance: false,
             upgrade_at_us: None,
+            reshape_every_us: None,
             segd_limits: BTreeMap::new(),
             delete_after_us: None,
             heal_at_us,

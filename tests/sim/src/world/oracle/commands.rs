@@ -52,6 +52,13 @@ impl World {
                 self.check_forgotten(node);
                 after(0, move || maintenance::rejoin(index_of(node)));
             }
+            Command::RaiseStarts(starts) => {
+                for &(range, start) in starts {
+                    let index = self.range_index(range);
+                    let start = start.max(self.oracle.readers.log_start(index));
+                    self.oracle.readers.log_starts(index, start);
+                }
+            }
             Command::AlterTopic {
                 expected, config, ..
             } => {
@@ -82,7 +89,16 @@ impl World {
             let is_trim = matches!(command, Command::Trim { .. });
             self.reached(Situation::TrimDuringFill, is_filled && is_trim);
             self.reached(Situation::DeletionDuringFill, is_filled && !is_trim);
-            return self.check_age(id);
+            // The oracle has not heard of this trim yet, so only an operator's floor is that high.
+            let start = self
+                .oracle
+                .readers
+                .log_start(self.range_index(old.spec.range));
+            let is_below_floor = old.state.decision().is_some_and(|it| it.end <= start);
+            if !(is_below_floor && self.plan.reshape_every_us.is_some()) {
+                self.check_age(id);
+            }
+            return;
         }
         assert_eq!(old.state, new.state, "H4: the sealed {id} changes");
         if before.holes(id) != self.meta.holes(id) {

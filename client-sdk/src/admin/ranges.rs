@@ -1,0 +1,55 @@
+//! Adds ranges to a topic, and deletes the oldest records of a range.
+
+use super::{Admin, TopicInfo};
+use crate::error::{Error, require_range};
+use crate::query::{RangeQuery, find_topic};
+use seam_wire::admin::request;
+use seam_wire::topic::validate_user_name;
+use seam_wire::{ErrorCode, Offset, WireError};
+
+impl Admin {
+    /// Adds ranges until the topic has `total`, at most 256, and returns the topic. Fails if it has
+    /// more already. Running producers and consumers find the new ranges within about ten seconds.
+    ///
+    /// Most keys then belong to another range, so a reader may get a key's new records before its
+    /// old ones. Consumers of release 0.1.0 can no longer read the topic.
+    pub async fn add_ranges(&self, name: &str, total: u32) -> Result<TopicInfo, Error> {
+        validate_user_name(name)?;
+        let what = format!("add ranges to topic {name:?}");
+        let name = name.to_owned();
+        self.change(&what, request::AddRanges { name, total }).await
+    }
+
+    /// Deletes the records below the offset `before` in the range with this index, and returns the
+    /// new log start. The disk space is freed with whole segments, except the newest sealed one.
+    /// Fails with `OffsetOutOfRange` if `before` lies beyond the range's committed end.
+    pub async fn delete_records(
+        &self,
+        name: &str,
+        range: u32,
+        before: Offset,
+    ) -> Result<Offset, Error> {
+        validate_user_name(name)?;
+        let what = format!("delete records of topic {name:?}");
+        let failed = || Error::during(what.clone());
+        let found = find_topic(&self.client, name).await?;
+        require_range(name, range, found.ranges)?;
+        let routers = self.client.connector().map_err(failed())?;
+        let query = RangeQuery::new(name, Some(found.id), range, self.client.request_timeout());
+        let (_, ends) = query.run(routers).await.map_err(failed())?;
+        if before > ends.latest {
+            let detail = format!("offset {before} is too high; give {} or less", ends.latest);
+            return Err(failed()(WireError::refused(
+                ErrorCode::OffsetOutOfRange,
+                detail,
+            )));
+        }
+        let raise = request::RaiseStarts {
+            name: name.to_owned(),
+            id: found.id,
+            starts: vec![(range, before)],
+        };
+        self.change(&what, raise).await?;
+        Ok(before.max(ends.earliest))
+    }
+}
