@@ -108,6 +108,7 @@ impl Target for ClusterTarget {
         let builder = self
             .client
             .producer(topic)
+            .range(0)
             .linger(Duration::from_millis(self.producer.linger_ms))
             .max_in_flight(self.producer.in_flight.into())
             .deadline(deadline.unwrap_or(Duration::from_secs(self.producer.deadline_s.max(1))));

@@ -368,7 +368,7 @@ fn refusal(error: BatchError) -> SendError {
         return WireError::from(error).into();
     };
     let remedy = match what {
-        "bytes of the record" if limit != MAX_RECORD_BYTES => {
+        "bytes of the record" if limit != MAX_RECORD_BYTES as u64 => {
             "split it, or raise the topic's max-record-bytes and build a new producer".into()
         }
         "bytes of the record" => format!(

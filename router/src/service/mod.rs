@@ -11,6 +11,7 @@ mod bounds;
 mod groups;
 mod offsets;
 mod read;
+mod topics;
 
 pub use crate::feeds::{FeedItem, Records};
 pub use crate::range::{Answer, AnswerSink, SinkError};

@@ -87,3 +87,18 @@ fn a_failing_seed_is_found_shrunk_and_replayed_from_its_file() {
     );
     std::fs::remove_dir_all(dir).expect("it was made here");
 }
+
+#[test]
+fn added_ranges_and_deleted_records_break_no_rule_under_faults() {
+    let plans = (0..).map(|seed| Plan::draw(seed, FaultMode::All));
+    let plans = plans.filter(|plan| {
+        plan.topic.ranges > 1 && plan.upgrade_at_us.is_none() && plan.episodes.is_empty()
+    });
+    for mut plan in plans.take(std::env::var_os("SEAM_FULL").map_or(4, |_| 200)) {
+        let seed = plan.seed;
+        plan.reshape_every_us = Some(100_000);
+        if let Err(violation) = sim::campaign::run_plan(plan, sim::world::trace::TraceMode::Off) {
+            panic!("seed {seed}: {}", violation.what);
+        }
+    }
+}

@@ -18,4 +18,5 @@ mod retention;
 mod rig;
 mod space;
 mod stops;
+mod topics;
 mod trim;

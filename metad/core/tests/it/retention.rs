@@ -3,11 +3,12 @@
 
 use crate::common::*;
 use crate::rig::{Rig, SEGMENT_BYTES, recovered_report, sealed_report};
+use crate::topics::{delete_before, finish_upgrade, set_cleanup};
 use metad_core::{Answer, Command};
 use seam_wire::admin::AdminChange;
 use seam_wire::meta::{NodeState, SegmentState};
 use seam_wire::report::Report;
-use seam_wire::topic::AlterTopic;
+use seam_wire::topic::{AlterTopic, Cleanup};
 use seam_wire::{Offset, SegmentId};
 
 fn retaining_bytes(bytes: u64) -> Rig {
@@ -241,4 +242,20 @@ fn a_topic_expires_only_after_a_whole_period_of_empty_segments() {
             .iter()
             .any(|it| matches!(it, Command::DeleteTopic { .. }))
     });
+}
+
+#[test]
+fn a_compact_topic_loses_only_the_segments_below_its_floor() {
+    let mut rig = retaining_bytes(1);
+    finish_upgrade(&mut rig);
+    rig.call(set_cleanup(Cleanup::Compact));
+    roll(&mut rig, 8);
+    rig.advance(5000);
+    assert_eq!(sealed(&rig), 8);
+    // Each segment holds three records.
+    rig.call(delete_before(7));
+    rig.advance(5000);
+    assert_eq!((sealed(&rig), start(&rig)), (6, Offset(7)));
+    rig.call(set_cleanup(Cleanup::CompactDelete));
+    rig.run_until(5000, |rig| sealed(rig) == 1);
 }

@@ -13,7 +13,7 @@ pub use crate::choice::UnknownWord;
 pub use setting::{ANY, SettingUnit, TopicSetting};
 
 use crate::Quorum;
-use crate::batch::{MAX_BATCH_BYTES, MAX_RECORD_BYTES};
+use crate::batch::MAX_RECORD_BYTES;
 use crate::choice::Choice;
 use SettingUnit::{Bytes, Count, Millis, Word};
 use serde::{Deserialize, Serialize};
@@ -68,9 +68,9 @@ topic_settings! {
     }
     added {
         /// The largest record that routers accept, with its key and headers. For a Kafka client
-        /// it limits the whole batch, after compression.
+        /// it limits the whole batch, after compression. A router's limits for batches apply too.
         max_record_bytes: u32 = MAX_RECORD_BYTES as u32,
-            "max-record-bytes", Bytes, 1..=MAX_BATCH_BYTES as u64, "is_default_record_limit";
+            "max-record-bytes", Bytes, 1..=i32::MAX as u64, "is_default_record_limit";
         /// Whether retention applies, and whether records need a key. Seamlog compacts nothing.
         cleanup: Cleanup = Cleanup::default(),
             "cleanup", Word(Cleanup::words), ANY, "Cleanup::is_default";

@@ -105,6 +105,11 @@ impl Chains {
         })
     }
 
+    /// Returns the number of nodes, dead ones included.
+    pub fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
     /// Returns the live and the draining nodes.
     pub fn live_nodes(&self) -> impl Iterator<Item = &NodeView> {
         self.nodes.values().filter(|node| self.is_alive(node.id))

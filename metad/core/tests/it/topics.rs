@@ -1,0 +1,76 @@
+//! Tests added ranges, and that nothing which release 0.1.0 lacks is possible below format level 3.
+
+use crate::common::*;
+use crate::rig::Rig;
+use metad_core::{Answer, Command, FormatLevel, Refusal};
+use seam_wire::admin::AdminChange;
+use seam_wire::meta::MetaItem;
+use seam_wire::topic::{AlterTopic, Cleanup, TopicConfig};
+use seam_wire::{Offset, RangeId, TopicId};
+
+pub fn finish_upgrade(rig: &mut Rig) {
+    let (number, release) = (3, "0.2.0".to_owned());
+    rig.commit(None, Command::RaiseLevel(FormatLevel { number, release }));
+}
+
+pub fn set_cleanup(cleanup: Cleanup) -> AdminChange {
+    let (name, cleanup) = ("t".into(), Some(cleanup));
+    let patch = AlterTopic {
+        cleanup,
+        ..AlterTopic::default()
+    };
+    AdminChange::AlterTopic { name, patch }
+}
+
+pub fn delete_before(offset: u64) -> AdminChange {
+    let (name, id, starts) = ("t".into(), TopicId(1), vec![(0, Offset(offset))]);
+    AdminChange::RaiseStarts { name, id, starts }
+}
+
+#[test]
+fn the_additions_wait_for_the_end_of_the_upgrade() {
+    let create = |name, config| AdminChange::CreateTopic { name, config };
+    let changes = [
+        create("n".repeat(249), TopicConfig::default()),
+        create("u".into(), config_with(|it| it.max_record_bytes = 9)),
+        set_cleanup(Cleanup::Compact),
+        AdminChange::AddRanges {
+            name: "t".into(),
+            total: 3,
+        },
+        delete_before(1),
+    ];
+    let mut rig = Rig::with_topic(5);
+    for change in changes.clone() {
+        let answer = rig.call(change);
+        assert!(matches!(&answer, Answer::Failed(why) if why.detail.contains("finish-upgrade")));
+    }
+    let is_new = |item: &MetaItem| matches!(item, MetaItem::Additions(_) | MetaItem::Floor { .. });
+    assert!(!rig.meta.all_items().iter().any(is_new));
+    finish_upgrade(&mut rig);
+    for change in changes {
+        let answer = rig.call(change);
+        assert!(
+            matches!(answer, Answer::Topic(_) | Answer::Recorded),
+            "{answer:?}"
+        );
+    }
+}
+
+#[test]
+fn added_ranges_follow_the_old_ones_and_a_repetition_adds_none() {
+    let add = |expected, count| Command::AddRanges {
+        topic: TopicId(1),
+        expected,
+        placements: vec![node_ids(&[3, 4, 5]); count],
+    };
+    let mut meta = one_range();
+    meta.accepts(create(2, "u", &TopicConfig::default(), &[&[1, 2, 3]]));
+    meta.accepts_twice(add(1, 2));
+    let topic = meta.topic_named("t").unwrap();
+    assert_eq!(topic.ranges, [1, 3, 4].map(RangeId));
+    assert_eq!(topic.config.ranges, 3);
+    assert_eq!(meta.range(RangeId(4)).unwrap().index, 2);
+    assert_refused!(meta, add(1, 1), Refusal::StaleConfig(_));
+    assert_refused!(meta, add(3, 254), Refusal::BadConfig(_));
+}

@@ -1,0 +1,215 @@
+//! Changes topics for a client, and waits until this router's metadata shows each change.
+//!
+//! The client's next request to this router therefore sees it. Each call fails as
+//! [`Session::admin`] does, or with `DeadlineExceeded` if the change does not show within `limit`.
+
+use super::{RangeName, Session, offsets};
+use futures::future::join_all;
+use router_core::Chains;
+use seam_wire::access::Action;
+use seam_wire::admin::TopicInfo;
+use seam_wire::admin::request::{self, Request};
+use seam_wire::meta::TopicView;
+use seam_wire::topic::{AlterTopic, TopicConfig};
+use seam_wire::{ErrorCode, Offset, RangeId, TopicId, WireError};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The pause between two looks at the metadata.
+const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A checked request to delete the records of one range.
+struct NewStart {
+    range: RangeId,
+    /// The log start afterwards.
+    start: Offset,
+    rises: bool,
+}
+
+impl Session {
+    /// Returns the number of segd nodes, which bounds the replicas of a topic.
+    pub fn node_count(&self) -> usize {
+        self.router.metadata.read().node_count()
+    }
+
+    /// Creates a topic, and waits until each range has a segment.
+    pub async fn create_topic(
+        &self,
+        name: &str,
+        config: TopicConfig,
+        limit: Duration,
+    ) -> Result<TopicId, WireError> {
+        let (name, by) = (name.to_owned(), Instant::now() + limit);
+        let topic = self
+            .change_topic(request::CreateTopic { name, config }, limit)
+            .await?;
+        self.until_shown(by, |chains| is_open(chains, &topic))
+            .await?;
+        Ok(TopicId(topic.id))
+    }
+
+    /// Gives a topic `total` ranges, and waits until each has a segment.
+    pub async fn add_ranges(
+        &self,
+        name: &str,
+        total: u32,
+        limit: Duration,
+    ) -> Result<(), WireError> {
+        let (name, by) = (name.to_owned(), Instant::now() + limit);
+        let topic = self
+            .change_topic(request::AddRanges { name, total }, limit)
+            .await?;
+        self.until_shown(by, |chains| is_open(chains, &topic)).await
+    }
+
+    /// Changes the settings of the topic that the router knew as `old`.
+    pub async fn alter_topic(
+        &self,
+        old: &TopicView,
+        patch: AlterTopic,
+        limit: Duration,
+    ) -> Result<(), WireError> {
+        let (name, by) = (old.name.clone(), Instant::now() + limit);
+        let new = self
+            .change_topic(request::AlterTopic { name, patch }, limit)
+            .await?;
+        // A later change may replace the new settings between two looks.
+        let is_shown = |chains: &Chains| {
+            new.config == old.config || chains.find_topic(&old.name, None).ok() != Some(old)
+        };
+        self.until_shown(by, is_shown).await
+    }
+
+    /// Deletes a topic with all its records.
+    pub async fn delete_topic(&self, name: &str, limit: Duration) -> Result<(), WireError> {
+        let by = Instant::now() + limit;
+        let id_in = |chains: &Chains| chains.find_topic(name, None).ok().map(|topic| topic.id);
+        let known = id_in(&self.router.metadata.read());
+        let delete = request::DeleteTopic { name: name.into() };
+        self.change_topic(delete, limit).await?;
+        self.until_shown(by, |chains| known.is_none() || id_in(chains) != known)
+            .await
+    }
+
+    /// Deletes the records below an offset, or all with `None`, in each of the `wanted` ranges.
+    /// Returns their new log starts. Both maps go by range index. A range fails alone if it is
+    /// unknown, its head does not answer, or the offset lies beyond its end (`OffsetOutOfRange`).
+    pub async fn delete_records(
+        &self,
+        topic: &TopicView,
+        wanted: &BTreeMap<u32, Option<Offset>>,
+        limit: Duration,
+    ) -> BTreeMap<u32, Result<Offset, WireError>> {
+        let by = Instant::now() + limit;
+        let checks = Vec::from_iter(
+            wanted
+                .iter()
+                .map(|(&index, &before)| self.check_start(topic, index, before)),
+        );
+        let checked = join_all(checks).await;
+        let checked = Vec::from_iter(wanted.keys().copied().zip(checked));
+        let rising =
+            Vec::from_iter(checked.iter().filter_map(|(index, new)| {
+                Some((*index, new.as_ref().ok().filter(|new| new.rises)?))
+            }));
+        let raised = self.raise_starts(topic, rising, by).await;
+        let outcome = |new: NewStart| match &raised {
+            Err(error) if new.rises => Err(error.clone()),
+            Ok(()) | Err(_) => Ok(new.start),
+        };
+        let checked = checked.into_iter();
+        checked
+            .map(|(index, new)| (index, new.and_then(outcome)))
+            .collect()
+    }
+
+    async fn check_start(
+        &self,
+        topic: &TopicView,
+        index: u32,
+        before: Option<Offset>,
+    ) -> Result<NewStart, WireError> {
+        let name = RangeName::new(topic.name.clone(), Some(topic.id), index);
+        let range = self.resolve(Action::Delete, name)?;
+        let log = offsets::readable(&self.router, range).await?;
+        let start = before.unwrap_or(log.end).max(log.start);
+        if start > log.end {
+            let detail = format!("offset {start} is too high; give {} or less", log.end);
+            return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
+        }
+        Ok(NewStart {
+            range,
+            start,
+            rises: start > log.start,
+        })
+    }
+
+    async fn raise_starts(
+        &self,
+        topic: &TopicView,
+        rising: Vec<(u32, &NewStart)>,
+        by: Instant,
+    ) -> Result<(), WireError> {
+        if rising.is_empty() {
+            return Ok(());
+        }
+        let raise = request::RaiseStarts {
+            name: topic.name.clone(),
+            id: topic.id,
+            starts: Vec::from_iter(rising.iter().map(|(index, new)| (*index, new.start))),
+        };
+        let limit = by.saturating_duration_since(Instant::now());
+        self.change_topic(raise, limit).await?;
+        for (_, new) in rising {
+            let is_shown = |chains: &Chains| {
+                chains
+                    .earliest(new.range)
+                    .is_none_or(|start| start >= new.start)
+            };
+            self.until_shown(by, is_shown).await?;
+        }
+        Ok(())
+    }
+
+    async fn change_topic<R: Request>(
+        &self,
+        change: R,
+        limit: Duration,
+    ) -> Result<R::Answer, WireError> {
+        if limit.is_zero() {
+            let detail = "the time ran out before this change; ask for it again";
+            return Err(WireError::retry(ErrorCode::DeadlineExceeded, detail));
+        }
+        let answer = self.admin(change.into(), limit).await?;
+        let decoded = answer.message.unpack();
+        decoded.map_err(|status| WireError::unknown(ErrorCode::Internal, status.message()))
+    }
+
+    async fn until_shown(
+        &self,
+        by: Instant,
+        is_shown: impl Fn(&Chains) -> bool,
+    ) -> Result<(), WireError> {
+        while !is_shown(&self.router.metadata.read()) {
+            if Instant::now() >= by {
+                let detail = "metad has made the change, but it is not in effect yet; run \
+                              `seam status`";
+                return Err(WireError::unknown(ErrorCode::DeadlineExceeded, detail));
+            }
+            sleep(LOOK_INTERVAL).await;
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether each range of `topic` has a segment, or somebody has deleted it meanwhile.
+fn is_open(chains: &Chains, topic: &TopicInfo) -> bool {
+    match chains.find_topic(&topic.name, Some(TopicId(topic.id))) {
+        Ok(_) => topic
+            .ranges
+            .iter()
+            .all(|range| chains.head(RangeId(range.id)).is_some()),
+        Err(error) => error.code == ErrorCode::TopicDeleted,
+    }
+}
