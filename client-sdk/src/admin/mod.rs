@@ -4,8 +4,8 @@
 mod copies;
 mod forwarded;
 mod members;
-mod routers;
 mod ranges;
+mod routers;
 
 pub use seam_grpc::StatusResponse as Status;
 pub use seam_wire::admin::{

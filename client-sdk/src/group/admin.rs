@@ -88,6 +88,7 @@ impl Groups {
             session_ms: 0,
         };
         needs.raise().await;
+        log.add_ranges(&subscription).await?;
         let reset = GroupEntry::Reset {
             ticket: rand::random(),
             force,

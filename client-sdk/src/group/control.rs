@@ -60,9 +60,10 @@ pub struct OtherRange {
 }
 
 impl GroupConsumer {
-    /// Returns the number of ranges of the topic.
+    /// Returns the number of ranges of the topic. It counts added ones within about ten seconds.
     pub fn ranges(&self) -> u32 {
-        self.feed.reader.source.found.ranges
+        let shares = self.shared.ownership.lock().shares.len() as u32;
+        shares.max(self.feed.reader.source.found.ranges)
     }
 
     /// Returns the member's current status and ranges.
@@ -116,7 +117,7 @@ impl GroupConsumer {
     /// Continues a paused range with its first undelivered record. Fails as [`Self::pause`] does.
     pub fn resume(&mut self, range: u32) -> Result<(), Error> {
         let source = &self.feed.reader.source;
-        require_range(&source.topic, range, source.found.ranges)?;
+        require_range(&source.topic, range, self.ranges())?;
         self.feed.paused.remove(&range);
         self.shared.ownership.lock().ranges_changed = true;
         Ok(())
@@ -128,7 +129,7 @@ impl GroupConsumer {
     /// outside the range or the member does not own it.
     pub async fn seek(&mut self, range: u32, to: ReadFrom) -> Result<Offset, Error> {
         let source = &std::sync::Arc::clone(&self.feed.reader.source);
-        require_range(&source.topic, range, source.found.ranges)?;
+        require_range(&source.topic, range, self.ranges())?;
         let failed = || Error::during(format!("seek in range {range}"));
         let found = tokio::time::timeout(source.request_timeout, resolve(source, range, to)).await;
         let late = |_| Err(source.connector.timeout_error(source.request_timeout, None));

@@ -6,7 +6,7 @@ use super::log::{self, GroupLog};
 use super::ownership::{MemberShared, Ownership};
 use super::upkeep::LogNeeds;
 use crate::{CommitError, ConsumeError, ConsumedRecord, Consumer, Error, GroupError};
-use crate::{GroupAdminError, Offset, Producer, Record, SendHandle};
+use crate::{GroupAdminError, Offset, Producer, Record, SendHandle, query};
 use client_core::group::member::{Claims, Effect, Input, Member, MemberSettings};
 use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -79,6 +79,9 @@ impl MemberLoop {
         if !read.state().knows(&settings.subscription) {
             read.forget_deleted().await.map_err(failed)?;
         }
+        read.add_ranges(&settings.subscription)
+            .await
+            .map_err(failed)?;
         let deadline_us = settings.commit_deadline_us.max(settings.session_timeout_us);
         let mut member = Member::new(rand::random(), settings.clone());
         member.replay = read.replay;
@@ -117,6 +120,9 @@ impl MemberLoop {
         let group = self.settings.group.clone();
         self.step(Input::Start);
         let mut upkeep = std::pin::pin!(tokio::time::sleep(UPKEEP_INTERVAL));
+        let routers = Arc::clone(&self.log_reader.reader.source.connector);
+        let consumed = &self.settings.subscription;
+        let mut range_counts = query::range_counts(routers, &consumed.topic, consumed.id);
         while !self.stopped {
             tokio::select! {
                 biased;
@@ -128,6 +134,7 @@ impl MemberLoop {
                     tracing::warn!(%group, %error, "an append to the group's log failed");
                 },
                 () = self.runner.alarm.rings() => self.step(Input::Tick),
+                Some(count) = range_counts.next() => self.on_range_count(count),
                 () = &mut upkeep => {
                     upkeep.as_mut().reset(Instant::now() + UPKEEP_INTERVAL);
                     if self.ownership().ranges.contains_key(&0) {
@@ -147,6 +154,26 @@ impl MemberLoop {
         self.shared.stopped.notify_all();
         self.shared.consumer_waker.wake();
         // The dropped `log_writer` still sends its queued entries.
+    }
+
+    /// Asks the group to add the ranges that it lacks. The next count repeats a lost entry.
+    fn on_range_count(&mut self, count: u32) {
+        let topic = &mut self.settings.subscription;
+        topic.ranges = topic.ranges.max(count);
+        let Some(state) = self.runner.machine.replay.group() else {
+            return;
+        };
+        match state.growth(topic) {
+            Ok(Some(entry)) => {
+                let append = self.log_writer.submit(Record::new(entry.encode()));
+                self.appends.push(append);
+            }
+            Ok(None) => {}
+            Err(what) => {
+                let group = self.settings.group.clone();
+                self.fail(GroupError::Full { group, what });
+            }
+        }
     }
 
     /// `None` means that the application has dropped the consumer.

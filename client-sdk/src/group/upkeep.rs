@@ -5,7 +5,7 @@ use super::log::{self, GroupLog, LOGS_AT_ONCE};
 use crate::query::ATTEMPT_TIMEOUT;
 use crate::{AlterTopic, Client, Error, GroupAdminError, Groups, TopicInfo};
 use futures::future::join_all;
-use seam_group::entry::GroupEntry;
+use seam_group::entry::{GroupEntry, Subscription};
 use seam_group::log::{as_safe_as, config_like, group_of, is_hashed};
 use seam_wire::ErrorCode;
 use seam_wire::admin::request::ListTopics;
@@ -115,6 +115,16 @@ impl Groups {
 }
 
 impl GroupLog<'_> {
+    /// Adds the ranges that `topic` has gained since the group learned of it.
+    pub async fn add_ranges(&mut self, topic: &Subscription) -> Result<(), GroupAdminError> {
+        let growth = self.state().growth(topic);
+        match growth {
+            Ok(Some(entry)) => self.append(&entry).await,
+            Ok(None) => Ok(()),
+            Err(what) => Err(self.error(format!("it has too many {what}; use another group"))),
+        }
+    }
+
     /// Removes the deleted topics from the group. metad's list is newer than the group's state, so
     /// a topic that it lacks is gone. Without a list, the next new topic brings another attempt.
     pub async fn forget_deleted(&mut self) -> Result<(), GroupAdminError> {

@@ -132,6 +132,9 @@ pub enum GroupEntry {
     Snapshot { at: Offset, group: Group },
     /// A change by a Kafka group's coordinator. Ignored if `writer` is superseded.
     Kafka { writer: Writer, change: KafkaChange },
+    /// Adds the ranges that a known topic has gained. They are committed at offset 0, because all
+    /// their records are newer than the group.
+    Grow { topic: Subscription },
 }
 
 /// Why a record's value cannot be decoded as an entry.
@@ -157,7 +160,7 @@ impl GroupEntry {
     /// Whether release 0.1.0 would fold this entry into another state than later releases do.
     fn needs_0_2(&self) -> bool {
         match self {
-            GroupEntry::Kafka { .. } => true,
+            GroupEntry::Kafka { .. } | GroupEntry::Grow { .. } => true,
             GroupEntry::Snapshot { group, .. } => group.round().is_some(),
             GroupEntry::Member { .. }
             | GroupEntry::Evict { .. }

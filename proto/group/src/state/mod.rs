@@ -28,7 +28,7 @@ pub const MAX_MEMBERS: usize = 512;
 /// range, or 16,000 ranges. Members remove deleted topics before they add one.
 const MAX_TOPIC_BYTES: usize = 800_000;
 /// The most ranges of one topic.
-pub const MAX_RANGES: u32 = 256;
+pub const MAX_RANGES: u32 = seam_wire::topic::MAX_RANGES;
 /// The longest [`MemberInfo::label`].
 pub const MAX_LABEL_BYTES: usize = 128;
 
@@ -175,6 +175,7 @@ impl Group {
                 topic,
                 offsets,
             }) => self.reset(offset, *force, topic, offsets),
+            Some(GroupEntry::Grow { topic }) => self.grow(topic),
             Some(GroupEntry::Forget { topics }) => {
                 self.forget(&topics.iter().copied().collect());
                 FoldOutcome::Applied

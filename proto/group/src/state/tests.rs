@@ -205,3 +205,26 @@ fn a_coordinator_evicts_a_native_member_only_after_its_session() {
     replay.take(&record(1, &evictions[0])).unwrap();
     assert!(replay.group().unwrap().members().is_empty());
 }
+
+#[test]
+fn added_ranges_get_an_owner_and_start_at_offset_0() {
+    let grow = |id, ranges| GroupEntry::Grow {
+        topic: topic(id, ranges),
+    };
+    let mut group = Group::default();
+    fold(&mut group, &join());
+    let first = group.shares("t")[0];
+    assert_eq!(fold(&mut group, &grow(1, 3)), Applied);
+    let shares = group.shares("t").to_vec();
+    assert_eq!((shares.len(), shares[0]), (3, first));
+    assert_eq!(
+        (shares[2].owner, shares[2].committed),
+        (first.owner, Some(Offset(0)))
+    );
+    for late in [grow(1, 3), grow(1, 2), grow(2, 4)] {
+        assert_eq!(fold(&mut group, &late), Stale);
+    }
+    assert_eq!(fold(&mut group, &grow(1, 257)), Full("ranges in a topic"));
+    let as_in_0_1 = codec::load::<GroupEntry>(&grow(1, 3).encode());
+    assert!(matches!(as_in_0_1, Err(CodecError::Newer { .. })));
+}

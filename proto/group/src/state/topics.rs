@@ -1,8 +1,8 @@
 //! Adds topics to a group's state and removes them.
 
 use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, Share, TopicShares};
-use crate::entry::Subscription;
-use seam_wire::TopicId;
+use crate::entry::{GroupEntry, Subscription};
+use seam_wire::{Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns an upper bound for the bytes that a topic takes in a snapshot.
@@ -58,6 +58,41 @@ impl Group {
             metadata: BTreeMap::new(),
         };
         self.topics.insert(found.topic.clone(), topic);
+    }
+
+    /// Returns the entry that adds the ranges of `topic` which the group lacks. `None` if it lacks
+    /// none, or does not know the topic. Fails with the limit that they would exceed.
+    pub fn growth(&self, topic: &Subscription) -> Result<Option<GroupEntry>, &'static str> {
+        let (old, new) = (self.shares(&topic.topic).len(), topic.ranges as usize);
+        if !self.knows(topic) || new <= old {
+            return Ok(None);
+        }
+        if topic.ranges > MAX_RANGES {
+            return Err("ranges in a topic");
+        }
+        let added = snapshot_bytes(&topic.topic, new) - snapshot_bytes(&topic.topic, old);
+        if added + self.topic_bytes() > MAX_TOPIC_BYTES {
+            return Err("ranges in existing topics");
+        }
+        let topic = topic.clone();
+        Ok(Some(GroupEntry::Grow { topic }))
+    }
+
+    pub(super) fn grow(&mut self, topic: &Subscription) -> FoldOutcome {
+        match self.growth(topic) {
+            Ok(Some(_)) => {}
+            Ok(None) => return FoldOutcome::Stale,
+            Err(what) => return FoldOutcome::Full(what),
+        }
+        let unread = Share {
+            committed: Some(Offset(0)),
+            ..Share::default()
+        };
+        let known = self.topics.get_mut(&topic.topic).expect("it is known");
+        known.shares.resize(topic.ranges as usize, unread);
+        self.generation += 1;
+        self.rebalance(&topic.topic);
+        FoldOutcome::Applied
     }
 
     pub(super) fn forget(&mut self, ids: &BTreeSet<TopicId>) {
