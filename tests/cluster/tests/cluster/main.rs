@@ -35,6 +35,7 @@ mod ready;
 mod recoveries;
 mod repairs;
 mod replay;
+mod reshape;
 mod restarts;
 mod retention;
 mod rig;
