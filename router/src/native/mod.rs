@@ -37,11 +37,12 @@ pub async fn accept_loop(
             }
         };
         let mut streams = quic::IncomingStreams::new(connection.clone(), max_streams);
+        let is_0_1 = !quic::both_greet(&connection);
         let serve_streams = async move {
             while let Some((send, recv, open)) = streams.accept().await {
                 let serving = session.clone();
                 session.tasks().spawn(async move {
-                    serve_stream(&serving, send, recv).await;
+                    serve_stream(&serving, is_0_1, send, recv).await;
                     drop(open);
                 });
             }
@@ -52,7 +53,13 @@ pub async fn accept_loop(
 }
 
 /// Serves one stream to its end. Returns `None` where the client needs no last message from here.
-async fn serve_stream(session: &Session, send: SendStream, recv: RecvStream) -> Option<()> {
+/// `is_0_1` says that the client runs release 0.1.0.
+async fn serve_stream(
+    session: &Session,
+    is_0_1: bool,
+    send: SendStream,
+    recv: RecvStream,
+) -> Option<()> {
     let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
     let mut payload = Bytes::new();
     let first = reader.read::<ToRouter>().await.transpose()?.map(|frame| {
@@ -83,7 +90,7 @@ async fn serve_stream(session: &Session, send: SendStream, recv: RecvStream) -> 
         }) => {
             let name = RangeName::new(topic, topic_id, range_index);
             match session.read(name, from, follow).await {
-                Ok(tail) => tail::serve(tail, &mut writer).await?,
+                Ok(tail) => tail::serve(session, is_0_1, tail, &mut writer).await?,
                 Err(error) => Err(error),
             }
         }

@@ -1,24 +1,33 @@
 //! Writes a tail's records to the client's stream.
 
-use crate::service::{FeedItem, Records, Tail};
+use crate::service::{FeedItem, Records, Session, Tail};
 use seam_transport::stream::FrameWriter;
 use seam_transport::telemetry::OpenSpan;
 use seam_wire::frame::Frame;
 use seam_wire::msg::FromRouter;
-use seam_wire::{RangeId, WireError};
+use seam_wire::{ErrorCode, RangeId, WireError};
 
 /// Writes `TailOpened` and the records to `client`. Returns the `TailEnd` or the error for the
 /// caller to send, or `None` if the client has left.
 pub async fn serve(
+    session: &Session,
+    is_0_1: bool,
     mut tail: Tail<'_>,
     client: &mut FrameWriter,
 ) -> Option<Result<FromRouter, WireError>> {
     let (range, start) = (tail.range(), tail.offset());
     let opened = Frame::new(FromRouter::TailOpened { range, start });
     client.write(&opened.range(range)).await.ok()?;
+    let mut grown = std::pin::pin!(session.until_topic_has_grown(range));
     loop {
         let item = tokio::select! {
             biased;
+            // Neither such a client nor its group would read the added ranges (ADR 61).
+            () = &mut grown, if is_0_1 => {
+                let detail = "the topic has gained ranges, which a client of seamlog 0.1.0 could \
+                              miss; update this client";
+                return Some(Err(WireError::refused(ErrorCode::InvalidArgument, detail)));
+            }
             item = tail.next() => item,
             _ = client.stopped() => return None,
         };

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod client;
+mod growth;
 mod moves;
 mod producers;
 mod readers;

@@ -89,7 +89,7 @@ impl World {
     }
 
     /// Sends one update and waits until the router has applied it.
-    async fn publish(&self, item: MetaItem) {
+    pub async fn publish(&self, item: MetaItem) {
         let version = self.metric("meta_version").await + 1;
         let update = MetaUpdate {
             version,

@@ -31,13 +31,15 @@ pub enum GreetingError {
     Stream(#[from] StreamError),
 }
 
+/// Returns true, because all simulated processes greet.
 #[cfg(feature = "sim")]
-fn both_greet(_: &Connection) -> bool {
+pub fn both_greet(_: &Connection) -> bool {
     true
 }
 
+/// Returns whether both ends of the connection greet. A peer that does not runs release 0.1.0.
 #[cfg(not(feature = "sim"))]
-fn both_greet(connection: &Connection) -> bool {
+pub fn both_greet(connection: &Connection) -> bool {
     let data = connection.handshake_data();
     let data = data.and_then(|any| any.downcast::<quinn::crypto::rustls::HandshakeData>().ok());
     data.is_some_and(|data| data.protocol.as_deref() == Some(crate::tls::ALPN_QUIC_GREETING))

@@ -24,7 +24,7 @@ pub use config::{QuicConfig, QuicConfigError};
 pub use connect::{ConnectError, connect, connect_from_new_sockets, connect_in};
 #[cfg(not(feature = "sim"))]
 pub use endpoint::{EndpointError, client_endpoint, endpoint};
-pub use greeting::{Greeter, GreetingError};
+pub use greeting::{Greeter, GreetingError, both_greet};
 pub use incoming::IncomingStreams;
 #[cfg(not(feature = "sim"))]
 pub use quinn::{Connection, Endpoint, Incoming, RecvStream, SendStream};

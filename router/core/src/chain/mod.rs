@@ -79,6 +79,7 @@ impl Chains {
                     if let Some(topic) = self.topics.get_mut(&added.topic) {
                         topic.config.max_record_bytes = added.max_record_bytes;
                         topic.config.cleanup = added.cleanup;
+                        changes.ranges.extend(&topic.ranges);
                     }
                     self.grown.extend(added.has_grown.then_some(added.topic));
                 }
