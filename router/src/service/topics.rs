@@ -199,7 +199,7 @@ impl Session {
         decoded.map_err(|status| WireError::unknown(ErrorCode::Internal, status.message()))
     }
 
-    async fn until_shown(
+    pub(super) async fn until_shown(
         &self,
         by: Instant,
         is_shown: impl Fn(&Chains) -> bool,

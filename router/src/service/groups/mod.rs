@@ -10,7 +10,6 @@ mod upkeep;
 pub use log::GroupLog;
 
 use super::{RangeName, Session};
-use crate::router::unavailable;
 use fold::FoldedLog;
 use seam_group::kafka::MAX_NAME_BYTES;
 use seam_group::log::{config_like, group_of, is_hashed, topic_of};
@@ -19,12 +18,10 @@ use seam_wire::admin::request::DescribeHeads;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{ErrorCode, RangeId, WireError};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// The time limit of each step: a call to metad, an append, or the wait for the next records.
 const STEP_LIMIT: Duration = Duration::from_secs(5);
-/// How often the router looks for a log that metad has and its watch has not brought yet.
-const WATCH_INTERVAL: Duration = Duration::from_millis(10);
 /// metad deletes a group's log when nobody has written to it for this long.
 const EXPIRE_MS: u64 = 7 * 24 * 3_600_000;
 
@@ -120,15 +117,11 @@ impl Session {
         }
     }
 
-    async fn wait_for_log(&self, topic: &str) -> Result<RangeId, WireError> {
-        let deadline = Instant::now() + STEP_LIMIT;
-        while Instant::now() < deadline {
-            if let Some(range) = self.find_log(topic)? {
-                return Ok(range);
-            }
-            sleep(WATCH_INTERVAL).await;
-        }
-        let detail = format!("metad has not told this router of {topic} yet; try again shortly");
-        Err(unavailable(detail))
+    /// Waits until the watch has brought a log that metad has, and returns its range.
+    async fn wait_for_log(&self, topic: &str) -> Result<RangeId, GroupLogError> {
+        let by = Instant::now() + STEP_LIMIT;
+        self.until_shown(by, |chains| chains.find_topic(topic, None).is_ok())
+            .await?;
+        self.find_log(topic)?.ok_or(GroupLogError::Superseded)
     }
 }
