@@ -103,8 +103,12 @@ impl Session {
 
     fn plain_names_and_hashed_logs(&self) -> (Vec<String>, Vec<RangeId>) {
         let chains = self.router.metadata.read();
-        let plain = chains.topics().filter_map(|topic| group_of(&topic.name));
-        let hashed = chains.topics().filter(|topic| is_hashed(&topic.name));
+        let plain = chains
+            .current_topics()
+            .filter_map(|topic| group_of(&topic.name));
+        let hashed = chains
+            .current_topics()
+            .filter(|topic| is_hashed(&topic.name));
         let ranges = hashed.filter_map(|topic| topic.ranges.first().copied());
         (plain.map(str::to_owned).collect(), ranges.collect())
     }
