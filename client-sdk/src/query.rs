@@ -170,7 +170,10 @@ pub(crate) fn range_counts(
         move |(routers, topic)| async move {
             loop {
                 sleep(GROWTH_INTERVAL).await;
-                let answer = find_at_router(&routers, &topic, ATTEMPT_TIMEOUT).await;
+                // A task asks, because a dial that nobody polls would block all other dials.
+                let (via, name) = (Arc::clone(&routers), topic.clone());
+                let query = async move { find_at_router(&via, &name, ATTEMPT_TIMEOUT).await };
+                let answer = tokio::spawn(query).await.ok()?;
                 match answer {
                     Ok(found) if found.id == id => return Some((found.ranges, (routers, topic))),
                     Ok(found) if found.id > id => return None,
