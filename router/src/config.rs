@@ -137,6 +137,12 @@ impl RouterLimits {
         }
     }
 
+    /// Returns how many large batches the router decompresses at once: as many as an eighth of its
+    /// memory holds, from 1 to 64.
+    pub fn decompress_turns(&self) -> usize {
+        (self.memory_bytes / 8 / self.max_uncompressed_bytes.max(1)).clamp(1, 64)
+    }
+
     /// Returns the settings for the forwarder of one range.
     pub fn forwarder(&self) -> ForwarderSettings {
         ForwarderSettings {

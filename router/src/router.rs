@@ -12,8 +12,8 @@ use seam_transport::clock::Clock;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::{ErrorCode, WireError};
-use std::sync::OnceLock;
 use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, OnceLock};
 use tokio::sync::Semaphore;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -41,6 +41,8 @@ pub struct Router {
     pub tail_permits: Semaphore,
     /// Holds one permit for each further admin call that the router may forward.
     pub admin_turns: Semaphore,
+    /// Holds one permit for each further batch that a blocking thread may decompress.
+    pub decompress_turns: Arc<Semaphore>,
     pub metrics: RouterMetrics,
     pub errors: ErrorMetrics,
     pub topics: TopicLabels,

@@ -149,6 +149,20 @@ impl WireError {
         WireError::refused(ErrorCode::Trimmed { start }, detail)
     }
 
+    /// Creates a primary's error for a batch that does not start at the sequence `expected`. The
+    /// text is part of the protocol, because [`Self::is_unknown_producer`] compares it (ADR 59).
+    #[doc(hidden)]
+    pub fn out_of_sequence(expected: i32) -> Self {
+        let detail = format!("expected producer sequence {expected}; resend from there");
+        WireError::retry(ErrorCode::OutOfSequence, detail)
+    }
+
+    /// Returns true if the primary expected the first batch of a producer's epoch, and got another.
+    #[doc(hidden)]
+    pub fn is_unknown_producer(&self) -> bool {
+        self.code == ErrorCode::OutOfSequence && self.detail == Self::out_of_sequence(0).detail
+    }
+
     /// Creates an error for a request that may have taken effect. It is retryable, because an
     /// idempotent producer cannot write a batch twice.
     #[doc(hidden)]

@@ -45,7 +45,7 @@ fn reads_the_bytes_another_implementation_writes() {
         base_offset: Offset(0),
         length: 105,
         crc: 0xb4a1_62c4,
-        compression: Compression::None,
+        compression: Codec::None,
         last_offset_delta: 2,
         base_timestamp_ms: 1_700_000_000_000,
         max_timestamp_ms: 1_700_000_000_005,
@@ -59,7 +59,7 @@ fn reads_the_bytes_another_implementation_writes() {
     assert_eq!(header.next_sequence(), Some(1));
 
     let lz4 = hex(GOLDEN_LZ4);
-    assert_eq!(check(&lz4).unwrap().compression, Compression::Lz4);
+    assert_eq!(check(&lz4).unwrap().compression, Codec::Lz4);
     let read = records(&lz4).unwrap();
     assert_eq!(read.len(), 3);
     for (i, record) in read.iter().enumerate() {
@@ -152,6 +152,7 @@ fn the_builder_keeps_its_limits_and_stays_usable() {
 fn each_limit_is_inclusive() {
     let batch = hex(GOLDEN);
     let exact = BatchLimits {
+        needs_keys: false,
         max_batch_bytes: batch.len(),
         max_uncompressed_bytes: batch.len() - BATCH_HEADER_LEN,
         max_record_bytes: 19,
@@ -201,7 +202,8 @@ proptest! {
         verify_crc(&batch).unwrap();
         let header = check(&batch).unwrap();
         assert_eq!(header, BatchHeader::parse(&batch).unwrap());
-        assert_eq!((header.compression, header.producer), (spec.compression, spec.producer));
+        assert_eq!(header.compression, Codec::from(spec.compression));
+        assert_eq!(header.producer, spec.producer);
         assert_eq!(header.record_count as usize, spec.records.len());
         assert_eq!(records(&stamped(batch, spec.base_offset).unwrap()), Ok(spec.expected()));
     }

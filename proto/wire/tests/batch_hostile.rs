@@ -4,7 +4,7 @@
 mod common;
 
 use bytes::Bytes;
-use common::{batch_spec, check, repair_crc};
+use common::{batch_spec, check, kafka_sections, repair_crc};
 use proptest::prelude::*;
 use seam_wire::batch::BatchError::{Record as BadRecord, *};
 use seam_wire::batch::*;
@@ -96,11 +96,9 @@ fn each_bad_header_field_has_its_error() {
     assert_eq!(damage(8, (-1i32).to_be_bytes()), Length(-1));
     let too_long = damage(8, i32::MAX.to_be_bytes());
     assert!(matches!(too_long, Truncated { .. }));
-    for (codec, name) in [(1, "gzip"), (2, "snappy"), (4, "zstd"), (5, "unknown")] {
-        assert_eq!(damage(22, [codec]), UnsupportedCompression { codec, name });
+    for codec in 5..8 {
+        assert_eq!(damage(22, [codec]), UnknownCodec(codec));
     }
-    let text = damage(22, [4]).to_string();
-    assert!(text.contains("zstd") && text.contains("use none or lz4"));
     for attributes in (3..16).map(|bit| 1u16 << bit) {
         assert_eq!(damage(21, attributes.to_be_bytes()), Attributes(attributes));
     }
@@ -179,6 +177,46 @@ fn only_one_complete_lz4_frame_of_the_supported_kind_is_accepted() {
     refused(&[&frame[..7], &[1, 0, 0, 0, 0], &frame[7..]].concat());
 }
 
+#[test]
+fn every_form_that_kafka_clients_write_is_read_within_its_limit() {
+    let plain = Bytes::from(three(Compression::None));
+    let section = &plain[BATCH_HEADER_LEN..];
+    for (codec, packed) in kafka_sections(section) {
+        let wrap = |packed: &[u8]| around(packed, 3, codec as u16);
+        let batch = Bytes::from(wrap(&packed));
+        assert_eq!(records(&batch), records(&plain), "{codec}");
+        assert_eq!(verify(&batch, section.len()).unwrap().compression, codec);
+        let error = verify(&batch, section.len() - 1).unwrap_err();
+        assert_eq!(error.code(), ErrorCode::BatchTooLarge, "{codec}");
+        for cut in 0..packed.len() {
+            assert_eq!(error_of(wrap(&packed[..cut])).code(), ErrorCode::BadBatch);
+        }
+        let error = error_of(wrap(&[&packed[..], &[7]].concat()));
+        assert!(matches!(error, Decompress(_)), "{codec}: {error}");
+    }
+}
+
+#[test]
+fn mending_corrects_the_max_timestamp_and_excuses_nothing_else() {
+    let mut limits = BatchLimits::default();
+    let mut unset = tampered(35, &[0xff; 8]);
+    let mended = verify_and_mend(unset.clone().into(), &limits).unwrap();
+    assert_eq!(mended, three(Compression::None));
+    unset[35] = 0;
+    let damaged = verify_and_mend(unset.into(), &limits);
+    assert!(matches!(damaged, Err(Crc { .. })));
+
+    let mut builder = BatchBuilder::default();
+    for key in [None, Some(&b""[..]), None] {
+        builder.push(1, key, None, &[]).unwrap();
+    }
+    // The header of `around` has the max timestamp of other records.
+    let keyless = around(&builder.build().unwrap()[BATCH_HEADER_LEN..], 3, 0);
+    limits.needs_keys = true;
+    let refused = verify_and_mend(keyless.into(), &limits);
+    assert_eq!(refused, Err(MissingKeys(vec![0, 2])));
+}
+
 proptest! {
     #[test]
     fn a_flipped_byte_is_detected_unless_it_lies_outside_the_checksum(
@@ -220,9 +258,9 @@ proptest! {
     /// With a valid checksum and random records, verifying and reading agree.
     #[test]
     fn arbitrary_records_do_not_panic(
-        section in prop::collection::vec(any::<u8>(), 0..200), count in 1i32..5, lz4: bool,
+        section in prop::collection::vec(any::<u8>(), 0..200), count in 1i32..5, codec in 0u16..5,
     ) {
-        let batch = around(&section, count, if lz4 { 3 } else { 0 });
+        let batch = around(&section, count, codec);
         let verified = check(&batch);
         let read = records(&Bytes::from(batch));
         prop_assert_eq!(verified.map(|h| h.record_count as usize), read.map(|r| r.len()));

@@ -83,6 +83,14 @@ fn hostile_bytes_cost_no_more_than_the_bounds() {
     assert_eq!(result.unwrap_err().code(), ErrorCode::BatchTooLarge);
     assert!(peak <= (64 << 20) + DECODER_BLOCKS, "spent {peak}");
 
+    let zeroes = vec![0; 1 << 20];
+    for (codec, bomb) in common::kafka_sections(&zeroes) {
+        let (result, peak) = peak_of(|| codec.decompress(&bomb, 64 << 10));
+        assert_eq!(result.unwrap_err().code(), ErrorCode::BatchTooLarge);
+        assert!(peak <= 256 << 10, "{codec} spent {peak}");
+        assert!(codec.decompress(&bomb, 1 << 20).unwrap() == zeroes);
+    }
+
     // An inflated record count or record length causes no allocation.
     let mut builder = BatchBuilder::default();
     builder.push(0, None, Some(b"v"), &[]).unwrap();

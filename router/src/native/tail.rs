@@ -5,7 +5,7 @@ use seam_transport::stream::FrameWriter;
 use seam_transport::telemetry::OpenSpan;
 use seam_wire::frame::Frame;
 use seam_wire::msg::FromRouter;
-use seam_wire::{ErrorCode, RangeId, WireError};
+use seam_wire::{ErrorCode, RangeId, WireError, batch};
 
 /// Writes `TailOpened` and the records to `client`. Returns the `TailEnd` or the error for the
 /// caller to send, or `None` if the client has left.
@@ -35,6 +35,9 @@ pub async fn serve(
             FeedItem::Records(records) => records,
             FeedItem::End(end) => return Some(end.map(|end| FromRouter::TailEnd { end })),
         };
+        if is_0_1 && let Some(error) = unreadable_for_0_1(&records) {
+            return Some(Err(error));
+        }
         let is_written = tokio::select! {
             biased;
             is_written = write(range, &records, client) => is_written,
@@ -44,6 +47,18 @@ pub async fn serve(
             return None;
         }
     }
+}
+
+/// Returns the error for a batch whose compression release 0.1.0 would report as damage.
+fn unreadable_for_0_1(records: &Records) -> Option<WireError> {
+    let mut headers = batch::headers(&records.payload).flatten();
+    let header = headers.find(|header| !header.compression.is_native())?;
+    let detail = format!(
+        "the batch at offset {} is compressed with {}, which a client of seamlog 0.1.0 cannot \
+         read; update this client",
+        header.base_offset, header.compression
+    );
+    Some(WireError::refused(ErrorCode::InvalidArgument, detail))
 }
 
 /// Returns false if the client has left.

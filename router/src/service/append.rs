@@ -1,12 +1,14 @@
-//! Verifies a client's batches and hands them to their range, which sends the answers.
+//! Hands a client's verified batches to their range, which sends the answers.
 
+use super::verify::{self, VerifiedBatch};
 use super::{RangeName, Session};
 use crate::range::{ActiveRange, AnswerSink};
 use crate::router::Router;
 use bytes::Bytes;
 use router_core::forwarder::{ClientAppend, ClientStream, Input, ProducerSeq};
 use seam_wire::access::Action;
-use seam_wire::{RangeId, TraceContext, WireError, batch};
+use seam_wire::batch::BatchError;
+use seam_wire::{Offset, RangeId, TraceContext, WireError};
 use std::sync::Arc;
 
 impl Session {
@@ -49,8 +51,16 @@ impl Appender {
         self.range.id
     }
 
-    /// Verifies the batch in `payload`, waits for room in the range, and forwards it. The sink gets
-    /// the answer under `seq`, which must rise with each call. A cancelled call appends nothing.
+    /// Returns the first offset that the range keeps, or `None` if it has no segment.
+    pub fn log_start(&self) -> Option<Offset> {
+        self.range.router.metadata.read().earliest(self.range.id)
+    }
+
+    pub fn is_topic_deleted(&self) -> bool {
+        self.range.router.metadata.read().deleted(self.range.id)
+    }
+
+    /// Verifies the native batch in `payload`, and then calls [`Self::forward`].
     ///
     /// # Errors
     /// Refuses an invalid batch. The sink gets no answer for it, and later appends go on.
@@ -60,11 +70,35 @@ impl Appender {
         payload: Bytes,
         trace: Option<TraceContext>,
     ) -> Result<(), WireError> {
+        let batch = verify::verify_native(&self.range, payload);
+        let batch = batch.inspect_err(|error| self.count(error))?;
+        self.forward(seq, batch, None, trace).await;
+        Ok(())
+    }
+
+    /// Verifies a Kafka client's batch for this range. It may have any compression, so the caller
+    /// must have seen format level 3.
+    pub async fn verify_kafka(&self, payload: Bytes) -> Result<VerifiedBatch, BatchError> {
+        let batch = verify::verify_kafka(&self.range, payload).await;
+        batch.inspect_err(|error| self.count(error))
+    }
+
+    fn count(&self, error: &BatchError) {
+        self.range.router.errors.bad_batch(error.code());
+    }
+
+    /// Waits for room in the range, and forwards `batch`. The sink gets the answer under `seq`,
+    /// which must rise with each call. `timeout_ms` may shorten `limits.append_deadline_ms`. A
+    /// cancelled call appends nothing.
+    pub async fn forward(
+        &self,
+        seq: u64,
+        batch: VerifiedBatch,
+        timeout_ms: Option<u64>,
+        trace: Option<TraceContext>,
+    ) {
         let (range, router) = (&self.range, &self.range.router);
-        let producer = batch::verify_with(&payload, &router.limits.batch())
-            .map_err(WireError::from)
-            .inspect_err(|error| router.errors.bad_batch(error.code))?
-            .producer;
+        let VerifiedBatch { payload, producer } = batch;
         let bytes = payload.len() as u64;
         router.metrics.append_bytes.inc_by(bytes);
         range.metrics.topic_append_bytes.inc_by(bytes);
@@ -82,10 +116,11 @@ impl Appender {
             trace,
         };
         range.wait_for_room(&append).await;
-        let timeout_us = router.limits.append_deadline_ms.saturating_mul(1_000);
+        let most_ms = router.limits.append_deadline_ms;
+        let timeout_ms = timeout_ms.map_or(most_ms, |ms| ms.min(most_ms));
+        let timeout_us = timeout_ms.saturating_mul(1_000);
         append.deadline = router.clock.now().after_us(timeout_us);
         range.step(Input::Append(append), None);
-        Ok(())
     }
 
     /// Notes that no append follows. The range drops the sink after the last answer.
@@ -94,7 +129,7 @@ impl Appender {
     }
 
     /// Notes that the client has left, and drops the sink. Forwarded appends may still commit.
-    pub fn abandon(self) {
+    pub fn abandon(&self) {
         let client = self.client;
         self.range.step(Input::ClientGone { client }, None);
     }

@@ -12,6 +12,7 @@ mod groups;
 mod offsets;
 mod read;
 mod topics;
+mod verify;
 
 pub use crate::feeds::{FeedItem, Records};
 pub use crate::range::{Answer, AnswerSink, SinkError};

@@ -73,6 +73,12 @@ impl FakeNode {
         self.end(old)
     }
 
+    /// Adds `batch` to segment `id`, as if another router had appended it.
+    pub fn store(&self, id: u64, batch: Bytes) {
+        self.0
+            .send_modify(|state| assert!(state.store(id, batch).is_some()));
+    }
+
     /// With true the node still stores appends but keeps their acks back. With false it sends them.
     pub fn withhold_acks(&self, withhold: bool) {
         self.0.send_modify(|state| state.withholds_acks = withhold);

@@ -1,9 +1,10 @@
 //! Builds a batch record by record. Its base offset is 0 until the primary assigns one.
 
-use super::compress::{self, Compression};
+use super::compress::{Codec, Compression};
 use super::error::{BatchError, check_limit};
 use super::header::{AT_BASE_TIMESTAMP, AT_MAX_TIMESTAMP, BATCH_HEADER_LEN, ProducerStamp};
 use super::limits::BatchLimits;
+use super::lz4;
 use super::{stamp, varint};
 use crate::field::set_field;
 use bytes::Bytes;
@@ -145,7 +146,7 @@ impl BatchBuilder {
         let mut batch = match self.compression {
             Compression::None => self.bytes,
             Compression::Lz4 => {
-                compress::lz4_into(&self.bytes[BATCH_HEADER_LEN..], vec![0; BATCH_HEADER_LEN])?
+                lz4::compress_into(&self.bytes[BATCH_HEADER_LEN..], vec![0; BATCH_HEADER_LEN])?
             }
         };
         let max_bytes = self.limits.max_batch_bytes.min(i32::MAX as usize);
@@ -155,7 +156,7 @@ impl BatchBuilder {
         set_field(&mut batch, AT_BASE_TIMESTAMP, base_ms.to_be_bytes());
         set_field(&mut batch, AT_MAX_TIMESTAMP, max_ms.to_be_bytes());
         stamp::write_producer(&mut batch, self.producer)?;
-        let attributes = self.compression.codec().into();
+        let attributes = Codec::from(self.compression) as u16;
         stamp::finish_header(&mut batch, attributes, self.record_count as i32);
         Ok(Bytes::from(batch))
     }

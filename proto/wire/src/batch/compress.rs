@@ -1,15 +1,15 @@
-//! Compresses and decompresses the records of a batch. Decompression uses bounded memory.
+//! The compressions of a batch. Seamlog writes LZ4, and reads all of Kafka's with bounded memory.
 
 use super::error::{BatchError, check_limit};
+use super::lz4;
 use crate::choice::{Choice, UnknownWord};
-use crate::field::field;
-use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
-use std::io::{BufRead, Write};
+use std::io::Read;
 use strum::{Display, EnumMessage, EnumString, VariantArray, VariantNames};
+use zstd::zstd_safe::{self, zstd_sys::ZSTD_ErrorCode};
 
-/// How the records of a batch are compressed.
+/// How a producer compresses the records of a batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[derive(Display, EnumMessage, EnumString, VariantArray, VariantNames)]
@@ -27,134 +27,151 @@ impl Choice for Compression {
     const SETTING: &str = "compression";
 }
 
-impl Compression {
-    /// Returns Kafka's codec number: the low three bits of the batch attributes.
-    pub(super) fn codec(self) -> u8 {
-        match self {
-            Compression::None => 0,
-            Compression::Lz4 => 3,
+/// The compression that a batch has. Its number is the low three bits of the batch's attributes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display)]
+#[strum(serialize_all = "lowercase")]
+pub enum Codec {
+    None = 0,
+    Gzip = 1,
+    Snappy = 2,
+    Lz4 = 3,
+    Zstd = 4,
+}
+
+impl From<Compression> for Codec {
+    fn from(compression: Compression) -> Self {
+        match compression {
+            Compression::None => Codec::None,
+            Compression::Lz4 => Codec::Lz4,
+        }
+    }
+}
+
+impl Codec {
+    pub(super) fn from_number(number: u8) -> Result<Self, BatchError> {
+        match number {
+            0 => Ok(Codec::None),
+            1 => Ok(Codec::Gzip),
+            2 => Ok(Codec::Snappy),
+            3 => Ok(Codec::Lz4),
+            4 => Ok(Codec::Zstd),
+            _ => Err(BatchError::UnknownCodec(number)),
         }
     }
 
-    /// Reverses `codec`. Fails with `UnsupportedCompression` for any number but 0 and 3.
-    pub(super) fn from_codec(codec: u8) -> Result<Self, BatchError> {
-        let name = match codec {
-            0 => return Ok(Compression::None),
-            3 => return Ok(Compression::Lz4),
-            1 => "gzip",
-            2 => "snappy",
-            4 => "zstd",
-            _ => "unknown",
+    /// Returns true if native clients may write this codec. Release 0.1.0 reads no other.
+    pub fn is_native(self) -> bool {
+        matches!(self, Codec::None | Codec::Lz4)
+    }
+
+    /// Returns the uncompressed records of `section`, the part of a batch after its header.
+    ///
+    /// # Errors
+    /// Fails with `TooLarge` as soon as they exceed `max_bytes`, and with `Decompress` if `section`
+    /// is damaged, truncated or followed by other bytes.
+    pub fn decompress(self, section: &[u8], max_bytes: usize) -> Result<Cow<'_, [u8]>, BatchError> {
+        let records = match self {
+            Codec::None => {
+                check_limit("bytes of records", section.len(), max_bytes)?;
+                return Ok(Cow::Borrowed(section));
+            }
+            Codec::Gzip => read_gzip(section, max_bytes),
+            Codec::Snappy => read_snappy(section, max_bytes),
+            Codec::Lz4 => lz4::decompress(section, max_bytes),
+            Codec::Zstd => read_zstd(section, max_bytes),
         };
-        Err(BatchError::UnsupportedCompression { codec, name })
+        records.map(Cow::Owned)
+    }
+
+    pub(super) fn error(self, cause: impl std::fmt::Display) -> BatchError {
+        BatchError::Decompress(format!("{self}: {cause}"))
     }
 }
 
-fn lz4_error(cause: impl ToString) -> BatchError {
-    BatchError::Decompress(cause.to_string())
+pub(super) fn check_size(bytes: usize, max_bytes: usize) -> Result<(), BatchError> {
+    check_limit("bytes of decompressed records", bytes, max_bytes)
 }
 
-/// Appends `records` to `out` as one LZ4 frame. The same input gives the same bytes.
-pub(super) fn lz4_into(records: &[u8], out: Vec<u8>) -> Result<Vec<u8>, BatchError> {
-    let block_size = if records.len() <= 64 << 10 {
-        BlockSize::Max64KB
-    } else {
-        BlockSize::Max256KB
-    };
-    // Kafka's reader accepts only independent blocks. The frame needs no content checksum, because
-    // the batch has one.
-    let info = FrameInfo::new()
-        .block_size(block_size)
-        .block_mode(BlockMode::Independent);
-    let mut encoder = FrameEncoder::with_frame_info(info, out);
-    encoder.write_all(records).map_err(lz4_error)?;
-    encoder.finish().map_err(lz4_error)
+/// Reads one or more gzip members.
+fn read_gzip(section: &[u8], max_bytes: usize) -> Result<Vec<u8>, BatchError> {
+    let mut decoder = flate2::bufread::MultiGzDecoder::new(section);
+    let (mut out, mut chunk) = (Vec::new(), [0; 16 << 10]);
+    loop {
+        let len = decoder.read(&mut chunk);
+        let len = len.map_err(|cause| Codec::Gzip.error(cause))?;
+        if len == 0 {
+            return Ok(out);
+        }
+        let size = out.len() + len;
+        check_size(size, max_bytes)?;
+        if size > out.capacity() {
+            // Left to itself, the vector could grow to twice the limit.
+            out.reserve_exact(size.next_power_of_two().min(max_bytes) - out.len());
+        }
+        out.extend_from_slice(&chunk[..len]);
+    }
 }
 
-/// Returns the uncompressed records of `section`, the part of a batch after its header. Fails if
-/// they exceed `max_bytes`. The LZ4 decoder needs two more buffers of up to 4 MiB each.
-pub(super) fn decompress(
+fn read_snappy(section: &[u8], max_bytes: usize) -> Result<Vec<u8>, BatchError> {
+    /// Three compressed bytes give at most 64.
+    const MAX_EXPANSION: usize = 22;
+    let invalid = |cause: snap::Error| Codec::Snappy.error(cause);
+    let mut size = 0usize;
+    for_snappy_blocks(section, |block| {
+        let claimed = snap::raw::decompress_len(block).map_err(invalid)?;
+        if claimed / MAX_EXPANSION > block.len() {
+            return Err(Codec::Snappy.error("a block claims more bytes than it can hold"));
+        }
+        size = size.saturating_add(claimed);
+        check_size(size, max_bytes)
+    })?;
+    let (mut out, mut filled) = (vec![0; size], 0);
+    for_snappy_blocks(section, |block| {
+        let written = snap::raw::Decoder::new().decompress(block, &mut out[filled..]);
+        filled += written.map_err(invalid)?;
+        Ok(())
+    })?;
+    Ok(out)
+}
+
+/// Calls `each` with every raw snappy block. `section` is one such block, or has Java's framing: a
+/// magic, two versions of four bytes, and then blocks that each follow their length.
+fn for_snappy_blocks(
     section: &[u8],
-    compression: Compression,
-    max_bytes: usize,
-) -> Result<Cow<'_, [u8]>, BatchError> {
-    if compression == Compression::None {
-        check_limit("bytes of records", section.len(), max_bytes)?;
-        return Ok(Cow::Borrowed(section));
+    mut each: impl FnMut(&[u8]) -> Result<(), BatchError>,
+) -> Result<(), BatchError> {
+    let Some(framed) = section.strip_prefix(b"\x82SNAPPY\0") else {
+        return each(section);
+    };
+    let truncated = || Codec::Snappy.error("the stream is truncated");
+    let mut rest = framed.get(8..).ok_or_else(truncated)?;
+    while !rest.is_empty() {
+        let (len, after) = rest.split_first_chunk::<4>().ok_or_else(truncated)?;
+        let len = u32::from_be_bytes(*len) as usize;
+        let (block, after) = after.split_at_checked(len).ok_or_else(truncated)?;
+        each(block)?;
+        rest = after;
     }
-    let most = check_one_frame(section).map_err(lz4_error)?;
-    let mut decoder = FrameDecoder::new(section);
-    // Reserve once: growing the buffer would hold two copies for a moment.
-    let mut out = Vec::with_capacity(most.min(max_bytes));
-    loop {
-        let block = decoder.fill_buf().map_err(lz4_error)?;
-        if block.is_empty() {
-            break;
-        }
-        let len = block.len();
-        check_limit("bytes of decompressed records", out.len() + len, max_bytes)?;
-        out.extend_from_slice(block);
-        decoder.consume(len);
-    }
-    // The decoder also stops at an empty block, before the end of the frame.
-    if !decoder.get_ref().is_empty() {
-        return Err(lz4_error("an empty block within the frame"));
-    }
-    Ok(Cow::Owned(out))
+    Ok(())
 }
 
-/// Checks that `section` is exactly one complete LZ4 frame, because the decoder would accept a
-/// frame without its end mark. Returns an upper bound of the decompressed size.
-fn check_one_frame(section: &[u8]) -> Result<usize, &'static str> {
-    const MAGIC: u32 = 0x184D_2204;
-    const TRUNCATED: &str = "the frame is truncated";
-    const UNCOMPRESSED_BIT: u32 = 1 << 31;
-    /// One compressed byte can lengthen a match by at most 255 bytes.
-    const MAX_EXPANSION: usize = 255;
-    if section.len() < 7 {
-        return Err(TRUNCATED);
-    }
-    if u32::from_le_bytes(field(section, 0)) != MAGIC {
-        return Err("not an LZ4 frame");
-    }
-    let [flags, descriptor] = field(section, 4);
-    let independent = flags & 0x20 != 0;
-    let block_sums = flags & 0x10 != 0;
-    let content_size = flags & 0x08 != 0;
-    let content_sum = flags & 0x04 != 0;
-    let dictionary = flags & 0x01 != 0;
-    if dictionary {
-        return Err("frames with a dictionary are not supported");
-    }
-    if !independent {
-        return Err("linked blocks are not supported; compress with independent blocks");
-    }
-    let block_size = match descriptor >> 4 & 0b111 {
-        4 => 64 << 10,
-        5 => 256 << 10,
-        6 => 1 << 20,
-        7 => 4 << 20,
-        _ => return Err("unknown block size"),
+/// Reads one or more zstd frames. The output serves as the window, so a frame cannot make the
+/// decoder allocate one. If the output proves too small, the decoder starts again with more.
+fn read_zstd(section: &[u8], max_bytes: usize) -> Result<Vec<u8>, BatchError> {
+    let mut room = match zstd_safe::get_frame_content_size(section) {
+        Ok(Some(claimed)) => usize::try_from(claimed).unwrap_or(usize::MAX),
+        Ok(None) | Err(_) => section.len().saturating_mul(16).min(max_bytes),
     };
-    let mut most = 0usize;
-    let mut at = 7 + if content_size { 8 } else { 0 };
+    check_size(room, max_bytes)?;
     loop {
-        if section.len() < at + 4 {
-            return Err(TRUNCATED);
+        let mut out: Vec<u8> = Vec::with_capacity(room);
+        let Err(code) = zstd_safe::decompress(&mut out, section) else {
+            return Ok(out);
+        };
+        if !zstd_safe::is_error_kind(code, ZSTD_ErrorCode::ZSTD_error_dstSize_tooSmall) {
+            return Err(Codec::Zstd.error(zstd_safe::get_error_name(code)));
         }
-        let block = u32::from_le_bytes(field(section, at));
-        at += 4;
-        if block == 0 {
-            break;
-        }
-        let block_len = (block & !UNCOMPRESSED_BIT) as usize;
-        most = most.saturating_add(block_len.saturating_mul(MAX_EXPANSION).min(block_size));
-        at += block_len + if block_sums { 4 } else { 0 };
-    }
-    at += if content_sum { 4 } else { 0 };
-    match section.len().cmp(&at) {
-        std::cmp::Ordering::Less => Err(TRUNCATED),
-        std::cmp::Ordering::Equal => Ok(most),
-        std::cmp::Ordering::Greater => Err("bytes follow the frame"),
+        check_size(room + 1, max_bytes)?;
+        room = (room + 1024).saturating_mul(4).min(max_bytes);
     }
 }

@@ -1,5 +1,6 @@
 //! The reasons for rejecting a record batch.
 
+use super::compress::Codec;
 use crate::error::{ErrorCode, WireError};
 use thiserror::Error;
 
@@ -16,8 +17,10 @@ pub enum BatchError {
     Magic(i8),
     #[error("{records} records from offset {base_offset} do not fit into 0..=i64::MAX")]
     Offsets { base_offset: i64, records: u32 },
-    #[error("compression {name} (codec {codec}) is not supported; use none or lz4")]
-    UnsupportedCompression { codec: u8, name: &'static str },
+    #[error("compression codec {0} is unknown; use none or lz4")]
+    UnknownCodec(u8),
+    #[error("only Kafka clients may write the compression {0}; use none or lz4")]
+    NotNative(Codec),
     #[error("unsupported attributes {0:#06x}, such as transaction, control or log-append time")]
     Attributes(u16),
     #[error("record count {record_count} must be positive and last delta {last_offset_delta} + 1")]
@@ -40,8 +43,11 @@ pub enum BatchError {
     TrailingRecordBytes { records: u32, extra: usize },
     #[error("the header's max timestamp is {stored}, but the largest timestamp is {largest}")]
     MaxTimestamp { stored: i64, largest: i64 },
-    /// The LZ4 frame is invalid or unsupported, or the encoder failed.
-    #[error("LZ4: {0}")]
+    /// Holds the positions of the first 1,000 records that have no key, counted from 0.
+    #[error("a record has no key, and the topic's cleanup setting requires one; set a key")]
+    MissingKeys(Vec<u32>),
+    /// The compressed bytes are invalid or unsupported, or the encoder failed.
+    #[error("{0}")]
     Decompress(String),
     /// `what` names the limited quantity, and with it the unit of `actual` and `limit`.
     #[error("{what}: {actual} is above the limit of {limit}; send less or raise the limit")]

@@ -1,6 +1,6 @@
 //! Parses the header of a batch. A valid header proves nothing about the records after it.
 
-use super::compress::Compression;
+use super::compress::Codec;
 use super::error::BatchError;
 use super::gap::{GAP_LEN, check_span};
 use crate::field::field;
@@ -44,7 +44,7 @@ pub struct BatchHeader {
     pub length: u32,
     /// CRC-32C as stored; [`super::verify_crc`] checks it.
     pub crc: u32,
-    pub compression: Compression,
+    pub compression: Codec,
     /// `record_count - 1`, or 0 for a gap entry.
     pub last_offset_delta: u32,
     /// Timestamp of the first record, in milliseconds since the Unix epoch.
@@ -123,6 +123,12 @@ pub fn sequence_after(sequence: i32, records: u32) -> i32 {
     i32::try_from(wrapped).expect("masked to 31 bits")
 }
 
+/// Returns true if sequence `a` comes after `b`. Sequences wrap from `i32::MAX` to 0.
+pub fn is_sequence_after(a: i32, b: i32) -> bool {
+    let ahead = a.wrapping_sub(b) & i32::MAX;
+    ahead != 0 && ahead < 1 << 30
+}
+
 fn check_present(bytes: &[u8], need: usize) -> Result<(), BatchError> {
     let have = bytes.len();
     if have < need {
@@ -142,10 +148,10 @@ fn parse_length(bytes: &[u8]) -> Result<u32, BatchError> {
     Ok(whole)
 }
 
-fn parse_attributes(bytes: &[u8]) -> Result<Compression, BatchError> {
+fn parse_attributes(bytes: &[u8]) -> Result<Codec, BatchError> {
     let attributes = u16::from_be_bytes(field(bytes, AT_ATTRIBUTES));
     let codec = u8::try_from(attributes & COMPRESSION_BITS).expect("three bits");
-    let compression = Compression::from_codec(codec)?;
+    let compression = Codec::from_number(codec)?;
     if attributes & !COMPRESSION_BITS != 0 && attributes != GAP_BIT {
         return Err(BatchError::Attributes(attributes));
     }

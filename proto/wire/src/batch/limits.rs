@@ -22,6 +22,8 @@ pub struct BatchLimits {
     pub max_records: usize,
     /// Number of record headers, over all records of the batch.
     pub max_headers: usize,
+    /// Whether every record must have a key. A builder does not check this.
+    pub needs_keys: bool,
 }
 
 impl Default for BatchLimits {
@@ -32,6 +34,7 @@ impl Default for BatchLimits {
             max_record_bytes: MAX_RECORD_BYTES,
             max_records: 1 << 20,
             max_headers: 1 << 20,
+            needs_keys: false,
         }
     }
 }

@@ -11,7 +11,7 @@
 //! | 12 | arrival | u32 | see [`arrived_by_ms`]; outside the checksum; Kafka's leader epoch |
 //! | 16 | magic | i8 | 2 |
 //! | 17 | crc | u32 | CRC-32C of everything from `attributes` to the end |
-//! | 21 | attributes | i16 | low 3 bits: 0 uncompressed, 3 LZ4; `0x20`: [`gap`] entry; others 0 |
+//! | 21 | attributes | i16 | low 3 bits: the [`Codec`]; `0x20`: [`gap`] entry; others 0 |
 //! | 23 | last offset delta | i32 | record count - 1 |
 //! | 27 | base timestamp | i64 | ms; of the first record |
 //! | 35 | max timestamp | i64 | ms; the largest of all records |
@@ -33,8 +33,8 @@
 //! | value length, value | -1: no value |
 //! | header count | then for each header: key length, UTF-8 key, value length (-1: empty), value |
 //!
-//! These Kafka features are rejected: gzip, snappy, zstd, transactions, control batches from
-//! clients, log-append time, and LZ4 frames with linked blocks.
+//! These Kafka features are rejected: transactions, control batches from clients, log-append time,
+//! and LZ4 frames with linked blocks.
 //!
 //! The router checks each incoming batch completely with [`verify_with`]. segd then needs only
 //! [`BatchHeader::parse`] and [`verify_crc`].
@@ -46,6 +46,7 @@ mod error;
 mod gap;
 mod header;
 mod limits;
+mod lz4;
 mod reader;
 mod split;
 mod stamp;
@@ -53,13 +54,13 @@ mod varint;
 
 pub use arrival::{arrived_by_ms, with_arrival};
 pub use builder::BatchBuilder;
-pub use compress::Compression;
+pub use compress::{Codec, Compression};
 pub use error::BatchError;
 pub use gap::{GAP_LEN, LOSS_GAP, gap};
-pub use header::{BATCH_HEADER_LEN, BatchHeader, ProducerStamp, sequence_after};
+pub use header::{BATCH_HEADER_LEN, BatchHeader, ProducerStamp, is_sequence_after, sequence_after};
 pub use limits::{
     BatchLimits, MAX_BATCH_BYTES, MAX_RECORD_BYTES, MAX_UNCOMPRESSED_BYTES, MAX_VALUE_BYTES,
 };
-pub use reader::{DecodedRecord, records, verify, verify_crc, verify_with};
+pub use reader::{DecodedRecord, records, verify, verify_and_mend, verify_crc, verify_with};
 pub use split::{headers, split};
 pub use stamp::{stamp_base_offset, stamp_producer, stamped};

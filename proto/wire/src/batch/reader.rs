@@ -1,13 +1,16 @@
 //! Verifies and decodes the records of a batch. Each limit is checked before memory is allocated.
 
-use super::compress;
 use super::error::{BatchError, check_limit};
 use super::header::{AT_ATTRIBUTES, BATCH_HEADER_LEN, BatchHeader};
 use super::limits::BatchLimits;
+use super::stamp::with_max_timestamp;
 use super::varint::{take_i32, take_i64};
 use crate::Offset;
 use bytes::Bytes;
 use std::borrow::Cow;
+
+/// The most records that [`BatchError::MissingKeys`] names.
+const MAX_NAMED_RECORDS: usize = 1_000;
 
 /// A record as a consumer sees it. Key, value and header contents share the batch's memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +46,16 @@ pub fn verify_with(batch: &[u8], limits: &BatchLimits) -> Result<BatchHeader, Ba
     let (header, section) = unpack(batch, limits)?;
     walk(&section, &header, limits, |_, _| ())?;
     Ok(header)
+}
+
+/// Like [`verify_with`], but corrects a wrong max timestamp, which some Kafka clients leave unset.
+/// Returns the batch to store.
+pub fn verify_and_mend(batch: Bytes, limits: &BatchLimits) -> Result<Bytes, BatchError> {
+    match verify_with(&batch, limits) {
+        Ok(_) => Ok(batch),
+        Err(BatchError::MaxTimestamp { largest, .. }) => Ok(with_max_timestamp(batch, largest)),
+        Err(error) => Err(error),
+    }
 }
 
 /// Verifies and decodes exactly one batch, and rejects a gap entry. Applies the default limits,
@@ -105,7 +118,9 @@ fn unpack<'b>(
     let count = header.record_count as usize;
     check_limit("records of the batch", count, limits.max_records)?;
     let section = &batch[BATCH_HEADER_LEN..];
-    let section = compress::decompress(section, header.compression, limits.max_uncompressed_bytes)?;
+    let section = header
+        .compression
+        .decompress(section, limits.max_uncompressed_bytes)?;
     Ok((header, section))
 }
 
@@ -131,6 +146,7 @@ fn walk<'s>(
     let mut record_headers = Vec::new();
     let mut headers_left = limits.max_headers;
     let mut largest = i64::MIN;
+    let mut keyless = Vec::new();
     for index in 0..header.record_count {
         let before = section.len();
         let missing = BatchError::record(index, "is missing or truncated");
@@ -141,6 +157,9 @@ fn walk<'s>(
         let raw = read_record(body, index, header, headers_left, &mut record_headers)?;
         headers_left -= record_headers.len();
         largest = largest.max(raw.timestamp_ms);
+        if limits.needs_keys && raw.key.is_none() && keyless.len() < MAX_NAMED_RECORDS {
+            keyless.push(index);
+        }
         each(raw, &record_headers);
     }
     if !section.is_empty() {
@@ -149,6 +168,10 @@ fn walk<'s>(
             extra: section.len(),
         });
     }
+    if !keyless.is_empty() {
+        return Err(BatchError::MissingKeys(keyless));
+    }
+    // This check must come last: `verify_and_mend` accepts a batch that fails it.
     let stored = header.max_timestamp_ms;
     if largest != stored {
         return Err(BatchError::MaxTimestamp { stored, largest });

@@ -33,6 +33,14 @@ pub fn stamp_producer(batch: &mut [u8], producer: ProducerStamp) -> Result<(), B
     Ok(())
 }
 
+/// Sets the max timestamp of exactly one batch, and its checksum. Copies bytes that are shared.
+pub(super) fn with_max_timestamp(batch: Bytes, unix_ms: i64) -> Bytes {
+    let mut own = BytesMut::from(batch);
+    set_field(&mut own, AT_MAX_TIMESTAMP, unix_ms.to_be_bytes());
+    write_crc(&mut own);
+    own.freeze()
+}
+
 /// Writes the producer fields, all -1 for `None`. Does not update the checksum. Fails without
 /// writing if a field is out of range.
 pub(super) fn write_producer(

@@ -102,3 +102,38 @@ pub fn repair_crc(batch: &mut [u8]) {
     let crc = crc32c::crc32c(&batch[21..]);
     batch[17..21].copy_from_slice(&crc.to_be_bytes());
 }
+
+/// Compresses `plain` in each form of gzip, snappy and zstd that Kafka clients write.
+pub fn kafka_sections(plain: &[u8]) -> Vec<(Codec, Vec<u8>)> {
+    use std::io::Write;
+    let gzip = |part: &[u8]| {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(part).unwrap();
+        encoder.finish().unwrap()
+    };
+    let snappy = |part: &[u8]| snap::raw::Encoder::new().compress_vec(part).unwrap();
+    let sized = |part: &[u8]| zstd::bulk::compress(part, 1).unwrap();
+    let halves: [&[u8]; 2] = plain.split_at(plain.len() / 2).into();
+
+    let mut java = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01".to_vec();
+    for block in halves.map(snappy) {
+        java.extend((block.len() as u32).to_be_bytes());
+        java.extend(block);
+    }
+    let mut encoder = zstd::Encoder::new(Vec::new(), 1).unwrap();
+    encoder.include_contentsize(false).unwrap();
+    encoder.write_all(plain).unwrap();
+    let streamed = encoder.finish().unwrap();
+    let mut huge_window = streamed.clone();
+    huge_window[5] = 20 << 3; // The frame asks for 1 GiB.
+    vec![
+        (Codec::Gzip, gzip(plain)),
+        (Codec::Gzip, halves.map(gzip).concat()),
+        (Codec::Snappy, snappy(plain)),
+        (Codec::Snappy, java),
+        (Codec::Zstd, sized(plain)),
+        (Codec::Zstd, halves.map(sized).concat()),
+        (Codec::Zstd, streamed),
+        (Codec::Zstd, huge_window),
+    ]
+}

@@ -1,6 +1,7 @@
 //! Decides whether the forwarder queues a client's append or refuses it.
 
 use super::{ClientAppend, Context, ProducerSeq, RangeForwarder};
+use seam_wire::batch::is_sequence_after;
 use seam_wire::{ErrorCode, WireError};
 
 /// Remembers that a client's batch was refused as `Overloaded`.
@@ -36,7 +37,7 @@ impl RangeForwarder {
         let both = self.refused.get(&append.client).zip(append.producer);
         both.is_some_and(|(refusal, this)| {
             (refusal.first.id, refusal.first.epoch) == (this.id, this.epoch)
-                && is_after(this.base_sequence, refusal.last_sequence)
+                && is_sequence_after(this.base_sequence, refusal.last_sequence)
         })
     }
 
@@ -74,10 +75,4 @@ impl RangeForwarder {
         self.counters.overloaded += 1;
         self.fail(cx, &append, WireError::retry(ErrorCode::Overloaded, detail));
     }
-}
-
-/// Returns true if sequence `a` comes after `b`. Sequences wrap from `i32::MAX` to 0.
-fn is_after(a: i32, b: i32) -> bool {
-    let ahead = a.wrapping_sub(b) & i32::MAX;
-    ahead != 0 && ahead < 1 << 30
 }

@@ -92,8 +92,7 @@ impl Writer {
             }
             Some(Verdict::OutOfSequence { expected }) => {
                 cx.count(Counter::OutOfSequence);
-                let detail = format!("expected producer sequence {expected}; resend from there");
-                WireError::retry(ErrorCode::OutOfSequence, detail)
+                WireError::out_of_sequence(expected)
             }
         };
         cx.reply(stream, FromSegd::AppendError { seq, error }, None);

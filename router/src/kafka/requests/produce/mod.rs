@@ -1,0 +1,203 @@
+//! Answers Produce in two steps. The connection first hands all batches of a request to their
+//! ranges, in the order of its requests. It can then read on while the acks come.
+
+mod partition;
+
+use crate::service::{RangeName, Session};
+use kafka_core::produce::{Failure, Resend};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::produce_request::PartitionProduceData;
+use kafka_protocol::messages::produce_response::{
+    BatchIndexAndErrorMessage, PartitionProduceResponse, TopicProduceResponse,
+};
+use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TopicName};
+use kafka_protocol::protocol::StrBytes;
+use partition::{Ack, Acks, Partition};
+use seam_wire::RangeId;
+use seam_wire::batch::BatchHeader;
+use seam_wire::topic::{MAX_NAME_LEN, is_internal};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// The most faulty records that one answer names. A small compressed batch can hold very many.
+const MAX_RECORD_ERRORS: usize = 10_000;
+
+/// The partitions that one connection has written to.
+#[derive(Default)]
+pub struct Producing {
+    partitions: HashMap<RangeId, Arc<Partition>>,
+    /// Remembers a producer whose first batch found no partition. The router may learn of the
+    /// partition before the batches behind that one arrive.
+    too_early: Resend,
+}
+
+/// A request whose batches are forwarded or refused.
+pub struct Produced {
+    topics: Vec<(TopicName, Vec<SentBatch>)>,
+}
+
+struct SentBatch {
+    index: i32,
+    partition: Option<Arc<Partition>>,
+    ack: Result<Ack, Failure>,
+}
+
+impl SentBatch {
+    fn refused(index: i32, failure: Failure) -> Self {
+        SentBatch {
+            index,
+            partition: None,
+            ack: Err(failure),
+        }
+    }
+}
+
+impl Producing {
+    /// Verifies and forwards every batch. Waits for room in the ranges, but for no ack.
+    pub async fn send(&mut self, session: &Session, request: ProduceRequest) -> Produced {
+        let acks = admit(session, &request);
+        let mut record_errors_left = MAX_RECORD_ERRORS;
+        let mut topics = Vec::with_capacity(request.topic_data.len());
+        for topic in request.topic_data {
+            let mut batches = Vec::with_capacity(topic.partition_data.len());
+            for data in topic.partition_data {
+                let mut sent = match &acks {
+                    Ok(acks) => {
+                        self.send_batch(session, topic.name.as_str(), data, *acks)
+                            .await
+                    }
+                    Err(failure) => SentBatch::refused(data.index, failure.clone()),
+                };
+                if let Err(Failure { records, .. }) = &mut sent.ack {
+                    records.truncate(record_errors_left);
+                    records.shrink_to_fit();
+                    record_errors_left -= records.len();
+                }
+                batches.push(sent);
+                tokio::task::coop::consume_budget().await;
+            }
+            topics.push((topic.name, batches));
+        }
+        Produced { topics }
+    }
+
+    async fn send_batch(
+        &mut self,
+        session: &Session,
+        topic: &str,
+        data: PartitionProduceData,
+        acks: Acks,
+    ) -> SentBatch {
+        let (index, batch) = (data.index, data.records.unwrap_or_default());
+        let header = BatchHeader::parse(&batch).ok();
+        let producer = header.and_then(|header| header.producer);
+        match self.partition(session, topic, index) {
+            Ok(partition) => {
+                let ack = partition.send(batch, producer, acks).await;
+                SentBatch {
+                    index,
+                    partition: Some(partition),
+                    ack,
+                }
+            }
+            Err(error) => {
+                // A message would repeat the topic's name for each partition.
+                let mut failure = Failure::new(error, "");
+                if let Some(first @ (_, _, 0)) = producer {
+                    self.too_early.failed(first, &mut failure);
+                }
+                SentBatch::refused(index, failure)
+            }
+        }
+    }
+
+    /// Looks the partition up for each batch, because its topic may have been created again.
+    fn partition(
+        &mut self,
+        session: &Session,
+        topic: &str,
+        index: i32,
+    ) -> Result<Arc<Partition>, ResponseError> {
+        if index < 0 || topic.len() > MAX_NAME_LEN || is_internal(topic) {
+            return Err(ResponseError::UnknownTopicOrPartition);
+        }
+        let range = session.writable(RangeName::new(topic.to_owned(), None, index as u32));
+        let range = range.map_err(|cause| Failure::from(cause).error)?;
+        let (id, known) = (range.id(), &mut self.partitions);
+        if let Some(partition) = known.get(&id) {
+            return Ok(partition.clone());
+        }
+        // Sweep only before the table grows, so that opening many partitions takes linear time.
+        if known.len() == known.capacity() {
+            known.retain(|_, partition| !partition.appender.is_topic_deleted());
+        }
+        let partition = Partition::open(range, self.too_early);
+        known.insert(id, partition.clone());
+        Ok(partition)
+    }
+}
+
+/// Checks what concerns all batches of a request.
+fn admit(session: &Session, request: &ProduceRequest) -> Result<Acks, Failure> {
+    let transaction = request.transactional_id.as_ref();
+    if transaction.is_some_and(|id| !id.is_empty()) {
+        let error = ResponseError::TransactionalIdAuthorizationFailed;
+        return Err(Failure::new(error, "transactions are not supported yet"));
+    }
+    let timeout_ms = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0);
+    match request.acks {
+        // This client would not resend a batch, so even a stopping router takes it.
+        0 => Ok(Acks::None),
+        -1 | 1 if session.stop().is_cancelled() => Err(Failure::new(
+            ResponseError::NotLeaderOrFollower,
+            "this router stops",
+        )),
+        -1 | 1 => Ok(Acks::Quorum { timeout_ms }),
+        _ => Err(Failure::new(
+            ResponseError::InvalidRequiredAcks,
+            "set acks to all, 1 or 0",
+        )),
+    }
+}
+
+impl Produced {
+    /// Waits until every batch is committed or has failed.
+    pub async fn response(self) -> ProduceResponse {
+        let mut topics = Vec::with_capacity(self.topics.len());
+        for (name, batches) in self.topics {
+            let mut topic = TopicProduceResponse::default().with_name(name);
+            for batch in batches {
+                topic.partition_responses.push(respond(batch).await);
+            }
+            topics.push(topic);
+        }
+        ProduceResponse::default().with_responses(topics)
+    }
+}
+
+async fn respond(batch: SentBatch) -> PartitionProduceResponse {
+    let outcome = match batch.ack {
+        Ok(ack) => ack.wait().await,
+        Err(failure) => Err(failure),
+    };
+    // A failure needs the log start too: without it, Java retries UNKNOWN_PRODUCER_ID in vain.
+    let start = batch.partition.and_then(|known| known.appender.log_start());
+    let response = PartitionProduceResponse::default()
+        .with_index(batch.index)
+        .with_log_start_offset(start.map_or(-1, |start| start.0 as i64));
+    let failure = match outcome {
+        Ok(offset) => return response.with_base_offset(offset.0 as i64),
+        Err(failure) => failure,
+    };
+    let records = failure.records.into_iter().map(|(index, fault)| {
+        BatchIndexAndErrorMessage::default()
+            .with_batch_index(index as i32)
+            .with_batch_index_error_message(Some(StrBytes::from_static_str(fault)))
+    });
+    let message = StrBytes::from_string(failure.message);
+    response
+        .with_error_code(failure.error.code())
+        .with_base_offset(-1)
+        .with_record_errors(records.collect())
+        .with_error_message((!message.is_empty()).then_some(message))
+}

@@ -1,0 +1,130 @@
+//! One connection's appends to one partition. It pairs each batch with the range's answer.
+
+use crate::service::{Answer, AnswerSink, Appender, SinkError, WritableRange};
+use bytes::Bytes;
+use kafka_core::produce::{Failure, Resend};
+use kafka_protocol::ResponseError;
+use parking_lot::Mutex;
+use seam_wire::Offset;
+use seam_wire::batch::ProducerStamp;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+/// The offset of a batch's first record, or why it has none.
+pub type Outcome = Result<Offset, Failure>;
+
+/// How a client waits for its batches.
+#[derive(Clone, Copy)]
+pub enum Acks {
+    /// The client expects no answer, and may leave at once.
+    None,
+    /// Without a timeout, the router's own deadline applies.
+    Quorum { timeout_ms: Option<u64> },
+}
+
+pub struct Partition {
+    pub appender: Appender,
+    /// The range takes this lock under its own, so never call the range while holding it.
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+struct State {
+    last_seq: u64,
+    unanswered: BTreeMap<u64, (Option<ProducerStamp>, oneshot::Sender<Outcome>)>,
+    resend: Resend,
+    /// True after a batch with [`Acks::None`], which must reach the log even if its client leaves.
+    outlives_client: bool,
+}
+
+impl State {
+    fn fail(&mut self, producer: Option<ProducerStamp>, mut failure: Failure) -> Failure {
+        if let Some(batch) = producer {
+            self.resend.failed(batch, &mut failure);
+        }
+        failure
+    }
+}
+
+struct Sink(Arc<Mutex<State>>);
+
+impl AnswerSink for Sink {
+    fn try_send(&self, answer: Answer) -> Result<(), SinkError> {
+        let state = &mut *self.0.lock();
+        if let Some((producer, request)) = state.unanswered.remove(&answer.seq) {
+            if let (Some(batch), Ok(_)) = (producer, &answer.result) {
+                state.resend.acked(batch);
+            }
+            let fail = |error| state.fail(producer, Failure::from(error));
+            let _ = request.send(answer.result.map_err(fail));
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Sink {
+    /// Wakes the requests that wait for a range which the router has closed.
+    fn drop(&mut self) {
+        self.0.lock().unanswered.clear();
+    }
+}
+
+impl Partition {
+    pub fn open(range: WritableRange<'_>, resend: Resend) -> Arc<Self> {
+        let state = Arc::new(Mutex::new(State {
+            resend,
+            ..State::default()
+        }));
+        let appender = range.open(Box::new(Sink(state.clone())));
+        Arc::new(Partition { appender, state })
+    }
+
+    /// Verifies `batch`, whose header names `producer`, and hands it to the range.
+    pub async fn send(
+        &self,
+        batch: Bytes,
+        producer: Option<ProducerStamp>,
+        acks: Acks,
+    ) -> Result<Ack, Failure> {
+        let verified = self.appender.verify_kafka(batch).await;
+        let batch = verified.map_err(|error| self.state.lock().fail(producer, error.into()))?;
+        let (request, ack) = oneshot::channel();
+        let seq = {
+            let state = &mut *self.state.lock();
+            state.outlives_client |= matches!(acks, Acks::None);
+            state.last_seq += 1;
+            state.unanswered.insert(state.last_seq, (producer, request));
+            state.last_seq
+        };
+        let timeout_ms = match acks {
+            Acks::None => None,
+            Acks::Quorum { timeout_ms } => timeout_ms,
+        };
+        self.appender.forward(seq, batch, timeout_ms, None).await;
+        Ok(Ack(ack))
+    }
+}
+
+impl Drop for Partition {
+    fn drop(&mut self) {
+        let outlives_client = self.state.lock().outlives_client;
+        if outlives_client {
+            self.appender.finish();
+        } else {
+            self.appender.abandon();
+        }
+    }
+}
+
+/// The answer to a forwarded batch. Its [`Partition`] must live until it has come.
+pub struct Ack(oneshot::Receiver<Outcome>);
+
+impl Ack {
+    pub async fn wait(self) -> Outcome {
+        self.0.await.unwrap_or_else(|_| {
+            let error = ResponseError::NotEnoughReplicasAfterAppend;
+            Err(Failure::new(error, "the router stopped before the ack"))
+        })
+    }
+}

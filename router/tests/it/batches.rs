@@ -1,0 +1,66 @@
+//! Tests which batches native clients may write, and which ones release 0.1.0 is sent.
+
+use crate::client::batch;
+use crate::world::World;
+use bytes::Bytes;
+use seam_wire::batch::{BATCH_HEADER_LEN, Codec};
+use seam_wire::meta::{MetaItem, TopicAdditions};
+use seam_wire::topic::Cleanup;
+use seam_wire::{ErrorCode, TopicId};
+
+/// Compresses an uncompressed batch with zstd.
+pub fn with_zstd(plain: &[u8]) -> Bytes {
+    let (header, records) = plain.split_at(BATCH_HEADER_LEN);
+    let mut batch = header.to_vec();
+    batch.extend(zstd::bulk::compress(records, 1).unwrap());
+    let length = batch.len() as u32 - 12;
+    batch[8..12].copy_from_slice(&length.to_be_bytes());
+    batch[22] = Codec::Zstd as u8;
+    let crc = crc32c::crc32c(&batch[21..]);
+    batch[17..21].copy_from_slice(&crc.to_be_bytes());
+    batch.into()
+}
+
+/// Changes the settings of the topic `t`.
+pub async fn configure(world: &World, max_record_bytes: u32, cleanup: Cleanup) {
+    let additions = TopicAdditions {
+        topic: TopicId(1),
+        max_record_bytes,
+        cleanup,
+        has_grown: false,
+    };
+    world.publish(MetaItem::Additions(additions)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_open_stream_follows_the_settings_of_its_topic() {
+    let world = World::start(|_| {}).await;
+    let mut producer = world.producer().await;
+    configure(&world, 100, Cleanup::Delete).await;
+    assert_eq!(producer.commit(0, batch(3, 80, None)).await, 0);
+    producer.append(1, batch(1, 100, None)).await;
+    let error = producer.expect_append_error(1).await;
+    assert_eq!(error.code, ErrorCode::BatchTooLarge);
+
+    configure(&world, 2 << 20, Cleanup::Delete).await;
+    assert_eq!(producer.commit(2, batch(1, 100, None)).await, 3);
+    configure(&world, 100, Cleanup::Compact).await;
+    producer.append(3, batch(1, 1, None)).await;
+    let error = producer.expect_append_error(3).await;
+    assert!(error.detail.contains("set a key"), "{error}");
+}
+
+/// The test's client does not greet, like release 0.1.0.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_client_neither_writes_nor_is_sent_zstd() {
+    let world = World::start(|_| {}).await;
+    let (mut producer, mut tail) = (world.producer().await, world.follower().await);
+    let compressed = with_zstd(&batch(2, 10, None));
+    producer.append(0, compressed.clone()).await;
+    let error = producer.expect_append_error(0).await;
+    assert!(error.detail.contains("use none or lz4"), "{error}");
+
+    world.node.store(1, compressed);
+    let error = tail.expect_error().await;
+    assert!(!error.retryable && error.detail.contains("update"));
+}
