@@ -214,6 +214,9 @@ impl ActiveRange {
             }
             Effect::FailClient { client, seq, error } => {
                 self.metrics.topic_append_failures.inc();
+                if error.is_unknown_producer() {
+                    self.router.metrics.unknown_producers.inc();
+                }
                 (client, seq, Err(error))
             }
         };
