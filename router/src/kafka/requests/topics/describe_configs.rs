@@ -1,0 +1,84 @@
+//! Answers `DescribeConfigs` for topics and for this broker, from the router's own metadata.
+
+use super::{BROKER_RESOURCE, Refusal, TOPIC_RESOURCE, distinct, find, status};
+use crate::kafka::requests::Context;
+use crate::kafka::requests::metadata::default_topic;
+use kafka_core::configs::{self, Entry, Source};
+use kafka_protocol::ResponseError::InvalidRequest;
+use kafka_protocol::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
+};
+use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+use kafka_protocol::protocol::StrBytes;
+
+pub async fn serve(cx: &Context, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+    let with_synonyms = request.include_synonyms;
+    // A repeated resource is answered once, so that a small request cannot cause a huge answer.
+    let resources = distinct(request.resources, |it| {
+        (it.resource_type, it.resource_name.clone())
+    });
+    let results = resources.into_iter().map(|named| {
+        let resource = named.item;
+        let found = entries(cx, resource.resource_type, &resource.resource_name);
+        let (code, message) = status(&found);
+        let (mut found, keys) = (found.unwrap_or_default(), resource.configuration_keys);
+        if let Some(keys) = keys.filter(|keys| !keys.is_empty() && !named.is_repeated) {
+            found.retain(|entry| keys.iter().any(|key| key.as_str() == entry.key));
+        }
+        let described = found.into_iter().map(|it| describe(it, with_synonyms));
+        DescribeConfigsResult::default()
+            .with_error_code(code)
+            .with_error_message(message)
+            .with_resource_type(resource.resource_type)
+            .with_resource_name(resource.resource_name)
+            .with_configs(described.collect())
+    });
+    DescribeConfigsResponse::default().with_results(results.collect())
+}
+
+fn entries(cx: &Context, kind: i8, name: &str) -> Result<Vec<Entry>, Refusal> {
+    let (session, kafka) = (&cx.session, &cx.config);
+    let brokers = session.brokers();
+    let own = brokers.own();
+    match kind {
+        TOPIC_RESOURCE => Ok(configs::of_topic(&find(session, name)?.config)),
+        // The empty name asks for what clients have set for all brokers.
+        BROKER_RESOURCE if name.is_empty() => Ok(Vec::new()),
+        BROKER_RESOURCE if name == own.id.to_string() => {
+            let protocol = if kafka.tls.is_some() {
+                "SSL"
+            } else {
+                "PLAINTEXT"
+            };
+            let listener = format!("{protocol}://{}", own.kafka_addr());
+            let topic = default_topic(session, kafka);
+            Ok(configs::of_broker(
+                own.id,
+                listener,
+                kafka.auto_create,
+                &topic,
+            ))
+        }
+        _ => {
+            let why = "a broker describes only topics and itself";
+            Err(Refusal::new(InvalidRequest, why))
+        }
+    }
+}
+
+/// The only synonym of a setting is the setting itself.
+fn describe(entry: Entry, with_synonyms: bool) -> DescribeConfigsResourceResult {
+    let value = Some(StrBytes::from(entry.value));
+    let synonym = DescribeConfigsSynonym::default()
+        .with_name(entry.key.into())
+        .with_value(value.clone())
+        .with_source(entry.source as i8);
+    DescribeConfigsResourceResult::default()
+        .with_name(entry.key.into())
+        .with_value(value)
+        .with_read_only(entry.source == Source::Broker)
+        .with_config_source(entry.source as i8)
+        .with_config_type(entry.value_type as i8)
+        .with_synonyms(Vec::from_iter(with_synonyms.then_some(synonym)))
+        .with_documentation(None)
+}

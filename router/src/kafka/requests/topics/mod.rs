@@ -1,0 +1,132 @@
+//! The requests that change topics or show their settings, and what they share (ADR 61).
+//!
+//! Each topic of a request succeeds or fails alone.
+
+pub mod alter_configs;
+pub mod create;
+pub mod create_partitions;
+pub mod delete;
+pub mod delete_records;
+pub mod describe_configs;
+
+use crate::service::Session;
+use kafka_protocol::ResponseError;
+use kafka_protocol::protocol::StrBytes;
+use seam_wire::meta::TopicView;
+use seam_wire::topic::validate_user_name;
+use seam_wire::{ErrorCode, WireError};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The router works on this many topics of a request at a time.
+const TOPICS_AT_ONCE: usize = 16;
+/// The time for a request that names none. Clients wait 30 s by default.
+const DEFAULT_TIMEOUT_MS: i32 = 25_000;
+const MAX_TIMEOUT_MS: i32 = 60_000;
+/// Kafka's numbers for the kinds of resources that have settings.
+const TOPIC_RESOURCE: i8 = 2;
+const BROKER_RESOURCE: i8 = 4;
+
+/// Why one topic of a request failed, with the text for the client.
+struct Refusal(ResponseError, StrBytes);
+
+impl Refusal {
+    fn new(error: ResponseError, why: impl Into<StrBytes>) -> Self {
+        Refusal(error, why.into())
+    }
+
+    /// Converts an error of the service. `invalid` stands for a wrong argument in this request.
+    fn of(error: WireError, invalid: ResponseError) -> Self {
+        use ResponseError as Kafka;
+        let known = [
+            (ErrorCode::InvalidArgument, invalid),
+            (ErrorCode::AlreadyExists, Kafka::TopicAlreadyExists),
+            (ErrorCode::UnknownTopic, Kafka::UnknownTopicOrPartition),
+            (ErrorCode::UnknownRange, Kafka::UnknownTopicOrPartition),
+            (ErrorCode::TopicDeleted, Kafka::UnknownTopicOrPartition),
+            (ErrorCode::OffsetOutOfRange, Kafka::OffsetOutOfRange),
+            (ErrorCode::NotAuthorized, Kafka::TopicAuthorizationFailed),
+            (ErrorCode::Internal, Kafka::UnknownServerError),
+        ];
+        // In all other cases metad or the nodes could not do it in time.
+        let found = known.into_iter().find(|(code, _)| *code == error.code);
+        Refusal::new(
+            found.map_or(Kafka::RequestTimedOut, |it| it.1),
+            error.detail,
+        )
+    }
+}
+
+/// Returns the error code and the message of an answer.
+fn status<T>(result: &Result<T, Refusal>) -> (i16, Option<StrBytes>) {
+    match result {
+        Ok(_) => (0, None),
+        Err(Refusal(error, why)) => (error.code(), Some(why.clone())),
+    }
+}
+
+/// The end of the time for all topics of a request.
+#[derive(Clone, Copy)]
+struct Deadline(Instant);
+
+impl Deadline {
+    /// A client that asks not to wait, with 0 or less, gets the outcome all the same.
+    fn after(timeout_ms: i32) -> Self {
+        let ms = if timeout_ms > 0 {
+            timeout_ms.min(MAX_TIMEOUT_MS)
+        } else {
+            DEFAULT_TIMEOUT_MS
+        };
+        Deadline(Instant::now() + Duration::from_millis(ms as u64))
+    }
+
+    fn left(self) -> Duration {
+        self.0.saturating_duration_since(Instant::now())
+    }
+}
+
+/// An item of a request, which the answer names once.
+struct Named<T> {
+    item: T,
+    is_repeated: bool,
+}
+
+impl<T> Named<T> {
+    /// Returns the item, unless the request names it several times and so may contradict itself.
+    fn once(&self) -> Result<&T, Refusal> {
+        if self.is_repeated {
+            let why = "the request names this more than once";
+            return Err(Refusal::new(ResponseError::InvalidRequest, why));
+        }
+        Ok(&self.item)
+    }
+}
+
+/// Returns the first of the `items` with each key, in their order.
+fn distinct<T, K: Ord>(items: Vec<T>, key: impl Fn(&T) -> K) -> Vec<Named<T>> {
+    let (mut places, mut named) = (BTreeMap::new(), Vec::<Named<T>>::new());
+    for item in items {
+        let place: usize = *places.entry(key(&item)).or_insert(named.len());
+        match named.get_mut(place) {
+            Some(first) => first.is_repeated = true,
+            None => named.push(Named {
+                item,
+                is_repeated: false,
+            }),
+        }
+    }
+    named
+}
+
+/// Fails for a name that no topic of a Kafka client can have, such as that of a group's log.
+fn require_visible(name: &str) -> Result<(), Refusal> {
+    let unknown = ResponseError::UnknownTopicOrPartition;
+    validate_user_name(name).map_err(|_| Refusal::new(unknown, "there is no such topic"))
+}
+
+fn find(session: &Session, name: &str) -> Result<TopicView, Refusal> {
+    require_visible(name)?;
+    let found = session.topic_view(name);
+    found.map_err(|error| Refusal::of(error, ResponseError::InvalidRequest))
+}
