@@ -68,14 +68,19 @@ services:
     command: segd --config /cluster/segd-3.toml --set data_dir=/data
     volumes: ["cluster:/cluster:ro", "segd-3:/data"]
 
+  # The Kafka listeners ask for no certificate, so only this machine may reach them.
   router-1:
     <<: *router
-    command: router --config /cluster/router-1.toml
-    ports: ["${SEAMLOG_ADDRESS:-127.0.0.1}:7000:7000/udp"]
+    command: >-
+      router --config /cluster/router-1.toml --set advertise=router-1 --set kafka.auth=none
+      --set kafka.listen=0.0.0.0:9092 --set kafka.advertise=${SEAMLOG_KAFKA_1:-127.0.0.1}:9092
+    ports: ["${SEAMLOG_ADDRESS:-127.0.0.1}:7000:7000/udp", "127.0.0.1:9092:9092"]
   router-2:
     <<: *router
-    command: router --config /cluster/router-2.toml
-    ports: ["${SEAMLOG_ADDRESS:-127.0.0.1}:7010:7000/udp"]
+    command: >-
+      router --config /cluster/router-2.toml --set advertise=router-2 --set kafka.auth=none
+      --set kafka.listen=0.0.0.0:9093 --set kafka.advertise=${SEAMLOG_KAFKA_2:-127.0.0.1}:9093
+    ports: ["${SEAMLOG_ADDRESS:-127.0.0.1}:7010:7000/udp", "127.0.0.1:9093:9093"]
 
   # This is the client: `docker compose run --rm seam status`. In the profile `watch` it also
   # serves the metrics of topics and groups.

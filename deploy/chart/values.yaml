@@ -43,6 +43,15 @@ router:
   settings: {}
   podTemplate: {}
 
+kafka:
+  # With mtls or none, the routers serve Kafka clients on TCP 9092. With none, whoever reaches them
+  # can read, write and delete every topic.
+  auth: ""
+  # Clients dial router-1.DOMAIN and so on. The default domain works only inside Kubernetes.
+  domain: ""
+  # Each router gets such a Service. Clients outside Kubernetes need the type LoadBalancer.
+  service: { type: ClusterIP, annotations: {} }
+
 # This pod runs `seam metrics` and your commands. The chart's Jobs take these values too.
 seam:
   resources:

@@ -205,6 +205,17 @@ def trial_etcd():
     refused("cannot move", *values, "etcd.prefix=/other")
 
 
+def trial_kafka():
+    plain, served = render(), render("kafka.auth=mtls")
+    assert restarted(plain, served) == ["router"]
+    assert set(served) - set(plain) == {"service/kafka", "service/router-1", "service/router-2"}
+    outside = render(ISSUER, "kafka.auth=mtls,kafka.domain=log.example", online=False)
+    assert "--set=kafka.advertise=$(POD).log.example:9092" in command(outside, "router")
+    assert "router-2.log.example" in outside["certificate/router-2"]["spec"]["dnsNames"]
+    refused("Set kafka.domain", "kafka.auth=mtls,kafka.service.type=LoadBalancer")
+    refused("Set kafka.auth", "kafka.domain=log.example")
+
+
 def trial_wrong_values():
     refused("has no Secret mine", "tls.existingSecret=mine")
     render("image.repository=r:5000/s,segd.storage.size=2048Mi,env.SEAM_LOG_FORMAT=json")

@@ -66,6 +66,17 @@ need_release() {
     tar -xf "$dist/seamlog-$version"-linux-*.tar.gz -C "$programs" --strip-components 1
 }
 
+# kafka_round_trip BOOTSTRAP [FOLDER]: writes and reads all partitions of a new topic with kcat.
+# FOLDER has the client's files for mutual TLS.
+kafka_round_trip() {
+    local kcat=(run timeout 60 kcat -b "$1" -t "kafka-$RANDOM")
+    [ $# = 1 ] || kcat+=(-X security.protocol=ssl -X ssl.endpoint.identification.algorithm=https
+        -X "ssl.ca.location=$2/ca.crt" -X "ssl.certificate.location=$2/client-1.crt"
+        -X "ssl.key.location=$2/client-1.key")
+    seq 100 | sed 's/.*/&:&/' | "${kcat[@]}" -P -K :
+    same "$(seq 100)" "$("${kcat[@]}" -C -eq | sort -n)"
+}
+
 # -- the stall probe
 
 # probe_start CLIENT_TOML [PREFIX...]: starts a producer and a reader of the new topic $probe_topic

@@ -49,6 +49,14 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
              another folder with --dir"
         ),
     )?;
+    let auth = |of: &Plan| of.kafka()?.get("auth").cloned();
+    require(
+        auth(wanted).is_none() || auth(wanted) == auth(&plan),
+        format!(
+            "{shown} holds this cluster with other settings for Kafka clients; set kafka.auth \
+             below [settings.router] in {PLAN}, and run `seam cluster renew`"
+        ),
+    )?;
     if !dir.join(CA_KEY).exists() && !dir.join(CA).exists() {
         let (_, own) = Authority::generate("Seamlog CA")?;
         written(dir, fs::create_dir_all(dir.join("tls")))?;
@@ -123,12 +131,15 @@ fn derive(dir: &Path, plan: &Plan, renews: impl Fn(&str) -> bool) -> Result<File
     let mut derived = Files::new();
     derived.insert(CA.to_owned(), trusted);
     derived.insert(CLIENT_SETTINGS.to_owned(), settings::client(plan)?);
-    let mut holders = vec![(CLIENT.to_owned(), Role::Client)];
+    let mut holders = vec![(CLIENT.to_owned(), Role::Client, None)];
     for process in plan.processes() {
         derived.insert(process.name() + ".toml", settings::server(plan, process)?);
-        holders.push((process.name(), process.tier.role()));
+        // Kafka clients compare a router's certificate with the host that they dial.
+        let serves_kafka = process.tier == Tier::Router && plan.kafka().is_some();
+        let host = serves_kafka.then_some(process.host.name.as_str());
+        holders.push((process.name(), process.tier.role(), host));
     }
-    for (name, role) in holders {
+    for (name, role, host) in holders {
         let paths = credentials(&name);
         let [cert, key] = paths
             .each_ref()
@@ -136,7 +147,7 @@ fn derive(dir: &Path, plan: &Plan, renews: impl Fn(&str) -> bool) -> Result<File
         let texts = match (cert?, key?) {
             (Some(cert), Some(key)) if !renews(&name) => [cert, key],
             _ => authority
-                .issue(&name, role)
+                .issue(&name, role, host)
                 .map(|new| [new.cert, new.key])?,
         };
         derived.extend(paths.into_iter().zip(texts));

@@ -44,10 +44,7 @@ impl Process<'_> {
 
     /// Returns the `host:port` that others dial.
     pub fn addr(&self) -> String {
-        match self.host.is_ipv6() {
-            true => format!("[{}]:{}", self.host.name, self.tier.port()),
-            false => format!("{}:{}", self.host.name, self.tier.port()),
-        }
+        self.host.addr(self.tier.port())
     }
 }
 
@@ -68,6 +65,13 @@ impl Host {
     /// Returns the file name of its archive.
     pub fn archive(&self) -> String {
         format!("{}.tar", self.name)
+    }
+
+    pub(crate) fn addr(&self, port: u16) -> String {
+        match self.is_ipv6() {
+            true => format!("[{}]:{port}", self.name),
+            false => format!("{}:{port}", self.name),
+        }
     }
 
     pub(crate) fn is_ipv6(&self) -> bool {
@@ -142,6 +146,19 @@ impl Plan {
             format!("metad needs an odd number of hosts, not {members}; name three with --metad"),
         )?;
         Ok(plan)
+    }
+
+    /// Lets all routers serve Kafka clients. `auth` is the value of their setting `kafka.auth`.
+    pub fn serve_kafka(&mut self, auth: &str) {
+        let mut kafka = toml::Table::new();
+        kafka.insert("auth".to_owned(), auth.into());
+        let router = self.settings.entry(Tier::Router).or_default();
+        router.insert("kafka".to_owned(), kafka.into());
+    }
+
+    /// Returns the operator's settings for the routers' Kafka listeners, if they have listeners.
+    pub(crate) fn kafka(&self) -> Option<&toml::Table> {
+        self.settings.get(&Tier::Router)?.get("kafka")?.as_table()
     }
 
     /// Gives `HOST` or `HOST=ZONE` a process of each of the `tiers` that it lacks, and returns

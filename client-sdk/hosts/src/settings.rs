@@ -3,12 +3,14 @@
 
 use crate::error::{Result, require};
 use crate::{Host, Plan, Process, Tier};
+use std::net::SocketAddr;
 use toml::{Table, Value};
 
 /// The name in the clients' certificate.
 pub const CLIENT: &str = "client-1";
 /// The path of the trusted CAs.
 pub const CA: &str = "tls/ca.crt";
+const KAFKA_PORT: u16 = 9092;
 const HEADER: &str = "# `seam cluster` writes this file from hosts.toml, and overwrites changes.\n";
 
 /// Returns the paths of the certificate and the key of `name`.
@@ -38,7 +40,26 @@ pub fn server(plan: &Plan, process: Process<'_>) -> Result<String> {
         let why = format!("the hosts decide {key}; remove it from [settings.{tier}] in hosts.toml");
         require(file.insert(key, value).is_none(), why)?;
     }
+    if let Some(Value::Table(kafka)) = file.get_mut("kafka") {
+        add_kafka_addrs(kafka, process.host, any)?;
+    }
     text(&file)
+}
+
+/// Lets a Kafka listener advertise its host. It listens on `any`, unless the operator has chosen.
+fn add_kafka_addrs(kafka: &mut Table, host: &Host, any: &str) -> Result<()> {
+    require(
+        !kafka.contains_key("advertise"),
+        "the hosts decide kafka.advertise; remove it from [settings.router] in hosts.toml",
+    )?;
+    if !kafka.contains_key("listen") {
+        set(kafka, "listen", format!("{any}:{KAFKA_PORT}"));
+    }
+    // The router refuses a malformed address when `join` lets it check the file.
+    if let Some(Ok(listen)) = kafka["listen"].as_str().map(str::parse::<SocketAddr>) {
+        set(kafka, "advertise", host.addr(listen.port()));
+    }
+    Ok(())
 }
 
 /// Returns the settings that say who a process is and where its peers are.

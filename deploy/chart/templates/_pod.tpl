@@ -53,6 +53,11 @@ file, so a wrong one cannot reach an old pod that restarts during the rollout.
 - --set=tls.key=/etc/seamlog/{{ $name }}.key
 {{- if eq $tier "segd" }}
 - --set=advertise=$(POD_IP)
+{{- else if and (eq $tier "router") $.Values.kafka.auth }}
+- --set=advertise=$(POD_IP)
+- --set=kafka.auth={{ $.Values.kafka.auth }}
+- --set=kafka.listen=0.0.0.0:9092
+- --set=kafka.advertise={{ $name }}.{{ include "seamlog.kafkaDomain" $ }}:9092
 {{- end }}
 {{- range $key, $value := include "seamlog.flat" (get $.Values $tier).settings | fromJson }}
 - {{ printf "--set=%s=%s" $key (toJson $value | trimAll `"`) | quote }}

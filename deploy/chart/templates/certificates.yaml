@@ -25,7 +25,7 @@ metadata: { name: {{ . }}, namespace: {{ quote $namespace }} }
 spec:
   secretName: {{ . }}-tls
   commonName: {{ . }}
-  dnsNames: {{ list . $role | toJson }}
+  dnsNames: {{ include "seamlog.certifiedNames" (list $ $role .) }}
   usages: [digital signature, server auth, client auth]
   privateKey: { algorithm: ECDSA, size: 256, rotationPolicy: Always }
   issuerRef: {{ toJson $tls.issuerRef }}
@@ -79,7 +79,8 @@ data:
     {{- $files := dict "ca.crt" $bundle }}
     {{- range $names }}
       {{- $key := genPrivateKey "ecdsa" }}
-      {{- $leaf := genSignedCertWithKey . nil (list . $role) 365 (first $authorities) $key }}
+      {{- $dns := include "seamlog.certifiedNames" (list $ $role .) | fromJsonArray }}
+      {{- $leaf := genSignedCertWithKey . nil $dns 365 (first $authorities) $key }}
       {{- $_ := merge $files (dict (print . ".crt") $leaf.Cert (print . ".key") $leaf.Key) }}
     {{- end }}
     {{- $name := ternary $role (print $role "-tls") (eq $role "client") }}

@@ -87,11 +87,20 @@ impl Authority {
         Err("ca.key does not belong to ca.crt".to_owned())
     }
 
-    /// Issues a certificate for [`LEAF_DAYS`] that names `name` and the role, and no host. Fails if
+    /// Issues a certificate for [`LEAF_DAYS`] that names `name`, the role and the `host`. Fails if
     /// `name` is not a lower-case DNS label, or is `ca`, `localhost` or another role.
-    pub fn issue(&self, name: &str, role: Role) -> Result<Issued, PkiError> {
+    ///
+    /// It leaves out a host such as `segd` or `metad-1`, because the holder could pass for that.
+    pub fn issue(&self, name: &str, role: Role, host: Option<&str>) -> Result<Issued, PkiError> {
         check_name(name, role)?;
-        let names = vec![name.to_owned(), role.to_string()];
+        let mut names = vec![name.to_owned(), role.to_string()];
+        names.extend(host.map(str::to_ascii_lowercase).filter(|host| {
+            let stem = match host.split_once('-') {
+                Some((stem, number)) if number.parse::<u64>().is_ok() => stem,
+                _ => host.as_str(),
+            };
+            Role::named(stem).is_none()
+        }));
         self.sign(name, names, SystemTime::now() + DAY * LEAF_DAYS)
     }
 
@@ -275,6 +284,25 @@ fn write(path: &Path, text: &str, mode: u32) -> Result<(), PkiError> {
 mod tests {
     use super::*;
     use crate::identity::principal_of;
+
+    #[test]
+    fn a_certificate_names_its_host_unless_that_is_the_name_of_a_process() {
+        let (ca, _) = Authority::generate("test").unwrap();
+        for (host, is_named) in [
+            ("m1", true),
+            ("metad-1.lan", true),
+            ("metad-1", false),
+            ("segd", false),
+        ] {
+            let pem = ca.issue("router-2", Role::Router, Some(host)).unwrap().cert;
+            let der = CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
+            let holder = crate::identity::principal_of(&der).unwrap();
+            assert_eq!(
+                (&*holder.name, holder.has_name(host)),
+                ("router-2", is_named)
+            );
+        }
+    }
 
     #[test]
     fn issued_certificates_name_their_holder_and_hide_their_key() {

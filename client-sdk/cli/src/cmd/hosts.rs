@@ -16,6 +16,7 @@ pub enum HostsCommand {
 Examples:
   seam cluster init m1 m2 m3                          every host runs all three tiers
   seam cluster init m1=east m2=west m3=north          with zones
+  seam cluster init m1 m2 m3 --kafka mtls             also for Kafka clients
   seam cluster init m1 m2 m3 --segd d1,d2,d3,d4       segd runs on hosts of its own")]
     Init(Init),
     /// Install this host's archive from standard input, and start its services. Needs root.
@@ -57,6 +58,10 @@ pub struct Init {
     /// The hosts of the routers.
     #[arg(long, value_name = "HOSTS", value_delimiter = ',', num_args = 1..)]
     router: Vec<String>,
+    /// Let the routers serve Kafka clients on TCP port 9092. With `none`, whoever reaches that port
+    /// can read, write and delete every topic.
+    #[arg(long, value_name = "AUTH", value_parser = ["mtls", "none"])]
+    kafka: Option<String>,
     #[command(flatten)]
     folder: Folder,
 }
@@ -108,7 +113,10 @@ impl Init {
     fn run(self, out: &mut Out) -> Result<()> {
         let dir = &self.folder.dir;
         let own = [&self.metad, &self.segd, &self.router].map(Vec::as_slice);
-        let plan = Plan::new(&self.hosts, own)?;
+        let mut plan = Plan::new(&self.hosts, own)?;
+        if let Some(auth) = &self.kafka {
+            plan.serve_kafka(auth);
+        }
         let state = match folder::init(dir, &plan)? {
             true => "holds the keys to the cluster: keep it secret, and back it up",
             false => "already holds this cluster, and keeps its keys",

@@ -125,6 +125,25 @@ fn a_flag_takes_all_words_after_it() {
 }
 
 #[test]
+fn each_kafka_listener_advertises_its_own_host() {
+    run(r#"
+        refused kafka.auth seam cluster init 203.0.113.1=a m2=b m3=c --kafka mtls
+        for auth in mtls none; do
+            seam cluster init a b c --kafka $auth --dir $auth
+            grep -x 'advertise = "b:9092"' $auth/router-2.toml
+            router --config $auth/router-2.toml --check-config
+        done
+        printf '[settings.router.kafka]\nauth = "mtls"\n' >>cluster/hosts.toml
+        echo 'listen = "0.0.0.0:9094"' >>cluster/hosts.toml
+        seam cluster renew
+        join $first | grep 'restart seamlog-router'
+        grep -x 'advertise = "203.0.113.1:9094"' etc/router.toml
+        echo 'advertise = "all:9094"' >>cluster/hosts.toml
+        refused 'the hosts decide kafka.advertise' seam cluster renew
+    "#);
+}
+
+#[test]
 fn a_host_takes_another_ca_only_in_steps() {
     run(r#"
         seam cluster init a b c --dir next

@@ -1,0 +1,56 @@
+{{- /* Kafka clients start at the Service `kafka`, and then dial each router by its own name. */}}
+
+{{- define "seamlog.kafkaDomain" }}
+{{- .Values.kafka.domain | default (include "seamlog.domain" .) }}
+{{- end }}
+
+{{- /*
+Takes the root, a role and a holder. Gives the names in its certificate as a JSON list. Kafka
+clients compare them with the host that they dial.
+*/}}
+{{- define "seamlog.certifiedNames" }}
+{{- $ := first . }}{{ $role := index . 1 }}{{ $names := list (last .) $role }}
+{{- if and (eq $role "router") (eq $.Values.kafka.auth "mtls") }}
+  {{- $names = append $names (print (last .) "." (include "seamlog.kafkaDomain" $)) }}
+  {{- $names = append $names (print "kafka." (include "seamlog.domain" $)) }}
+{{- end }}
+{{- toJson $names }}
+{{- end }}
+
+{{- $kafka := .Values.kafka }}
+{{- if and (eq $kafka.service.type "LoadBalancer") (not $kafka.domain) }}
+  {{- fail "Set kafka.domain: clients outside Kubernetes cannot resolve the default one." }}
+{{- end }}
+{{- range $key, $_ := include "seamlog.flat" .Values.router.settings | fromJson }}
+  {{- if regexMatch `^kafka\.(auth|listen|advertise|tls)` $key }}
+    {{- fail (print "router.settings." $key " belongs to the chart. Use the values below kafka.") }}
+  {{- else if and (hasPrefix "kafka." $key) (not $kafka.auth) }}
+    {{- fail (print "Set kafka.auth, or remove router.settings." $key ".") }}
+  {{- end }}
+{{- end }}
+
+{{- if $kafka.auth }}
+apiVersion: v1
+kind: Service
+metadata: { name: kafka, namespace: {{ quote .Release.Namespace }} }
+spec:
+  selector: {{- include "seamlog.labels" "router" | nindent 4 }}
+  ports: [{ name: kafka, protocol: TCP, port: 9092 }]
+{{- range include "seamlog.holders" (list "router" .Values.router.replicas) | splitList " " }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ . }}
+  namespace: {{ quote $.Release.Namespace }}
+  annotations: {{ toJson $kafka.service.annotations }}
+spec:
+  type: {{ $kafka.service.type }}
+  # The other routers send clients here as soon as this one answers them.
+  publishNotReadyAddresses: true
+  selector: { statefulset.kubernetes.io/pod-name: {{ . }} }
+  ports: [{ name: kafka, protocol: TCP, port: 9092 }]
+{{- end }}
+{{- else if $kafka.domain }}
+  {{- fail "Set kafka.auth, or remove kafka.domain." }}
+{{- end }}
