@@ -14,6 +14,7 @@ cluster        15        2  what users and operators do to a cluster
 faults          7        2  kills, cut links and failing disks        root, FUSE, ip**, nft**
 upgrade        25           from the last release and back            git history, a quiet machine
 ship            ?           the package, image, chart and alerts      root, Debian 12, micromamba
+kafka           ?           Kafka's clients, their tests and tools    Python, Go, Java**, npm**
 costs           2           instructions and allocations per append   valgrind**
 rolls          20           300 rolls against placebo windows         a quiet machine
 compare        20           the comparison with other systems         nats-server**, redis-server**
@@ -25,7 +26,7 @@ LIST
 
 # Filters that divide the tests of real clusters. The suite `cluster` runs all that none of them
 # matches, so every test is in a suite.
-default_tests=(healing:: hosts::)
+default_tests=(healing:: hosts:: kafka_client::)
 docs_tests=(docs::)
 etcd_tests=(on_etcd::)
 faults_tests=(faults:: links_and_disks:: full_disks:: host_names::)
@@ -141,6 +142,8 @@ suite_ship() {
         DIST=$dist PROGRAMS=${PROGRAMS:-$target/release} step $judge count_trials tests/ship/$judge
     done
 }
+
+suite_kafka() { step trials count_trials tests/kafka/run; }
 
 suite_costs() {
     need valgrind valgrind

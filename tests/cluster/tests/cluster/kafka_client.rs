@@ -1,0 +1,56 @@
+//! A Kafka client from another project and `seam` share one topic over rolls. The client is
+//! rskafka, because cargo alone can build it. tests/kafka has the clients in other languages.
+
+use crate::rig::{Cluster, SMALL, TOPIC, soon, text};
+use rskafka::chrono::DateTime;
+use rskafka::client::ClientBuilder;
+use rskafka::client::partition::{Compression, OffsetAt, UnknownTopicHandling};
+use rskafka::record::Record;
+
+fn record(line: &str) -> Record {
+    Record {
+        key: None,
+        value: Some(line.into()),
+        headers: Default::default(),
+        timestamp: DateTime::from_timestamp_millis(1_000).expect("a time"),
+    }
+}
+
+async fn exchange(cluster: &Cluster) -> anyhow::Result<()> {
+    let addr = text(&cluster.json("dev status")["kafka"]).to_owned();
+    let client = ClientBuilder::new(vec![addr]).build().await?;
+    let admin = client.controller_client()?;
+    admin.create_topic(TOPIC, 1, 3, 30_000).await?;
+    let partition = client.partition_client(TOPIC, 0, UnknownTopicHandling::Error);
+    let partition = partition.await?;
+
+    let file = include_str!("kafka_client.rs");
+    let lines = Vec::from_iter(file.lines().filter(|line| !line.is_empty()));
+    let mut read = Vec::new();
+    for part in lines.chunks(lines.len().div_ceil(3)) {
+        let (by_kafka, by_seam) = part.split_at(part.len() / 2);
+        let (start, end) = (read.len() as i64, read.len() + part.len());
+        let records = by_kafka.iter().copied().map(record).collect();
+        let offsets = partition.produce(records, Compression::NoCompression);
+        assert_eq!(offsets.await?[0], start);
+        cluster.seam("roll events");
+        cluster.feed("produce events", &(by_seam.join("\n") + "\n"));
+        assert_eq!(partition.get_offset(OffsetAt::Latest).await?, end as i64);
+        while read.len() < end {
+            let fetched = partition.fetch_records(read.len() as i64, 1..100_000, 500);
+            let (records, _) = fetched.await?;
+            for next in records {
+                assert_eq!(next.offset, read.len() as i64);
+                read.push(String::from_utf8(next.record.value.expect("a value"))?);
+            }
+        }
+    }
+    assert_eq!(read, lines);
+    assert_eq!(cluster.seam("consume events"), lines.join("\n") + "\n");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_kafka_client_and_seam_read_each_others_records_over_rolls() -> anyhow::Result<()> {
+    soon("the exchange", exchange(&Cluster::up(SMALL))).await
+}

@@ -1,0 +1,107 @@
+"""Runs a local cluster for one trial, and disturbs it in the background."""
+
+import contextlib
+import json
+import os
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from rig import PROGRAMS, attempt, check, run
+
+
+class Cluster:
+    """Lives in ./.seam. The end of `with` saves its logs in cluster.log, and deletes it."""
+
+    def __init__(self, flags="", programs=PROGRAMS):
+        if programs == PROGRAMS:
+            flags += " --any-kafka-port"
+        self.flags, self.first_programs = flags.split(), programs
+
+    def __enter__(self):
+        folder = Path(".seam").resolve()
+        os.environ.update(SEAM_DEV_DIR=str(folder), SEAM_CONFIG=str(folder / "client.toml"))
+        try:
+            run(self.first_programs / "seam", "dev", "up", *self.flags)
+            self.bootstrap = self.listeners()
+        except BaseException:
+            self.remove()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        try:
+            if dead := [it["name"] for it in self.processes() if it["state"] != "running"]:
+                check("all services run at the end", False, dead)
+        finally:
+            self.remove()
+
+    def remove(self):
+        logs = attempt(PROGRAMS / "seam", "dev", "logs", "all", "-n", 5000)
+        Path("cluster.log").write_text(logs.stdout + logs.stderr)
+        self.seam("dev down --wipe")
+
+    def seam(self, line, *more, **options):
+        return run(PROGRAMS / "seam", *line.split(), *more, **options)
+
+    def json(self, line):
+        return json.loads(self.seam(line, "--json"))
+
+    def processes(self, role=""):
+        return [it for it in self.json("dev status")["processes"] if it["name"].startswith(role)]
+
+    def listeners(self):
+        return ",".join(it["kafka"] for it in self.processes() if it["kafka"])
+
+    def restart(self, name, programs=PROGRAMS):
+        self.seam(f"dev restart {name} --programs", programs)
+        self.seam("status --wait 2m")
+
+    def primary(self, topic):
+        return primary(self.json(f"topic describe {topic}"))
+
+
+def primary(topic):
+    """Returns the node that writes the first range of a described topic, or None."""
+    heads = [it for it in topic["ranges"][0]["segments"] if it["state"] == "open"]
+    return f"segd-{heads[0]['replicas'][0]}" if heads else None
+
+
+def in_use(cluster):
+    """Returns the newest topics and logs of groups, because the judges leave old ones behind."""
+    topics = sorted(cluster.json("topic list --all"), key=lambda it: -it["id"])
+    logs = [it for it in topics if it["name"].startswith("seam.")]
+    return [it for it in topics if not it["name"].startswith("seam.")][:5] + logs[:2]
+
+
+@contextlib.contextmanager
+def rolling(cluster, kills):
+    """Rolls the topics in use each second. With `kills`, it also kills a primary once."""
+    stop = threading.Event()
+
+    def disturb():
+        rolls, rounds, killed = 0, 0, None
+        while not stop.wait(1 - time.monotonic() % 1):
+            topics = in_use(cluster)
+            for topic in topics:
+                # This fails if the judge has just deleted the topic.
+                asked = attempt(PROGRAMS / "seam", "roll", "--no-wait", "--", topic["name"])
+                rolls += asked.returncode == 0
+            rounds += bool(topics)
+            if kills and not killed and topics and rounds > 5 and (killed := primary(topics[0])):
+                cluster.seam(f"dev kill {killed}")
+                time.sleep(1)
+                # The node must return, because some judges make topics with one replica.
+                cluster.seam(f"dev restart {killed}")
+        return rolls, killed
+
+    with ThreadPoolExecutor() as pool:
+        disturbed = pool.submit(disturb)
+        try:
+            yield
+        finally:
+            stop.set()
+        rolls, killed = disturbed.result()
+    print(f"Meanwhile the trial asked for {rolls} rolls, and killed {killed or 'nothing'}.")
+    assert rolls > 0 and bool(killed) == kills, "too little has happened"

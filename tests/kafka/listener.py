@@ -1,0 +1,73 @@
+"""Tries what a new user does first: a file both ways, the README's example, TLS, a transaction."""
+
+import re
+import sys
+import time
+
+from confluent_kafka import KafkaException, Producer
+
+from cluster import Cluster
+from rig import HERE, attempt, check, kcat_read, kcat_write, numbers, run
+
+ROOT = HERE.parent.parent
+
+
+def file():
+    # kcat skips empty lines.
+    lines = [it + "\n" for it in (ROOT / "Cargo.lock").read_text().splitlines() if it]
+    step = len(lines) // 20
+    with Cluster() as cluster:
+        address, topics = cluster.json("dev status")["kafka"], ["by-kcat", "by-seam"]
+        for topic in topics:
+            cluster.seam("topic create", topic)
+        for start in range(0, len(lines), step):
+            part = "".join(lines[start:start + step])
+            kcat_write(address, "by-kcat", part)
+            cluster.seam("produce by-seam", stdin=part)
+            for topic in topics:
+                cluster.seam("roll", topic)
+        check("seam reads what kcat wrote", cluster.seam("consume by-kcat") == "".join(lines))
+        check("kcat reads what seam wrote", kcat_read(address, "by-seam") == "".join(lines))
+
+        example = re.search(r"(?s)```python\n(.*?)```", (ROOT / "README.md").read_text())[1]
+        printed = run(sys.executable, "-c", example.replace("127.0.0.1:9092", address))
+        check("the README's example works", printed == "b'world'\n", printed.strip())
+
+
+def tls_flags(holder):
+    settings = ["security.protocol=ssl", "ssl.ca.location=.seam/pki/ca.crt"]
+    # Older releases of librdkafka cannot compare a certificate with an IP address.
+    settings += ["ssl.endpoint.identification.algorithm=none"]
+    if holder:
+        settings += [f"ssl.certificate.location={holder}.crt", f"ssl.key.location={holder}.key"]
+    return [f"-X{it}" for it in settings]
+
+
+def tls():
+    with Cluster("--set router.kafka.auth=mtls") as cluster:
+        flags = tls_flags(".seam/pki/client")
+        cluster.seam("topic create secret")
+        kcat_write(cluster.bootstrap, "secret", numbers(100_000), *flags)
+        cluster.seam("cluster init a b c --dir other")
+        for who, wrong in {
+            "without TLS": [],
+            "without a certificate": tls_flags(None),
+            "with a node's certificate": tls_flags(".seam/pki/segd-1"),
+            "with another cluster's certificate": tls_flags("other/tls/client-1"),
+        }.items():
+            said = attempt("kcat", "-L", "-b", cluster.bootstrap, *wrong).stderr
+            check(f"a client {who} stays out", "Failed to acquire metadata" in said)
+        check("a client with its certificate writes and reads",
+              kcat_read(cluster.bootstrap, "secret", *flags) == numbers(100_000))
+
+
+def transactions():
+    with Cluster() as cluster:
+        producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "one"})
+        began, error = time.monotonic(), None
+        try:
+            producer.init_transactions(30)
+        except KafkaException as refusal:
+            error = refusal.args[0]
+        check("a transactional producer stops at once, and learns why",
+              time.monotonic() - began < 10 and "not supported" in str(error), str(error))

@@ -1,0 +1,81 @@
+"""Names the trials, and runs each in an empty folder. tests/kafka/run starts this file."""
+
+import os
+import shutil
+import signal
+import sys
+import time
+import traceback
+from functools import partial
+from pathlib import Path
+
+import apache
+import exchange
+import faults
+import listener
+import own_tests
+import speed
+import upgrade
+from cluster import Cluster, rolling
+from rig import check, installed, tally
+
+# A judge knows only an address. Beside it stands what it needs installed.
+JUDGES = {
+    "clients": (exchange.clients, "clients"),
+    "librdkafka": (own_tests.librdkafka, "librdkafka"),
+    "librdkafka-idempotent": (partial(own_tests.librdkafka, flags=["-P"]), "librdkafka"),
+    "kafka-python": (own_tests.kafka_python, "kafka-python"),
+    "franz-go": (own_tests.franz_go, "franz-go"),
+    "tools": (apache.tools, "kafka"),
+    "streams": (apache.streams, "kafka"),
+    "connect": (apache.connect, "kafka"),
+}
+
+
+def judged(judge, needs, variant):
+    installed(needs)
+    if not variant and os.environ.get("BOOTSTRAP"):
+        return judge(os.environ["BOOTSTRAP"])
+    with Cluster() as cluster:
+        if not variant:
+            return judge(cluster.bootstrap)
+        with rolling(cluster, kills=variant == "-killed"):
+            return judge(cluster.bootstrap)
+
+
+TRIALS = {"file": listener.file, "tls": listener.tls, "transactions": listener.transactions}
+for variant in ["", "-rolling", "-killed"]:
+    TRIALS |= {name + variant: partial(judged, *it, variant) for name, it in JUDGES.items()}
+for client in ["librdkafka", "java"]:
+    TRIALS |= {f"{name}-{client}": partial(it, client) for name, it in faults.TRIALS.items()}
+TRIALS |= {"upgrade": upgrade.both_ways, "speed": speed.throughput, "idle": speed.idle}
+
+
+def run_trial(name):
+    folder = Path(os.environ["LOGS"], name)
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
+    os.chdir(folder)
+    print(f"\n-- {name}, with logs in {folder}")
+    began, before = time.monotonic(), tally.copy()
+    try:
+        TRIALS[name]()
+        assert tally != before, "it has checked nothing"
+    except Exception:
+        check("the trial runs to its end", False, traceback.format_exc())
+    own = tally - before
+    return f"{name:30} {time.monotonic() - began:5.0f} s  {own[True]} ok, {own[False]} not"
+
+
+def main(names):
+    if names == ["--list"]:
+        return print("\n".join(TRIALS))
+    if unknown := set(names) - set(TRIALS):
+        return f"{', '.join(unknown)}: no such trial; see tests/kafka/run --list"
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    print("", *[run_trial(name) for name in names or TRIALS], sep="\n")
+    print(f"{tally[True]} passed, {tally[False]} failed")
+    return 1 if tally[False] else 0
+
+
+sys.exit(main(sys.argv[1:]))

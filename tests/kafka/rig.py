@@ -1,0 +1,128 @@
+"""Counts checks, and runs programs. All relative paths are in the trial's folder."""
+
+import contextlib
+import functools
+import os
+import signal
+import socket
+import subprocess
+import time
+import uuid
+from collections import Counter
+from pathlib import Path
+
+from confluent_kafka.admin import AdminClient, NewTopic
+
+HERE = Path(__file__).resolve().parent
+CLIENTS = HERE / "clients"
+PROGRAMS = Path(os.environ["PROGRAMS"])
+tally = Counter()
+
+
+def check(claim, holds, evidence=""):
+    """Counts and prints one result. The trial goes on after a failure."""
+    tally[bool(holds)] += 1
+    print(f"{'ok' if holds else 'FAILED':7}{claim}" + (f": {evidence}" if evidence else ""))
+
+
+def attempt(*command, stdin="", timeout_s=180, **options):
+    return subprocess.run(list(map(str, command)), input=stdin, timeout=timeout_s,
+                          capture_output=True, encoding="utf-8", errors="replace", **options)
+
+
+def run(*command, **options):
+    """Runs a program, which must succeed, and returns its standard output."""
+    done = attempt(*command, **options)
+    assert done.returncode == 0, f"{done.args} failed: {done.stdout[-500:]}{done.stderr[-2000:]}"
+    return done.stdout
+
+
+class Background:
+    """A program that writes to NAME.out and NAME.log. The end of `with` kills it."""
+
+    def __init__(self, name, *command, **options):
+        self.out, self.log = Path(f"{name}.out"), Path(f"{name}.log")
+        with self.out.open("w") as out, self.log.open("w") as log:
+            self.process = subprocess.Popen(
+                list(map(str, command)), stdin=subprocess.PIPE, stdout=out, stderr=log,
+                text=True, bufsize=1, start_new_session=True, **options)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        if self.runs():
+            os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.wait()
+
+    def runs(self):
+        return self.process.poll() is None
+
+    def lines(self):
+        """Returns the complete lines of its output so far."""
+        return self.out.read_text(errors="replace").split("\n")[:-1]
+
+    def until(self, what, condition):
+        until(what, lambda: not self.runs() or condition())
+        assert self.runs(), f"the program ended before {what}: {self.log.read_text()[-2000:]}"
+
+    def until_ready(self):
+        self.until("the line `ready`", lambda: "ready" in self.lines())
+
+    def finish(self):
+        """Closes its input, and returns its lines. It must then end with success."""
+        self.process.stdin.close()
+        assert self.process.wait(180) == 0, self.log.read_text()[-2000:]
+        return self.lines()
+
+
+def until(what, condition, timeout_s=120):
+    deadline = time.monotonic() + timeout_s
+    while not condition():
+        assert time.monotonic() < deadline, f"waited {timeout_s} s for {what}"
+        time.sleep(0.2)
+
+
+@functools.cache
+def installed(name):
+    return Path(subprocess.check_output([HERE / "install", name], text=True).strip())
+
+
+def java(program, *arguments, heap="512m"):
+    """Returns the command for a class of Apache Kafka, or for a source file."""
+    return ["java", f"-Xmx{heap}", "-XX:+ExitOnOutOfMemoryError", "-XX:TieredStopAtLevel=1",
+            "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+            "-cp", installed("kafka") / "lib/*", program, *arguments]
+
+
+def kcat_write(bootstrap, topic, text, *flags):
+    run("kcat", "-P", "-b", bootstrap, "-t", topic, "-X", "enable.idempotence=true", *flags,
+        stdin=text)
+
+
+def kcat_read(bootstrap, topic, *flags):
+    return run("kcat", "-C", "-b", bootstrap, "-t", topic, "-o", "beginning", "-eq", *flags)
+
+
+def numbers(*bounds):
+    return "".join(f"{n}\n" for n in range(*bounds))
+
+
+def unique(name):
+    return f"{name}-{uuid.uuid4().hex[:8]}"
+
+
+def admin_client(bootstrap):
+    return AdminClient({"bootstrap.servers": bootstrap})
+
+
+def new_topic(bootstrap, name, partitions):
+    """Creates a topic through the Kafka protocol, and returns its full name."""
+    admin, topic = admin_client(bootstrap), unique(name)
+    admin.create_topics([NewTopic(topic, partitions, -1)])[topic].result(60)
+    return topic
+
+
+def free_port():
+    with contextlib.closing(socket.create_server(("127.0.0.1", 0))) as server:
+        return server.getsockname()[1]
