@@ -4,12 +4,13 @@ use router_core::{ForwarderSettings, RelaySettings};
 use seam_service::memory_limit::MIN_MEMORY_BYTES;
 use seam_service::settings::{Mistakes, Settings};
 use seam_transport::Role;
-use seam_transport::config::ROUTER_PORT;
+use seam_transport::config::{ROUTER_PORT, advertised};
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::MetaMember;
 use seam_transport::quic::QuicConfig;
 use seam_transport::tls::TlsPaths;
 use seam_wire::batch::{BatchLimits, MAX_BATCH_BYTES, MAX_UNCOMPRESSED_BYTES};
+use seam_wire::routers::RouterRegistration;
 use serde::Deserialize;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -25,6 +26,10 @@ pub struct RouterConfig {
     /// The UDP address on which the router accepts QUIC connections from clients.
     #[serde(default = "default_listen")]
     pub listen: SocketAddr,
+    /// The address that other routers dial if this one serves Kafka clients: `host:port`, or a bare
+    /// host or IP, which gets the port of `listen`. If unset, they dial `listen`, or the host of
+    /// the Kafka address if `listen` is 0.0.0.0.
+    pub advertise: Option<String>,
     /// The TCP address that serves `/metrics`, `/healthz` and `/status` over plain HTTP.
     pub metrics_listen: SocketAddr,
     /// The router's certificate files.
@@ -40,6 +45,22 @@ pub struct RouterConfig {
     /// The router's size limits and timeouts.
     #[serde(default)]
     pub limits: RouterLimits,
+}
+
+impl RouterConfig {
+    /// Returns what the router tells metad, or `None` if it has no Kafka address.
+    pub(crate) fn registration(&self) -> Option<RouterRegistration> {
+        let kafka = self.kafka.as_ref()?;
+        let kafka_addr = advertised(kafka.advertise.as_deref(), kafka.listen);
+        let (host, port) = kafka_addr.rsplit_once(':')?;
+        let default = self.listen.ip().is_unspecified().then_some(host);
+        Some(RouterRegistration {
+            name: self.name.clone(),
+            addr: advertised(self.advertise.as_deref().or(default), self.listen),
+            kafka_host: host.trim_matches(['[', ']']).to_owned(),
+            kafka_port: port.parse().ok()?,
+        })
+    }
 }
 
 fn default_listen() -> SocketAddr {
@@ -199,6 +220,9 @@ impl Settings for RouterConfig {
     fn check(&self, mistakes: &mut Mistakes) {
         mistakes.listen("listen", self.listen);
         mistakes.listen("metrics_listen", self.metrics_listen);
+        if let Some(host) = self.advertise.as_deref() {
+            mistakes.dialable("advertise", &advertised(Some(host), self.listen));
+        }
         mistakes.tls(&self.tls, &self.name, Role::Router);
         mistakes.metad(&self.metad);
         mistakes.quic(&self.quic);

@@ -5,6 +5,7 @@
 //! for Seamlog's own frames. From `service` an append passes `range` and `upstream`, and a tail
 //! passes `feeds` and `relay`. `server` assembles the parts.
 
+mod brokers;
 mod config;
 mod feeds;
 mod metadata;

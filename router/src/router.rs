@@ -1,5 +1,6 @@
 //! The state that all tasks of a router share.
 
+use crate::brokers::BrokerList;
 use crate::config::RouterLimits;
 use crate::feeds::Feeds;
 use crate::metadata::MetadataCache;
@@ -30,6 +31,8 @@ pub struct Router {
     pub metadata: MetadataCache,
     /// Empty if the updates do not come from metad.
     pub metad: OnceLock<MetaClient>,
+    /// `None` if this router has no Kafka listener.
+    pub brokers: Option<Arc<BrokerList>>,
     /// The ranges that clients produce to.
     pub ranges: ActiveRanges,
     /// The connections to segd nodes that carry appends and queries.

@@ -1,8 +1,9 @@
 //! Starts a router from its settings, and shuts it down.
 
+use crate::brokers::BrokerList;
 use crate::config::RouterConfig;
 use crate::metrics::{ErrorMetrics, RouterMetrics};
-use crate::native::accept_loop;
+use crate::native::{accept_loop, dial_peers};
 use crate::nodes::NodeConnections;
 use crate::range::RangeStatus;
 use crate::router::Router;
@@ -24,6 +25,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio_stream::{Stream, StreamExt};
+use tokio_util::sync::CancellationToken;
 
 /// A running router.
 pub struct Server {
@@ -43,9 +45,12 @@ impl Server {
         let tls = TlsMaterial::load(&config.tls)?;
         let metad = MetaClient::new(&config.metad, &tls, &config.grpc, Default::default())?;
         let updates = metad.watch(0, &config.name);
-        let mut server = Server::start_with(config, tls, metad.cluster().clone(), updates).await?;
+        let mut server = Server::assemble(config, tls, metad.cluster().clone(), updates).await?;
         let pings = crate::pings::run(server.router.clone(), metad.clone());
         server.tasks.spawn(pings);
+        if let Some(list) = server.router.brokers.clone() {
+            server.tasks.spawn(list.keep_registered(metad.clone()));
+        }
         server.router.metad.get_or_init(|| metad);
         Ok(server)
     }
@@ -69,7 +74,21 @@ impl Server {
     }
 
     /// Like `start`, with loaded certificates, and with `cluster` and `updates` in place of metad.
+    /// For Kafka clients, such a router is the only broker.
     pub async fn start_with(
+        config: RouterConfig,
+        tls: TlsMaterial,
+        cluster: KnownCluster,
+        updates: impl Stream<Item = MetaUpdate> + Send + Unpin + 'static,
+    ) -> anyhow::Result<Server> {
+        let server = Server::assemble(config, tls, cluster, updates).await?;
+        if let Some(list) = &server.router.brokers {
+            list.register_alone();
+        }
+        Ok(server)
+    }
+
+    async fn assemble(
         config: RouterConfig,
         tls: TlsMaterial,
         cluster: KnownCluster,
@@ -81,6 +100,10 @@ impl Server {
         let tail_quic = quic.with_independent_streams(limits.tail_window_bytes);
         let registry = Registry::new("router");
         let reaction = "this router reads nothing ahead for slow readers";
+        let stop = CancellationToken::new();
+        let brokers = config
+            .registration()
+            .map(|own| Arc::new(BrokerList::new(own, stop.clone())));
         let router = Arc::new(Router {
             name: config.name.clone(),
             cluster: cluster.clone(),
@@ -90,6 +113,7 @@ impl Server {
             inflight_bytes: Default::default(),
             metadata: Default::default(),
             metad: Default::default(),
+            brokers,
             ranges: Default::default(),
             nodes: NodeConnections::new(quic::client_endpoint(&tls, quic)?, &config),
             tail_nodes: NodeConnections::new(quic::client_endpoint(&tls, &tail_quic)?, &config),
@@ -103,7 +127,7 @@ impl Server {
                 logged_peers: Default::default(),
             },
             topics: TopicLabels::new(&registry, limits.metric_topics),
-            stop: Default::default(),
+            stop,
             was_ready: Default::default(),
             streams: Default::default(),
         });
@@ -122,6 +146,10 @@ impl Server {
 
         let mut tasks = JoinSet::new();
         tasks.spawn(apply_updates(router.clone(), updates));
+        if let Some(list) = router.brokers.clone() {
+            let endpoint = quic::client_endpoint(&tls, quic)?;
+            tasks.spawn(dial_peers(list, endpoint, router.cluster.clone()));
+        }
         let service = Service::new(router.clone());
         let greeter = Greeter::new(cluster, &acceptor, quic.handshake_timeout());
         tasks.spawn(accept_loop(
@@ -186,6 +214,9 @@ async fn apply_updates(router: Arc<Router>, mut updates: impl Stream<Item = Meta
             router.tail_nodes.update(&router);
         }
         router.metadata.notify(&changes);
+        if let (Some(list), Some(routers)) = (&router.brokers, changes.routers) {
+            list.set_registry(routers);
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use serde::de::DeserializeOwned;
 use std::io;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
@@ -11,6 +12,18 @@ pub const ROUTER_PORT: u16 = 7000;
 pub const SEGD_PORT: u16 = 7001;
 /// The default TCP port of a member of metad.
 pub const METAD_PORT: u16 = 7100;
+
+/// Returns the `host:port` at which others dial a socket that is bound to `listen`. `advertise` may
+/// be a bare host or IP, which gets the port of `listen`.
+pub fn advertised(advertise: Option<&str>, listen: SocketAddr) -> String {
+    let port = listen.port();
+    match advertise {
+        None => listen.to_string(),
+        Some(ip) if ip.parse::<Ipv6Addr>().is_ok() => format!("[{ip}]:{port}"),
+        Some(host) if host.ends_with(']') || !host.contains(':') => format!("{host}:{port}"),
+        Some(addr) => addr.to_owned(),
+    }
+}
 
 /// A settings file that cannot be used.
 #[derive(Debug, Error)]

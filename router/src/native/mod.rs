@@ -4,8 +4,11 @@
 //! It only translates between frames and calls of `service`, which checks every request.
 
 mod admin;
+mod peers;
 mod produce;
 mod tail;
+
+pub use peers::dial_peers;
 
 use crate::service::{RangeName, Service, Session};
 use bytes::Bytes;
@@ -20,7 +23,8 @@ use std::time::Duration;
 const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Serves each client connection in a task of its own. Closes the connections of other roles and
-/// of other clusters. A client may have `max_streams` streams open.
+/// of other clusters. A client may have `max_streams` streams open. Other routers connect
+/// here too, for their heartbeats.
 pub async fn accept_loop(
     mut acceptor: Acceptor,
     greeter: Greeter,
@@ -29,6 +33,14 @@ pub async fn accept_loop(
 ) {
     while let Some(accepted) = acceptor.accept().await {
         let connection = accepted.connection;
+        if let Some(list) = service.admit_peer(&accepted.principal) {
+            let greeter = greeter.clone();
+            tokio::spawn(async move {
+                let heartbeats = peers::serve(&list, &connection);
+                greeter.serve_service(&connection, heartbeats).await;
+            });
+            continue;
+        }
         let session = match service.admit(accepted.principal) {
             Ok(session) => session,
             Err(denied) => {

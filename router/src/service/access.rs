@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 
 /// A listener's handle on the router.
 pub struct Service {
-    router: Arc<Router>,
+    pub(super) router: Arc<Router>,
 }
 
 impl Service {

@@ -8,12 +8,14 @@ mod access;
 mod admin;
 mod append;
 mod bounds;
+mod cluster;
 mod groups;
 mod offsets;
 mod read;
 mod topics;
 mod verify;
 
+pub use crate::brokers::BrokerList;
 pub use crate::feeds::{FeedItem, Records};
 pub use crate::range::{Answer, AnswerSink, SinkError};
 pub use access::{RangeName, Service};

@@ -9,7 +9,7 @@ use seam_transport::quic::QuicConfig;
 use seam_transport::tls::TlsPaths;
 use segd_core::node::NodeSettings;
 use serde::Deserialize;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 /// Settings of one node.
@@ -232,12 +232,6 @@ impl SegdLimits {
 impl SegdConfig {
     /// Returns the address that other processes dial.
     pub fn advertised(&self) -> String {
-        let port = self.listen.port();
-        match &self.advertise {
-            None => self.listen.to_string(),
-            Some(ip) if ip.parse::<Ipv6Addr>().is_ok() => format!("[{ip}]:{port}"),
-            Some(host) if host.ends_with(']') || !host.contains(':') => format!("{host}:{port}"),
-            Some(addr) => addr.clone(),
-        }
+        seam_transport::config::advertised(self.advertise.as_deref(), self.listen)
     }
 }

@@ -28,6 +28,16 @@ impl Chains {
         })
     }
 
+    /// Returns the topic with this id, unless it is deleted or unknown.
+    pub fn topic_by_id(&self, id: TopicId) -> Option<&TopicView> {
+        self.topics.get(&id).filter(|topic| !topic.deleted)
+    }
+
+    /// Returns the topics that are not deleted, ordered by name.
+    pub fn current_topics(&self) -> impl Iterator<Item = &TopicView> {
+        self.by_name.values().filter_map(|id| self.topics.get(id))
+    }
+
     /// Returns the error for a client that writes or reads `range`, whose topic is deleted.
     pub(crate) fn topic_deleted(&self, range: RangeId) -> WireError {
         let topic = || self.topics.get(&self.ranges.get(&range)?.topic?);

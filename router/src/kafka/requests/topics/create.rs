@@ -51,11 +51,7 @@ async fn create(
         );
         return Err(Refusal::new(InvalidTopicException, why));
     }
-    let config = settings(
-        topic,
-        &default_topic(session, &cx.config),
-        session.node_count(),
-    );
+    let config = settings(topic, &default_topic(&cx.config), session.node_count());
     // Programs that create their topics at each start expect this answer before any other.
     if (only_checks || config.is_err()) && session.find_topic(name).is_ok() {
         return Err(Refusal::new(

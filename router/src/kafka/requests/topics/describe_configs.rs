@@ -51,7 +51,7 @@ fn entries(cx: &Context, kind: i8, name: &str) -> Result<Vec<Entry>, Refusal> {
                 "PLAINTEXT"
             };
             let listener = format!("{protocol}://{}", own.kafka_addr());
-            let topic = default_topic(session, kafka);
+            let topic = default_topic(kafka);
             Ok(configs::of_broker(
                 own.id,
                 listener,

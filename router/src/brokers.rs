@@ -1,0 +1,217 @@
+//! Registers this router with metad, and keeps the list of live routers that Kafka clients get as
+//! their brokers (ADR 58).
+//!
+//! A registered router is live while it has a link to this one. `native::peers` keeps the links.
+
+use kafka_core::leaders::Brokers;
+use parking_lot::Mutex;
+use seam_transport::meta_client::MetaClient;
+use seam_wire::admin::request::RegisterRouter;
+use seam_wire::codec::LEVEL_OF_0_2;
+use seam_wire::routers::{RouterRegistration, RouterView};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+/// How long a starting router waits for the other registered routers. Those may be down.
+const PEER_WAIT: Duration = Duration::from_secs(1);
+/// The pause between two attempts to register.
+const REGISTER_PAUSE: Duration = Duration::from_secs(1);
+
+/// What a router with a Kafka listener knows about all such routers.
+pub struct BrokerList {
+    own: RouterRegistration,
+    /// metad's registry, or `None` before the first update.
+    registry: watch::Sender<Option<Vec<RouterView>>>,
+    /// The peer's name for each link. Two routers usually have two links, because both dial.
+    links: Mutex<Vec<String>>,
+    /// This router has the id 0 in it until it is registered.
+    live: watch::Sender<Arc<Brokers>>,
+    stop: CancellationToken,
+}
+
+/// Counts another router as live until it is dropped.
+pub struct Link<'a> {
+    list: &'a BrokerList,
+    name: String,
+}
+
+impl Drop for Link<'_> {
+    fn drop(&mut self) {
+        let mut links = self.list.links.lock();
+        if let Some(at) = links.iter().position(|name| *name == self.name) {
+            links.swap_remove(at);
+        }
+        self.list.publish(&links);
+    }
+}
+
+impl BrokerList {
+    /// Creates the list of the router `own`, whose shutdown cancels `stop`.
+    pub fn new(own: RouterRegistration, stop: CancellationToken) -> Self {
+        BrokerList {
+            live: watch::Sender::new(Arc::new(Brokers::new(own.with_id(0), []))),
+            own,
+            registry: watch::Sender::new(None),
+            links: Mutex::default(),
+            stop,
+        }
+    }
+
+    pub fn own_name(&self) -> &str {
+        &self.own.name
+    }
+
+    /// Returns the token that a shutdown cancels. All links must then close.
+    pub fn stop(&self) -> &CancellationToken {
+        &self.stop
+    }
+
+    /// Follows the live routers.
+    pub fn live(&self) -> watch::Receiver<Arc<Brokers>> {
+        self.live.subscribe()
+    }
+
+    /// Follows metad's registry, which is `None` before the first update.
+    pub fn registry(&self) -> watch::Receiver<Option<Vec<RouterView>>> {
+        self.registry.subscribe()
+    }
+
+    pub fn set_registry(&self, routers: Vec<RouterView>) {
+        self.registry.send_replace(Some(routers));
+        self.publish(&self.links.lock());
+    }
+
+    /// Makes a router without metad the only broker, with the id 1.
+    pub fn register_alone(&self) {
+        self.set_registry(vec![self.own.with_id(1)]);
+    }
+
+    /// Notes that the router `name` sends heartbeats.
+    pub fn link(&self, name: String) -> Link<'_> {
+        let mut links = self.links.lock();
+        links.push(name.clone());
+        self.publish(&links);
+        Link { list: self, name }
+    }
+
+    /// Derives the live routers. The caller holds the lock of `links`, which orders all changes.
+    fn publish(&self, links: &[String]) {
+        let old = Arc::clone(&self.live.borrow());
+        // A stopping router loses its links, and must not conclude that it leads everything.
+        let new = if self.stop.is_cancelled() {
+            old.leaving()
+        } else {
+            let mut others = self.registry.borrow().clone().unwrap_or_default();
+            let own = others.iter().find(|router| self.is_own(router));
+            let id = own.map_or(old.own().id, |router| router.id);
+            others.retain(|router| router.name != self.own.name && links.contains(&router.name));
+            Brokers::new(self.own.with_id(id), others)
+        };
+        if new != *old {
+            let routers = Vec::from_iter(new.all().iter().map(|router| &router.name));
+            tracing::info!(?routers, "these routers serve Kafka clients now");
+            self.live.send_replace(Arc::new(new));
+        }
+    }
+
+    /// Returns whether `router` has this router's name and addresses.
+    fn is_own(&self, router: &RouterView) -> bool {
+        *router == self.own.with_id(router.id)
+    }
+
+    /// Waits until the watch has shown this router's registration. The router then has its
+    /// metadata, and the cluster has format level 3.
+    pub async fn until_registered(&self) {
+        let _ = self.live().wait_for(|live| live.own().id != 0).await;
+    }
+
+    /// Like [`Self::until_registered`], and then gives the other routers time to answer. Otherwise
+    /// the first clients would be told that this router leads all ranges and groups.
+    pub async fn until_settled(&self) {
+        self.until_registered().await;
+        let registered = self.registry.borrow().as_ref().map_or(0, Vec::len);
+        let mut live = self.live();
+        let _ = timeout(
+            PEER_WAIT,
+            live.wait_for(|live| live.all().len() >= registered),
+        )
+        .await;
+    }
+
+    /// Registers this router once the format level allows it, and again if an operator removes it
+    /// while it runs. A router whose entry is right needs no leader of metad. Never returns.
+    pub async fn keep_registered(self: Arc<Self>, metad: MetaClient) {
+        let (mut level, mut registry) = (metad.format_level(), self.registry());
+        let _ = level.wait_for(|level| *level >= LEVEL_OF_0_2).await;
+        let _ = registry.wait_for(Option::is_some).await;
+        let is_listed =
+            |all: &Option<Vec<RouterView>>| all.iter().flatten().any(|it| self.is_own(it));
+        let is_named =
+            |all: &Option<Vec<RouterView>>| all.iter().flatten().any(|it| it.name == self.own.name);
+        loop {
+            let mut has_warned = false;
+            while !is_listed(&registry.borrow()) {
+                let router = self.own.clone();
+                let answer = metad.admin(RegisterRouter { router }).await;
+                if let Err(error) = answer
+                    && !std::mem::replace(&mut has_warned, true)
+                {
+                    tracing::warn!(%error, "this router cannot register as a broker; retrying");
+                }
+                let _ = timeout(REGISTER_PAUSE, registry.wait_for(is_listed)).await;
+            }
+            let _ = registry.wait_for(|all| !is_listed(all)).await;
+            // Two routers with one name must not replace each other's entry again and again.
+            if is_named(&registry.borrow()) {
+                tracing::error!("another router uses this router's name; give each its own");
+                let _ = registry.wait_for(|all| !is_named(all)).await;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn router(id: u32) -> RouterRegistration {
+        RouterRegistration {
+            name: format!("router-{id}"),
+            addr: format!("host-{id}:7000"),
+            kafka_host: format!("host-{id}"),
+            kafka_port: 9092,
+        }
+    }
+
+    fn first_of_three() -> BrokerList {
+        let list = BrokerList::new(router(1), CancellationToken::new());
+        list.set_registry(Vec::from_iter((1..=3).map(|id| router(id).with_id(id))));
+        list
+    }
+
+    fn live_ids(list: &BrokerList) -> Vec<u32> {
+        Vec::from_iter(list.live.borrow().all().iter().map(|router| router.id))
+    }
+
+    #[test]
+    fn a_registered_router_is_live_until_its_last_link_ends() {
+        let list = first_of_three();
+        let [dialed, accepted, _unregistered] = [2, 2, 4].map(|id| list.link(router(id).name));
+        drop(dialed);
+        assert_eq!(live_ids(&list), [1, 2]);
+        drop(accepted);
+        assert_eq!(live_ids(&list), [1]);
+    }
+
+    #[test]
+    fn a_stopping_router_sends_its_clients_to_the_others() {
+        let list = first_of_three();
+        let links = [2, 3].map(|id| list.link(router(id).name));
+        list.stop().cancel();
+        drop(links);
+        assert_eq!(live_ids(&list), [2, 3]);
+    }
+}

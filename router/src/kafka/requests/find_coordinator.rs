@@ -1,0 +1,63 @@
+//! Answers FindCoordinator with the router of each group. Transactions have no coordinator.
+
+use super::Context;
+use kafka_core::leaders::Brokers;
+use kafka_protocol::error::ResponseError;
+use kafka_protocol::messages::find_coordinator_response::Coordinator;
+use kafka_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
+use kafka_protocol::protocol::StrBytes;
+
+/// The values of `key_type`.
+const GROUP: i8 = 0;
+const TRANSACTION: i8 = 1;
+/// From this version on, a request has a list of keys.
+const FIRST_BATCHED_VERSION: i16 = 4;
+
+pub async fn find_coordinator(
+    cx: &Context,
+    request: FindCoordinatorRequest,
+) -> FindCoordinatorResponse {
+    let (brokers, key_type) = (cx.session.brokers(), request.key_type);
+    if cx.version >= FIRST_BATCHED_VERSION {
+        let keys = request.coordinator_keys.into_iter();
+        let found = keys.map(|key| find(&brokers, key_type, key));
+        return FindCoordinatorResponse::default().with_coordinators(found.collect());
+    }
+    let found = find(&brokers, key_type, request.key);
+    FindCoordinatorResponse::default()
+        .with_error_code(found.error_code)
+        .with_error_message(found.error_message)
+        .with_node_id(found.node_id)
+        .with_host(found.host)
+        .with_port(found.port)
+}
+
+fn find(brokers: &Brokers, key_type: i8, key: StrBytes) -> Coordinator {
+    let found = match key_type {
+        GROUP => {
+            let router = brokers.coordinator(key.as_str());
+            Coordinator::default()
+                .with_node_id(BrokerId(router.id as i32))
+                .with_host(StrBytes::from_string(router.kafka_host.clone()))
+                .with_port(router.kafka_port.into())
+        }
+        // Clients stop at this error. After most others they ask for ever.
+        TRANSACTION => refuse(
+            ResponseError::TransactionalIdAuthorizationFailed,
+            "transactions are not supported yet",
+        ),
+        _ => refuse(
+            ResponseError::InvalidRequest,
+            "only consumer groups have a coordinator",
+        ),
+    };
+    found.with_key(key)
+}
+
+fn refuse(error: ResponseError, why: &'static str) -> Coordinator {
+    Coordinator::default()
+        .with_error_code(error.code())
+        .with_error_message(Some(StrBytes::from_static_str(why)))
+        .with_node_id(BrokerId(-1))
+        .with_port(-1)
+}

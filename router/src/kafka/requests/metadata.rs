@@ -1,0 +1,205 @@
+//! Answers Metadata and DescribeCluster: the brokers, the topics, and each partition's leader.
+//!
+//! Both read the router's own state, so they work while metad is down. Metadata also creates the
+//! unknown topics that a client names, if the client and the settings allow it.
+
+use super::Context;
+use crate::kafka::KafkaConfig;
+use crate::service::Session;
+use futures::future::join_all;
+use kafka_core::leaders::Brokers;
+use kafka_protocol::error::ResponseError;
+use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use kafka_protocol::messages::{
+    BrokerId, DescribeClusterRequest, DescribeClusterResponse, MetadataRequest, MetadataResponse,
+    TopicName,
+};
+use kafka_protocol::protocol::StrBytes;
+use seam_wire::ErrorCode;
+use seam_wire::meta::TopicView;
+use seam_wire::topic::{TopicConfig, is_internal, validate_name};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+use uuid::Uuid;
+
+/// The ranges of a topic for which the client names no number.
+const DEFAULT_RANGES: u32 = 4;
+/// How long one request waits for its new topics. The client asks again for those that take longer.
+const CREATE_WAIT: Duration = Duration::from_secs(1);
+/// The most topics that one request creates at the same time.
+const CREATIONS_AT_ONCE: usize = 16;
+/// Kafka keeps commits in this topic, and some clients wait until it exists. Here it stays empty.
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The values of DescribeCluster's `endpoint_type`.
+const BROKER_ENDPOINTS: i8 = 1;
+const CONTROLLER_ENDPOINTS: i8 = 2;
+
+/// Returns the settings of a topic for which a Kafka client names none.
+pub fn default_topic(kafka: &KafkaConfig) -> TopicConfig {
+    TopicConfig {
+        ranges: DEFAULT_RANGES,
+        replicas: kafka.replicas,
+        ack_quorum: kafka.replicas / 2 + 1,
+        ..TopicConfig::default()
+    }
+}
+
+pub async fn metadata(cx: &Context, request: MetadataRequest) -> MetadataResponse {
+    let (session, brokers) = (&cx.session, cx.session.brokers());
+    let mut topics = Vec::new();
+    // Version 0 has no null, so there an empty list asks for all topics.
+    if let Some(mut wanted) = request
+        .topics
+        .filter(|list| cx.version > 0 || !list.is_empty())
+    {
+        // A topic that is named many times must not multiply the size of the answer.
+        let mut seen = BTreeSet::new();
+        wanted.retain(|topic| seen.insert((topic.topic_id, name_of(topic).map(str::to_owned))));
+        let (may_create, by) = (
+            request.allow_auto_topic_creation,
+            Instant::now() + CREATE_WAIT,
+        );
+        for some in wanted.chunks(CREATIONS_AT_ONCE) {
+            let searches = Vec::from_iter(some.iter().map(|topic| find(cx, topic, may_create, by)));
+            let found = join_all(searches).await;
+            topics.extend(some.iter().zip(found).map(|(asked, found)| match found {
+                Ok(topic) => describe(session, &brokers, topic),
+                Err(error) => refuse(asked, error, cx.version),
+            }));
+        }
+    } else {
+        let all = session.visible_topics().into_iter();
+        topics.extend(all.map(|topic| describe(session, &brokers, topic)));
+    }
+    let listed = brokers.all().iter().map(|router| {
+        MetadataResponseBroker::default()
+            .with_node_id(BrokerId(router.id as i32))
+            .with_host(StrBytes::from_string(router.kafka_host.clone()))
+            .with_port(router.kafka_port.into())
+    });
+    MetadataResponse::default()
+        .with_brokers(listed.collect())
+        .with_cluster_id(Some(cluster_id(session)))
+        .with_controller_id(BrokerId(brokers.controller().id as i32))
+        .with_topics(topics)
+}
+
+pub async fn describe_cluster(
+    cx: &Context,
+    request: DescribeClusterRequest,
+) -> DescribeClusterResponse {
+    if request.endpoint_type != BROKER_ENDPOINTS {
+        let error = match request.endpoint_type {
+            CONTROLLER_ENDPOINTS => ResponseError::MismatchedEndpointType,
+            _ => ResponseError::UnsupportedEndpointType,
+        };
+        let why = "a router lists only brokers; give its address as bootstrap.servers";
+        return DescribeClusterResponse::default()
+            .with_error_code(error.code())
+            .with_error_message(Some(StrBytes::from_static_str(why)));
+    }
+    let brokers = cx.session.brokers();
+    let listed = brokers.all().iter().map(|router| {
+        DescribeClusterBroker::default()
+            .with_broker_id(BrokerId(router.id as i32))
+            .with_host(StrBytes::from_string(router.kafka_host.clone()))
+            .with_port(router.kafka_port.into())
+    });
+    DescribeClusterResponse::default()
+        .with_brokers(listed.collect())
+        .with_cluster_id(cluster_id(&cx.session))
+        .with_controller_id(BrokerId(brokers.controller().id as i32))
+}
+
+fn cluster_id(session: &Session) -> StrBytes {
+    StrBytes::from_string(session.cluster_id().to_string())
+}
+
+/// Returns the name by which the client asks for a topic, or `None` if it asks by id.
+fn name_of(asked: &MetadataRequestTopic) -> Option<&str> {
+    let name = asked.name.as_ref().filter(|_| asked.topic_id.is_nil())?;
+    Some(name.0.as_str())
+}
+
+/// Looks a topic up. If it is unknown and may be created, tries that until `by`.
+async fn find(
+    cx: &Context,
+    asked: &MetadataRequestTopic,
+    may_create: bool,
+    by: Instant,
+) -> Result<TopicView, ResponseError> {
+    let Some(name) = name_of(asked) else {
+        let topic = cx.session.topic_by_uuid(asked.topic_id.as_u128());
+        return topic.ok_or(ResponseError::UnknownTopicId);
+    };
+    let may_create = cx.config.auto_create && (may_create || name == OFFSETS_TOPIC);
+    if validate_name(name).is_err() || (is_internal(name) && may_create) {
+        return Err(ResponseError::InvalidTopicException);
+    }
+    match cx.session.topic_view(name) {
+        Ok(topic) if !is_internal(name) => Ok(topic),
+        Err(error) if error.code == ErrorCode::NotAuthorized => {
+            Err(ResponseError::TopicAuthorizationFailed)
+        }
+        Err(_) if may_create => Box::pin(create(cx, name, by)).await,
+        Ok(_) | Err(_) => Err(ResponseError::UnknownTopicOrPartition),
+    }
+}
+
+async fn create(cx: &Context, name: &str, by: Instant) -> Result<TopicView, ResponseError> {
+    let session = &cx.session;
+    let mut config = default_topic(&cx.config);
+    if name == OFFSETS_TOPIC {
+        config.ranges = 1;
+    }
+    if usize::from(config.replicas) > session.node_count() {
+        return Err(ResponseError::InvalidReplicationFactor);
+    }
+    // A call to a metad that is down outlasts its limit, and would delay the connection's acks.
+    let limit = by.saturating_duration_since(Instant::now());
+    let created = timeout_at(by, session.create_topic(name, config, limit)).await;
+    // The topic may exist even so, because another client was first.
+    session.topic_view(name).map_err(|_| match created {
+        Ok(Err(error)) if error.code == ErrorCode::NotAuthorized => {
+            ResponseError::TopicAuthorizationFailed
+        }
+        // metad logs why it has refused a topic.
+        Ok(_) | Err(_) => ResponseError::LeaderNotAvailable,
+    })
+}
+
+fn describe(session: &Session, brokers: &Brokers, topic: TopicView) -> MetadataResponseTopic {
+    let partitions = topic.ranges.iter().zip(0..).map(|(range, index)| {
+        let ids = brokers.replicas(*range, topic.config.replicas).into_iter();
+        let replicas = Vec::from_iter(ids.map(|id| BrokerId(id as i32)));
+        MetadataResponsePartition::default()
+            .with_partition_index(index)
+            .with_leader_id(replicas[0])
+            .with_leader_epoch(-1)
+            .with_isr_nodes(replicas.clone())
+            .with_replica_nodes(replicas)
+    });
+    MetadataResponseTopic::default()
+        .with_partitions(partitions.collect())
+        .with_topic_id(Uuid::from_u128(session.topic_uuid(topic.id)))
+        .with_is_internal(topic.name == OFFSETS_TOPIC)
+        .with_name(Some(TopicName(StrBytes::from_string(topic.name))))
+}
+
+fn refuse(
+    asked: &MetadataRequestTopic,
+    error: ResponseError,
+    version: i16,
+) -> MetadataResponseTopic {
+    // The name may be null only from version 12 on.
+    let has_name = name_of(asked).is_some() || version < 12;
+    MetadataResponseTopic::default()
+        .with_error_code(error.code())
+        .with_topic_id(asked.topic_id)
+        .with_name(has_name.then(|| asked.name.clone().unwrap_or_default()))
+}

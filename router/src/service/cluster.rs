@@ -1,0 +1,85 @@
+//! Describes the cluster as Kafka clients need it: its live routers, its topics, and their UUIDs.
+//!
+//! Only a router with a Kafka listener knows of brokers. The calls for them panic in any other.
+
+use super::{BrokerList, Service, Session};
+use crate::router::Router;
+use kafka_core::leaders::Brokers;
+use seam_wire::access::{Action, Principal, Resource, permit};
+use seam_wire::identity::ClusterId;
+use seam_wire::meta::TopicView;
+use seam_wire::topic::is_internal;
+use seam_wire::{TopicId, WireError};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+fn broker_list(router: &Router) -> &BrokerList {
+    let list = router.brokers.as_deref();
+    list.expect("only a router with [kafka] has a Kafka listener")
+}
+
+impl Service {
+    /// Returns the list in which to note the heartbeats of `principal`, if that is a router and
+    /// this one serves Kafka clients.
+    pub fn admit_peer(&self, principal: &Principal) -> Option<Arc<BrokerList>> {
+        permit(principal, Action::ActAsRouter, Resource::Cluster).ok()?;
+        self.router.brokers.clone()
+    }
+
+    /// Waits until the router has its metadata and its broker id, and has tried the other routers.
+    /// That needs format level 3.
+    pub async fn until_broker(&self) {
+        broker_list(&self.router).until_settled().await;
+    }
+}
+
+impl Session {
+    /// Returns the live routers.
+    pub fn brokers(&self) -> Arc<Brokers> {
+        Arc::clone(&self.watch_brokers().borrow())
+    }
+
+    /// Follows the live routers.
+    pub fn watch_brokers(&self) -> watch::Receiver<Arc<Brokers>> {
+        broker_list(&self.router).live()
+    }
+
+    /// Returns the cluster's id. The router learns it with its first metadata; before, it is 0.
+    pub fn cluster_id(&self) -> ClusterId {
+        self.router.cluster.id().unwrap_or_default()
+    }
+
+    /// Returns the topic's UUID: the cluster's id, and then the topic's.
+    pub fn topic_uuid(&self, id: TopicId) -> u128 {
+        (u128::from(self.cluster_id().0) << 64) | u128::from(id.0)
+    }
+
+    /// Returns the topic with this UUID, if it is among [`Self::visible_topics`].
+    pub fn topic_by_uuid(&self, uuid: u128) -> Option<TopicView> {
+        let (id, chains) = (TopicId(uuid as u64), self.router.metadata.read());
+        let topic = chains.topic_by_id(id)?;
+        (self.topic_uuid(id) == uuid && self.sees(topic)).then(|| topic.clone())
+    }
+
+    /// Like [`Self::find_topic`], and returns the topic's ranges and settings too.
+    pub fn topic_view(&self, name: &str) -> Result<TopicView, WireError> {
+        permit(&self.principal, Action::Describe, Resource::Topic(name))?;
+        self.router.metadata.read().find_topic(name, None).cloned()
+    }
+
+    /// Returns the topics that the client may describe, by name, without Seamlog's own.
+    pub fn visible_topics(&self) -> Vec<TopicView> {
+        let chains = self.router.metadata.read();
+        Vec::from_iter(
+            chains
+                .current_topics()
+                .filter(|topic| self.sees(topic))
+                .cloned(),
+        )
+    }
+
+    fn sees(&self, topic: &TopicView) -> bool {
+        let resource = Resource::Topic(&topic.name);
+        !is_internal(&topic.name) && permit(&self.principal, Action::Describe, resource).is_ok()
+    }
+}
