@@ -6,7 +6,7 @@ use crate::relay::{LinkConfig, RelayConfig};
 use crate::{Lab, LabRole, Service, Topology, netns, topology::EtcdTable};
 use anyhow::{Context, Result};
 use seam_transport::pki::DevCa;
-use seamlog::{ClientConfig, DevConfig, Peer, QuicConfig, TlsPaths};
+use seamlog::{ClientConfig, DevConfig, Peer, QuicConfig, TlsPaths, TopicConfig};
 use serde::Serialize;
 use std::{net::SocketAddr, path::PathBuf};
 
@@ -36,6 +36,17 @@ struct ServiceFile {
     quic: Option<QuicConfig>,
     /// For segd on a disk that can fail: a small journal and early syncs.
     limits: Option<toml::Table>,
+    /// For routers.
+    kafka: Option<KafkaTable>,
+}
+
+#[derive(Serialize)]
+struct KafkaTable {
+    listen: SocketAddr,
+    /// Always `none`: only this machine reaches loopback and the cluster's network namespaces.
+    auth: &'static str,
+    /// Set only if the cluster has too few nodes for the default.
+    replicas: Option<u32>,
 }
 
 #[derive(Serialize)]
@@ -92,6 +103,7 @@ impl Lab {
             journal_file_bytes = 25_165_824
             sync_age_ms = 500
         };
+        let nodes = topology.count(LabRole::Segd);
         ServiceFile {
             id: has_data.then_some(service.id),
             name: service.name(),
@@ -105,6 +117,11 @@ impl Lab {
             metad: (!is_metad).then(|| peers(topology, LabRole::Metad)),
             quic: (!is_metad).then(quic),
             limits: (service.role == LabRole::Segd && service.disk).then_some(small_journal),
+            kafka: service.kafka.map(|listen| KafkaTable {
+                listen,
+                auth: "none",
+                replicas: (nodes < u32::from(TopicConfig::default().replicas)).then_some(nodes),
+            }),
         }
     }
 

@@ -25,6 +25,7 @@ mod config;
 mod disks;
 mod files;
 mod identity;
+mod kafka;
 mod lifecycle;
 mod links;
 mod logs;

@@ -66,6 +66,7 @@ impl Lab {
     pub async fn start(&self, timeout: Duration, progress: &Progress) -> Result<()> {
         let _lock = self.lock()?;
         self.ensure_stopped()?;
+        let _claim = self.claim_usual_kafka_addr()?;
         let (topology, processes) = (self.topology()?, self.processes()?);
         for relay in processes.iter().filter(|it| it.role == LabRole::Relay) {
             relay.stop()?;

@@ -176,7 +176,12 @@ impl Probe {
     }
 
     /// Asks for a topic that does not exist. Only a router that has the metadata can say so.
+    /// Its Kafka listener must be open too.
     async fn check_router(&self, router: &Service) -> Result<()> {
+        if let Some(addr) = router.kafka {
+            let connected = tokio::net::TcpStream::connect(addr).await;
+            connected.context("the Kafka listener is not open")?;
+        }
         let endpoint = quic::client_endpoint(&self.tls, &QuicConfig::default())?;
         let addr = router.listen.to_string();
         let connection = quic::connect(&endpoint, &addr, &router.name(), DIAL_TIMEOUT).await?;

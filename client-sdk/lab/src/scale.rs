@@ -75,6 +75,9 @@ impl Lab {
                     self.move_copies_off(&surplus, progress).await?;
                 }
                 self.delete_services(&surplus)?;
+                for router in surplus.iter().filter(|one| one.kafka.is_some()) {
+                    self.admin()?.remove_router(&router.name()).await?;
+                }
                 let names = surplus.iter().rev().map(Service::name);
                 report.removed.extend(names);
             }

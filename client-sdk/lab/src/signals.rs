@@ -65,6 +65,9 @@ impl Lab {
     pub async fn restart(&self, pattern: &str) -> Result<Vec<(ProcessEvent, Shutdown)>> {
         let _lock = self.lock()?;
         let (silent, mut events) = (Progress::silent(), Vec::new());
+        if matches!(pattern, "all" | "router") {
+            self.add_kafka_after_upgrade().await?;
+        }
         let mut chosen = self.select_with_helpers(pattern)?;
         if self.topology()?.has_relay() && chosen.iter().all(|it| it.service.is_some()) {
             for relay in self.select("relay")? {
@@ -73,7 +76,7 @@ impl Lab {
                 }
             }
         }
-        for process in chosen {
+        for mut process in chosen {
             if pattern == "all" && process.service.is_none() && process.state()?.is_alive() {
                 continue;
             }
@@ -81,6 +84,7 @@ impl Lab {
             let mut probe = self.probe()?;
             probe.expect_restart(&process).await;
             let shutdown = process.stop()?;
+            let _claim = self.claim_kafka_addr_of(&mut process)?;
             process.start()?;
             probe.ensure_metad_for(&process).await?;
             let started = std::slice::from_ref(&process);

@@ -51,7 +51,7 @@ fn a_name_a_role_or_all_select_processes() -> Result<()> {
 
 #[test]
 fn new_nodes_get_the_lowest_free_ids_alternating_zones_and_unused_ports() -> Result<()> {
-    let mut topology = plan("")?;
+    let mut topology = plan("--any-kafka-port")?;
     topology.services.retain(|node| node.name() != "segd-2");
     topology.grow(LabRole::Segd, 6)?;
     let nodes = || topology.of(LabRole::Segd);
@@ -59,7 +59,7 @@ fn new_nodes_get_the_lowest_free_ids_alternating_zones_and_unused_ports() -> Res
     let racks = [1, 3, 1, 2, 2, 3].map(|rack| Some(format!("rack-{rack}")));
     assert!(nodes().map(|node| node.zone.clone()).eq(racks));
     let distinct = BTreeSet::from_iter(topology.addresses());
-    assert_eq!(distinct.len(), 3 * 3 + 6 * 2 + 2 * 2);
+    assert_eq!(distinct.len(), 3 * 3 + 6 * 2 + 2 * 3);
     Ok(())
 }
 
@@ -128,7 +128,7 @@ fn the_files_hold_what_the_services_ask_for() -> Result<()> {
     for (name, keys) in [
         ("segd-2", "id zone data_dir metad quic"),
         ("metad-1", "id data_dir members"),
-        ("router-1", "metad quic"),
+        ("router-1", "metad quic kafka"),
     ] {
         let file: Table = read_toml(&lab.config_file(name))?;
         let keys = format!("name listen metrics_listen tls {keys}");
@@ -161,6 +161,21 @@ fn overrides_reach_their_role_and_keep_the_other_keys() -> Result<()> {
     assert_fails(plan("--set limits.x=1"), "not a role");
     assert_fails(plan("--set segd.x"), "ROLE.KEY=VALUE");
     assert_fails(written("--set segd.name.x=1"), "not a table");
+    Ok(())
+}
+
+#[test]
+fn of_two_clusters_that_start_at_once_the_second_leaves_kafkas_usual_port() -> Result<()> {
+    let ((_one, first, _), (_two, second, planned)) = (written("")?, written("")?);
+    assert_eq!(planned.kafka_addrs()[0].port(), 9092);
+    let claim = first.claim_usual_kafka_addr()?;
+    // If another process has the port, the first cluster leaves it.
+    let mover = if claim.is_some() { second } else { first };
+    assert!(mover.claim_usual_kafka_addr()?.is_none());
+    let moved = mover.topology()?.kafka_addrs()[0];
+    assert_ne!(moved.port(), 9092);
+    let file: Table = read_toml(&mover.config_file("router-1"))?;
+    assert_eq!(file["kafka"]["listen"], moved.to_string().into());
     Ok(())
 }
 

@@ -45,6 +45,8 @@ pub struct Service {
     pub listen: SocketAddr,
     /// The HTTP address of `/metrics`.
     pub metrics: SocketAddr,
+    /// Routers only: the address for Kafka clients. Release 0.1.0 made clusters without it.
+    pub kafka: Option<SocketAddr>,
     /// The name of the service's own network namespace, if it has one.
     pub netns: Option<String>,
     /// Whether a baddisk process serves the data directory.
@@ -80,6 +82,9 @@ pub struct ClusterOptions {
     /// Number of failure domains that the segd nodes are spread over [default: 3].
     #[arg(long, value_name = "N")]
     pub zones: Option<u32>,
+    /// Let a new cluster serve Kafka clients on any free port, and leave port 9092 to others.
+    #[arg(long)]
+    pub any_kafka_port: bool,
     /// Give each service its own network namespace, for `seam dev cut` and `loss`. Needs root.
     #[arg(long)]
     pub netns: bool,
@@ -174,6 +179,7 @@ impl Topology {
         topology.grow(LabRole::Metad, members)?;
         topology.grow(LabRole::Segd, count("segd", options.segd, 5)?)?;
         topology.grow(LabRole::Router, count("router", options.router, 2)?)?;
+        topology.add_kafka_addrs(!options.any_kafka_port)?;
         Ok(topology)
     }
 
@@ -219,9 +225,13 @@ impl Topology {
                     .then(|| format!("rack-{}", (id - 1) % self.zones + 1)),
                 listen: address(netns::LISTEN_PORT)?,
                 metrics: address(netns::METRICS_PORT)?,
+                kafka: None,
                 netns: prefix.map(|prefix| format!("{prefix}-{role}-{id}")),
                 disk: self.disks && role != LabRole::Router,
             });
+        }
+        if !self.kafka_addrs().is_empty() {
+            self.add_kafka_addrs(false)?;
         }
         Ok(())
     }
@@ -236,9 +246,13 @@ impl Topology {
         self.of(role).count() as u32
     }
 
-    /// Every address that a service or the relay listens on.
+    /// Every address that a service or the relay listens on, except Kafka's usual one, which
+    /// the cluster gives up if it is taken.
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
-        let of = |service: &Service| [service.relay, Some(service.listen), Some(service.metrics)];
+        let of = |one: &Service| {
+            let kafka = one.kafka.filter(|addr| *addr != crate::kafka::USUAL_ADDR);
+            [one.relay, Some(one.listen), Some(one.metrics), kafka]
+        };
         self.services.iter().flat_map(of).flatten().collect()
     }
 

@@ -12,7 +12,7 @@ use crate::output::Out;
 use anyhow::{Result, ensure};
 use args::{DevCommand, LogsArgs};
 use lab::{DiskReply, Lab, ProcessEvent, Progress, ScaleReport, Shutdown, Signal};
-use names::{command_line, process_names};
+use names::{command_line, kafka_line, process_names};
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -134,6 +134,7 @@ fn status(lab: &Lab, out: &mut Out) -> Result<()> {
             "state": process.state()?,
             "addr": service.map(|service| service.listen),
             "metrics": service.map(|service| service.metrics),
+            "kafka": service.and_then(|service| service.kafka),
             "zone": service.map(|service| &service.zone),
         }));
     }
@@ -142,6 +143,7 @@ fn status(lab: &Lab, out: &mut Out) -> Result<()> {
         return out.json(&json!({
             "dir": lab.root(),
             "config": lab.client_file(),
+            "kafka": topology.kafka_addrs().first(),
             "metad_rtt_ms": rtt_ms,
             "netns": topology.netns.is_some(),
             "disks": topology.disks,
@@ -157,6 +159,7 @@ fn status(lab: &Lab, out: &mut Out) -> Result<()> {
     };
     let row = |process: &Value| keys.map(|key| cell(&process[key]));
     out.table(&headings, processes.iter().map(row))?;
+    out.line(kafka_line(lab)?)?;
     out.line(format!("round trip added to metad's links: {rtt_ms} ms"))
 }
 

@@ -15,3 +15,14 @@ pub fn command_line(lab: &Lab, verb: &str) -> String {
         _ => format!("seam dev {verb} --dir {}", lab.root().display()),
     }
 }
+
+/// Returns the line that names the address for Kafka clients, or says how to get one.
+pub fn kafka_line(lab: &Lab) -> Result<String> {
+    Ok(match lab.topology()?.kafka_addrs().first() {
+        Some(addr) => format!("Kafka clients connect to {addr}"),
+        None => format!(
+            "for Kafka clients, run `seam cluster finish-upgrade` and then `{}`",
+            command_line(lab, "restart router")
+        ),
+    })
+}

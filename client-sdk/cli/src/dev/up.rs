@@ -1,6 +1,6 @@
 //! `seam dev up`: starts a local cluster and suggests commands to try.
 
-use super::names::{command_line, process_names};
+use super::names::{command_line, kafka_line, process_names};
 use crate::{global::DEFAULT_CONFIG, interrupt, output::Out};
 use anyhow::Result;
 use lab::{Lab, Progress};
@@ -54,13 +54,14 @@ impl UpArgs {
             return out.json(&serde_json::json!({
                 "dir": lab.root(),
                 "config": client,
+                "kafka": lab.topology()?.kafka_addrs().first(),
                 "ready_s": ready_s,
                 "processes": process_names(lab)?,
             }));
         }
-        let path = client.display();
+        let (path, kafka) = (client.display(), kafka_line(lab)?);
         out.line(format!(
-            "ready after {ready_s:.1} s; settings for clients: {path}\nnext:"
+            "ready after {ready_s:.1} s; settings for clients: {path}\n{kafka}\nnext:"
         ))?;
         let mut steps = Vec::from_iter(export_line(
             &client,

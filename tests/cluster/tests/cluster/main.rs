@@ -19,6 +19,7 @@ mod healing;
 mod host_names;
 mod hosts;
 mod identity;
+mod kafka_brokers;
 mod kafka_client;
 mod kafka_groups;
 mod links_and_disks;

@@ -59,7 +59,7 @@ impl Cluster {
     pub fn up_with(flags: &str, environment: &[(&str, &str)]) -> Self {
         let mut cluster = Cluster::not_started();
         // A child starts the cluster, because this process cannot move into its network.
-        let mut up = cluster.command(&format!("dev up {flags}"));
+        let mut up = cluster.command(&format!("dev up --any-kafka-port {flags}"));
         stdout_of(up.envs(environment.to_vec()).output().expect("seam runs"));
         cluster.footprint.netns = cluster.lab.topology().expect("a cluster").netns;
         cluster

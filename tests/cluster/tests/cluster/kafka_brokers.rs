@@ -1,0 +1,139 @@
+//! What Metadata tells Kafka clients while topics are created and rolled, and routers come and go.
+
+use crate::rig::{Cluster, TIMEOUT, array, number, until};
+use bytes::{Buf, BufMut, Bytes};
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
+
+const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
+const INVALID_TOPIC: i16 = 17;
+
+#[derive(Debug, PartialEq)]
+struct Metadata {
+    /// The id and the address of each broker.
+    brokers: Vec<(i32, String)>,
+    topics: Vec<Topic>,
+}
+
+#[derive(Debug, PartialEq)]
+struct Topic {
+    error: i16,
+    name: String,
+    is_internal: bool,
+    leaders: Vec<i32>,
+}
+
+/// Sends Metadata in version 0, 1 or 4. Only version 4 forbids the creation of topics.
+fn ask(router: SocketAddr, version: i16, names: Option<&[&str]>) -> Metadata {
+    // The header has the key 3, the version, the correlation id 1 and an empty client id.
+    let mut request: Vec<u8> = vec![0, 3, 0, version as u8, 0, 0, 0, 1, 0, 0];
+    request.put_i32(names.map_or(-1, |names| names.len() as i32));
+    for name in names.unwrap_or_default() {
+        request.put_i16(name.len() as i16);
+        request.put_slice(name.as_bytes());
+    }
+    if version == 4 {
+        request.put_u8(0);
+    }
+    let mut stream = TcpStream::connect(router).expect("the router listens");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+    let mut len = (request.len() as u32).to_be_bytes();
+    stream
+        .write_all(&[&len[..], &request[..]].concat())
+        .expect("sent");
+    stream.read_exact(&mut len).expect("an answer");
+    let mut frame = vec![0u8; u32::from_be_bytes(len) as usize];
+    stream.read_exact(&mut frame).expect("a whole answer");
+    parse(&mut Bytes::from(frame), version)
+}
+
+fn parse(rest: &mut Bytes, version: i16) -> Metadata {
+    rest.advance(if version == 4 { 8 } else { 4 });
+    let brokers = list(rest, |rest| {
+        let (id, host, port) = (rest.get_i32(), text(rest), rest.get_i32());
+        let _rack = (version > 0).then(|| text(rest));
+        (id, format!("{host}:{port}"))
+    });
+    let _cluster = (version == 4).then(|| text(rest));
+    if version > 0 {
+        assert_eq!(rest.get_i32(), brokers[0].0, "the controller is listed");
+    }
+    let topics = list(rest, |rest| Topic {
+        error: rest.get_i16(),
+        name: text(rest),
+        is_internal: version > 0 && rest.get_u8() == 1,
+        leaders: list(rest, |rest| {
+            let (error, _index, leader) = (rest.get_i16(), rest.get_i32(), rest.get_i32());
+            let (replicas, in_sync) = (list(rest, Bytes::get_i32), list(rest, Bytes::get_i32));
+            assert_eq!((error, leader, &replicas), (0, replicas[0], &in_sync));
+            leader
+        }),
+    });
+    Metadata { brokers, topics }
+}
+
+fn list<T>(rest: &mut Bytes, item: impl Fn(&mut Bytes) -> T) -> Vec<T> {
+    (0..rest.get_i32()).map(|_| item(rest)).collect()
+}
+
+fn text(rest: &mut Bytes) -> String {
+    let len = rest.get_i16().max(0) as usize;
+    String::from_utf8(rest.split_to(len).to_vec()).expect("text")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leaders_change_only_with_the_live_routers() {
+    let cluster = Cluster::up("--metad 1 --segd 3 --router 2");
+    let routers = cluster.lab.topology().expect("a cluster").kafka_addrs();
+    assert_eq!(cluster.json("dev status")["kafka"], routers[0].to_string());
+    topics_are_listed_and_created(routers[0]);
+
+    let view = |index: usize| ask(routers[index], 1, None);
+    until("one view", || view(0) == view(1));
+    let both = view(0);
+    for router in &routers {
+        assert!(both.brokers.iter().any(|one| one.1 == router.to_string()));
+    }
+    until("a roll", || cluster.run("roll events", "").status.success());
+    assert_eq!(view(0), both);
+
+    cluster.pause("metad");
+    cluster.kill("router-2");
+    until("one broker", || view(0).brokers.len() == 1);
+    let alone = ask(routers[0], 4, Some(&["events"]));
+    assert_eq!(alone.topics[0].leaders, [alone.brokers[0].0; 4]);
+    cluster.resume("metad");
+    cluster.restart("router-2").await;
+    until("the old leaders", || view(0) == both && view(1) == both);
+
+    cluster.refuses("routers remove router-9", &["not registered"]);
+    cluster.seam("routers remove router-2");
+    until("a new id", || view(0).brokers.iter().any(|one| one.0 == 3));
+    assert_eq!(number(&cluster.json("routers")[1]["id"]), 3);
+    cluster.seam("dev scale router=1");
+    assert_eq!(array(&cluster.json("routers")).len(), 1);
+}
+
+fn topics_are_listed_and_created(router: SocketAddr) {
+    let topic = |version, name: &str| ask(router, version, Some(&[name])).topics.remove(0);
+    assert_eq!(topic(4, "unwanted").error, UNKNOWN_TOPIC_OR_PARTITION);
+    assert_eq!(topic(1, "bad name").error, INVALID_TOPIC);
+    assert_eq!(topic(1, "seam.group.billing").error, INVALID_TOPIC);
+    until("a new topic", || topic(1, "events").leaders.len() == 4);
+
+    let names = |version, asked: Option<&[&str]>| {
+        Vec::from_iter(
+            ask(router, version, asked)
+                .topics
+                .into_iter()
+                .map(|one| one.name),
+        )
+    };
+    assert_eq!(names(1, None), ["events"]);
+    assert_eq!(names(0, Some(&[])), ["events"]);
+    assert!(names(1, Some(&[])).is_empty());
+    assert_eq!(names(1, Some(&["events", "events"])), ["events"]);
+    until("the internal topic", || {
+        topic(4, "__consumer_offsets").is_internal
+    });
+}
