@@ -3,7 +3,7 @@
 use super::member::Member;
 use super::{Coordinator, Identity, Join, JoinAnswer, Joined, Outcome, Phase};
 use kafka_protocol::error::ResponseError;
-use seam_group::kafka::{KafkaMember, MAX_ROUND_BYTES};
+use seam_group::kafka::{KafkaMember, MAX_NAME_BYTES, MAX_ROUND_BYTES};
 use seam_wire::Tick;
 use std::ops::RangeInclusive;
 
@@ -38,6 +38,14 @@ impl Join {
         let offers = self.member.protocols.len();
         if self.protocol_type.is_empty() || !(1..=MAX_PROTOCOLS).contains(&offers) {
             return Err(ResponseError::InconsistentGroupProtocol);
+        }
+        // Other clients get these texts, and older versions cannot carry longer ones.
+        let names = self.member.protocols.iter().map(|(name, _)| name);
+        let mut texts = names
+            .chain(&self.member.instance)
+            .chain([&self.protocol_type]);
+        if texts.any(|text| text.len() > MAX_NAME_BYTES) {
+            return Err(ResponseError::InvalidRequest);
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ use seam_group::log::{config_like, group_of, is_hashed, topic_of};
 use seam_wire::access::{Action, Resource, permit};
 use seam_wire::admin::request::DescribeHeads;
 use seam_wire::topic::TopicConfig;
-use seam_wire::{ErrorCode, RangeId, WireError};
+use seam_wire::{ErrorCode, RangeId, TopicId, WireError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -99,6 +99,14 @@ impl Session {
             }
         }
         Ok(names)
+    }
+
+    /// Whether the router knows that this topic was deleted. One that is only unknown may be newer
+    /// than the router's metadata.
+    pub fn is_topic_deleted(&self, name: &str, id: TopicId) -> bool {
+        let chains = self.router.metadata.read();
+        let found = chains.find_topic(name, Some(id));
+        found.is_err_and(|error| error.code == ErrorCode::TopicDeleted)
     }
 
     fn plain_names_and_hashed_logs(&self) -> (Vec<String>, Vec<RangeId>) {

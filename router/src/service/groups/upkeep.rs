@@ -7,8 +7,8 @@ use seam_group::entry::{GroupEntry, Subscription};
 use seam_group::kafka::{KafkaChange, TopicPlaces};
 use seam_group::log::as_safe_as;
 use seam_group::state::Group;
+use seam_wire::RangeId;
 use seam_wire::admin::request::AlterTopic;
-use seam_wire::{ErrorCode, RangeId};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -51,11 +51,9 @@ impl Upkeep {
         if topics_of(changes).all(|topic| state.knows(topic)) {
             return None;
         }
-        let (chains, mut topics) = (self.session.router.metadata.read(), Vec::new());
+        let mut topics = Vec::new();
         for (name, topic) in state.topics() {
-            // A topic that is only unknown may be newer than the router's metadata.
-            let found = chains.find_topic(name, Some(topic.id));
-            if found.is_err_and(|error| error.code == ErrorCode::TopicDeleted) {
+            if self.session.is_topic_deleted(name, topic.id) {
                 topics.push(topic.id);
             }
         }

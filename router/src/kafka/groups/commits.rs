@@ -1,0 +1,36 @@
+//! Translates what a group's log says about commits into what a Kafka client is told.
+
+use super::Commits;
+use crate::service::Session;
+use kafka_core::group::Outcome;
+use kafka_protocol::error::ResponseError;
+use seam_group::state::{FoldOutcome, Group};
+
+/// Returns the commits of `group`, without those in deleted topics.
+pub fn commits_of(session: &Session, group: &Group) -> Commits {
+    let mut commits = Commits::new();
+    for (name, topic) in group.topics() {
+        if session.is_topic_deleted(name, topic.id) {
+            continue;
+        }
+        for range in 0..topic.shares.len() as u32 {
+            if let Some((offset, metadata)) = group.place(name, topic.id, range) {
+                let places = commits.entry(name.clone()).or_default();
+                places.insert(range as i32, (offset, metadata.to_owned()));
+            }
+        }
+    }
+    commits
+}
+
+pub fn commit_outcome(folded: &FoldOutcome) -> Outcome<()> {
+    match folded {
+        FoldOutcome::Applied => Ok(()),
+        FoldOutcome::Stale => Err(ResponseError::UnknownTopicOrPartition),
+        FoldOutcome::Full(_) => Err(ResponseError::InvalidCommitOffsetSize),
+        FoldOutcome::OtherKind
+        | FoldOutcome::NotAMember
+        | FoldOutcome::Fenced(_)
+        | FoldOutcome::InUse(_) => Err(ResponseError::UnknownMemberId),
+    }
+}

@@ -1,0 +1,150 @@
+//! Passes each request for a group to that group's task, and starts the task if needed (ADR 62).
+
+mod commits;
+mod request;
+mod task;
+
+pub use request::{Commits, Request};
+
+use crate::service::Session;
+use kafka_core::group::Outcome;
+use kafka_protocol::error::ResponseError;
+use parking_lot::Mutex;
+use request::Reply;
+use seam_group::kafka::MAX_NAME_BYTES;
+use seam_wire::topic::TopicConfig;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+use task::GroupTask;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+/// The most requests that wait for one group's task. Clients repeat further ones.
+const INBOX_REQUESTS: usize = 4096;
+/// The most groups that a router coordinates at once.
+const MAX_TASKS: usize = 20_000;
+/// How long after a change of the live routers this one opens the groups that nobody asks for.
+const ADOPT_AFTER: Duration = Duration::from_secs(10);
+/// The shortest time between two warnings. Clients repeat a failed request at once.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The groups that this router coordinates.
+pub struct Groups {
+    /// The router's own session, because a group outlives each of its clients.
+    session: Session,
+    /// A new group's log gets as many copies as a topic with these settings.
+    model: TopicConfig,
+    /// The inbox of each group's task, by the group's name.
+    inboxes: Mutex<HashMap<String, mpsc::Sender<Request>>>,
+    warned_at: Mutex<Option<Instant>>,
+}
+
+impl Groups {
+    /// Starts to coordinate, until the router stops. Call it once the router is a broker.
+    pub fn start(session: Session, model: TopicConfig) -> Arc<Groups> {
+        let groups = Arc::new(Groups {
+            session,
+            model,
+            inboxes: Mutex::default(),
+            warned_at: Mutex::default(),
+        });
+        let own = groups.clone();
+        tokio::spawn(async move { own.session.stop().run_until_cancelled(own.adopt()).await });
+        groups
+    }
+
+    /// Sends a request to the task of the group `name`, and waits for the answer. A change that
+    /// fails with `NotCoordinator` or `CoordinatorNotAvailable` may have applied.
+    pub async fn ask<T>(
+        self: &Arc<Self>,
+        name: &str,
+        request: impl FnOnce(Reply<T>) -> Request,
+    ) -> Outcome<T> {
+        let (reply, answer) = oneshot::channel();
+        self.send(name, request(reply))?;
+        match answer.await {
+            Ok(outcome) => outcome,
+            Err(_) if self.coordinates(name) => Err(ResponseError::CoordinatorNotAvailable),
+            Err(_) => Err(ResponseError::NotCoordinator),
+        }
+    }
+
+    /// Returns the names of the groups that fall to this router, native ones too.
+    pub async fn names(&self) -> Outcome<Vec<String>> {
+        let names = self.session.group_names().await;
+        let mut names = names.map_err(|_| ResponseError::CoordinatorNotAvailable)?;
+        let brokers = self.session.brokers();
+        names.retain(|name| brokers.coordinates(name));
+        Ok(names)
+    }
+
+    fn coordinates(&self, name: &str) -> bool {
+        !self.session.stop().is_cancelled() && self.session.brokers().coordinates(name)
+    }
+
+    fn send(self: &Arc<Self>, name: &str, request: Request) -> Outcome<()> {
+        if name.len() > MAX_NAME_BYTES || (name.is_empty() && matches!(request, Request::Join(..)))
+        {
+            return Err(ResponseError::InvalidGroupId);
+        }
+        if !self.coordinates(name) {
+            return Err(ResponseError::NotCoordinator);
+        }
+        let mut inboxes = self.inboxes.lock();
+        if !inboxes.contains_key(name) {
+            if inboxes.len() >= MAX_TASKS {
+                self.warn(name, "this router coordinates too many groups; add routers");
+                return Err(ResponseError::CoordinatorNotAvailable);
+            }
+            let (sender, inbox) = mpsc::channel(INBOX_REQUESTS);
+            inboxes.insert(name.to_owned(), sender);
+            self.session
+                .tasks()
+                .spawn(self.clone().serve(name.to_owned(), inbox));
+        }
+        inboxes[name]
+            .try_send(request)
+            .map_err(|_| ResponseError::CoordinatorLoadInProgress)
+    }
+
+    /// Runs the group's task, and again from the log if requests have arrived meanwhile.
+    async fn serve(self: Arc<Self>, name: String, mut inbox: mpsc::Receiver<Request>) {
+        loop {
+            if let Err(error) = GroupTask::run(&self, &name, &mut inbox).await {
+                self.warn(&name, &error.to_string());
+            }
+            // Senders hold this lock, so no request arrives between the check and the removal.
+            let mut inboxes = self.inboxes.lock();
+            if inbox.is_empty() || !self.coordinates(&name) {
+                inboxes.remove(&name);
+                return;
+            }
+        }
+    }
+
+    /// Opens each group that falls to this router, whenever the live routers change. Otherwise
+    /// members that died together with their coordinator would stay in their group.
+    async fn adopt(self: &Arc<Self>) {
+        let mut brokers = self.session.watch_brokers();
+        loop {
+            tokio::time::sleep(ADOPT_AFTER).await;
+            brokers.mark_unchanged();
+            for name in self.names().await.unwrap_or_default() {
+                // The task warns of a failure, and the next request for the group tries again.
+                let _ = self.ask(&name, Request::Describe).await;
+            }
+            if brokers.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn warn(&self, group: &str, why: &str) {
+        let mut warned_at = self.warned_at.lock();
+        if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            *warned_at = Some(Instant::now());
+            tracing::warn!(group, why, "cannot serve a Kafka group");
+        }
+    }
+}

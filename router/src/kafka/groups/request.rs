@@ -1,0 +1,54 @@
+//! What the handlers of Kafka's requests ask of a group's task.
+
+use kafka_core::group::{Description, Identity, Join, JoinAnswer, Outcome, SyncRequest, Synced};
+use seam_group::kafka::TopicPlaces;
+use seam_wire::Offset;
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::sync::oneshot;
+
+/// Takes the answer to a request. A task that gives up drops it, and the client asks again.
+pub type Reply<T> = oneshot::Sender<Outcome<T>>;
+
+/// The committed offsets and their metadata, by topic and partition.
+pub type Commits = BTreeMap<String, BTreeMap<i32, (Offset, String)>>;
+
+pub enum Request {
+    Join(Join, Reply<JoinAnswer>),
+    Sync(SyncRequest, Reply<Synced>),
+    Heartbeat {
+        who: Identity,
+        generation: i32,
+        reply: Reply<()>,
+    },
+    Leave(Vec<Identity>, Reply<Vec<Outcome<()>>>),
+    Commit {
+        who: Identity,
+        generation: i32,
+        topics: Vec<TopicPlaces>,
+        reply: Reply<()>,
+    },
+    FetchCommits(Reply<Commits>),
+    /// The answer names the topics that keep their commits, because members subscribe to them.
+    DeleteCommits(Vec<TopicPlaces>, Reply<BTreeSet<String>>),
+    /// The answer is `None` if there is no such group.
+    Describe(Reply<Option<Description>>),
+    Delete(Reply<()>),
+}
+
+impl Request {
+    /// Whether a group without members would take this request and store something for it.
+    pub(super) fn creates_group(&self) -> bool {
+        matches!(self, Request::Join(join, _) if join.member.id.is_empty() && join.check().is_ok())
+            || matches!(self, Request::Commit { generation, .. } if *generation < 0)
+    }
+
+    /// Whether the answer must reflect all that others have written to the log.
+    pub(super) fn needs_latest(&self) -> bool {
+        matches!(self, Request::FetchCommits(_) | Request::Delete(_))
+    }
+}
+
+/// Sends an answer. Nobody takes it if the client has closed its connection.
+pub(super) fn answer<T>(reply: Reply<T>, outcome: Outcome<T>) {
+    let _ = reply.send(outcome);
+}

@@ -1,0 +1,316 @@
+//! Drives one group's coordinator and its log.
+//!
+//! The task takes all waiting requests, writes what they changed in one append, and confirms the
+//! changes afterwards. After any failure it ends, and the next task starts from the log.
+
+use super::commits::{commit_outcome, commits_of};
+use super::request::{Reply, Request, answer};
+use super::{Groups, INBOX_REQUESTS};
+use crate::service::{GroupLog, GroupLogError};
+use kafka_core::group::{
+    Coordinator, Description, GroupState, JoinAnswer, Outcome, Output, Synced,
+};
+use kafka_protocol::error::ResponseError;
+use seam_group::kafka::{CONSUMER_PROTOCOL, KafkaChange, KafkaMember, Round, TopicPlaces};
+use seam_group::state::{FoldOutcome, Group};
+use seam_transport::clock::Clock;
+use seam_wire::Tick;
+use std::collections::BTreeSet;
+use tokio::sync::mpsc;
+
+/// How long the task keeps a group without members open after its last use.
+const LINGER_MS: u64 = 60_000;
+
+/// Why a task ends early.
+#[derive(Debug, thiserror::Error)]
+pub enum TaskError {
+    #[error(transparent)]
+    Log(#[from] GroupLogError),
+    #[error("the group has too many {0}; split it into several groups")]
+    Full(&'static str),
+    #[error("members of the Rust SDK have joined first; give the Kafka clients another group")]
+    NativeMembers,
+}
+
+pub struct GroupTask<'a> {
+    groups: &'a Groups,
+    name: &'a str,
+    clock: Clock,
+    /// `None` while the group does not exist. The coordinator is empty then.
+    log: Option<GroupLog>,
+    coordinator: Coordinator<Reply<JoinAnswer>, Reply<Synced>>,
+    /// The admitted commits that the next append takes.
+    commits: Vec<(KafkaChange, Reply<()>)>,
+    /// When this task last wrote to the log.
+    written_at: Option<Tick>,
+    /// When the task ends, if the group has no members then.
+    idle_at: Tick,
+    had_members: bool,
+}
+
+impl<'a> GroupTask<'a> {
+    /// Serves the group until it is idle or falls to another router.
+    pub async fn run(
+        groups: &'a Groups,
+        name: &'a str,
+        inbox: &mut mpsc::Receiver<Request>,
+    ) -> Result<(), TaskError> {
+        let clock = Clock::new();
+        let mut task = GroupTask {
+            groups,
+            name,
+            clock,
+            log: None,
+            coordinator: Coordinator::new(clock.now(), Round::default()),
+            commits: Vec::new(),
+            written_at: None,
+            idle_at: Tick(0),
+            had_members: false,
+        };
+        let mut brokers = groups.session.watch_brokers();
+        let mut requests = Vec::new();
+        inbox.recv_many(&mut requests, INBOX_REQUESTS).await;
+        while groups.coordinates(name) {
+            task.step(std::mem::take(&mut requests)).await?;
+            let (Some(wake_at), Some(log)) = (task.wake_at(), task.log.as_mut()) else {
+                return task.delete_if_unused().await;
+            };
+            // The inbox comes before the timer: a heartbeat that waited for a write still counts.
+            tokio::select! {
+                biased;
+                () = groups.session.stop().cancelled() => {}
+                error = log.follow() => return Err(error.into()),
+                _ = inbox.recv_many(&mut requests, INBOX_REQUESTS) => {}
+                Ok(()) = brokers.changed() => {}
+                () = tokio::time::sleep_until(clock.instant(wake_at)) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns when the next step is due, or `None` if the group is idle.
+    fn wake_at(&self) -> Option<Tick> {
+        match self.coordinator.deadline() {
+            Some(at) => Some(self.alive_at().map_or(at, |alive| alive.min(at))),
+            None => (self.clock.now() < self.idle_at).then_some(self.idle_at),
+        }
+    }
+
+    /// Returns when a log with members needs an entry, so that it does not expire. After a takeover
+    /// that is at once: the entry also fences the old coordinator, before that evicts anybody.
+    fn alive_at(&self) -> Option<Tick> {
+        let log = self.log.as_ref()?;
+        let interval_ms = log.alive_interval().as_millis() as u64;
+        let due = self
+            .written_at
+            .map_or(Tick(0), |at| at.after_ms(interval_ms));
+        (!log.state().kafka_members().is_empty()).then_some(due)
+    }
+
+    async fn step(&mut self, requests: Vec<Request>) -> Result<(), TaskError> {
+        let received_at = self.clock.now();
+        match &mut self.log {
+            None => {
+                let log = self.groups.session.open_group(self.name).await?;
+                self.start_from(log);
+            }
+            Some(log) if requests.iter().any(Request::needs_latest) => log.refresh().await?,
+            Some(_) => {}
+        }
+        self.had_members |= self.coordinator.has_members();
+        // A list of all groups must not leave all their logs open.
+        if self.coordinator.has_members()
+            || requests
+                .iter()
+                .any(|it| !matches!(it, Request::Describe(_)))
+        {
+            self.idle_at = received_at.after_ms(LINGER_MS);
+        }
+        for request in requests {
+            if self.log.is_none() && request.creates_group() {
+                let Groups { session, model, .. } = self.groups;
+                let log = session.create_group(self.name, model).await?;
+                self.start_from(Some(log));
+            }
+            self.take(request).await?;
+        }
+        for member in self.coordinator.tick(received_at) {
+            tracing::info!(group = self.name, ?member, "a Kafka member has timed out");
+        }
+        self.flush().await
+    }
+
+    fn start_from(&mut self, log: Option<GroupLog>) {
+        let round = log.as_ref().and_then(|it| it.state().round().cloned());
+        self.coordinator = Coordinator::new(self.clock.now(), round.unwrap_or_default());
+        self.log = log;
+    }
+
+    fn state(&self) -> Option<&Group> {
+        self.log.as_ref().map(GroupLog::state)
+    }
+
+    async fn take(&mut self, request: Request) -> Result<(), TaskError> {
+        let now = self.clock.now();
+        match request {
+            Request::Join(join, reply) => {
+                if self.has_native_members().await? {
+                    answer(reply, Err(ResponseError::InconsistentGroupProtocol));
+                } else {
+                    self.coordinator.join(now, join, reply);
+                }
+            }
+            Request::Sync(sync, reply) => self.coordinator.sync(now, sync, reply),
+            Request::Heartbeat {
+                who,
+                generation,
+                reply,
+            } => answer(reply, self.coordinator.heartbeat(now, &who, generation)),
+            Request::Leave(leaving, reply) => {
+                let outcomes = self.coordinator.leave(now, &leaving);
+                self.flush().await?;
+                answer(reply, Ok(outcomes));
+            }
+            Request::Commit {
+                who,
+                generation,
+                topics,
+                reply,
+            } => match self.coordinator.admit_commit(now, &who, generation) {
+                Ok(()) => self.commits.push((KafkaChange::Offsets(topics), reply)),
+                Err(error) => answer(reply, Err(error)),
+            },
+            Request::FetchCommits(reply) => {
+                self.flush().await?;
+                let commits = self.state().map(|it| commits_of(&self.groups.session, it));
+                answer(reply, Ok(commits.unwrap_or_default()));
+            }
+            Request::DeleteCommits(topics, reply) => {
+                answer(reply, self.delete_commits(topics).await?)
+            }
+            Request::Describe(reply) => answer(reply, Ok(self.describe())),
+            Request::Delete(reply) => answer(reply, self.delete().await?),
+        }
+        Ok(())
+    }
+
+    /// Writes the admitted commits and a new round, and then answers those who waited for them.
+    async fn flush(&mut self) -> Result<(), TaskError> {
+        let Output {
+            round,
+            joins,
+            syncs,
+        } = self.coordinator.take_output();
+        let (mut changes, replies): (Vec<_>, Vec<_>) = self.commits.drain(..).unzip();
+        changes.extend(round.map(KafkaChange::Round));
+        if changes.is_empty() && self.alive_at().is_some_and(|at| at <= self.clock.now()) {
+            changes.push(KafkaChange::Alive);
+        }
+        let outcomes = self.write(changes).await?;
+        let (for_members, for_task) = match outcomes.get(replies.len()) {
+            None | Some(FoldOutcome::Applied) => (Ok(()), Ok(())),
+            Some(&FoldOutcome::Full(what)) => (
+                Err(ResponseError::GroupMaxSizeReached),
+                Err(TaskError::Full(what)),
+            ),
+            Some(FoldOutcome::OtherKind) => (
+                Err(ResponseError::InconsistentGroupProtocol),
+                Err(TaskError::NativeMembers),
+            ),
+            Some(
+                FoldOutcome::Stale
+                | FoldOutcome::NotAMember
+                | FoldOutcome::Fenced(_)
+                | FoldOutcome::InUse(_),
+            ) => return Err(GroupLogError::Superseded.into()),
+        };
+        for (reply, folded) in replies.into_iter().zip(&outcomes) {
+            answer(reply, commit_outcome(folded));
+        }
+        for (reply, outcome) in joins {
+            answer(reply, for_members.and(outcome));
+        }
+        for (reply, outcome) in syncs {
+            answer(reply, for_members.and(outcome));
+        }
+        for_task
+    }
+
+    async fn write(&mut self, changes: Vec<KafkaChange>) -> Result<Vec<FoldOutcome>, TaskError> {
+        if changes.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.written_at = Some(self.clock.now());
+        let log = self.log.as_mut().expect("a join or a commit created it");
+        Ok(log.write(changes).await?)
+    }
+
+    async fn has_native_members(&mut self) -> Result<bool, GroupLogError> {
+        match &mut self.log {
+            Some(log) => log.has_native_members().await,
+            None => Ok(false),
+        }
+    }
+
+    /// Shows native members as consumers without assignments, so that Kafka's tools show their lag.
+    fn describe(&self) -> Option<Description> {
+        let mut description = self.coordinator.describe();
+        for (id, native) in self.state()?.members() {
+            description.state = GroupState::Stable;
+            description.round.protocol_type = CONSUMER_PROTOCOL.into();
+            description.round.members.push(KafkaMember {
+                id: id.to_string(),
+                client_id: native.label.clone(),
+                ..KafkaMember::default()
+            });
+        }
+        Some(description)
+    }
+
+    async fn delete_commits(
+        &mut self,
+        mut topics: Vec<TopicPlaces>,
+    ) -> Result<Outcome<BTreeSet<String>>, TaskError> {
+        self.flush().await?;
+        if self.log.is_none() {
+            return Ok(Err(ResponseError::GroupIdNotFound));
+        }
+        if self.has_native_members().await? {
+            return Ok(Err(ResponseError::NonEmptyGroup));
+        }
+        let subscribed = match self.coordinator.subscriptions() {
+            Ok(subscribed) => subscribed,
+            Err(error) => return Ok(Err(error)),
+        };
+        topics.retain(|it| !subscribed.contains(&it.topic.topic));
+        let outcomes = self.write(vec![KafkaChange::Offsets(topics)]).await?;
+        Ok(outcomes
+            .iter()
+            .try_for_each(commit_outcome)
+            .map(|()| subscribed))
+    }
+
+    async fn delete(&mut self) -> Result<Outcome<()>, TaskError> {
+        self.flush().await?;
+        if self.coordinator.has_members() || self.has_native_members().await? {
+            return Ok(Err(ResponseError::NonEmptyGroup));
+        }
+        let Some(log) = self.log.take() else {
+            return Ok(Err(ResponseError::GroupIdNotFound));
+        };
+        log.delete().await?;
+        self.start_from(None);
+        Ok(Ok(()))
+    }
+
+    /// Deletes a group whose members have left without a commit, because each log is a topic.
+    async fn delete_if_unused(self) -> Result<(), TaskError> {
+        let is_unused = |it: &Group| !it.has_commits() && it.members().is_empty();
+        if self.had_members
+            && let Some(log) = self.log.filter(|it| is_unused(it.state()))
+        {
+            log.delete().await?;
+        }
+        Ok(())
+    }
+}

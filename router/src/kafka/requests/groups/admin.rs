@@ -1,0 +1,112 @@
+//! Answers ListGroups, DescribeGroups and DeleteGroups, for the groups that fall to this router.
+
+use super::{Context, code, text};
+use crate::kafka::groups::Request;
+use kafka_core::group::{Description, Outcome, metadata_for};
+use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
+use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
+use kafka_protocol::messages::list_groups_response::ListedGroup;
+use kafka_protocol::messages::{
+    DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
+    GroupId, ListGroupsRequest, ListGroupsResponse,
+};
+use std::collections::BTreeSet;
+
+/// How many groups one request opens side by side.
+const GROUPS_AT_ONCE: usize = 16;
+/// Kafka's names for the state of a group that does not exist, and of one that cannot be read.
+const DEAD: &str = "Dead";
+const UNKNOWN: &str = "Unknown";
+/// The bits of Kafka's operations Read, Delete and Describe. Every client may do all three.
+const GROUP_OPERATIONS: i32 = (1 << 3) | (1 << 6) | (1 << 8);
+
+/// Describes the groups, in the order of `names`.
+async fn describe_all(cx: &Context, names: &[String]) -> Vec<Outcome<Option<Description>>> {
+    let mut outcomes = Vec::new();
+    for some in names.chunks(GROUPS_AT_ONCE) {
+        let mut asked = Vec::new();
+        for name in some {
+            asked.push(cx.groups.ask(name, Request::Describe));
+        }
+        outcomes.extend(futures::future::join_all(asked).await);
+    }
+    outcomes
+}
+
+pub async fn list_groups(cx: &Context, request: ListGroupsRequest) -> ListGroupsResponse {
+    let mut response = ListGroupsResponse::default();
+    let names = match cx.groups.names().await {
+        Ok(names) => names,
+        Err(error) => return response.with_error_code(error.code()),
+    };
+    let outcomes = describe_all(cx, &names).await;
+    let wanted = BTreeSet::from_iter(request.states_filter.iter().map(|it| it.to_lowercase()));
+    for (name, outcome) in names.into_iter().zip(outcomes) {
+        let (state, protocol_type) = match outcome {
+            Ok(Some(group)) => (group.state.name(), group.round.protocol_type),
+            Ok(None) => continue,
+            Err(_) => (UNKNOWN, String::new()),
+        };
+        if wanted.is_empty() || wanted.contains(&state.to_lowercase()) {
+            response.groups.push(
+                ListedGroup::default()
+                    .with_group_id(GroupId(text(name)))
+                    .with_protocol_type(text(protocol_type))
+                    .with_group_state(text(state.to_owned())),
+            );
+        }
+    }
+    response
+}
+
+pub async fn describe_groups(
+    cx: &Context,
+    request: DescribeGroupsRequest,
+) -> DescribeGroupsResponse {
+    let mut names = Vec::from_iter(request.groups.iter().map(|it| it.as_str().to_owned()));
+    // A small request that repeats a large group would get a huge answer.
+    let mut seen = BTreeSet::new();
+    names.retain(|name| seen.insert(name.clone()));
+    let outcomes = describe_all(cx, &names).await;
+    let mut response = DescribeGroupsResponse::default();
+    for (name, outcome) in names.into_iter().zip(outcomes) {
+        let mut group = match outcome {
+            Ok(Some(description)) => described(description),
+            Ok(None) => DescribedGroup::default().with_group_state(text(DEAD.to_owned())),
+            Err(error) => DescribedGroup::default().with_error_code(error.code()),
+        };
+        group.group_id = GroupId(text(name));
+        if request.include_authorized_operations {
+            group.authorized_operations = GROUP_OPERATIONS;
+        }
+        response.groups.push(group);
+    }
+    response
+}
+
+fn described(Description { state, round }: Description) -> DescribedGroup {
+    let members = Vec::from_iter(round.members.into_iter().map(|member| {
+        DescribedGroupMember::default()
+            .with_member_metadata(metadata_for(&member, round.protocol.as_deref()))
+            .with_member_id(text(member.id))
+            .with_group_instance_id(member.instance.map(text))
+            .with_client_id(text(member.client_id))
+            .with_client_host(text(member.client_host))
+            .with_member_assignment(member.assignment)
+    }));
+    DescribedGroup::default()
+        .with_group_state(text(state.name().to_owned()))
+        .with_protocol_type(text(round.protocol_type))
+        .with_protocol_data(text(round.protocol.unwrap_or_default()))
+        .with_members(members)
+}
+
+pub async fn delete_groups(cx: &Context, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
+    let mut results = Vec::new();
+    for group in request.groups_names {
+        let outcome = cx.groups.ask(group.as_str(), Request::Delete).await;
+        let result = DeletableGroupResult::default().with_group_id(group);
+        results.push(result.with_error_code(code(&outcome)));
+    }
+    DeleteGroupsResponse::default().with_results(results)
+}

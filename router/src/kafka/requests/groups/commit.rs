@@ -1,0 +1,126 @@
+//! Answers OffsetCommit and OffsetDelete. A wrong partition gets its own error, and all others
+//! change together.
+
+use super::{Context, code, identity};
+use crate::kafka::groups::Request;
+use kafka_core::group::Outcome;
+use kafka_protocol::error::ResponseError;
+use kafka_protocol::messages::offset_commit_response::{
+    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
+use kafka_protocol::messages::offset_delete_response::{
+    OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
+};
+use kafka_protocol::messages::{
+    OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
+};
+use seam_group::entry::Subscription;
+use seam_group::kafka::{MAX_METADATA_BYTES, Place, TopicPlaces};
+use seam_wire::Offset;
+use seam_wire::topic::is_internal;
+
+/// Collects the valid changes that a request makes in one topic. `None` if the topic is unknown.
+struct TopicChanges(Option<TopicPlaces>);
+
+impl TopicChanges {
+    fn new(cx: &Context, name: &str) -> Self {
+        let found = cx.session.find_topic(name).ok();
+        let found = found.filter(|_| !is_internal(name));
+        TopicChanges(found.map(|(id, ranges)| TopicPlaces {
+            topic: Subscription {
+                topic: name.to_owned(),
+                id,
+                ranges,
+            },
+            places: Vec::new(),
+        }))
+    }
+
+    fn add(&mut self, partition: i32, offset: Option<Offset>, metadata: &str) -> Outcome<()> {
+        let unknown = ResponseError::UnknownTopicOrPartition;
+        let known = self.0.as_mut().ok_or(unknown)?;
+        let range = u32::try_from(partition).ok();
+        let range = range.filter(|it| *it < known.topic.ranges).ok_or(unknown)?;
+        if metadata.len() > MAX_METADATA_BYTES {
+            return Err(ResponseError::OffsetMetadataTooLarge);
+        }
+        known.places.push(Place {
+            range,
+            offset,
+            metadata: metadata.to_owned(),
+        });
+        Ok(())
+    }
+
+    fn finish(self) -> Option<TopicPlaces> {
+        self.0.filter(|it| !it.places.is_empty())
+    }
+}
+
+pub async fn offset_commit(cx: &Context, request: OffsetCommitRequest) -> OffsetCommitResponse {
+    let (mut topics, mut response) = (Vec::new(), OffsetCommitResponse::default());
+    for topic in request.topics {
+        let mut changes = TopicChanges::new(cx, topic.name.as_str());
+        let mut answer = OffsetCommitResponseTopic::default().with_name(topic.name);
+        for partition in topic.partitions {
+            // Clients read a negative offset as no commit.
+            let offset = u64::try_from(partition.committed_offset).ok().map(Offset);
+            let metadata = partition.committed_metadata.unwrap_or_default();
+            let added = changes.add(partition.partition_index, offset, &metadata);
+            answer.partitions.push(
+                OffsetCommitResponsePartition::default()
+                    .with_partition_index(partition.partition_index)
+                    .with_error_code(code(&added)),
+            );
+        }
+        topics.extend(changes.finish());
+        response.topics.push(answer);
+    }
+    if topics.is_empty() {
+        return response;
+    }
+    let who = identity(&request.member_id, request.group_instance_id.as_deref());
+    let generation = request.generation_id_or_member_epoch;
+    let ask = |reply| Request::Commit {
+        who,
+        generation,
+        topics,
+        reply,
+    };
+    let outcome = cx.groups.ask(request.group_id.as_str(), ask).await;
+    let partitions = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
+    for partition in partitions.filter(|it| it.error_code == 0) {
+        partition.error_code = code(&outcome);
+    }
+    response
+}
+
+pub async fn offset_delete(cx: &Context, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
+    let (mut topics, mut response) = (Vec::new(), OffsetDeleteResponse::default());
+    for topic in request.topics {
+        let mut changes = TopicChanges::new(cx, topic.name.as_str());
+        let mut answer = OffsetDeleteResponseTopic::default().with_name(topic.name);
+        for partition in topic.partitions {
+            let added = changes.add(partition.partition_index, None, "");
+            answer.partitions.push(
+                OffsetDeleteResponsePartition::default()
+                    .with_partition_index(partition.partition_index)
+                    .with_error_code(code(&added)),
+            );
+        }
+        topics.extend(changes.finish());
+        response.topics.push(answer);
+    }
+    let ask = |reply| Request::DeleteCommits(topics, reply);
+    let subscribed = match cx.groups.ask(request.group_id.as_str(), ask).await {
+        Ok(subscribed) => subscribed,
+        Err(error) => return OffsetDeleteResponse::default().with_error_code(error.code()),
+    };
+    let answers = response.topics.iter_mut();
+    let kept = answers.filter(|it| subscribed.contains(it.name.as_str()));
+    let partitions = kept.flat_map(|it| &mut it.partitions);
+    for partition in partitions.filter(|it| it.error_code == 0) {
+        partition.error_code = ResponseError::GroupSubscribedToTopic.code();
+    }
+    response
+}

@@ -1,0 +1,100 @@
+//! Answers OffsetFetch. Every leader epoch keeps its default, -1.
+//!
+//! A group or a commit that a request repeats is answered once, so that a small request cannot ask
+//! for a huge answer.
+
+use super::{Context, code, text};
+use crate::kafka::groups::{Commits, Request};
+use kafka_protocol::messages::offset_fetch_response::{
+    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopic, OffsetFetchResponseTopics,
+};
+use kafka_protocol::messages::{GroupId, OffsetFetchRequest, OffsetFetchResponse, TopicName};
+use std::collections::BTreeSet;
+
+/// From this version on, a request has a list of groups.
+const FIRST_BATCHED_VERSION: i16 = 8;
+const NO_COMMIT: i64 = -1;
+
+/// The partitions that a client asks for, by topic.
+type Wanted = Vec<(TopicName, Vec<i32>)>;
+
+pub async fn offset_fetch(cx: &Context, request: OffsetFetchRequest) -> OffsetFetchResponse {
+    if cx.version < FIRST_BATCHED_VERSION {
+        let wanted = request
+            .topics
+            .map(|all| Vec::from_iter(all.into_iter().map(|it| (it.name, it.partition_indexes))));
+        return unbatched(fetch_group(cx, request.group_id, wanted).await);
+    }
+    let (mut response, mut seen) = (OffsetFetchResponse::default(), BTreeSet::new());
+    for group in request.groups {
+        if seen.insert(group.group_id.clone()) {
+            let wanted = group.topics.map(|all| {
+                Vec::from_iter(all.into_iter().map(|it| (it.name, it.partition_indexes)))
+            });
+            let answer = fetch_group(cx, group.group_id, wanted).await;
+            response.groups.push(answer);
+        }
+    }
+    response
+}
+
+/// Answers for one group. `None` asks for all its commits.
+async fn fetch_group(
+    cx: &Context,
+    group: GroupId,
+    wanted: Option<Wanted>,
+) -> OffsetFetchResponseGroup {
+    let outcome = cx.groups.ask(group.as_str(), Request::FetchCommits).await;
+    let (error_code, commits) = (code(&outcome), outcome.unwrap_or_default());
+    let (mut topics, mut seen) = (Vec::new(), BTreeSet::new());
+    for (name, indices) in wanted.unwrap_or_else(|| all_of(&commits)) {
+        let (places, mut partitions) = (commits.get(name.as_str()), Vec::new());
+        for index in indices {
+            let (offset, metadata) = match places.and_then(|it| it.get(&index)) {
+                Some(_) if !seen.insert((name.clone(), index)) => continue,
+                Some((offset, metadata)) => (offset.0 as i64, metadata.clone()),
+                None => (NO_COMMIT, String::new()),
+            };
+            // Each partition repeats the group's error, because version 1 has no other place.
+            partitions.push(
+                OffsetFetchResponsePartitions::default()
+                    .with_partition_index(index)
+                    .with_committed_offset(offset)
+                    .with_metadata(Some(text(metadata)))
+                    .with_error_code(error_code),
+            );
+        }
+        let topic = OffsetFetchResponseTopics::default().with_name(name);
+        topics.push(topic.with_partitions(partitions));
+    }
+    OffsetFetchResponseGroup::default()
+        .with_group_id(group)
+        .with_topics(topics)
+        .with_error_code(error_code)
+}
+
+fn all_of(commits: &Commits) -> Wanted {
+    Vec::from_iter(commits.iter().map(|(name, places)| {
+        let indices = Vec::from_iter(places.keys().copied());
+        (TopicName(text(name.clone())), indices)
+    }))
+}
+
+fn unbatched(group: OffsetFetchResponseGroup) -> OffsetFetchResponse {
+    let topics = group.topics.into_iter().map(|topic| {
+        let partitions = topic.partitions.into_iter().map(|it| {
+            OffsetFetchResponsePartition::default()
+                .with_partition_index(it.partition_index)
+                .with_committed_offset(it.committed_offset)
+                .with_metadata(it.metadata)
+                .with_error_code(it.error_code)
+        });
+        OffsetFetchResponseTopic::default()
+            .with_name(topic.name)
+            .with_partitions(partitions.collect())
+    });
+    OffsetFetchResponse::default()
+        .with_topics(topics.collect())
+        .with_error_code(group.error_code)
+}
