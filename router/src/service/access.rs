@@ -5,7 +5,7 @@
 use super::Session;
 use super::admin::ADMIN_CALLS_PER_SESSION;
 use crate::router::Router;
-use seam_wire::access::{Action, Denied, Principal, Resource, permit};
+use seam_wire::access::{Action, Denied, Principal, Resource, Role, permit};
 use seam_wire::{RangeId, TopicId, WireError};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -18,6 +18,18 @@ pub struct Service {
 impl Service {
     pub fn new(router: Arc<Router>) -> Self {
         Service { router }
+    }
+
+    /// Starts a session with a client's rights under the router's name, for work that belongs to no
+    /// single client.
+    pub fn own_session(&self) -> Session {
+        let name: Arc<str> = self.router.name.as_str().into();
+        let principal = Principal {
+            names: Arc::from([name.clone()]),
+            name,
+            role: Role::Client,
+        };
+        self.admit(principal).expect("a client may use a router")
     }
 
     /// Starts a session for a principal that the listener has verified. Counts and logs a refusal;

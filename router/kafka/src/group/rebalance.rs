@@ -130,7 +130,7 @@ impl<J, S> Coordinator<J, S> {
         let leader = self.members.get(self.leader.as_ref()?)?;
         let mut common = Vec::from_iter(leader.protocols());
         common.retain(|name| self.members.values().all(|it| it.offers(name)));
-        let mut votes = Vec::new();
+        let mut votes: Vec<&str> = Vec::new();
         for member in self.members.values() {
             votes.extend(member.protocols().find(|name| common.contains(name)));
         }
