@@ -1,0 +1,108 @@
+//! Tests Produce and InitProducerId over TCP, with requests that no sound client would send too.
+
+use crate::batches::{configure, with_zstd};
+use crate::client::batch;
+use crate::world::{World, wait_for};
+use bytes::Bytes;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::produce_response::PartitionProduceResponse;
+use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
+use kafka_protocol::protocol::StrBytes;
+use seam_wire::topic::Cleanup;
+
+const VERSION: i16 = 9;
+
+fn request(acks: i16, batch: Bytes) -> ProduceRequest {
+    let topic = TopicProduceData::default()
+        .with_name(StrBytes::from_static_str("t").into())
+        .with_partition_data(vec![
+            PartitionProduceData::default().with_records(Some(batch)),
+        ]);
+    ProduceRequest::default()
+        .with_acks(acks)
+        .with_topic_data(vec![topic])
+}
+
+fn only(mut response: ProduceResponse) -> PartitionProduceResponse {
+    response.responses.remove(0).partition_responses.remove(0)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_batch_has_its_error_no_offset_and_the_log_start() {
+    let world = World::start(|_| {}).await;
+    let mut client = world.kafka().await;
+    configure(&world, 1_000, Cleanup::Delete).await;
+    let mut damaged = batch(1, 9, None).to_vec();
+    damaged[70] ^= 1;
+    for (refused, error) in [
+        (batch(2, 600, None), 10),
+        (damaged.into(), 2),
+        (batch(1, 9, None).repeat(2).into(), 87),
+        (Bytes::new(), 87),
+    ] {
+        let answer = only(client.call(VERSION, &request(-1, refused)).await);
+        assert_eq!(answer.error_code, error);
+        assert_eq!((answer.base_offset, answer.log_start_offset), (-1, 0));
+    }
+    // The limit applies after compression.
+    let large = request(-1, with_zstd(&batch(1, 300_000, None)));
+    let answer = only(client.call(VERSION, &large).await);
+    assert_eq!((answer.error_code, answer.base_offset), (0, 0));
+
+    configure(&world, 1_000, Cleanup::Compact).await;
+    let answer = only(client.call(VERSION, &request(1, batch(2, 9, None))).await);
+    let named = answer.record_errors.iter().map(|record| record.batch_index);
+    assert_eq!((answer.error_code, Vec::from_iter(named)), (87, vec![0, 1]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn five_batches_in_flight_outlast_a_broken_link_and_a_roll() {
+    let world = World::start(|_| {}).await;
+    let mut client = world.kafka().await;
+    world.prepare(2).await;
+    world.node.withhold_acks(true);
+    for sequence in 0..5 {
+        client
+            .send(VERSION, &request(-1, batch(1, 9, Some(sequence))))
+            .await;
+    }
+    wait_for("five batches", async || world.node.end(1) == 5).await;
+    world.node.cut();
+    world.node.switch(1, 2);
+    world.node.withhold_acks(false);
+    for offset in 0..5 {
+        let answer = only(client.receive::<ProduceRequest>(VERSION).await);
+        assert_eq!((answer.error_code, answer.base_offset), (0, offset));
+    }
+    assert_eq!(world.node.end(2), 5);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_acks_a_success_is_silent_and_a_failure_closes() {
+    let world = World::start(|_| {}).await;
+    let mut leaving = world.kafka().await;
+    for _ in 0..40 {
+        leaving.send(VERSION, &request(0, batch(1, 9, None))).await;
+    }
+    drop(leaving);
+    wait_for("all batches", async || world.node.end(1) == 40).await;
+
+    let mut client = world.kafka().await;
+    client.send(VERSION, &request(0, batch(1, 9, None))).await;
+    let answer = only(client.call(VERSION, &request(1, batch(1, 9, None))).await);
+    assert_eq!(answer.base_offset, 41);
+    client.send(VERSION, &request(0, Bytes::new())).await;
+    client.expect_closed().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn producers_get_their_own_ids_and_no_transactions() {
+    let world = World::start(|_| {}).await;
+    let mut client = world.kafka().await;
+    let mut init = InitProducerIdRequest::default().with_transactional_id(None);
+    let (first, second) = (client.call(4, &init).await, client.call(4, &init).await);
+    assert_eq!((first.error_code, first.producer_epoch), (0, 0));
+    assert!(first.producer_id.0 >= 0 && first.producer_id != second.producer_id);
+    init.transactional_id = Some(StrBytes::from_static_str("x").into());
+    assert_eq!(client.call(4, &init).await.error_code, 53);
+}

@@ -1,0 +1,8 @@
+//! Gives the snappy decoder arbitrary bytes.
+#![no_main]
+
+mod decompress;
+
+use seam_wire::batch::Codec;
+
+libfuzzer_sys::fuzz_target!(|section: &[u8]| decompress::check(Codec::Snappy, section));

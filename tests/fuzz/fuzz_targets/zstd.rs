@@ -1,0 +1,8 @@
+//! Gives the zstd decoder arbitrary bytes.
+#![no_main]
+
+mod decompress;
+
+use seam_wire::batch::Codec;
+
+libfuzzer_sys::fuzz_target!(|section: &[u8]| decompress::check(Codec::Zstd, section));
