@@ -7,6 +7,7 @@
 
 mod brokers;
 mod config;
+mod ends;
 mod feeds;
 mod metadata;
 mod metrics;

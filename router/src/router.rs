@@ -2,6 +2,7 @@
 
 use crate::brokers::BrokerList;
 use crate::config::RouterLimits;
+use crate::ends::KnownEnds;
 use crate::feeds::Feeds;
 use crate::metadata::MetadataCache;
 use crate::metrics::{ErrorMetrics, RouterMetrics};
@@ -40,6 +41,7 @@ pub struct Router {
     /// The connections to segd nodes that carry tails.
     pub tail_nodes: NodeConnections,
     pub feeds: Feeds,
+    pub ends: KnownEnds,
     /// Holds one permit for each further tail that clients may open.
     pub tail_permits: Semaphore,
     /// Holds one permit for each further admin call that the router may forward.

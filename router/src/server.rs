@@ -118,6 +118,7 @@ impl Server {
             nodes: NodeConnections::new(quic::client_endpoint(&tls, quic)?, &config),
             tail_nodes: NodeConnections::new(quic::client_endpoint(&tls, &tail_quic)?, &config),
             feeds: Default::default(),
+            ends: Default::default(),
             tail_permits: Semaphore::new(limits.tails),
             decompress_turns: Arc::new(Semaphore::new(limits.decompress_turns())),
             admin_turns: Semaphore::new(ADMIN_CALLS_PER_ROUTER),

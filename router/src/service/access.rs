@@ -49,6 +49,7 @@ impl Service {
 }
 
 /// A range as a client names it.
+#[derive(Clone)]
 pub struct RangeName {
     topic: String,
     topic_id: Option<TopicId>,

@@ -2,16 +2,18 @@
 //!
 //! A listener trades each client's principal for a [`Session`], and makes all requests through it.
 //! The session checks permissions, batches and limits, so no listener can omit a check. This module
-//! knows no frames and no streams, and its calls run in the listener's task.
+//! knows no frames and no streams, and its calls run in the listener's task. A cursor has its own.
 
 mod access;
 mod admin;
 mod append;
 mod bounds;
 mod cluster;
+mod cursor;
 mod groups;
 mod offsets;
 mod read;
+mod times;
 mod topics;
 mod verify;
 
@@ -21,8 +23,10 @@ pub use crate::range::{Answer, AnswerSink, SinkError};
 pub use access::{RangeName, Service};
 pub use admin::{ADMIN_CALLS_PER_ROUTER, AdminAnswer};
 pub use append::{Appender, WritableRange};
+pub use cursor::Cursor;
 pub use groups::{GroupLog, GroupLogError};
 pub use read::Tail;
+pub use times::TimedOffset;
 
 use crate::config::RouterLimits;
 use crate::router::Router;

@@ -20,6 +20,14 @@ impl Session {
         let range = self.resolve(Action::Describe, name)?;
         Ok((range, readable(&self.router, range).await?))
     }
+
+    /// Returns a range's log start, which is 0 before its first segment. Asks no node. Fails if the
+    /// client may not describe the topic or the range is unknown.
+    pub fn earliest(&self, name: RangeName) -> Result<Offset, WireError> {
+        let range = self.resolve(Action::Describe, name)?;
+        let start = self.router.metadata.read().earliest(range);
+        Ok(start.unwrap_or_default())
+    }
 }
 
 /// Returns the offsets from the log start to the committed end; empty if retention has passed that

@@ -28,11 +28,7 @@ impl Session {
     ) -> Result<Tail<'_>, WireError> {
         let (router, range) = (&self.router, self.resolve(Action::Read, name)?);
         router.metrics.tails_opened.inc();
-        let Ok(place) = router.tail_permits.try_acquire() else {
-            let name = &router.name;
-            let detail = format!("{name} has reached limits.tails; use another router");
-            return Err(WireError::retry(ErrorCode::Overloaded, detail));
-        };
+        let place = self.tail_place()?;
         let bounds = TailBounds::find(router, range, from, follow).await;
         let bounds = bounds.inspect_err(|error| count_failure(router, error))?;
         let real_end = bounds.sealed_only.then(|| {
@@ -50,6 +46,15 @@ impl Session {
             real_end,
             awaits_real_end: false,
             _place: place,
+        })
+    }
+
+    /// Takes one of the `limits.tails` places, or fails with `Overloaded`.
+    pub(super) fn tail_place(&self) -> Result<SemaphorePermit<'_>, WireError> {
+        self.router.tail_permits.try_acquire().map_err(|_| {
+            let name = &self.router.name;
+            let detail = format!("{name} has reached limits.tails; use another router");
+            WireError::retry(ErrorCode::Overloaded, detail)
         })
     }
 }

@@ -6,7 +6,7 @@ use quinn::{Connection, RecvStream, SendStream};
 use seam_transport::TlsMaterial;
 use seam_transport::quic::{self, QuicConfig};
 use seam_transport::stream::{FrameReader, FrameWriter};
-use seam_wire::batch::{BatchHeader, stamped};
+use seam_wire::batch::{BatchHeader, gap, stamped};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromSegd, ToSegd};
 use seam_wire::{Offset, ProducerId, SegmentId};
@@ -77,6 +77,15 @@ impl FakeNode {
     pub fn store(&self, id: u64, batch: Bytes) {
         self.0
             .send_modify(|state| assert!(state.store(id, batch).is_some()));
+    }
+
+    /// Appends a gap entry of `span` offsets to segment `id`.
+    pub fn add_gap(&self, id: u64, span: u64) {
+        self.change(id, |segment| {
+            let entry = gap(segment.end, span).unwrap();
+            segment.end.0 += span;
+            segment.batches.push((segment.end, entry));
+        });
     }
 
     /// With true the node still stores appends but keeps their acks back. With false it sends them.

@@ -43,6 +43,7 @@ mod arrival;
 mod builder;
 mod compress;
 mod error;
+mod export;
 mod gap;
 mod header;
 mod limits;
@@ -56,6 +57,7 @@ pub use arrival::{arrived_by_ms, with_arrival};
 pub use builder::BatchBuilder;
 pub use compress::{Codec, Compression};
 pub use error::BatchError;
+pub use export::for_kafka;
 pub use gap::{GAP_LEN, LOSS_GAP, gap};
 pub use header::{BATCH_HEADER_LEN, BatchHeader, ProducerStamp, is_sequence_after, sequence_after};
 pub use limits::{

@@ -39,7 +39,7 @@ impl Chains {
     }
 
     /// Returns the error for a client that writes or reads `range`, whose topic is deleted.
-    pub(crate) fn topic_deleted(&self, range: RangeId) -> WireError {
+    pub fn topic_deleted(&self, range: RangeId) -> WireError {
         let topic = || self.topics.get(&self.ranges.get(&range)?.topic?);
         deleted_error(topic().is_some_and(|topic| self.by_name.contains_key(&topic.name)))
     }

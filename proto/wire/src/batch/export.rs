@@ -1,0 +1,53 @@
+//! Turns stored batches into what a Kafka consumer can read.
+//!
+//! Two things in the log are not Kafka's: the arrival in place of the leader epoch, and gap
+//! entries. Records and their checksums stay as they are.
+
+use super::error::BatchError;
+use super::header::{AT_ARRIVAL, BATCH_HEADER_LEN, BatchHeader};
+use super::stamp::{finish_header, write_producer};
+use crate::field::set_field;
+use crate::{Offset, ProducerId};
+use bytes::Bytes;
+
+const NO_LEADER_EPOCH: i32 = -1;
+/// The attributes of a batch that ends a transaction: control and transactional.
+const MARKER_BITS: u16 = 0x30;
+/// The one record of a commit marker. Its lengths are zigzag varints.
+const COMMIT_RECORD: [u8; 17] = [
+    32, 0, 0, 0, // length, attributes, timestamp delta, offset delta
+    8, 0, 0, 0, 1, // key: version 0, commit
+    12, 0, 0, 0, 0, 0, 0, // value: version 0, coordinator epoch 0
+    0, // header count
+];
+
+/// Copies `runs`, each a run of whole batches, into one buffer. Every leader epoch becomes -1. A
+/// gap entry becomes a commit marker at its last offset, which consumers step over. Fails if a
+/// header is invalid.
+pub fn for_kafka(runs: &[Bytes]) -> Result<Bytes, BatchError> {
+    let mut out = Vec::with_capacity(runs.iter().map(Bytes::len).sum());
+    for run in runs {
+        let mut rest = &run[..];
+        while !rest.is_empty() {
+            let header = BatchHeader::parse(rest)?;
+            let (batch, later) = rest.split_at(header.length as usize);
+            let at = out.len();
+            match header.gap {
+                Some(span) => out.extend(commit_marker(header.base_offset.plus(span - 1))?),
+                None => out.extend_from_slice(batch),
+            }
+            set_field(&mut out, at + AT_ARRIVAL, NO_LEADER_EPOCH.to_be_bytes());
+            rest = later;
+        }
+    }
+    Ok(Bytes::from(out))
+}
+
+fn commit_marker(offset: Offset) -> Result<Vec<u8>, BatchError> {
+    let mut marker = vec![0; BATCH_HEADER_LEN];
+    marker.extend(COMMIT_RECORD);
+    set_field(&mut marker, 0, offset.0.to_be_bytes());
+    write_producer(&mut marker, Some((ProducerId(0), 0, 0)))?;
+    finish_header(&mut marker, MARKER_BITS, 1);
+    Ok(marker)
+}

@@ -1,0 +1,186 @@
+//! Decides what the fetches of one connection read, how long they wait, and what they answer
+//! (ADR 60). The shell reads the records, and shows them to this module through [`Cursor`]s.
+//!
+//! For each fetch the shell calls [`Fetcher::begin`], then [`Fetcher::due`] whenever a cursor has
+//! news, and [`Fetcher::answer`] once that time has come.
+
+mod answer;
+mod session;
+#[cfg(test)]
+mod tests;
+mod wait;
+
+use bytes::Bytes;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{FetchRequest, TopicName};
+use seam_wire::{Offset, Tick};
+use session::FetchSession;
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// The most bytes of records in one answer, unless its first batch is larger.
+const MAX_ANSWER_BYTES: usize = 16 << 20;
+
+/// A place in one partition, from which the shell reads ahead. Dropping it ends the read.
+pub trait Cursor {
+    /// Returns the first offset that no answer has taken.
+    fn offset(&self) -> Offset;
+    /// Lets the cursor read until it holds `bytes`.
+    fn read_ahead(&mut self, bytes: usize);
+    /// Returns what the cursor has now, or the error to answer with.
+    fn progress(&self) -> Result<Progress, ResponseError>;
+    /// Takes the whole batches that fit into `max_bytes`. With `at_least_one` it takes the first
+    /// batch whatever its size.
+    fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Bytes;
+}
+
+/// What a cursor knows about its partition, and how much it has read ahead.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    /// The log start.
+    pub start: Offset,
+    /// The highest committed end that the router has seen. `None` until the head has answered.
+    pub end: Option<Offset>,
+    /// The size of the batches that are ready.
+    pub bytes: usize,
+    /// True if the cursor reads no more until some of them are taken.
+    pub is_full: bool,
+}
+
+/// A topic as a fetch names it: by name up to version 12, and by id from version 13 on. The other
+/// field is empty or nil.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Topic {
+    pub id: Uuid,
+    pub name: TopicName,
+}
+
+/// The fetch session and the cursors of one connection.
+pub struct Fetcher<C> {
+    /// The partitions that the client wants, and those that still have a cursor. Clients leave a
+    /// partition out while they hold its records, and soon ask for it again.
+    partitions: BTreeMap<(Topic, i32), Partition<C>>,
+    session: Option<FetchSession>,
+    last_session_id: i32,
+    /// Counts the times that a partition has put records into an answer.
+    turns: u64,
+}
+
+struct Partition<C> {
+    wanted: Option<Wanted>,
+    /// The cursor, or why the running fetch could not open one.
+    cursor: Option<Result<C, ResponseError>>,
+    /// The log start and the end that the session has told the client.
+    told: Option<(Offset, Option<Offset>)>,
+    /// The value of [`Fetcher::turns`] when the partition last gave records.
+    turn: u64,
+    /// When the last fetch that wanted the partition was answered.
+    used: Tick,
+}
+
+/// What the client last asked of a partition.
+#[derive(Clone, Copy)]
+struct Wanted {
+    offset: i64,
+    max_bytes: usize,
+}
+
+/// A fetch that has begun.
+#[derive(Clone, Copy, Debug)]
+pub struct Fetch {
+    since: Tick,
+    max_wait_us: u64,
+    min_bytes: usize,
+    max_bytes: usize,
+    /// True if it has opened a cursor.
+    opened: bool,
+}
+
+impl<C> Default for Fetcher<C> {
+    fn default() -> Self {
+        Fetcher {
+            partitions: BTreeMap::new(),
+            session: None,
+            last_session_id: 0,
+            turns: 0,
+        }
+    }
+}
+
+impl<C: Cursor> Fetcher<C> {
+    /// Applies `request` to the session. Calls `open` with the topic, the index and the offset of
+    /// each wanted partition that has no cursor there.
+    ///
+    /// # Errors
+    /// Returns the error of the whole request if it does not continue the connection's session.
+    /// The client then sends a full fetch.
+    pub fn begin(
+        &mut self,
+        now: Tick,
+        request: &FetchRequest,
+        by_id: bool,
+        mut open: impl FnMut(&Topic, i32, Offset) -> Result<C, ResponseError>,
+    ) -> Result<Fetch, ResponseError> {
+        let count = self.apply(request, by_id)?;
+        let mut fetch = Fetch {
+            since: now,
+            max_wait_us: not_negative(request.max_wait_ms) as u64 * 1000,
+            min_bytes: not_negative(request.min_bytes),
+            max_bytes: not_negative(request.max_bytes).min(MAX_ANSWER_BYTES),
+            opened: false,
+        };
+        for ((topic, index), partition) in &mut self.partitions {
+            let Some(wanted) = partition.wanted else {
+                continue;
+            };
+            let offset = u64::try_from(wanted.offset).map(Offset);
+            let offset = offset.map_err(|_| ResponseError::OffsetOutOfRange);
+            if !matches!(&partition.cursor, Some(Ok(cursor)) if Ok(cursor.offset()) == offset) {
+                partition.cursor = Some(offset.and_then(|offset| open(topic, *index, offset)));
+                fetch.opened = true;
+            }
+            if let Some(Ok(cursor)) = &mut partition.cursor {
+                cursor.read_ahead(wanted.max_bytes.min(MAX_ANSWER_BYTES / count));
+            }
+        }
+        Ok(fetch)
+    }
+
+    /// Drops the cursors that no fetch has wanted for `idle_us`. The session stays. The shell must
+    /// not call this during a fetch.
+    pub fn close_idle(&mut self, now: Tick, idle_us: u64) {
+        self.partitions.retain(|_, partition| {
+            if now.since(partition.used) >= idle_us {
+                partition.cursor = None;
+            }
+            partition.is_needed()
+        });
+    }
+}
+
+impl<C: Cursor> Partition<C> {
+    fn new() -> Self {
+        Partition {
+            wanted: None,
+            cursor: None,
+            told: None,
+            turn: 0,
+            used: Tick(0),
+        }
+    }
+
+    fn is_needed(&self) -> bool {
+        self.wanted.is_some() || matches!(self.cursor, Some(Ok(_)))
+    }
+
+    /// Returns what the running fetch wants of the partition, and what its cursor has.
+    fn look(&self) -> Option<(Wanted, Result<Progress, ResponseError>)> {
+        let (wanted, cursor) = self.wanted.zip(self.cursor.as_ref())?;
+        let cursor = cursor.as_ref().map_err(|error| *error);
+        Some((wanted, cursor.and_then(C::progress)))
+    }
+}
+
+fn not_negative(number: i32) -> usize {
+    number.max(0) as usize
+}

@@ -1,0 +1,68 @@
+//! Keeps the highest committed end that the router has seen of each range that cursors read.
+//!
+//! Feeds do not tell how far a range reaches, so the router asks the head. All cursors of a range
+//! share these questions, and an idle range costs none.
+
+use parking_lot::Mutex;
+use seam_wire::{Offset, RangeId};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+type ByRange = Mutex<BTreeMap<RangeId, Weak<KnownEnd>>>;
+
+/// The ends of all ranges that have a cursor.
+#[derive(Default)]
+pub struct KnownEnds(Arc<ByRange>);
+
+impl KnownEnds {
+    /// Returns the end of `range`. The router forgets it when its last holder drops it.
+    pub fn of(&self, range: RangeId) -> Arc<KnownEnd> {
+        let mut all = self.0.lock();
+        if let Some(end) = all.get(&range).and_then(Weak::upgrade) {
+            return end;
+        }
+        let end = Arc::new(KnownEnd {
+            offset: AtomicU64::new(0),
+            turn: Arc::new(Semaphore::new(1)),
+            range,
+            all: self.0.clone(),
+        });
+        all.insert(range, Arc::downgrade(&end));
+        end
+    }
+}
+
+/// An offset below which all records of a range are committed. It only rises.
+pub struct KnownEnd {
+    offset: AtomicU64,
+    turn: Arc<Semaphore>,
+    range: RangeId,
+    all: Arc<ByRange>,
+}
+
+impl KnownEnd {
+    pub fn get(&self) -> Offset {
+        Offset(self.offset.load(Relaxed))
+    }
+
+    pub fn raise(&self, end: Offset) {
+        self.offset.fetch_max(end.0, Relaxed);
+    }
+
+    /// Returns the right to ask the head, or `None` while another task has it.
+    pub fn turn_to_ask(&self) -> Option<OwnedSemaphorePermit> {
+        self.turn.clone().try_acquire_owned().ok()
+    }
+}
+
+impl Drop for KnownEnd {
+    fn drop(&mut self) {
+        let mut all = self.all.lock();
+        // A new cursor may have replaced the entry already.
+        if all.get(&self.range).map(Weak::strong_count) == Some(0) {
+            all.remove(&self.range);
+        }
+    }
+}

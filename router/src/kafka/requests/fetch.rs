@@ -1,0 +1,175 @@
+//! `Fetch`: the shell around a connection's [`Fetcher`]. It opens the cursors, and waits on them.
+
+use crate::service::{Cursor, RangeName, Session};
+use bytes::Bytes;
+use kafka_core::fetch::{self, Fetch, Fetcher, Progress, Topic};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{FetchRequest, FetchResponse};
+use seam_wire::batch::for_kafka;
+use seam_wire::topic::is_internal;
+use seam_wire::{ErrorCode, Offset, WireError};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Mutex, Notify};
+use tokio::time::{sleep, sleep_until};
+use tokio_util::task::AbortOnDropHandle;
+
+/// The first version whose clients know `KAFKA_STORAGE_ERROR`.
+const STORAGE_ERROR_VERSION: i16 = 6;
+/// The first version that names topics by id.
+const TOPIC_ID_VERSION: i16 = 13;
+/// A cursor that no fetch wants stays open for between one and two times this long.
+const IDLE: Duration = Duration::from_secs(10);
+/// The same while memory is short.
+const IDLE_IN_SHORTAGE: Duration = Duration::from_secs(1);
+
+/// What a connection keeps between its fetches. Dropping it closes the cursors.
+pub struct Fetches {
+    /// A fetch holds the lock until it is answered.
+    fetcher: Arc<Mutex<Fetcher<KafkaCursor>>>,
+    /// All cursors of the connection notify it.
+    news: Arc<Notify>,
+    _closer: AbortOnDropHandle<()>,
+}
+
+impl Fetches {
+    /// Starts the task that closes idle cursors.
+    pub fn new(session: &Session) -> Self {
+        let fetcher = Arc::new(Mutex::new(Fetcher::default()));
+        let closer = tokio::spawn(close_idle_cursors(session.clone(), fetcher.clone()));
+        Fetches {
+            fetcher,
+            news: Arc::default(),
+            _closer: AbortOnDropHandle::new(closer),
+        }
+    }
+
+    /// Answers one fetch, after those that called earlier.
+    pub async fn serve(
+        &self,
+        session: &Session,
+        version: i16,
+        request: FetchRequest,
+    ) -> FetchResponse {
+        let mut fetcher = self.fetcher.lock().await;
+        let (clock, by_id) = (session.clock(), version >= TOPIC_ID_VERSION);
+        let begun = fetcher.begin(clock.now(), &request, by_id, |topic, index, from| {
+            let name = range_name(session, topic, index, by_id)?;
+            let cursor = session.cursor(name, from, self.news.clone());
+            let cursor = cursor.map_err(|error| partition_error(&error, version))?;
+            Ok(KafkaCursor { cursor, version })
+        });
+        drop(request);
+        let fetch = match begun {
+            Ok(fetch) => fetch,
+            Err(error) => return FetchResponse::default().with_error_code(error.code()),
+        };
+        self.until_due(session, &fetcher, &fetch).await;
+        if session.stop().is_cancelled() {
+            fetcher.fail(ResponseError::NotLeaderOrFollower);
+        }
+        fetcher.answer(clock.now(), &fetch)
+    }
+
+    /// Waits until `fetch` is due or the router stops.
+    async fn until_due(&self, session: &Session, fetcher: &Fetcher<KafkaCursor>, fetch: &Fetch) {
+        let (clock, mut stop) = (session.clock(), pin!(session.stop().cancelled()));
+        loop {
+            let due = fetcher.due(fetch);
+            if due <= clock.now() {
+                return;
+            }
+            tokio::select! {
+                biased;
+                () = &mut stop => return,
+                () = self.news.notified() => {}
+                () = sleep_until(clock.instant(due)) => return,
+            }
+        }
+    }
+}
+
+async fn close_idle_cursors(session: Session, fetcher: Arc<Mutex<Fetcher<KafkaCursor>>>) {
+    loop {
+        let idle = tokio::select! {
+            () = sleep(IDLE) => IDLE,
+            () = session.memory_shortage() => {
+                sleep(IDLE_IN_SHORTAGE).await;
+                IDLE_IN_SHORTAGE
+            }
+        };
+        let mut fetcher = fetcher.lock().await;
+        fetcher.close_idle(session.clock().now(), idle.as_micros() as u64);
+    }
+}
+
+fn range_name(
+    session: &Session,
+    topic: &Topic,
+    index: i32,
+    by_id: bool,
+) -> Result<RangeName, ResponseError> {
+    let unknown = ResponseError::UnknownTopicOrPartition;
+    let index = u32::try_from(index).map_err(|_| unknown)?;
+    if by_id {
+        let view = session.topic_by_uuid(topic.id.as_u128());
+        let view = view.ok_or(ResponseError::UnknownTopicId)?;
+        return Ok(RangeName::new(view.name, Some(view.id), index));
+    }
+    let name = topic.name.as_str();
+    if is_internal(name) {
+        return Err(unknown);
+    }
+    Ok(RangeName::new(name.to_owned(), None, index))
+}
+
+/// Returns Kafka's code for the failure of a cursor. Consumers retry after only a few codes, so
+/// every failure of the cluster becomes one of those.
+fn partition_error(error: &WireError, version: i16) -> ResponseError {
+    let code = error.code;
+    let lacks_topic = matches!(code, ErrorCode::UnknownTopic | ErrorCode::TopicDeleted);
+    if matches!(
+        code,
+        ErrorCode::Trimmed { .. } | ErrorCode::OffsetOutOfRange
+    ) {
+        ResponseError::OffsetOutOfRange
+    } else if lacks_topic && version >= TOPIC_ID_VERSION {
+        ResponseError::UnknownTopicId
+    } else if lacks_topic || code == ErrorCode::UnknownRange {
+        ResponseError::UnknownTopicOrPartition
+    } else if code == ErrorCode::NotAuthorized {
+        ResponseError::TopicAuthorizationFailed
+    } else if version >= STORAGE_ERROR_VERSION {
+        ResponseError::KafkaStorageError
+    } else {
+        ResponseError::NotLeaderOrFollower
+    }
+}
+
+/// A cursor whose batches and errors are Kafka's.
+struct KafkaCursor {
+    cursor: Cursor,
+    /// The version of the fetch that opened it.
+    version: i16,
+}
+
+impl fetch::Cursor for KafkaCursor {
+    fn offset(&self) -> Offset {
+        self.cursor.offset()
+    }
+
+    fn read_ahead(&mut self, bytes: usize) {
+        self.cursor.read_ahead(bytes);
+    }
+
+    fn progress(&self) -> Result<Progress, ResponseError> {
+        let progress = self.cursor.progress();
+        progress.map_err(|error| partition_error(&error, self.version))
+    }
+
+    fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Bytes {
+        let runs = self.cursor.take(max_bytes, at_least_one);
+        for_kafka(&runs).expect("the relay has parsed each header")
+    }
+}

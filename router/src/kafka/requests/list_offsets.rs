@@ -1,0 +1,118 @@
+//! `ListOffsets`: the log start, the committed end, or the offset of a timestamp.
+
+use crate::service::{RangeName, Session, TimedOffset};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
+};
+use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, TopicName};
+use seam_wire::topic::is_internal;
+use seam_wire::{ErrorCode, Offset, WireError};
+use std::collections::BTreeMap;
+use tokio::task::JoinSet;
+
+// The timestamps with a special meaning.
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+const MAX_TIMESTAMP: i64 = -3;
+
+/// The most partitions that one request looks up at a time. A search holds a read from a node.
+const AT_ONCE: usize = 16;
+
+type Found = Result<Option<TimedOffset>, ResponseError>;
+
+pub async fn serve(session: &Session, request: ListOffsetsRequest) -> ListOffsetsResponse {
+    // The timestamp of each partition, or `None` if the request names the partition twice.
+    let mut asked: BTreeMap<(TopicName, i32), Option<i64>> = BTreeMap::new();
+    for topic in &request.topics {
+        for partition in &topic.partitions {
+            let entry = asked.entry((topic.name.clone(), partition.partition_index));
+            entry
+                .and_modify(|first| *first = None)
+                .or_insert(Some(partition.timestamp));
+        }
+    }
+    let mut found: BTreeMap<(TopicName, i32), Found> = BTreeMap::new();
+    let (mut waiting, mut running) = (asked.into_iter(), JoinSet::new());
+    loop {
+        for ((topic, index), timestamp) in waiting.by_ref().take(AT_ONCE - running.len()) {
+            let session = session.clone();
+            running.spawn(async move {
+                let result = look_up(&session, topic.as_str(), index, timestamp).await;
+                ((topic, index), result)
+            });
+        }
+        // A task fails only if the runtime ends.
+        let Some(Ok((partition, result))) = running.join_next().await else {
+            break;
+        };
+        found.insert(partition, result);
+    }
+    let topics = request.topics.iter().map(|topic| {
+        let partitions = topic.partitions.iter().map(|partition| {
+            let index = partition.partition_index;
+            let result = found.get(&(topic.name.clone(), index)).copied();
+            describe(
+                index,
+                result.unwrap_or(Err(ResponseError::NotLeaderOrFollower)),
+            )
+        });
+        ListOffsetsTopicResponse::default()
+            .with_name(topic.name.clone())
+            .with_partitions(partitions.collect())
+    });
+    ListOffsetsResponse::default().with_topics(topics.collect())
+}
+
+async fn look_up(session: &Session, topic: &str, index: i32, timestamp: Option<i64>) -> Found {
+    let timestamp = timestamp.ok_or(ResponseError::InvalidRequest)?;
+    let index = u32::try_from(index).ok().filter(|_| !is_internal(topic));
+    let index = index.ok_or(ResponseError::UnknownTopicOrPartition)?;
+    if session.stop().is_cancelled() {
+        return Err(ResponseError::NotLeaderOrFollower);
+    }
+    let name = RangeName::new(topic.to_owned(), None, index);
+    let untimed = |offset: Offset| {
+        Some(TimedOffset {
+            offset,
+            timestamp_ms: -1,
+        })
+    };
+    let found = match timestamp {
+        0.. => session.first_since(name, timestamp).await,
+        LATEST => session.offsets(name).await.map(|(_, log)| untimed(log.end)),
+        EARLIEST => session.earliest(name).map(untimed),
+        MAX_TIMESTAMP => session.max_timestamp(name).await,
+        _ => return Err(ResponseError::UnsupportedVersion),
+    };
+    found.map_err(|error| {
+        session.count_error(error.code);
+        partition_error(&error)
+    })
+}
+
+/// Returns Kafka's code for a failed look-up. A failure of the cluster, and retention that
+/// overtakes a search, get the code after which both librdkafka and the Java client ask again.
+fn partition_error(error: &WireError) -> ResponseError {
+    if error.code.is_unknown_topic_or_range() || error.code == ErrorCode::TopicDeleted {
+        ResponseError::UnknownTopicOrPartition
+    } else if error.code == ErrorCode::NotAuthorized {
+        ResponseError::TopicAuthorizationFailed
+    } else if error.code == ErrorCode::BadBatch {
+        ResponseError::CorruptMessage
+    } else {
+        ResponseError::LeaderNotAvailable
+    }
+}
+
+/// Builds one partition's answer. Without a record its offset and its timestamp are -1.
+fn describe(index: i32, found: Found) -> ListOffsetsPartitionResponse {
+    let answer = ListOffsetsPartitionResponse::default().with_partition_index(index);
+    match found {
+        Ok(Some(record)) => answer
+            .with_offset(record.offset.0 as i64)
+            .with_timestamp(record.timestamp_ms),
+        Ok(None) => answer,
+        Err(error) => answer.with_error_code(error.code()),
+    }
+}

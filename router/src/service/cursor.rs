@@ -1,0 +1,289 @@
+//! A *cursor* is a tail for a client that pulls: it stays open between the client's requests, and
+//! a task reads ahead for the next one (ADR 60). An idle cursor has no timer and asks no node.
+
+use super::{RangeName, Session, offsets};
+use crate::ends::KnownEnd;
+use crate::feeds::FeedItem;
+use crate::router::Router;
+use bytes::Bytes;
+use kafka_core::fetch::Progress;
+use parking_lot::Mutex;
+use seam_transport::clock::Clock;
+use seam_wire::access::Action;
+use seam_wire::batch::BatchHeader;
+use seam_wire::msg::TailFrom;
+use seam_wire::{Offset, RangeId, WireError};
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+
+/// The shortest pause between two questions for the end of a range that delivers.
+const END_PAUSE: Duration = Duration::from_millis(100);
+/// The pause between these questions while a cursor waits for its client.
+const WAITING_END_PAUSE: Duration = Duration::from_secs(1);
+
+impl Session {
+    /// Opens a cursor at `from` without waiting for a node. It notifies `news` when it has more
+    /// records, has learnt the end, or has failed.
+    ///
+    /// # Errors
+    /// Fails if the client may not read the topic or the range is unknown. [`Cursor::progress`]
+    /// reports the other errors of [`Session::read`].
+    pub fn cursor(
+        &self,
+        name: RangeName,
+        from: Offset,
+        news: Arc<Notify>,
+    ) -> Result<Cursor, WireError> {
+        let range = self.resolve(Action::Read, name.clone())?;
+        let buffer = Buffer {
+            next: from,
+            ..Buffer::default()
+        };
+        let shared = Arc::new(Shared {
+            router: self.router.clone(),
+            range,
+            end: self.router.ends.of(range),
+            buffer: Mutex::new(buffer),
+            room: Notify::new(),
+            news,
+        });
+        let task = tokio::spawn(shared.clone().run(self.clone(), name, from));
+        Ok(Cursor {
+            shared,
+            _task: AbortOnDropHandle::new(task),
+        })
+    }
+
+    /// Returns the clock that all tasks of the router share.
+    pub fn clock(&self) -> Clock {
+        self.router.clock
+    }
+
+    /// Waits until the router is near `limits.memory_bytes`. Cancel safe.
+    pub async fn memory_shortage(&self) {
+        self.router.memory.shortage().await;
+    }
+}
+
+/// One client's place in one range. It counts against `limits.tails` until it is dropped.
+pub struct Cursor {
+    shared: Arc<Shared>,
+    _task: AbortOnDropHandle<()>,
+}
+
+impl Cursor {
+    /// Returns the first offset that the client has not taken.
+    pub fn offset(&self) -> Offset {
+        self.shared.buffer.lock().next
+    }
+
+    /// Lets the cursor read until it holds `bytes`. It always reads one message from its feed.
+    pub fn read_ahead(&mut self, bytes: usize) {
+        let before = std::mem::replace(&mut self.shared.buffer.lock().limit_bytes, bytes);
+        if bytes > before {
+            self.shared.room.notify_one();
+        }
+    }
+
+    /// Returns what the cursor has now. Fails at once if the topic or the cursor's offset is
+    /// deleted. Any other error of its tail comes after the records that it has read.
+    pub fn progress(&self) -> Result<Progress, WireError> {
+        let start = self.shared.log_start()?;
+        let buffer = self.shared.buffer.lock();
+        if let Some(error) = buffer.error.as_ref().filter(|_| buffer.bytes == 0) {
+            return Err(error.clone());
+        }
+        let end = self.shared.end.get().max(start);
+        Ok(Progress {
+            start,
+            end: buffer.knows_end.then_some(end),
+            bytes: buffer.bytes,
+            is_full: buffer.is_full(),
+        })
+    }
+
+    /// Takes as many whole batches as fit into `max_bytes`, as runs of batches. With `at_least_one`
+    /// it takes the first batch whatever its size. That batch may start below the cursor's offset.
+    pub fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Vec<Bytes> {
+        let runs = self.shared.buffer.lock().take(max_bytes, at_least_one);
+        if !runs.is_empty() {
+            self.shared.room.notify_one();
+        }
+        runs
+    }
+}
+
+/// What the task has read and the client has not taken.
+#[derive(Default)]
+struct Buffer {
+    /// The first offset that the client has not taken.
+    next: Offset,
+    /// Runs of whole batches, each with the offset after its last record.
+    runs: VecDeque<(Bytes, Offset)>,
+    /// The size of `runs`.
+    bytes: usize,
+    limit_bytes: usize,
+    /// True once the head has told its end since the cursor was opened.
+    knows_end: bool,
+    /// Why the task has ended.
+    error: Option<WireError>,
+}
+
+impl Buffer {
+    fn is_full(&self) -> bool {
+        self.bytes >= self.limit_bytes.max(1)
+    }
+
+    fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Vec<Bytes> {
+        let (mut taken, mut bytes) = (Vec::new(), 0);
+        while let Some((run, run_end)) = self.runs.front_mut() {
+            let (length, next) = if bytes + run.len() <= max_bytes {
+                (run.len(), *run_end)
+            } else {
+                let first = BatchHeader::parse(run).expect("the relay has parsed each header");
+                (first.length as usize, first.next_offset())
+            };
+            if bytes + length > max_bytes && (bytes > 0 || !at_least_one) {
+                break;
+            }
+            taken.push(run.split_to(length));
+            if run.is_empty() {
+                self.runs.pop_front();
+            }
+            bytes += length;
+            self.next = next;
+        }
+        self.bytes -= bytes;
+        taken
+    }
+}
+
+/// What a cursor shares with its task.
+struct Shared {
+    router: Arc<Router>,
+    range: RangeId,
+    end: Arc<KnownEnd>,
+    buffer: Mutex<Buffer>,
+    /// Notified when the buffer may no longer be full.
+    room: Notify,
+    news: Arc<Notify>,
+}
+
+impl Shared {
+    async fn run(self: Arc<Self>, session: Session, name: RangeName, from: Offset) {
+        let error = tokio::select! {
+            biased;
+            error = self.until_deleted() => error,
+            never = self.learn_end() => match never {},
+            error = self.fill(&session, name, from) => error,
+        };
+        self.publish(|buffer| buffer.error = Some(error));
+    }
+
+    fn publish(&self, change: impl FnOnce(&mut Buffer)) {
+        change(&mut self.buffer.lock());
+        self.news.notify_one();
+    }
+
+    fn is_full(&self) -> bool {
+        self.buffer.lock().is_full()
+    }
+
+    /// Returns the log start. Fails if the topic or the cursor's offset is deleted.
+    fn log_start(&self) -> Result<Offset, WireError> {
+        let next = self.buffer.lock().next;
+        let chains = self.router.metadata.read();
+        if chains.deleted(self.range) {
+            return Err(chains.topic_deleted(self.range));
+        }
+        let start = chains.earliest(self.range).unwrap_or_default();
+        if next < start {
+            return Err(WireError::trimmed(next, start));
+        }
+        Ok(start)
+    }
+
+    /// Waits until [`Self::log_start`] fails. A tail notices that only when its stream breaks.
+    async fn until_deleted(&self) -> WireError {
+        let mut changes = self.router.metadata.subscribe(self.range);
+        loop {
+            if let Err(error) = self.log_start() {
+                return error;
+            }
+            let changed = changes.changed().await;
+            changed.expect("the cache keeps a sender that has receivers");
+        }
+    }
+
+    /// Moves records from a tail into the buffer until the tail fails.
+    async fn fill(&self, session: &Session, name: RangeName, from: Offset) -> WireError {
+        // The box frees the large state of the first query, which each idle cursor would keep.
+        let mut tail = match Box::pin(session.read(name, TailFrom::Offset(from), true)).await {
+            Ok(tail) => tail,
+            Err(error) => return error,
+        };
+        loop {
+            let records = match tail.next().await {
+                FeedItem::Records(records) => records,
+                FeedItem::End(end) => return end.expect_err("a tail that follows has no end"),
+            };
+            self.end.raise(records.next);
+            self.publish(move |buffer| {
+                buffer.bytes += records.payload.len();
+                buffer
+                    .runs
+                    .push_back((records.payload.clone(), records.next));
+            });
+            self.refresh_end();
+            tokio::select! {
+                biased;
+                () = self.until_room() => {}
+                never = tail.free_memory_if_slow() => match never {},
+            }
+        }
+    }
+
+    /// Waits until the buffer has room. Keeps the end fresh, so that a slow client sees its lag.
+    async fn until_room(&self) {
+        while self.is_full() {
+            let room = tokio::time::timeout(WAITING_END_PAUSE, self.room.notified());
+            if room.await.is_err() {
+                self.refresh_end();
+            }
+        }
+    }
+
+    /// Asks the head until it tells the end. A new cursor does not rely on an earlier answer,
+    /// because its client expects all that was acknowledged before it came. Never returns.
+    async fn learn_end(&self) -> Infallible {
+        loop {
+            if let Ok(end) = Box::pin(offsets::latest(&self.router, self.range)).await {
+                self.end.raise(end);
+                self.publish(|buffer| buffer.knows_end = true);
+                return std::future::pending().await;
+            }
+            sleep(END_PAUSE).await;
+        }
+    }
+
+    /// Has a task ask the head for the end, unless a cursor of this range has just done so. If the
+    /// head does not answer, the known end stays until the next question.
+    fn refresh_end(&self) {
+        let Some(turn) = self.end.turn_to_ask() else {
+            return;
+        };
+        let (router, range, known) = (self.router.clone(), self.range, self.end.clone());
+        tokio::spawn(async move {
+            if let Ok(end) = offsets::latest(&router, range).await {
+                known.raise(end);
+            }
+            sleep(END_PAUSE).await;
+            drop(turn);
+        });
+    }
+}

@@ -1,0 +1,193 @@
+//! Finds records by their producers' timestamps. There is no time index, so a search bisects the
+//! range by the headers of single batches, and then scans a bounded number of bytes (ADR 60).
+
+use super::{RangeName, Session, offsets};
+use crate::feeds::{FeedItem, FeedReader, Position};
+use crate::router::{Router, unavailable};
+use bytes::Bytes;
+use seam_group::seek::{Seek, SeekStep};
+use seam_wire::access::Action;
+use seam_wire::batch::{BatchHeader, arrived_by_ms, records};
+use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+use std::cmp::Reverse;
+use std::ops::Range;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// A scan ends after it has read this much.
+const SCAN_BYTES: usize = 16 << 20;
+
+/// The searches decode one batch at a time, because its records may take 64 MiB.
+static DECODER: Semaphore = Semaphore::const_new(1);
+
+/// A record that a search has found.
+#[derive(Clone, Copy, Debug)]
+pub struct TimedOffset {
+    pub offset: Offset,
+    pub timestamp_ms: i64,
+}
+
+impl Session {
+    /// Returns the first record whose timestamp is at least `target_ms`, or `None` if there is
+    /// none. Among timestamps that are out of order, it may miss one that lies ahead of its
+    /// record's arrival, or more than [`SCAN_BYTES`] after the first arrival at `target_ms`.
+    ///
+    /// # Errors
+    /// Fails as [`Session::offsets`] does, or as a tail does.
+    pub async fn first_since(
+        &self,
+        name: RangeName,
+        target_ms: i64,
+    ) -> Result<Option<TimedOffset>, WireError> {
+        let (router, range) = (&self.router, self.resolve(Action::Describe, name)?);
+        let _place = self.tail_place()?;
+        let mut rest = offsets::readable(router, range).await?;
+        for by in [Time::ArrivalOrTimestamp, Time::Timestamp] {
+            let seek = Seek {
+                target_ms,
+                offsets: rest.clone(),
+            };
+            rest.start = bisect(router, range, seek, by).await?;
+            let mut scan = Scan::new(router, range, rest.clone());
+            while let Some((header, batch)) = scan.next().await? {
+                if header.gap.is_none() && header.max_timestamp_ms >= target_ms {
+                    let times = decode(batch, rest.start).await?;
+                    if let Some(found) = times.iter().find(|it| it.timestamp_ms >= target_ms) {
+                        return Ok(Some(*found));
+                    }
+                }
+                rest.start = header.next_offset();
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the first record with the largest timestamp in about the newest [`SCAN_BYTES`], or
+    /// `None` if the range is empty. Fails as [`Session::first_since`] does.
+    pub async fn max_timestamp(&self, name: RangeName) -> Result<Option<TimedOffset>, WireError> {
+        let (router, range) = (&self.router, self.resolve(Action::Describe, name)?);
+        let _place = self.tail_place()?;
+        let Range { start, mut end } = offsets::readable(router, range).await?;
+        let mut best: Option<((i64, Reverse<Offset>), Bytes)> = None;
+        let (mut span, mut bytes) = (1u64, 0);
+        // Tails read only forwards, so the search goes back in windows that double.
+        while start < end && bytes < SCAN_BYTES {
+            let from = Offset(end.0.saturating_sub(span)).max(start);
+            let mut scan = Scan::new(router, range, from..end);
+            end = from;
+            while let Some((header, batch)) = scan.next().await? {
+                end = end.min(header.base_offset);
+                let rank = (header.max_timestamp_ms, Reverse(header.base_offset));
+                if header.gap.is_none() && best.as_ref().is_none_or(|(top, _)| rank > *top) {
+                    best = Some((rank, batch));
+                }
+            }
+            bytes += scan.bytes;
+            span = span.saturating_mul(2);
+        }
+        let Some((_, batch)) = best else {
+            return Ok(None);
+        };
+        let times = decode(batch, start).await?;
+        Ok(times.into_iter().rev().max_by_key(|it| it.timestamp_ms))
+    }
+}
+
+/// The time of a batch by which a search bisects.
+#[derive(Clone, Copy)]
+enum Time {
+    /// The later of the two. Arrivals are in order, whatever the producers say.
+    ArrivalOrTimestamp,
+    /// For records that arrived long after their timestamps, as in a copied topic.
+    Timestamp,
+}
+
+/// Returns the offset at which the time of the batches reaches the target of `seek`.
+async fn bisect(
+    router: &Arc<Router>,
+    range: RangeId,
+    mut seek: Seek,
+    by: Time,
+) -> Result<Offset, WireError> {
+    loop {
+        let at = match seek.step() {
+            SeekStep::Read(at) => at,
+            SeekStep::Found(at) => return Ok(at),
+        };
+        let mut scan = Scan::new(router, range, at..seek.offsets.end);
+        let (mut read, mut time_ms) = (at..at, i64::MAX);
+        // A gap entry has no time, so it counts as a part of the batch after it.
+        while let Some((header, batch)) = scan.next().await? {
+            read = read.start.min(header.base_offset)..header.next_offset();
+            if header.gap.is_none() {
+                time_ms = match by {
+                    Time::ArrivalOrTimestamp => arrived_by_ms(&batch).max(header.max_timestamp_ms),
+                    Time::Timestamp => header.max_timestamp_ms,
+                };
+                break;
+            }
+        }
+        seek.narrow(read, time_ms);
+    }
+}
+
+/// Returns the timestamps of the records of `batch` from the offset `from` on.
+async fn decode(batch: Bytes, from: Offset) -> Result<Vec<TimedOffset>, WireError> {
+    let turn = DECODER.acquire().await.expect("nobody closes it");
+    let decoded = seam_work::blocking(move || -> Result<Vec<TimedOffset>, WireError> {
+        let _turn = turn;
+        let all = records(&batch).map_err(|error| {
+            let detail = format!("a stored batch at or after offset {from} is invalid: {error}");
+            WireError::refused(ErrorCode::BadBatch, detail)
+        })?;
+        let times = all.iter().map(|record| TimedOffset {
+            offset: record.offset,
+            timestamp_ms: record.timestamp_ms,
+        });
+        Ok(times.filter(|it| it.offset >= from).collect())
+    });
+    decoded.await.map_err(unavailable)?
+}
+
+/// Reads the batches that hold some committed offsets, up to [`SCAN_BYTES`].
+struct Scan<'a> {
+    router: &'a Arc<Router>,
+    position: Position,
+    feed: Option<FeedReader>,
+    /// The batches that the feed has delivered and the scan has not returned.
+    unread: Bytes,
+    /// The size of all batches that the scan has returned.
+    bytes: usize,
+}
+
+impl<'a> Scan<'a> {
+    fn new(router: &'a Arc<Router>, range: RangeId, offsets: Range<Offset>) -> Self {
+        let (next, until) = (offsets.start, Some(offsets.end));
+        Scan {
+            router,
+            position: Position { range, next, until },
+            feed: None,
+            unread: Bytes::new(),
+            bytes: 0,
+        }
+    }
+
+    async fn next(&mut self) -> Result<Option<(BatchHeader, Bytes)>, WireError> {
+        if self.bytes >= SCAN_BYTES {
+            return Ok(None);
+        }
+        while self.unread.is_empty() {
+            let join = || FeedReader::join(self.router, self.position);
+            match self.feed.get_or_insert_with(join).next().await {
+                Some(FeedItem::Records(records)) => {
+                    (self.position.next, self.unread) = (records.next, records.payload.clone());
+                }
+                Some(FeedItem::End(end)) => return end.map(|_| None),
+                None => self.feed = None,
+            }
+        }
+        let header = BatchHeader::parse(&self.unread).expect("the relay has parsed each header");
+        self.bytes += header.length as usize;
+        Ok(Some((header, self.unread.split_to(header.length as usize))))
+    }
+}

@@ -1,0 +1,169 @@
+//! Tests `Fetch` and `ListOffsets` on records that a native producer has written.
+
+use super::client::KafkaClient;
+use crate::client::batch;
+use crate::world::World;
+use bytes::Bytes;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest, TopicName};
+use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::records::{Record, RecordBatchDecoder};
+use seam_wire::batch::{BatchBuilder, LOSS_GAP, with_arrival};
+use seam_wire::meta::{MetaItem, TopicView};
+use seam_wire::{Offset, RangeId, TopicId};
+
+fn topic() -> TopicName {
+    TopicName(StrBytes::from_static_str("t"))
+}
+
+/// Fetches one batch at `offset`, and waits for it longer than any test runs.
+async fn fetch(client: &mut KafkaClient, offset: i64) -> PartitionData {
+    let partition = FetchPartition::default()
+        .with_fetch_offset(offset)
+        .with_partition_max_bytes(1);
+    let topic = FetchTopic::default()
+        .with_topic(topic())
+        .with_partitions(vec![partition]);
+    let request = FetchRequest::default()
+        .with_min_bytes(1)
+        .with_max_wait_ms(600_000)
+        .with_topics(vec![topic]);
+    let mut answer: FetchResponse = client.call(12, &request).await;
+    answer.responses.remove(0).partitions.remove(0)
+}
+
+fn records(data: PartitionData) -> Vec<Record> {
+    assert_eq!(data.error_code, 0);
+    let batches = RecordBatchDecoder::decode_all(&mut data.records.unwrap()).unwrap();
+    batches.into_iter().flat_map(|it| it.records).collect()
+}
+
+fn offsets(data: PartitionData) -> Vec<i64> {
+    records(data).iter().map(|it| it.offset).collect()
+}
+
+/// Returns the offset and the timestamp that `ListOffsets` finds for `timestamp`.
+async fn find(client: &mut KafkaClient, timestamp: i64) -> (i64, i64) {
+    let partition = ListOffsetsPartition::default().with_timestamp(timestamp);
+    let topic = ListOffsetsTopic::default()
+        .with_name(topic())
+        .with_partitions(vec![partition]);
+    let request = ListOffsetsRequest::default().with_topics(vec![topic]);
+    let answer = client.call(7, &request).await;
+    let found = &answer.topics[0].partitions[0];
+    assert_eq!(found.error_code, 0);
+    (found.offset, found.timestamp)
+}
+
+/// Returns a batch with one record for each timestamp.
+fn timed(arrival_ms: u64, timestamps: &[i64]) -> Bytes {
+    let mut builder = BatchBuilder::default();
+    for timestamp in timestamps {
+        builder.push(*timestamp, None, None, &[]).unwrap();
+    }
+    with_arrival(builder.build().unwrap(), Some(arrival_ms))
+}
+
+async fn delete_below(world: &World, offset: u64) {
+    let (range, floor) = (RangeId(7), Offset(offset));
+    world.publish(MetaItem::Floor { range, floor }).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_cursor_serves_all_fetches_over_a_roll_and_ends_with_its_connection() {
+    let world = World::start(|_| {}).await;
+    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    producer.commit(0, batch(2, 10, None)).await;
+    producer.commit(1, batch(1, 10, None)).await;
+    world.prepare(2).await;
+    assert_eq!(offsets(fetch(&mut client, 1).await), [0, 1]);
+    assert_eq!(offsets(fetch(&mut client, 2).await), [2]);
+    world.node.switch(1, 2);
+    let (data, _) = tokio::join!(
+        fetch(&mut client, 3),
+        producer.commit(2, batch(1, 10, None))
+    );
+    assert_eq!((data.log_start_offset, data.high_watermark), (0, 4));
+    assert_eq!(offsets(data), [3]);
+    assert_eq!(world.metric("tails_opened").await, 1);
+    drop(client);
+    world.await_metric("tails", 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fetch_fails_at_once_outside_the_log_and_when_its_topic_is_deleted() {
+    let world = World::start(|_| {}).await;
+    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    producer.commit(0, batch(1, 10, None)).await;
+    producer.commit(1, batch(2, 10, None)).await;
+    assert_eq!(offsets(fetch(&mut client, 0).await), [0]);
+    delete_below(&world, 2).await;
+    for offset in [1, 4, -1] {
+        let code = fetch(&mut client, offset).await.error_code;
+        assert_eq!(code, ResponseError::OffsetOutOfRange.code(), "at {offset}");
+    }
+    world.await_metric("tails", 0).await;
+    let delete = async {
+        world.await_metric("tails", 1).await;
+        let view = TopicView {
+            id: TopicId(1),
+            name: "t".to_owned(),
+            config: Default::default(),
+            ranges: vec![RangeId(7)],
+            deleted: true,
+        };
+        world.publish(MetaItem::Topic(view)).await;
+    };
+    let (data, ()) = tokio::join!(fetch(&mut client, 3), delete);
+    assert_eq!(
+        data.error_code,
+        ResponseError::UnknownTopicOrPartition.code()
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_gap_is_a_commit_marker_and_an_arrival_is_no_leader_epoch() {
+    let world = World::start(|_| {}).await;
+    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    producer.commit(0, timed(10_000, &[10_000])).await;
+    world.node.add_gap(1, LOSS_GAP);
+    let after = producer.commit(1, timed(20_000, &[20_000])).await as i64;
+    let first = records(fetch(&mut client, 0).await).remove(0);
+    assert_eq!(first.partition_leader_epoch, -1);
+    let marker = records(fetch(&mut client, 1).await).remove(0);
+    assert_eq!((marker.control, marker.offset), (true, after - 1));
+    assert_eq!(marker.key.unwrap().to_vec(), [0, 0, 0, 1]);
+    assert_eq!(offsets(fetch(&mut client, after).await), [after]);
+    assert_eq!(find(&mut client, 0).await, (0, 10_000));
+    assert_eq!(find(&mut client, 15_000).await, (after, 20_000));
+    assert_eq!(find(&mut client, -3).await, (after, 20_000));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_search_finds_the_first_retained_record_that_is_late_enough() {
+    let world = World::start(|_| {}).await;
+    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    assert_eq!(find(&mut client, 0).await, (-1, -1));
+    assert_eq!(find(&mut client, -3).await, (-1, -1));
+    producer.commit(0, timed(10_000, &[5, 900, 7])).await;
+    producer.commit(1, timed(20_000, &[6])).await;
+    producer
+        .commit(2, timed(30_000, &[30_000, 99_000, 99_000, 8]))
+        .await;
+    for (timestamp, expected) in [
+        (6, (1, 900)),
+        (901, (4, 30_000)),
+        (50_000, (5, 99_000)),
+        (99_001, (-1, -1)),
+        (-1, (8, -1)),
+        (-3, (5, 99_000)),
+    ] {
+        assert_eq!(find(&mut client, timestamp).await, expected, "{timestamp}");
+    }
+    delete_below(&world, 2).await;
+    assert_eq!(find(&mut client, -2).await, (2, -1));
+    assert_eq!(find(&mut client, 6).await, (2, 7));
+}
