@@ -1,5 +1,6 @@
 //! The settings in `router.toml`, with their defaults and bounds.
 
+use crate::kafka::KafkaConfig;
 use router_core::{ForwarderSettings, RelaySettings};
 use seam_service::memory_limit::MIN_MEMORY_BYTES;
 use seam_service::settings::{Mistakes, Settings};
@@ -45,13 +46,15 @@ pub struct RouterConfig {
     /// The router's size limits and timeouts.
     #[serde(default)]
     pub limits: RouterLimits,
+    /// The listener for Kafka clients, which opens at format level 3. If unset, there is none.
+    pub kafka: Option<KafkaConfig>,
 }
 
 impl RouterConfig {
     /// Returns what the router tells metad, or `None` if it has no Kafka address.
     pub(crate) fn registration(&self) -> Option<RouterRegistration> {
         let kafka = self.kafka.as_ref()?;
-        let kafka_addr = advertised(kafka.advertise.as_deref(), kafka.listen);
+        let kafka_addr = kafka.advertised();
         let (host, port) = kafka_addr.rsplit_once(':')?;
         let default = self.listen.ip().is_unspecified().then_some(host);
         Some(RouterRegistration {
@@ -82,7 +85,8 @@ pub struct RouterLimits {
     /// only one on a machine with two cores.
     pub threads: usize,
     /// The memory that the router may use, in bytes; at least 64 MiB. Unanswered appends share a
-    /// quarter of it. Near the limit, the router drops what it has read ahead for slow readers.
+    /// quarter of it, and the large requests and answers of Kafka clients an eighth. Near the
+    /// limit, the router drops what it has read ahead for slow readers.
     /// The default is at most 80 % of the memory limit of the process's cgroup.
     pub memory_bytes: usize,
     /// How long an append waits for room in its range before the router refuses it as overloaded.
@@ -211,6 +215,7 @@ impl Settings for RouterConfig {
         metrics_listen = "10.0.0.1:7200"
         metad = [{ name = "metad-1", addr = "10.0.0.1:7100" }]
         tls = { ca = "ca.crt", cert = "router-1.crt", key = "router-1.key" }
+        kafka = { listen = "127.0.0.1:9092", tls = { cert = "kafka.crt", key = "kafka.key" } }
     "#;
 
     fn default_memory_bytes() -> usize {
@@ -227,6 +232,9 @@ impl Settings for RouterConfig {
         mistakes.metad(&self.metad);
         mistakes.quic(&self.quic);
         mistakes.grpc(&self.grpc);
+        if let Some(kafka) = &self.kafka {
+            kafka.check(&self.tls, mistakes);
+        }
         let limits = &self.limits;
         let (batch, window) = (limits.max_batch_bytes, limits.tail_window_bytes);
         let (batches, bytes) = (limits.range_inflight_batches, limits.memory_bytes);

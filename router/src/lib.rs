@@ -2,13 +2,14 @@
 //! carries out what `router-core` decides. It stores nothing on disk.
 //!
 //! A listener speaks one protocol with clients, and calls only `service`. `native` is the listener
-//! for Seamlog's own frames. From `service` an append passes `range` and `upstream`, and a tail
-//! passes `feeds` and `relay`. `server` assembles the parts.
+//! for Seamlog's own frames, and `kafka` for Kafka's. From `service` an append passes `range` and
+//! `upstream`, and a tail passes `feeds` and `relay`. `server` assembles the parts.
 
 mod brokers;
 mod config;
 mod ends;
 mod feeds;
+mod kafka;
 mod metadata;
 mod metrics;
 mod native;
@@ -29,5 +30,6 @@ mod traces;
 mod upstream;
 
 pub use config::{RouterConfig, RouterLimits};
+pub use kafka::{KafkaAuth, KafkaConfig, KafkaTls};
 pub use program::main;
 pub use server::Server;

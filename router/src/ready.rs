@@ -3,6 +3,7 @@
 use crate::nodes::NodeConnections;
 use crate::router::Router;
 use seam_service::ready::Readiness;
+use seam_wire::codec::LEVEL_OF_0_2;
 use std::sync::atomic::Ordering;
 
 impl Router {
@@ -26,7 +27,19 @@ impl Router {
                 return Err(format!("this router has not reached {name} at {addr} yet"));
             }
         }
+        if self.awaits_kafka_listener() {
+            return Err("this router does not accept Kafka clients yet".to_owned());
+        }
         self.was_ready.store(true, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// The listener stays closed below format level 3, and an upgrade must not wait for it.
+    fn awaits_kafka_listener(&self) -> bool {
+        if self.brokers.is_none() || self.kafka_listens.load(Ordering::Relaxed) {
+            return false;
+        }
+        let metad = self.metad.get();
+        metad.is_none_or(|metad| *metad.format_level().borrow() >= LEVEL_OF_0_2)
     }
 }

@@ -53,6 +53,8 @@ pub struct Router {
     pub topics: TopicLabels,
     /// Cancelled when the router shuts down.
     pub stop: CancellationToken,
+    /// Set once the Kafka listener accepts clients.
+    pub kafka_listens: std::sync::atomic::AtomicBool,
     /// Set once [`Router::readiness`] has said yes.
     pub was_ready: std::sync::atomic::AtomicBool,
     /// The tasks of all client streams. A shutdown waits for them to send their last answers.

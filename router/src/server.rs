@@ -2,6 +2,7 @@
 
 use crate::brokers::BrokerList;
 use crate::config::RouterConfig;
+use crate::kafka;
 use crate::metrics::{ErrorMetrics, RouterMetrics};
 use crate::native::{accept_loop, dial_peers};
 use crate::nodes::NodeConnections;
@@ -36,6 +37,7 @@ pub struct Server {
     tasks: JoinSet<()>,
     /// Serves `/metrics`, `/healthz` and `/status` until it is dropped.
     metrics: MetricsServer,
+    kafka_addr: Option<SocketAddr>,
 }
 
 impl Server {
@@ -89,16 +91,25 @@ impl Server {
     }
 
     async fn assemble(
-        config: RouterConfig,
+        mut config: RouterConfig,
         tls: TlsMaterial,
         cluster: KnownCluster,
         updates: impl Stream<Item = MetaUpdate> + Send + Unpin + 'static,
     ) -> anyhow::Result<Server> {
+        let registry = Registry::new("router");
+        let kafka_listener = match &mut config.kafka {
+            Some(section) => Some(kafka::Listener::bind(
+                section,
+                &tls,
+                &config.tls,
+                &registry,
+            )?),
+            None => None,
+        };
         let RouterConfig { quic, limits, .. } = &config;
         let tls = tls.with_greetings();
         let endpoint = quic::endpoint(config.listen, &tls, quic)?;
         let tail_quic = quic.with_independent_streams(limits.tail_window_bytes);
-        let registry = Registry::new("router");
         let reaction = "this router reads nothing ahead for slow readers";
         let stop = CancellationToken::new();
         let brokers = config
@@ -129,6 +140,7 @@ impl Server {
             },
             topics: TopicLabels::new(&registry, limits.metric_topics),
             stop,
+            kafka_listens: Default::default(),
             was_ready: Default::default(),
             streams: Default::default(),
         });
@@ -151,6 +163,9 @@ impl Server {
             let endpoint = quic::client_endpoint(&tls, quic)?;
             tasks.spawn(dial_peers(list, endpoint, router.cluster.clone()));
         }
+        if let Some(listener) = kafka_listener {
+            tasks.spawn(listener.run(Service::new(router.clone())));
+        }
         let service = Service::new(router.clone());
         let greeter = Greeter::new(cluster, &acceptor, quic.handshake_timeout());
         tasks.spawn(accept_loop(
@@ -168,6 +183,7 @@ impl Server {
             endpoint,
             tasks,
             metrics,
+            kafka_addr: config.kafka.as_ref().map(|section| section.listen),
         })
     }
 
@@ -180,6 +196,11 @@ impl Server {
     /// Returns the bound address for clients.
     pub fn local_addr(&self) -> std::io::Result<SocketAddr> {
         self.endpoint.local_addr()
+    }
+
+    /// Returns the bound address for Kafka clients, if the router has one. It may not listen yet.
+    pub fn kafka_addr(&self) -> Option<SocketAddr> {
+        self.kafka_addr
     }
 
     /// Returns the bound address of `/metrics` and `/status`.

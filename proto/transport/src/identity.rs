@@ -23,6 +23,8 @@ pub enum IdentityError {
          router, client must be among them"
     )]
     Role { names: Vec<String>, found: usize },
+    #[error("the certificate has no printable common name and no DNS name; issue it with one")]
+    Nameless,
 }
 
 /// Reads the principal of a certificate. The caller must have verified it: this checks no
@@ -64,6 +66,30 @@ pub fn principal_of_chain(
         .and_then(<[_]>::first)
         .ok_or(IdentityError::NoCertificate)?;
     principal_of(leaf)
+}
+
+/// Like [`principal_of_chain`], under a CA that is not the cluster's. A certificate without a role
+/// belongs to a client, whose name is the common name, or else the first DNS name.
+pub fn foreign_principal_of_chain(
+    chain: Option<&[CertificateDer<'_>]>,
+) -> Result<Principal, IdentityError> {
+    let leaf = chain
+        .and_then(<[_]>::first)
+        .ok_or(IdentityError::NoCertificate)?;
+    let by_role = principal_of(leaf);
+    let Err(IdentityError::Role { found: 0, names }) = &by_role else {
+        return by_role;
+    };
+    let (_, parsed) = X509Certificate::from_der(leaf)
+        .map_err(|error| IdentityError::Unreadable(error.to_string()))?;
+    let common = parsed.subject().iter_common_name().next();
+    let common = common.and_then(|name| name.as_str().ok());
+    // The services log the name, so a line break in it could forge a line.
+    common
+        .or(names.first().map(String::as_str))
+        .filter(|name| !name.is_empty() && !name.contains(char::is_control))
+        .map(Principal::client)
+        .ok_or(IdentityError::Nameless)
 }
 
 fn dns_names(cert: &CertificateDer<'_>) -> Result<Vec<String>, IdentityError> {

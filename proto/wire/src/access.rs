@@ -63,6 +63,16 @@ impl fmt::Display for Principal {
 }
 
 impl Principal {
+    /// Returns a client with one name, where no certificate gives a role.
+    pub fn client(name: &str) -> Principal {
+        let name: Arc<str> = name.into();
+        Principal {
+            names: [name.clone()].into(),
+            name,
+            role: Role::Client,
+        }
+    }
+
     /// Returns true if `name` is one of [`Self::names`].
     pub fn has_name(&self, name: &str) -> bool {
         self.names.iter().any(|own| **own == *name)

@@ -5,7 +5,7 @@
 use super::Session;
 use super::admin::ADMIN_CALLS_PER_SESSION;
 use crate::router::Router;
-use seam_wire::access::{Action, Denied, Principal, Resource, Role, permit};
+use seam_wire::access::{Action, Denied, Principal, Resource, permit};
 use seam_wire::{RangeId, TopicId, WireError};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -23,12 +23,7 @@ impl Service {
     /// Starts a session with a client's rights under the router's name, for work that belongs to no
     /// single client.
     pub fn own_session(&self) -> Session {
-        let name: Arc<str> = self.router.name.as_str().into();
-        let principal = Principal {
-            names: Arc::from([name.clone()]),
-            name,
-            role: Role::Client,
-        };
+        let principal = Principal::client(&self.router.name);
         self.admit(principal).expect("a client may use a router")
     }
 

@@ -11,6 +11,7 @@ use seam_wire::meta::TopicView;
 use seam_wire::topic::is_internal;
 use seam_wire::{TopicId, WireError};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::sync::watch;
 
 fn broker_list(router: &Router) -> &BrokerList {
@@ -30,6 +31,11 @@ impl Service {
     /// That needs format level 3.
     pub async fn until_broker(&self) {
         broker_list(&self.router).until_settled().await;
+    }
+
+    /// Notes that the Kafka listener accepts clients. The router's readiness waits for that.
+    pub fn note_kafka_listens(&self) {
+        self.router.kafka_listens.store(true, Ordering::Relaxed);
     }
 }
 

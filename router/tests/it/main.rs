@@ -5,6 +5,7 @@
 mod batches;
 mod client;
 mod growth;
+mod kafka;
 mod moves;
 mod producers;
 mod readers;

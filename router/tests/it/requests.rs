@@ -126,7 +126,7 @@ async fn a_bad_frame_ends_its_stream_alone() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_clients_are_served() {
-    let world = World::start(|_| {}).await;
+    let world = World::start_with(|config| config.kafka = None).await;
     for role in [Role::Segd, Role::Metad, Role::Router] {
         let connection = world.dial(role, &Default::default()).await;
         let closed = tokio::time::timeout(TIMEOUT, connection.closed()).await;

@@ -3,7 +3,7 @@
 use crate::client::TestStream;
 use crate::segd::FakeNode;
 use quinn::Connection;
-use router::{RouterConfig, RouterLimits, Server};
+use router::{KafkaConfig, RouterConfig, RouterLimits, Server};
 use seam_transport::pki::DevCa;
 use seam_transport::quic::{self, QuicConfig};
 use seam_transport::{Role, TlsMaterial};
@@ -23,7 +23,7 @@ pub struct World {
     pub server: Server,
     /// Stands in for metad's watch.
     updates: mpsc::UnboundedSender<MetaUpdate>,
-    ca: DevCa,
+    pub ca: DevCa,
     /// Holds the certificate files.
     _dir: tempfile::TempDir,
     /// A client's connection to the router.
@@ -33,6 +33,11 @@ pub struct World {
 impl World {
     /// Starts a router with the limits that `tune` sets, and waits until it can serve segment 1.
     pub async fn start(tune: fn(&mut RouterLimits)) -> World {
+        World::start_with(|config| tune(&mut config.limits)).await
+    }
+
+    /// Like `start`, for any of the settings.
+    pub async fn start_with(tune: impl FnOnce(&mut RouterConfig)) -> World {
         let dir = tempfile::tempdir().unwrap();
         let ca = DevCa::create(dir.path()).unwrap();
         let node = FakeNode::default();
@@ -55,8 +60,16 @@ impl World {
             quic: Default::default(),
             grpc: Default::default(),
             limits: Default::default(),
+            kafka: Some(KafkaConfig {
+                listen: "127.0.0.1:0".parse().unwrap(),
+                advertise: None,
+                auth: None,
+                auto_create: false,
+                replicas: 1,
+                tls: None,
+            }),
         };
-        tune(&mut config.limits);
+        tune(&mut config);
         let (updates, watch) = mpsc::unbounded_channel();
         let watch = tokio_stream::wrappers::UnboundedReceiverStream::new(watch);
         let server = Server::start_with(
@@ -213,7 +226,7 @@ impl World {
     }
 }
 
-fn tls(ca: &DevCa, name: &str, role: Role) -> TlsMaterial {
+pub fn tls(ca: &DevCa, name: &str, role: Role) -> TlsMaterial {
     TlsMaterial::load(&ca.issue(name, role).unwrap()).unwrap()
 }
 

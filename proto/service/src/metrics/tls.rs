@@ -19,7 +19,12 @@ crate::metric_struct! {
 impl Registry {
     /// Shows the reloads of the certificate, and its remaining lifetime. Call it once.
     pub fn show_certificates(&self, watch: CertWatch) {
-        let metrics = TlsMetrics::new(self);
+        self.show_certificates_with(&[], watch);
+    }
+
+    /// Like [`Self::show_certificates`], for a further certificate that `labels` tell apart.
+    pub fn show_certificates_with(&self, labels: &[(&str, &str)], watch: CertWatch) {
+        let metrics = TlsMetrics::labelled(self, labels);
         self.on_scrape(move || {
             raise_to(&metrics.tls_reloads, watch.reloads());
             raise_to(&metrics.tls_reload_failures, watch.failures());

@@ -8,7 +8,7 @@ use std::path::Path;
 use toml::{Table, Value};
 
 /// The keys of all services that hold a path.
-const KEYS: [&str; 8] = [
+const KEYS: [&str; 11] = [
     "data_dir",
     "tls.ca",
     "tls.cert",
@@ -17,6 +17,9 @@ const KEYS: [&str; 8] = [
     "etcd.cert",
     "etcd.key",
     "etcd.password_file",
+    "kafka.tls.ca",
+    "kafka.tls.cert",
+    "kafka.tls.key",
 ];
 
 /// Puts the folder of `file` before each relative path in `given`, which holds that file's keys.
@@ -53,7 +56,7 @@ fn starts_at_working_directory(given: &Table, folder: &Path) -> bool {
 
 fn value_mut<'a>(given: &'a mut Table, key: &str) -> Option<&'a mut Value> {
     match key.split_once('.') {
-        Some((table, key)) => given.get_mut(table)?.get_mut(key),
+        Some((table, key)) => value_mut(given.get_mut(table)?.as_table_mut()?, key),
         None => given.get_mut(key),
     }
 }

@@ -20,6 +20,15 @@ impl TlsMaterial {
         Ok(TlsMaterial(Principal { name, names, role }))
     }
 
+    pub fn load_foreign(paths: &TlsPaths) -> Result<TlsMaterial, TlsError> {
+        TlsMaterial::load(paths)
+    }
+
+    /// Fails, because a simulated process has no key.
+    pub fn tcp_server(&self, _: bool) -> Result<std::sync::Arc<rustls::ServerConfig>, TlsError> {
+        Err(rustls::Error::General("the simulator has no TLS".to_owned()).into())
+    }
+
     /// Changes nothing, because all simulated processes greet.
     pub fn with_greetings(&self) -> TlsMaterial {
         self.clone()

@@ -46,6 +46,8 @@ pub enum TlsError {
     Mismatch(PathBuf, PathBuf, rustls::Error),
     #[error("{0} is not accepted under the CA {1}: {2}; issue it again, and check the clock")]
     NotTrusted(PathBuf, PathBuf, rustls::Error),
+    #[error("{0} has expired; issue it again, and check the clock")]
+    Expired(PathBuf),
     #[error("{0}: {1}; issue it again with a role")]
     NoIdentity(PathBuf, IdentityError),
     #[error("cannot build a TLS configuration from these certificates: {0}")]
@@ -89,12 +91,31 @@ pub(super) struct Credentials {
     pub servers: Arc<WebPkiServerVerifier>,
     /// When the first certificate of this process's chain expires, in seconds since 1970.
     expires_at: i64,
+    /// True if the certificate is for clients outside the cluster, and any CA may have signed it.
+    pub is_foreign: bool,
 }
 
 impl Credentials {
     /// Parses `files`, and checks that the key fits the certificate and that this names a role.
     /// `paths` serves only for error messages.
     pub fn parse(paths: &TlsPaths, files: PemFiles) -> Result<Credentials, TlsError> {
+        Credentials::parse_as(paths, files, false)
+    }
+
+    /// Like `parse`, for a certificate that needs no role. Fails if it has expired.
+    pub fn parse_foreign(paths: &TlsPaths, files: PemFiles) -> Result<Credentials, TlsError> {
+        let parsed = Credentials::parse_as(paths, files, true)?;
+        if parsed.seconds_left() < 0 {
+            return Err(TlsError::Expired(paths.cert.clone()));
+        }
+        Ok(parsed)
+    }
+
+    fn parse_as(
+        paths: &TlsPaths,
+        files: PemFiles,
+        is_foreign: bool,
+    ) -> Result<Credentials, TlsError> {
         let TlsPaths { ca, cert, key } = paths.clone();
         let mut roots = RootCertStore::empty();
         for root in certificates(&ca, &files.ca)? {
@@ -114,7 +135,12 @@ impl Credentials {
             rustls::Error::General(why) => bad_key(&why),
             why => TlsError::Mismatch(cert.clone(), key.clone(), why),
         })?;
-        let principal = principal_of(&chain[0]);
+        let principal = if is_foreign {
+            // No peer of the cluster sees this certificate, so its names mean nothing here.
+            Ok(Principal::client("foreign"))
+        } else {
+            principal_of(&chain[0])
+        };
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
         Ok(Credentials {
             files,
@@ -123,6 +149,7 @@ impl Credentials {
             clients: clients.build()?,
             servers: WebPkiServerVerifier::builder_with_provider(roots, provider()).build()?,
             expires_at,
+            is_foreign,
         })
     }
 

@@ -51,13 +51,19 @@ impl TlsMaterial {
         TlsMaterial::of(Credentials::parse(paths, PemFiles::read(paths)?)?)
     }
 
+    /// Loads a certificate for [`Self::tcp_server`] that needs no role, and that any CA may have
+    /// signed. `paths.ca` verifies only the clients.
+    pub fn load_foreign(paths: &TlsPaths) -> Result<TlsMaterial, TlsError> {
+        TlsMaterial::of(Credentials::parse_foreign(paths, PemFiles::read(paths)?)?)
+    }
+
     fn of(loaded: Credentials) -> Result<TlsMaterial, TlsError> {
         let loaded = Arc::new(ArcSwap::from_pointee(loaded));
         let current = Arc::new(Current(Arc::clone(&loaded)));
         Ok(TlsMaterial {
-            grpc_server: server_config(&current, ALPN_GRPC)?,
+            grpc_server: server_config(&current, Some(ALPN_GRPC), true)?,
             grpc_client: client_config(&current, ALPN_GRPC)?,
-            quic_server: server_config(&current, ALPN_QUIC)?,
+            quic_server: server_config(&current, Some(ALPN_QUIC), true)?,
             quic_client: client_config(&current, ALPN_QUIC)?,
             loaded,
         })
@@ -100,6 +106,13 @@ impl TlsMaterial {
         Arc::clone(&self.grpc_client)
     }
 
+    /// Returns the configuration of a server that names no application protocol. With `is_mutual`
+    /// it requires a client certificate.
+    pub fn tcp_server(&self, is_mutual: bool) -> Result<Arc<ServerConfig>, TlsError> {
+        let current = Arc::new(Current(Arc::clone(&self.loaded)));
+        server_config(&current, None, is_mutual)
+    }
+
     /// Returns the configuration of a QUIC server, which requires a client certificate.
     pub fn quic_server(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.quic_server)
@@ -110,13 +123,21 @@ impl TlsMaterial {
     }
 }
 
-fn server_config(current: &Arc<Current>, alpn: &[u8]) -> Result<Arc<ServerConfig>, TlsError> {
+fn server_config(
+    current: &Arc<Current>,
+    alpn: Option<&[u8]>,
+    is_mutual: bool,
+) -> Result<Arc<ServerConfig>, TlsError> {
     let (clients, shown) = (Arc::clone(current), Arc::clone(current));
-    let mut config = ServerConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&version::TLS13])?
-        .with_client_cert_verifier(clients)
-        .with_cert_resolver(shown);
-    config.alpn_protocols = vec![alpn.to_vec()];
+    let builder = ServerConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&version::TLS13])?;
+    let builder = if is_mutual {
+        builder.with_client_cert_verifier(clients)
+    } else {
+        builder.with_no_client_auth()
+    };
+    let mut config = builder.with_cert_resolver(shown);
+    config.alpn_protocols = Vec::from_iter(alpn.map(<[u8]>::to_vec));
     // A resumed session could outlive the client's certificate, so there are no session tickets.
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config))

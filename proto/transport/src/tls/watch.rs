@@ -90,7 +90,11 @@ impl CertWatch {
 /// Replaces `current` if `files` are valid. A service must keep its role and its names in the
 /// cluster, because its peers know it by them. Host names may change.
 fn reload(current: &ArcSwap<Credentials>, paths: &TlsPaths, files: PemFiles) -> Result<(), String> {
-    let new = Credentials::parse(paths, files).and_then(|new| new.trusted(paths));
+    let new = if current.load().is_foreign {
+        Credentials::parse_foreign(paths, files)
+    } else {
+        Credentials::parse(paths, files).and_then(|new| new.trusted(paths))
+    };
     let new = new.map_err(|error| error.to_string())?;
     let (us, holder) = (&current.load().principal, &new.principal);
     let (ours, theirs) = (cluster_names(us), cluster_names(holder));

@@ -1,5 +1,6 @@
 //! `Fetch`: the shell around a connection's [`Fetcher`]. It opens the cursors, and waits on them.
 
+use crate::kafka::budget::Part;
 use crate::service::{Cursor, RangeName, Session};
 use bytes::Bytes;
 use kafka_core::fetch::{self, Fetch, Fetcher, Progress, Topic};
@@ -45,12 +46,13 @@ impl Fetches {
         }
     }
 
-    /// Answers one fetch, after those that called earlier.
+    /// Answers one fetch, and grows `part` before it copies the records.
     pub async fn serve(
         &self,
         session: &Session,
         version: i16,
         request: FetchRequest,
+        part: &mut Part<'_>,
     ) -> FetchResponse {
         let mut fetcher = self.fetcher.lock().await;
         let (clock, by_id) = (session.clock(), version >= TOPIC_ID_VERSION);
@@ -66,6 +68,7 @@ impl Fetches {
             Err(error) => return FetchResponse::default().with_error_code(error.code()),
         };
         self.until_due(session, &fetcher, &fetch).await;
+        part.grow_to(fetcher.ready_bytes(&fetch)).await;
         if session.stop().is_cancelled() {
             fetcher.fail(ResponseError::NotLeaderOrFollower);
         }

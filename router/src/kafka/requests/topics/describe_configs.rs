@@ -45,11 +45,7 @@ fn entries(cx: &Context, kind: i8, name: &str) -> Result<Vec<Entry>, Refusal> {
         // The empty name asks for what clients have set for all brokers.
         BROKER_RESOURCE if name.is_empty() => Ok(Vec::new()),
         BROKER_RESOURCE if name == own.id.to_string() => {
-            let protocol = if kafka.tls.is_some() {
-                "SSL"
-            } else {
-                "PLAINTEXT"
-            };
+            let protocol = if kafka.uses_tls() { "SSL" } else { "PLAINTEXT" };
             let listener = format!("{protocol}://{}", own.kafka_addr());
             let topic = default_topic(kafka);
             Ok(configs::of_broker(

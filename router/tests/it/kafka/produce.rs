@@ -12,7 +12,7 @@ use seam_wire::topic::Cleanup;
 
 const VERSION: i16 = 9;
 
-fn request(acks: i16, batch: Bytes) -> ProduceRequest {
+pub fn request(acks: i16, batch: Bytes) -> ProduceRequest {
     let topic = TopicProduceData::default()
         .with_name(StrBytes::from_static_str("t").into())
         .with_partition_data(vec![
@@ -23,7 +23,7 @@ fn request(acks: i16, batch: Bytes) -> ProduceRequest {
         .with_topic_data(vec![topic])
 }
 
-fn only(mut response: ProduceResponse) -> PartitionProduceResponse {
+pub fn only(mut response: ProduceResponse) -> PartitionProduceResponse {
     response.responses.remove(0).partition_responses.remove(0)
 }
 

@@ -1,0 +1,79 @@
+//! Runs a new connection's TLS handshake, if the listener has one, and finds out who the client is.
+
+use super::KafkaConfig;
+use super::end::End;
+use super::frames::{self, Reader, Writer};
+use seam_service::metrics::Registry;
+use seam_transport::identity::{foreign_principal_of_chain, principal_of_chain};
+use seam_transport::{CertWatch, Principal, TlsError, TlsMaterial, TlsPaths};
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+
+const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
+/// The first byte of a TLS handshake.
+const TLS_HANDSHAKE: u8 = 0x16;
+/// The name of every client of a listener without authentication.
+const ANONYMOUS: &str = "anonymous";
+
+/// Returns the listener's side of TLS, if it has one. `router` was loaded from `router_files`.
+pub fn acceptor(
+    config: &KafkaConfig,
+    router: &TlsMaterial,
+    router_files: &TlsPaths,
+    registry: &Registry,
+) -> Result<Option<TlsAcceptor>, TlsError> {
+    let tls = match config.own_files(router_files) {
+        Some(files) => {
+            let own = TlsMaterial::load_foreign(&files)?;
+            let watch = CertWatch::start(&own, &files);
+            registry.show_certificates_with(&[("listener", "kafka")], watch);
+            own
+        }
+        None if config.uses_tls() => router.clone(),
+        None => return Ok(None),
+    };
+    Ok(Some(TlsAcceptor::from(tls.tcp_server(config.is_mutual())?)))
+}
+
+/// Returns who has opened `tcp`, and the two directions of the connection.
+pub async fn identify(
+    config: &KafkaConfig,
+    acceptor: Option<&TlsAcceptor>,
+    tcp: TcpStream,
+) -> Result<(Principal, (Reader, Writer)), End> {
+    tcp.set_nodelay(true)?;
+    let Some(acceptor) = acceptor else {
+        return Ok((Principal::client(ANONYMOUS), frames::split(tcp)));
+    };
+    let stream = timeout(HANDSHAKE_LIMIT, Box::pin(handshake(acceptor, tcp))).await;
+    let stream = stream.map_err(|_| End::cut("tls", "the handshake timed out"))??;
+    let chain = stream.get_ref().1.peer_certificates();
+    let principal = if !config.is_mutual() {
+        Ok(Principal::client(ANONYMOUS))
+    } else if config.has_own_ca() {
+        foreign_principal_of_chain(chain)
+    } else {
+        principal_of_chain(chain)
+    };
+    let principal = principal.map_err(|why| End::cut("tls", why))?;
+    Ok((principal, frames::split(stream)))
+}
+
+async fn handshake(acceptor: &TlsAcceptor, tcp: TcpStream) -> Result<TlsStream<TcpStream>, End> {
+    let mut first = [0];
+    // A load balancer's health check connects and leaves, which is no fault.
+    if tcp.peek(&mut first).await? == 0 {
+        return Err(End::Quiet);
+    }
+    if first != [TLS_HANDSHAKE] {
+        let detail = "the client does not speak TLS; set its security.protocol to SSL";
+        return Err(End::cut("tls", detail));
+    }
+    acceptor.accept(tcp).await.map_err(|why| {
+        let remedy = "check both certificates and their CAs, and that the client has TLS 1.3";
+        End::cut("tls", format!("the handshake failed: {why}; {remedy}"))
+    })
+}

@@ -1,0 +1,119 @@
+//! The section `[kafka]` of `router.toml`.
+
+use super::requests::metadata::default_topic;
+use seam_service::settings::Mistakes;
+use seam_transport::config::advertised;
+use seam_transport::{TlsMaterial, TlsPaths};
+use seam_wire::topic::TopicConfig;
+use serde::Deserialize;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+/// The settings of the listener for Kafka clients.
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct KafkaConfig {
+    /// The TCP address on which the router accepts Kafka clients.
+    pub listen: SocketAddr,
+    /// The address at which Kafka clients reach this router and no other: `host:port`, or a bare
+    /// host or IP, which gets the port of `kafka.listen`. If unset, they dial `kafka.listen`.
+    pub advertise: Option<String>,
+    /// `"mtls"` admits clients by their certificates, and `"none"` admits everybody. Only a
+    /// listener on loopback may omit it, and then admits everybody.
+    pub auth: Option<KafkaAuth>,
+    /// Whether the router creates an unknown topic when a client asks for it and allows that.
+    #[serde(default = "default_auto_create")]
+    pub auto_create: bool,
+    /// The number of replicas of a new topic if its client names none, and of a new group's log.
+    #[serde(default = "default_replicas")]
+    pub replicas: u8,
+    /// The listener's own certificate files. Without them, `"mtls"` uses those of `[tls]`, and
+    /// `"none"` does not encrypt.
+    pub tls: Option<KafkaTls>,
+}
+
+/// How the listener learns who a client is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum KafkaAuth {
+    None,
+    Mtls,
+}
+
+/// The certificate files of the listener. The router reloads them when they change.
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct KafkaTls {
+    /// The PEM file with the certificate that Kafka clients see, followed by any intermediates.
+    /// Any CA may have signed it.
+    pub cert: PathBuf,
+    /// The PEM file with that certificate's private key.
+    pub key: PathBuf,
+    /// The PEM file with the CAs whose certificates `"mtls"` admits, under their common names. If
+    /// unset, a client needs the role `client` under `tls.ca`.
+    pub ca: Option<PathBuf>,
+}
+
+fn default_auto_create() -> bool {
+    true
+}
+
+fn default_replicas() -> u8 {
+    TopicConfig::default().replicas
+}
+
+impl KafkaConfig {
+    /// Returns the `host:port` that clients dial.
+    pub(crate) fn advertised(&self) -> String {
+        advertised(self.advertise.as_deref(), self.listen)
+    }
+
+    pub(super) fn is_mutual(&self) -> bool {
+        self.auth == Some(KafkaAuth::Mtls)
+    }
+
+    pub(super) fn uses_tls(&self) -> bool {
+        self.is_mutual() || self.tls.is_some()
+    }
+
+    pub(super) fn has_own_ca(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.ca.is_some())
+    }
+
+    /// Returns the files of `[kafka.tls]`, if it is set. `router` is the section `[tls]`.
+    pub(super) fn own_files(&self, router: &TlsPaths) -> Option<TlsPaths> {
+        let KafkaTls { cert, key, ca } = self.tls.clone()?;
+        let ca = ca.unwrap_or_else(|| router.ca.clone());
+        Some(TlsPaths { ca, cert, key })
+    }
+
+    /// Adds all that is wrong with this section. `router` is the section `[tls]`.
+    pub(crate) fn check(&self, router: &TlsPaths, mistakes: &mut Mistakes) {
+        mistakes.listen("kafka.listen", self.listen);
+        mistakes.dialable("kafka.advertise", &self.advertised());
+        mistakes.require(
+            "kafka.auth",
+            self.auth.is_some() || self.listen.ip().is_loopback(),
+            "other machines can reach kafka.listen; write auth = \"mtls\", or auth = \"none\" to \
+             let all of them read, write and delete every topic",
+        );
+        mistakes.require(
+            "kafka.auth",
+            self.is_mutual() || !self.has_own_ca(),
+            "nobody is checked against kafka.tls.ca; write auth = \"mtls\", or remove that key",
+        );
+        if let Err(why) = default_topic(self).validate() {
+            mistakes.add("kafka.replicas", why);
+        }
+        // The check of `[tls]` reports it if the cluster's CA is missing.
+        if let Some(files) = self.own_files(router)
+            && (self.has_own_ca() || files.ca.exists())
+            && let Err(why) = TlsMaterial::load_foreign(&files)
+        {
+            mistakes.add("kafka.tls", why);
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Serves the requests of one connection, and answers them in their order.
+//!
+//! As in Kafka, a request starts when the one before it has its answer. Only a Produce does not
+//! wait for the acks of earlier ones, so that their batches share a sync.
+
+use super::budget::{Budget, Part};
+use super::end::End;
+use super::frames::{Reader, Writer};
+use super::metrics::KafkaMetrics;
+use super::requests::{Context, Handlers, Produced, Reply};
+use futures::future::BoxFuture;
+use kafka_core::guard::Head;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::ApiKey;
+use std::collections::VecDeque;
+use std::time::Duration;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+/// The most Produce requests of one connection that wait for their acks.
+const MAX_UNANSWERED: usize = 64;
+/// The router closes a connection after this time without a request, as Kafka does by default.
+const IDLE_LIMIT: Duration = Duration::from_secs(600);
+
+/// Serves requests until the connection must end, and returns why.
+pub async fn serve(
+    cx: Context,
+    reader: &mut Reader,
+    writer: &Writer,
+    budget: &Budget,
+    metrics: &KafkaMetrics,
+) -> End {
+    let mut connection = Connection {
+        // A child token has a lock of its own, so connections do not contend for one.
+        stop: cx.session.stop().child_token(),
+        handlers: Handlers::new(cx),
+        unanswered: Unanswered(VecDeque::new()),
+        reader,
+        writer,
+        budget,
+        metrics,
+    };
+    loop {
+        if let Err(end) = connection.serve_next().await {
+            // The batches before a bad request still get their acks.
+            let _ = connection.unanswered.shrink_to(0).await;
+            return end;
+        }
+    }
+}
+
+struct Connection<'c> {
+    stop: CancellationToken,
+    handlers: Handlers,
+    unanswered: Unanswered<'c>,
+    reader: &'c mut Reader,
+    writer: &'c Writer,
+    budget: &'c Budget,
+    metrics: &'c KafkaMetrics,
+}
+
+impl Connection<'_> {
+    async fn serve_next(&mut self) -> Result<(), End> {
+        let (budget, writer) = (self.budget, self.writer);
+        // The producers of a stuck range must leave memory for the others.
+        let most = if budget.is_half_used() {
+            1
+        } else {
+            MAX_UNANSWERED
+        };
+        self.unanswered.shrink_to(most - 1).await?;
+        self.until_request().await?;
+        let mut part = budget.part();
+        let request = self
+            .unanswered
+            .during(self.reader.read(&mut part))
+            .await??;
+        let head = request.head();
+        let key = head.api.key;
+        self.metrics.count_request(key);
+        if key != ApiKey::Produce {
+            self.unanswered.shrink_to(0).await?;
+        }
+        // These wait as long as their client wants, so they hold no part and end when it leaves.
+        let waits = matches!(key, ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
+        if waits {
+            part.release();
+        }
+        let (header, request) = request.decode()?;
+        self.handlers.begin(head.version, header);
+        let reply = tokio::select! {
+            biased;
+            reply = self.unanswered.during(self.handlers.serve(request, &mut part)) => reply?,
+            Err(end) = self.reader.until_request(), if waits => return Err(end),
+        };
+        let answer: BoxFuture<'_, Result<(), End>> = match reply {
+            Reply::Now(response) => return writer.write(head, response, part).await,
+            Reply::AfterAcks(produced) => Box::pin(acknowledge(produced, head, writer, part)),
+            Reply::Never(produced) => Box::pin(expect_success(produced, part)),
+        };
+        self.unanswered.0.push_back(answer);
+        Ok(())
+    }
+
+    /// Sends answers until the next request arrives. Fails if the router stops and owes none.
+    async fn until_request(&mut self) -> Result<(), End> {
+        let (unanswered, stop) = (&mut self.unanswered, &self.stop);
+        let ending = async move {
+            unanswered.shrink_to(0).await?;
+            let _ = timeout(IDLE_LIMIT, stop.cancelled()).await;
+            Err::<(), End>(End::Quiet)
+        };
+        tokio::select! {
+            biased;
+            arrived = self.reader.until_request() => arrived,
+            end = ending => end,
+        }
+    }
+}
+
+async fn acknowledge(
+    produced: Produced,
+    head: Head,
+    writer: &Writer,
+    part: Part<'_>,
+) -> Result<(), End> {
+    let response = produced.response().await;
+    writer.write(head, Box::new(response), part).await
+}
+
+/// Fails if a batch does. A client with `acks=0` learns of that only from a closed connection.
+async fn expect_success(produced: Produced, _part: Part<'_>) -> Result<(), End> {
+    for topic in produced.response().await.responses {
+        for partition in topic.partition_responses {
+            if let Some(error) = ResponseError::try_from_code(partition.error_code) {
+                let detail = format!("a batch with acks=0 failed with {error}; use acks=all");
+                return Err(End::cut("acks_0", detail));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// One future for each Produce, which waits for its acks and answers it. Only the first one runs.
+struct Unanswered<'c>(VecDeque<BoxFuture<'c, Result<(), End>>>);
+
+impl Unanswered<'_> {
+    /// Answers requests until at most `count` are left. A failure drops them all. Cancel safe.
+    async fn shrink_to(&mut self, count: usize) -> Result<(), End> {
+        while self.0.len() > count {
+            if let Err(end) = self.0[0].as_mut().await {
+                self.0.clear();
+                return Err(end);
+            }
+            self.0.pop_front();
+        }
+        Ok(())
+    }
+
+    /// Runs `work`, and answers requests meanwhile.
+    async fn during<T>(&mut self, work: impl Future<Output = T>) -> Result<T, End> {
+        tokio::select! {
+            biased;
+            Err(end) = self.shrink_to(0) => Err(end),
+            done = work => Ok(done),
+        }
+    }
+}

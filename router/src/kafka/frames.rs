@@ -1,0 +1,179 @@
+//! Reads a connection's requests and writes its answers, within bounds of memory and time.
+
+use super::budget::{Part, SMALL_BYTES};
+use super::end::End;
+use bytes::BufMut;
+use kafka_core::guard::{self, Guarded, HEAD_BYTES, Head};
+use kafka_protocol::messages::{ApiKey, ResponseHeader};
+use kafka_protocol::protocol::Encodable;
+use std::io;
+use std::pin::pin;
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+
+/// How long a client may take to send a request that it has begun, or to take an answer.
+const TRANSFER_LIMIT: Duration = Duration::from_secs(30);
+/// How long a client may move no byte while others wait for the memory that it holds.
+const STALL_LIMIT: Duration = Duration::from_secs(2);
+/// How long the router waits for the client to close its side too.
+const CLOSE_LIMIT: Duration = Duration::from_millis(250);
+/// The most bytes that the size prefix and the header of an answer take.
+const ANSWER_HEAD_BYTES: usize = 9;
+
+/// The body of any answer. It keeps the code that writes answers from being generic.
+pub trait Response: Send {
+    fn size(&self, version: i16) -> anyhow::Result<usize>;
+    fn append_to(&self, frame: &mut Vec<u8>, version: i16) -> anyhow::Result<()>;
+}
+
+impl<M: Encodable + Send> Response for M {
+    fn size(&self, version: i16) -> anyhow::Result<usize> {
+        self.compute_size(version)
+    }
+
+    fn append_to(&self, frame: &mut Vec<u8>, version: i16) -> anyhow::Result<()> {
+        self.encode(frame, version)
+    }
+}
+
+pub struct Reader(BufReader<Box<dyn AsyncRead + Send + Unpin>>);
+
+pub struct Writer(Mutex<Box<dyn AsyncWrite + Send + Unpin>>);
+
+pub fn split(stream: impl AsyncRead + AsyncWrite + Send + 'static) -> (Reader, Writer) {
+    let (read, write) = tokio::io::split(stream);
+    (
+        Reader(BufReader::new(Box::new(read))),
+        Writer(Mutex::new(Box::new(write))),
+    )
+}
+
+/// Ends a connection. It discards what still arrives, because a socket that closes with unread
+/// bytes sends a reset, and the client may then lose the last answers.
+pub async fn close(mut reader: Reader, writer: Writer) {
+    let mut stream = writer.0.into_inner();
+    let closing = async {
+        stream.shutdown().await?;
+        tokio::io::copy_buf(&mut reader.0, &mut tokio::io::sink()).await
+    };
+    let _ = timeout(CLOSE_LIMIT, closing).await;
+}
+
+impl Reader {
+    /// Waits for the first byte of the next request. Fails if the client leaves. Cancel safe.
+    pub async fn until_request(&mut self) -> Result<(), End> {
+        if self.0.fill_buf().await?.is_empty() {
+            return Err(End::Quiet);
+        }
+        Ok(())
+    }
+
+    /// Reads one request, and grows `part` to cover it. While that waits, TCP holds the client
+    /// back.
+    pub async fn read(&mut self, part: &mut Part<'_>) -> Result<Guarded, End> {
+        let (mut prefix, began) = ([0; 4], Instant::now());
+        in_time(began, part, self.0.read_exact(&mut prefix)).await?;
+        let bytes = guard::frame_bytes(prefix)?;
+        let mut frame = Vec::with_capacity(bytes.min(SMALL_BYTES));
+        self.fill(&mut frame, HEAD_BYTES, began, part).await?;
+        Head::parse(&frame, bytes)?;
+        // A client that only claims a large size takes nothing from the others.
+        self.fill(&mut frame, bytes.min(SMALL_BYTES), began, part)
+            .await?;
+        if frame.len() < bytes {
+            part.grow_to(bytes).await;
+            frame.reserve_exact(bytes - frame.len());
+            self.fill(&mut frame, bytes, Instant::now(), part).await?;
+        }
+        let request = Guarded::check(frame.into())?;
+        part.grow_to(request.memory_bytes()).await;
+        Ok(request)
+    }
+
+    /// Reads until `frame` has `bytes`.
+    async fn fill(
+        &mut self,
+        frame: &mut Vec<u8>,
+        bytes: usize,
+        began: Instant,
+        part: &Part<'_>,
+    ) -> Result<(), End> {
+        while frame.len() < bytes {
+            let missing = bytes - frame.len();
+            let mut room = BufMut::limit(&mut *frame, missing);
+            if in_time(began, part, self.0.read_buf(&mut room)).await? == 0 {
+                return Err(End::Quiet);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Writer {
+    /// Sends `response` as the answer to the request with this `head` and `part`.
+    pub async fn write(
+        &self,
+        head: Head,
+        response: Box<dyn Response>,
+        mut part: Part<'_>,
+    ) -> Result<(), End> {
+        let size = response
+            .size(head.version)
+            .map_err(|why| unencodable(head, &why))?;
+        // A Produce must not wait here: the requests behind it may hold all the memory.
+        if head.api.key != ApiKey::Produce {
+            part.grow_to(size).await;
+        }
+        let frame = encode(head, &*response, size).map_err(|why| unencodable(head, &why))?;
+        drop(response);
+        let mut stream = self.0.lock().await;
+        let (mut rest, began) = (&frame[..], Instant::now());
+        while !rest.is_empty() {
+            match in_time(began, &part, stream.write(rest)).await? {
+                0 => return Err(End::Quiet),
+                written => rest = &rest[written..],
+            }
+        }
+        in_time(began, &part, stream.flush()).await
+    }
+}
+
+fn encode(head: Head, response: &dyn Response, size: usize) -> anyhow::Result<Vec<u8>> {
+    let mut frame: Vec<u8> = Vec::with_capacity(ANSWER_HEAD_BYTES + size);
+    frame.put_i32(0);
+    let header = ResponseHeader::default().with_correlation_id(head.correlation_id);
+    header.encode(
+        &mut frame,
+        head.api.key.response_header_version(head.version),
+    )?;
+    response.append_to(&mut frame, head.version)?;
+    let prefix = i32::try_from(frame.len() - 4)?.to_be_bytes();
+    frame[..4].copy_from_slice(&prefix);
+    Ok(frame)
+}
+
+fn unencodable(head: Head, why: &anyhow::Error) -> End {
+    let (name, version) = (head.api.name, head.version);
+    let detail = format!("the router cannot encode its answer to {name} {version}: {why}");
+    End::cut("answer", detail + "; report this as a bug")
+}
+
+/// Runs one read or write of a transfer that holds `part`. Fails if the client is too slow.
+async fn in_time<T>(
+    began: Instant,
+    part: &Part<'_>,
+    step: impl Future<Output = io::Result<T>>,
+) -> Result<T, End> {
+    let mut step = pin!(step);
+    while began.elapsed() < TRANSFER_LIMIT {
+        match timeout(STALL_LIMIT, step.as_mut()).await {
+            Ok(done) => return done.map_err(End::from),
+            Err(_) if part.delays_others() => break,
+            Err(_) => {}
+        }
+    }
+    let detail = "the client stalls within a request or an answer; check it and its network";
+    Err(End::cut("slow", detail))
+}

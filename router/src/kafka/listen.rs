@@ -1,0 +1,178 @@
+//! Opens the port for Kafka clients, and gives each connection a task.
+//!
+//! The router binds the port at its start, so that a wrong address stops it. It listens only once
+//! it is a broker. Until then the kernel refuses clients, and they try their next address.
+
+use super::budget::{Budget, SMALL_BYTES};
+use super::end::End;
+use super::groups::Groups;
+use super::metrics::KafkaMetrics;
+use super::requests::Context;
+use super::requests::metadata::default_topic;
+use super::{KafkaConfig, auth, connection, frames};
+use crate::service::{Service, Session};
+use anyhow::Context as _;
+use seam_service::metrics::Registry;
+use seam_transport::{TlsMaterial, TlsPaths};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::time::sleep;
+use tokio_rustls::TlsAcceptor;
+
+const BACKLOG: u32 = 4096;
+/// The pause after the kernel has refused to listen or to accept.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The router takes one connection for this much of `limits.memory_bytes`.
+const CONNECTION_BYTES: usize = 2 * SMALL_BYTES;
+
+/// A port that is bound, and does not listen yet.
+pub struct Listener {
+    socket: TcpSocket,
+    config: KafkaConfig,
+    acceptor: Option<TlsAcceptor>,
+    registry: Registry,
+}
+
+/// What all connections share.
+struct Shared {
+    service: Service,
+    /// The router's own session.
+    own: Session,
+    config: Arc<KafkaConfig>,
+    acceptor: Option<TlsAcceptor>,
+    groups: Arc<Groups>,
+    budget: Budget,
+    metrics: KafkaMetrics,
+}
+
+impl Listener {
+    /// Binds `config.listen`, and writes the bound address back to it. The router has loaded `tls`
+    /// from `tls_files`.
+    pub fn bind(
+        config: &mut KafkaConfig,
+        tls: &TlsMaterial,
+        tls_files: &TlsPaths,
+        registry: &Registry,
+    ) -> anyhow::Result<Listener> {
+        let addr = config.listen;
+        let socket = bind(addr).with_context(|| {
+            format!("cannot bind {addr}; stop what uses that port, or change kafka.listen")
+        })?;
+        config.listen = socket.local_addr()?;
+        Ok(Listener {
+            socket,
+            config: config.clone(),
+            acceptor: auth::acceptor(config, tls, tls_files, registry)?,
+            registry: registry.clone(),
+        })
+    }
+
+    /// Serves clients until it is dropped. The open connections go on until the router stops.
+    pub async fn run(self, service: Service) {
+        let own = service.own_session();
+        let budget = Budget::new(own.limits().memory_bytes / 8, &self.registry);
+        let metrics = KafkaMetrics::new(&self.registry);
+        service.until_broker().await;
+        let (listen, advertise) = (self.config.listen, self.config.advertised());
+        let listener = start_listening(self.socket, listen).await;
+        service.note_kafka_listens();
+        tracing::info!(%listen, %advertise, "serving Kafka clients");
+        tokio::spawn(warn_if_unresolved(advertise));
+        let shared = Arc::new(Shared {
+            groups: Groups::start(own.clone(), default_topic(&self.config)),
+            config: Arc::new(self.config),
+            acceptor: self.acceptor,
+            service,
+            own,
+            budget,
+            metrics,
+        });
+        loop {
+            match listener.accept().await {
+                Ok((tcp, peer)) => shared.spawn(tcp, peer),
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
+                Err(error) => {
+                    tracing::warn!(%error, "accept failed; check the limit of open files");
+                    sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+    }
+}
+
+fn bind(addr: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = match addr {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.set_reuseaddr(true)?;
+    // Connections inherit this. It ends a long wait for a client whose machine has gone.
+    socket.set_keepalive(true)?;
+    socket.bind(addr)?;
+    Ok(socket)
+}
+
+/// Tries until it succeeds. Another program can take a port that is only bound.
+async fn start_listening(socket: TcpSocket, addr: SocketAddr) -> TcpListener {
+    let mut attempt = socket.listen(BACKLOG);
+    if let Err(error) = &attempt {
+        tracing::error!(%error, %addr, "cannot listen; free the port, or change kafka.listen");
+    }
+    loop {
+        if let Ok(listener) = attempt {
+            return listener;
+        }
+        sleep(RETRY_PAUSE).await;
+        attempt = bind(addr).and_then(|socket| socket.listen(BACKLOG));
+    }
+}
+
+/// Only warns, because clients may know a name that the router's machine does not.
+async fn warn_if_unresolved(advertise: String) {
+    if let Err(error) = tokio::net::lookup_host(advertise.clone()).await {
+        let remedy = "correct it unless Kafka clients can";
+        tracing::warn!(%advertise, %error, "this router cannot resolve kafka.advertise; {remedy}");
+    }
+}
+
+impl Shared {
+    fn spawn(self: &Arc<Self>, tcp: TcpStream, peer: SocketAddr) {
+        let most = self.own.limits().memory_bytes / CONNECTION_BYTES;
+        if self.metrics.connections.get() >= most as i64 {
+            let detail = format!("this router has {most} connections; raise limits.memory_bytes");
+            self.metrics.note_end(peer.ip(), End::cut("full", detail));
+            return;
+        }
+        self.metrics.connections.inc();
+        let shared = self.clone();
+        self.own.tasks().spawn(async move {
+            if let Err(end) = shared.serve(tcp, peer).await {
+                shared.metrics.note_end(peer.ip(), end);
+            }
+            shared.metrics.connections.dec();
+        });
+    }
+
+    /// Serves one connection to its end. Fails if the client does not get in.
+    async fn serve(&self, tcp: TcpStream, peer: SocketAddr) -> Result<(), End> {
+        let identify = auth::identify(&self.config, self.acceptor.as_ref(), tcp);
+        let identified = self.own.stop().run_until_cancelled(identify).await;
+        let (principal, (mut reader, writer)) = identified.ok_or(End::Quiet)??;
+        let cx = Context {
+            // The service counts and logs a refusal.
+            session: self.service.admit(principal).map_err(|_| End::Quiet)?,
+            config: self.config.clone(),
+            groups: self.groups.clone(),
+            peer,
+            version: 0,
+            client_id: String::new(),
+        };
+        let end = connection::serve(cx, &mut reader, &writer, &self.budget, &self.metrics).await;
+        self.metrics.note_end(peer.ip(), end);
+        frames::close(reader, writer).await;
+        Ok(())
+    }
+}

@@ -1,0 +1,19 @@
+//! The listener for Kafka's protocol, over TCP or TLS (ADR 57). Like `native`, it calls only
+//! `service`. Its decisions are in the crate `kafka-core`.
+//!
+//! `listen` accepts a client, and `auth` finds out who it is. `connection` takes its requests from
+//! `frames`, and passes each to its handler in `requests`.
+
+mod auth;
+mod budget;
+mod config;
+mod connection;
+mod end;
+mod frames;
+mod groups;
+mod listen;
+mod metrics;
+mod requests;
+
+pub use config::{KafkaAuth, KafkaConfig, KafkaTls};
+pub use listen::Listener;

@@ -1,0 +1,133 @@
+//! Passes each request to its handler.
+
+mod fetch;
+mod find_coordinator;
+mod groups;
+mod init_producer_id;
+mod list_offsets;
+pub mod metadata;
+mod produce;
+mod sasl;
+mod topics;
+
+pub use produce::Produced;
+
+use crate::kafka::KafkaConfig;
+use crate::kafka::budget::Part;
+use crate::kafka::frames::Response;
+use crate::kafka::groups::Groups;
+use crate::service::Session;
+use fetch::Fetches;
+use futures::future::BoxFuture;
+use kafka_core::apis::{self, Request};
+use kafka_protocol::messages::RequestHeader;
+use produce::Producing;
+use std::future::ready;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// What a handler knows beside its request.
+pub struct Context {
+    pub session: Session,
+    pub config: Arc<KafkaConfig>,
+    pub groups: Arc<Groups>,
+    pub peer: SocketAddr,
+    /// The version of the request and of its answer.
+    pub version: i16,
+    /// The name that the client gives itself in the request. It proves nothing.
+    pub client_id: String,
+}
+
+/// When a request gets its answer.
+pub enum Reply {
+    Now(Box<dyn Response>),
+    AfterAcks(Produced),
+    /// The request is a Produce with `acks=0`.
+    Never(Produced),
+}
+
+/// What the handlers keep for one connection.
+pub struct Handlers {
+    cx: Context,
+    producing: Producing,
+    /// `None` before the first fetch.
+    fetches: Option<Fetches>,
+}
+
+impl Handlers {
+    pub fn new(cx: Context) -> Self {
+        Handlers {
+            cx,
+            producing: Producing::default(),
+            fetches: None,
+        }
+    }
+
+    /// Sets the context for the next request. Copies the client id, which would keep its frame.
+    pub fn begin(&mut self, version: i16, header: RequestHeader) {
+        self.cx.version = version;
+        self.cx.client_id.clear();
+        self.cx
+            .client_id
+            .push_str(header.client_id.as_deref().unwrap_or_default());
+    }
+
+    /// Carries out `request`. The future is boxed, or each connection would hold the largest.
+    pub fn serve<'a>(
+        &'a mut self,
+        request: Request,
+        part: &'a mut Part<'_>,
+    ) -> BoxFuture<'a, Reply> {
+        let (cx, session) = (&self.cx, &self.cx.session);
+        match request {
+            Request::Produce(it) => {
+                let (acks, producing) = (it.acks, &mut self.producing);
+                Box::pin(async move {
+                    let produced = producing.send(session, it).await;
+                    match acks {
+                        0 => Reply::Never(produced),
+                        _ => Reply::AfterAcks(produced),
+                    }
+                })
+            }
+            Request::InitProducerId(it) => reply(ready(init_producer_id::init_producer_id(&it))),
+            Request::Fetch(it) => {
+                let fetches = self.fetches.get_or_insert_with(|| Fetches::new(session));
+                reply(fetches.serve(session, cx.version, it, part))
+            }
+            Request::ListOffsets(it) => reply(list_offsets::serve(session, it)),
+
+            Request::ApiVersions(_) => reply(ready(apis::offered())),
+            Request::UnknownApiVersions => reply(ready(apis::ask_again())),
+            Request::SaslHandshake(_) => reply(ready(sasl::handshake())),
+            Request::SaslAuthenticate(_) => reply(ready(sasl::authenticate())),
+            Request::Metadata(it) => reply(metadata::metadata(cx, it)),
+            Request::DescribeCluster(it) => reply(metadata::describe_cluster(cx, it)),
+            Request::FindCoordinator(it) => reply(find_coordinator::find_coordinator(cx, it)),
+
+            Request::JoinGroup(it) => reply(groups::join_group(cx, it)),
+            Request::SyncGroup(it) => reply(groups::sync_group(cx, it)),
+            Request::Heartbeat(it) => reply(groups::heartbeat(cx, it)),
+            Request::LeaveGroup(it) => reply(groups::leave_group(cx, it)),
+            Request::OffsetCommit(it) => reply(groups::offset_commit(cx, it)),
+            Request::OffsetFetch(it) => reply(groups::offset_fetch(cx, it)),
+            Request::OffsetDelete(it) => reply(groups::offset_delete(cx, it)),
+            Request::ListGroups(it) => reply(groups::list_groups(cx, it)),
+            Request::DescribeGroups(it) => reply(groups::describe_groups(cx, it)),
+            Request::DeleteGroups(it) => reply(groups::delete_groups(cx, it)),
+
+            Request::CreateTopics(it) => reply(topics::create::serve(cx, it)),
+            Request::DeleteTopics(it) => reply(topics::delete::serve(cx, it)),
+            Request::CreatePartitions(it) => reply(topics::create_partitions::serve(cx, it)),
+            Request::DeleteRecords(it) => reply(topics::delete_records::serve(cx, it)),
+            Request::DescribeConfigs(it) => reply(topics::describe_configs::serve(cx, it)),
+            Request::IncrementalAlterConfigs(it) => reply(topics::alter_configs::serve(cx, it)),
+        }
+    }
+}
+
+fn reply<'a, R: Response + 'static>(
+    handler: impl Future<Output = R> + Send + 'a,
+) -> BoxFuture<'a, Reply> {
+    Box::pin(async move { Reply::Now(Box::new(handler.await)) })
+}

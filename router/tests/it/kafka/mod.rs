@@ -1,0 +1,7 @@
+//! Tests the Kafka listener over real TCP connections.
+
+mod access;
+mod client;
+mod connection;
+mod fetch;
+mod produce;
