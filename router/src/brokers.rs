@@ -145,12 +145,11 @@ impl BrokerList {
     /// while it runs. A router whose entry is right needs no leader of metad. Never returns.
     pub async fn keep_registered(self: Arc<Self>, metad: MetaClient) {
         let (mut level, mut registry) = (metad.format_level(), self.registry());
-        let _ = level.wait_for(|level| *level > 0).await;
+        let _ = registry.wait_for(Option::is_some).await;
         if *level.borrow() < LEVEL_OF_0_2 {
             tracing::info!("the Kafka listener stays closed until `seam cluster finish-upgrade`");
         }
         let _ = level.wait_for(|level| *level >= LEVEL_OF_0_2).await;
-        let _ = registry.wait_for(Option::is_some).await;
         let is_listed =
             |all: &Option<Vec<RouterView>>| all.iter().flatten().any(|it| self.is_own(it));
         let is_named =

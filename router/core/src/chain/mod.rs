@@ -68,8 +68,11 @@ impl Chains {
         if update.reset {
             changes.ranges.extend(self.ranges.keys());
             changes.nodes = true;
-            changes.routers = Some(Vec::new());
             *self = Chains::default();
+        }
+        // No item tells of an empty registry, and the watch of a new cluster has no snapshot.
+        if self.version == 0 {
+            changes.routers = Some(Vec::new());
         }
         self.version = update.version;
         for item in update.items {

@@ -209,3 +209,17 @@ fn a_trimmed_segment_leaves_the_chain_and_then_the_metadata() {
     );
     assert!(!chains.never_chosen(SegmentId(5)));
 }
+
+/// Regression: a router that started with its cluster never opened its Kafka listener.
+#[test]
+fn the_first_update_tells_of_an_empty_registry_even_if_it_is_no_snapshot() {
+    let mut chains = Chains::default();
+    for (version, routers) in [(1, Some(Vec::new())), (2, None)] {
+        let update = MetaUpdate {
+            version,
+            reset: false,
+            items: Vec::new(),
+        };
+        assert_eq!(chains.apply(update).routers, routers);
+    }
+}
