@@ -13,8 +13,9 @@ sim-full       15           the simulator with QUIC, TLS and Raft
 cluster        15        2  what users and operators do to a cluster
 faults          7        2  kills, cut links and failing disks        root, FUSE, ip**, nft**
 upgrade        25           from the last release and back            git history, a quiet machine
-ship            ?           the package, image, chart and alerts      root, Debian 12, micromamba
+ship           50           the package, image, chart and alerts      root, Debian 12, micromamba
 kafka           ?           Kafka's clients, their tests and tools    Python, Go, Java**, npm**
+fuzz           25        5  the parsers of Kafka clients' bytes       g++**
 costs           2           instructions and allocations per append   valgrind**
 rolls          20           300 rolls against placebo windows         a quiet machine
 compare        20           the comparison with other systems         nats-server**, redis-server**
@@ -144,6 +145,8 @@ suite_ship() {
 }
 
 suite_kafka() { step trials count_trials tests/kafka/run; }
+
+suite_fuzz() { step targets count_trials tests/fuzz/run $([ "$length" != short ] || say 60); }
 
 suite_costs() {
     need valgrind valgrind
