@@ -105,8 +105,10 @@ async fn a_flipped_bit_and_a_deleted_file_are_repaired_without_a_reader() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_repair_shows_what_is_left_and_continues_at_a_new_pace() {
+    // A restart may break off a fill that is not needed again. Its part would stay for an hour.
     let cluster = Cluster::up(&format!(
-        "{SMALL} --set segd.limits.repair_bytes_per_s=16KiB"
+        "{SMALL} --set segd.limits.repair_bytes_per_s=16KiB --set segd.limits.part_keep_ms=10000 \
+         --set segd.limits.folder_check_ms=1000"
     ));
     let (topic, records) = cluster.with_sealed(TopicConfig::default(), 12).await;
     cluster.seam("dev replace-disk segd-2");
