@@ -194,7 +194,7 @@ impl<J, S> Coordinator<J, S> {
         if self.phase != Phase::Stable || self.vote() != self.protocol {
             return None;
         }
-        self.output.round = Some(self.round());
+        self.store_round();
         let mut joined = self.joined(id);
         if join.version >= SKIP_ASSIGNMENT_VERSION {
             joined.skip_assignment = leads;

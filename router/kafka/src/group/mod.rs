@@ -53,6 +53,8 @@ pub struct Coordinator<J, S> {
     instances: BTreeMap<String, String>,
     /// The ids that clients were given and have not joined with yet, and when each expires.
     promised: BTreeMap<String, Tick>,
+    /// The round that a successor would start from.
+    last_stored: Round,
     output: Output<J, S>,
 }
 
@@ -60,6 +62,7 @@ impl<J, S> Coordinator<J, S> {
     /// Takes over from the last stored round, and gives each member a whole session timeout.
     pub fn new(now: Tick, round: Round) -> Self {
         let mut group = Coordinator {
+            last_stored: round.clone(),
             phase: if round.members.is_empty() {
                 Phase::Empty
             } else {
@@ -162,6 +165,32 @@ impl<J, S> Coordinator<J, S> {
                 .for_each(|it| it.assignment.clear());
         }
         Description { state, round }
+    }
+
+    fn store_round(&mut self) {
+        self.last_stored = self.round();
+        self.output.round = Some(self.last_stored.clone());
+    }
+
+    /// Stores the last round again if static members have new ids. A successor that knew only the
+    /// old ids would fence these members, and a fenced client stops for good.
+    fn store_static_ids(&mut self) {
+        let (round, mut has_changed) = (&mut self.last_stored, false);
+        for member in &mut round.members {
+            if let Some(instance) = &member.instance
+                && let Some(id) = self.instances.get(instance)
+                && *id != member.id
+            {
+                if round.leader.as_ref() == Some(&member.id) {
+                    round.leader = Some(id.clone());
+                }
+                member.id.clone_from(id);
+                has_changed = true;
+            }
+        }
+        if has_changed {
+            self.output.round = Some(round.clone());
+        }
     }
 
     fn round(&self) -> Round {

@@ -120,7 +120,7 @@ impl<J, S> Coordinator<J, S> {
             self.start_syncs(now);
         } else {
             self.phase = Phase::Empty;
-            self.output.round = Some(self.round());
+            self.store_round();
         }
     }
 
@@ -141,6 +141,7 @@ impl<J, S> Coordinator<J, S> {
 
     fn start_syncs(&mut self, now: Tick) {
         self.phase = Phase::Syncing;
+        self.store_static_ids();
         let (limit, mut waiters) = (self.step_limit(now), Vec::new());
         for (id, member) in &mut self.members {
             member.sync_by = Some(limit);
@@ -193,7 +194,7 @@ impl<J, S> Coordinator<J, S> {
             member.stored.assignment = assignments.remove(id).unwrap_or_default();
         }
         self.phase = Phase::Stable;
-        self.output.round = Some(self.round());
+        self.store_round();
     }
 
     fn answer_syncs(&mut self, now: Tick) {

@@ -301,6 +301,18 @@ fn a_static_member_that_returns_before_the_assignments_restarts_the_rebalance() 
 }
 
 #[test]
+fn a_successor_does_not_fence_a_static_member_that_returned_during_a_rebalance() {
+    let mut world = World::stable(&["static"]);
+    world.join("b");
+    world.join_with("static", |it| it.member.id.clear());
+    world.take_over();
+    world.sync("static");
+    assert_eq!(world.syncs["static"], Err(Error::IllegalGeneration));
+    world.join("static");
+    assert_eq!(world.joined("static").round.generation, 2);
+}
+
+#[test]
 fn a_static_member_that_does_not_join_keeps_its_place_but_not_the_lead() {
     let mut world = World::stable(&["static", "a"]);
     assert_eq!(world.leave("a"), Ok(()));
