@@ -1,6 +1,7 @@
 //! Answers JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
 //!
 //! It copies the bytes that a group keeps, because a slice would keep its whole frame in memory.
+//! A join and a sync drop their request before they wait, because the budget does not count it.
 
 use super::{Context, code, identity, text};
 use crate::kafka::groups::Request;
@@ -20,15 +21,17 @@ const FIRST_BATCHED_LEAVE: i16 = 3;
 
 pub async fn join_group(cx: &Context, request: JoinGroupRequest) -> JoinGroupResponse {
     let join = join_of(cx, &request);
+    let (group, member) = (request.group_id.as_str().to_owned(), join.member.id.clone());
+    drop(request);
     let ask = |reply| Request::Join(join, reply);
-    let (error, member) = match cx.groups.ask(request.group_id.as_str(), ask).await {
+    let (error, member) = match cx.groups.ask(&group, ask).await {
         Ok(JoinAnswer::Joined(joined)) => return joined_response(joined),
-        Ok(JoinAnswer::UseId(id)) => (ResponseError::MemberIdRequired, text(id)),
-        Err(error) => (error, request.member_id),
+        Ok(JoinAnswer::UseId(id)) => (ResponseError::MemberIdRequired, id),
+        Err(error) => (error, member),
     };
     JoinGroupResponse::default()
         .with_error_code(error.code())
-        .with_member_id(member)
+        .with_member_id(text(member))
 }
 
 fn join_of(cx: &Context, request: &JoinGroupRequest) -> Join {
@@ -73,9 +76,10 @@ fn joined_response(joined: Joined) -> JoinGroupResponse {
 }
 
 pub async fn sync_group(cx: &Context, request: SyncGroupRequest) -> SyncGroupResponse {
-    let sync = sync_of(&request);
+    let (group, sync) = (request.group_id.as_str().to_owned(), sync_of(&request));
+    drop(request);
     let ask = |reply| Request::Sync(sync, reply);
-    match cx.groups.ask(request.group_id.as_str(), ask).await {
+    match cx.groups.ask(&group, ask).await {
         Ok(synced) => SyncGroupResponse::default()
             .with_protocol_type(Some(text(synced.protocol_type)))
             .with_protocol_name(synced.protocol.map(text))
