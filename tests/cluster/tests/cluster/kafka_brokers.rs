@@ -1,10 +1,11 @@
 //! What Metadata tells Kafka clients while topics are created and rolled, and routers come and go.
 
-use crate::rig::{Cluster, TIMEOUT, array, number, until};
-use bytes::{Buf, BufMut, Bytes};
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use crate::rig::kafka::{Connection, Fields, take_text};
+use crate::rig::{Cluster, array, number, until};
+use bytes::{Buf, Bytes};
+use std::net::SocketAddr;
 
+const METADATA: i16 = 3;
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const INVALID_TOPIC: i16 = 17;
 
@@ -25,42 +26,31 @@ struct Topic {
 
 /// Sends Metadata in version 0, 1 or 4. Only version 4 forbids the creation of topics.
 fn ask(router: SocketAddr, version: i16, names: Option<&[&str]>) -> Metadata {
-    // The header has the key 3, the version, the correlation id 1 and an empty client id.
-    let mut request: Vec<u8> = vec![0, 3, 0, version as u8, 0, 0, 0, 1, 0, 0];
-    request.put_i32(names.map_or(-1, |names| names.len() as i32));
+    let mut request = Fields::default().int(names.map_or(-1, |names| names.len() as i32));
     for name in names.unwrap_or_default() {
-        request.put_i16(name.len() as i16);
-        request.put_slice(name.as_bytes());
+        request = request.text(name);
     }
     if version == 4 {
-        request.put_u8(0);
+        request = request.raw(&[0]);
     }
-    let mut stream = TcpStream::connect(router).expect("the router listens");
-    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
-    let mut len = (request.len() as u32).to_be_bytes();
-    stream
-        .write_all(&[&len[..], &request[..]].concat())
-        .expect("sent");
-    stream.read_exact(&mut len).expect("an answer");
-    let mut frame = vec![0u8; u32::from_be_bytes(len) as usize];
-    stream.read_exact(&mut frame).expect("a whole answer");
-    parse(&mut Bytes::from(frame), version)
+    let mut sent = Connection::to(router).send([METADATA, version], request);
+    parse(&mut sent.answer(), version)
 }
 
 fn parse(rest: &mut Bytes, version: i16) -> Metadata {
-    rest.advance(if version == 4 { 8 } else { 4 });
+    let _throttle_ms = (version == 4).then(|| rest.get_i32());
     let brokers = list(rest, |rest| {
-        let (id, host, port) = (rest.get_i32(), text(rest), rest.get_i32());
-        let _rack = (version > 0).then(|| text(rest));
+        let (id, host, port) = (rest.get_i32(), take_text(rest), rest.get_i32());
+        let _rack = (version > 0).then(|| take_text(rest));
         (id, format!("{host}:{port}"))
     });
-    let _cluster = (version == 4).then(|| text(rest));
+    let _cluster = (version == 4).then(|| take_text(rest));
     if version > 0 {
         assert_eq!(rest.get_i32(), brokers[0].0, "the controller is listed");
     }
     let topics = list(rest, |rest| Topic {
         error: rest.get_i16(),
-        name: text(rest),
+        name: take_text(rest),
         is_internal: version > 0 && rest.get_u8() == 1,
         leaders: list(rest, |rest| {
             let (error, _index, leader) = (rest.get_i16(), rest.get_i32(), rest.get_i32());
@@ -74,11 +64,6 @@ fn parse(rest: &mut Bytes, version: i16) -> Metadata {
 
 fn list<T>(rest: &mut Bytes, item: impl Fn(&mut Bytes) -> T) -> Vec<T> {
     (0..rest.get_i32()).map(|_| item(rest)).collect()
-}
-
-fn text(rest: &mut Bytes) -> String {
-    let len = rest.get_i16().max(0) as usize;
-    String::from_utf8(rest.split_to(len).to_vec()).expect("text")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,6 +4,7 @@
 mod member;
 
 use crate::rig::{Background, Cluster, SMALL, array, assert_contains, number, until};
+use bytes::Buf;
 use member::Member;
 use serde_json::json;
 use std::net::SocketAddr;
@@ -11,6 +12,7 @@ use std::process::Stdio;
 
 const INCONSISTENT_GROUP_PROTOCOL: i16 = 23;
 const UNKNOWN_MEMBER_ID: i16 = 25;
+const REBALANCE_IN_PROGRESS: i16 = 27;
 const TWO_ROUTERS: &str = "--metad 1 --segd 3 --router 2";
 
 /// Starts a cluster whose topic `events` holds the records 0 to 9.
@@ -74,13 +76,28 @@ fn a_coordinator_that_was_cut_off_confirms_nothing_from_its_old_state() {
     at_new.router = other;
     assert_eq!((at_new.commit(7, ""), at_new.leave()), (0, 0));
     assert_eq!(at_new.join(), 0);
-    let late = at_old.send_commit(2, "");
+    let mut late = at_old.send_commit(2, "");
     cluster.resume(&coordinator);
     assert_ne!(late.commit_code(), 0);
     assert_eq!(at_old.committed().0, 7);
     assert_eq!(at_old.heartbeat(), UNKNOWN_MEMBER_ID);
     at_new.router = at_old.router;
     assert_eq!(at_new.heartbeat(), 0);
+}
+
+#[test]
+fn a_heartbeat_and_a_leave_wait_behind_a_join_only_on_its_connection() {
+    let cluster = with_events(SMALL);
+    let mut member = Member::new(routers(&cluster)[0], "billing");
+    assert_eq!(member.join(), 0);
+    let mut waiting = member.send_behind_a_join();
+    until("a rebalance", || {
+        member.heartbeat() == REBALANCE_IN_PROGRESS
+    });
+    assert_eq!((member.commit(1, ""), member.leave()), (0, 0));
+    for code in [0, UNKNOWN_MEMBER_ID, UNKNOWN_MEMBER_ID] {
+        assert_eq!(waiting.answer().get_i16(), code);
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@
 mod cluster;
 mod copies;
 mod footprint;
+pub mod kafka;
 mod load;
 pub mod otlp;
 pub mod raw;
