@@ -10,6 +10,7 @@ mod walk;
 use crate::apis::{self, APIS, Api, Request};
 use bytes::Bytes;
 use kafka_protocol::messages::{ApiKey, RequestHeader};
+use seam_wire::topic::MAX_NAME_LEN;
 use thiserror::Error;
 use walk::Walk;
 
@@ -19,6 +20,10 @@ const MAX_PRODUCE_BYTES: usize = 32 << 20;
 const MAX_OTHER_BYTES: usize = 1 << 20;
 /// The most array items and tagged fields of one request, together.
 const MAX_ITEMS: usize = 100_000;
+/// Kafka's limit. Older versions cannot carry a longer string to the other members of a group.
+const MAX_TEXT_BYTES: usize = i16::MAX as usize;
+/// Handlers compare and copy a topic's name for each of its partitions. This bounds that work.
+const MAX_REPEATED_BYTES: usize = MAX_ITEMS * MAX_NAME_LEN;
 /// An estimate of the memory that one decoded item and its part of the answer take.
 const ITEM_BYTES: usize = 256;
 
@@ -42,6 +47,8 @@ pub enum BadRequest {
     Length,
     #[error("a request has more than {MAX_ITEMS} items; split it")]
     TooManyItems,
+    #[error("a string in a request is too long; shorten the client's names and ids")]
+    LongText,
     #[error("a request does not decode: {0}; check the client")]
     Undecodable(String),
 }

@@ -148,3 +148,32 @@ fn only_a_produce_may_be_large() {
     assert!(frame_bytes([2, 0, 0, 1]).is_err());
     assert_eq!(frame_bytes([0x16, 3, 1, 2]), Err(BadRequest::Tls));
 }
+
+#[test]
+fn a_string_must_fit_the_oldest_versions() {
+    let with_group = |length: &[u8]| {
+        let mut frame = Sample::new(api(ApiKey::DeleteGroups), 2, 1);
+        frame.bytes.truncate(frame.counts_at[0] + 1);
+        frame.bytes.extend_from_slice(length);
+        frame.bytes.resize(40_000, 0);
+        refusal(&frame.bytes)
+    };
+    assert_eq!(with_group(&[0x80, 0x80, 2]), None);
+    assert_eq!(with_group(&[0x81, 0x80, 2]), Some(BadRequest::LongText));
+}
+
+#[test]
+fn only_a_name_of_a_valid_length_may_have_the_most_partitions() {
+    let ask = |name_bytes: u32, partitions: u32| {
+        let mut frame = Sample::new(api(ApiKey::OffsetFetch), 1, 1);
+        frame.bytes.truncate(frame.counts_at[0] + 4);
+        frame.length(name_bytes, 2);
+        frame.bytes.extend(vec![b'n'; name_bytes as usize]);
+        frame.length(partitions, 4);
+        frame.bytes.extend(vec![0u8; 4 * partitions as usize]);
+        refusal(&frame.bytes)
+    };
+    assert_eq!(ask(249, 99_999), None);
+    assert_eq!(ask(30_000, 256), None);
+    assert_eq!(ask(30_000, 1_000), Some(BadRequest::LongText));
+}

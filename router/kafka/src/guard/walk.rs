@@ -1,6 +1,6 @@
 //! Steps over the fields of a request by their layout, and counts its items.
 
-use super::{BadRequest, MAX_ITEMS};
+use super::{BadRequest, MAX_ITEMS, MAX_REPEATED_BYTES, MAX_TEXT_BYTES};
 use crate::apis::Field;
 
 pub(super) struct Walk<'a> {
@@ -9,6 +9,9 @@ pub(super) struct Walk<'a> {
     /// In a flexible version, lengths are varints and each struct ends with tagged fields.
     is_flexible: bool,
     items: usize,
+    last_text_bytes: usize,
+    /// The sum, over all arrays, of the count times the size of the string before it.
+    repeated_bytes: usize,
 }
 
 impl<'a> Walk<'a> {
@@ -18,6 +21,8 @@ impl<'a> Walk<'a> {
             version,
             is_flexible,
             items: 0,
+            last_text_bytes: 0,
+            repeated_bytes: 0,
         }
     }
 
@@ -39,16 +44,27 @@ impl<'a> Walk<'a> {
     fn field(&mut self, field: &Field) -> Result<(), BadRequest> {
         match *field {
             Field::Fixed(bytes) => self.skip(bytes),
-            Field::Text if !self.is_flexible => {
-                self.short_length().and_then(|bytes| self.skip(bytes))
-            }
-            Field::Text | Field::Blob => self.length().and_then(|bytes| self.skip(bytes)),
+            Field::Text => self.text(),
+            Field::Blob => self.length().and_then(|bytes| self.skip(bytes)),
             Field::Array(item) => (0..self.array()?).try_for_each(|_| self.field(item)),
             Field::Structs(fields) => (0..self.array()?).try_for_each(|_| self.fields(fields)),
             Field::Since(first, field) if self.version >= first => self.field(field),
             Field::Until(last, field) if self.version <= last => self.field(field),
             Field::Since(..) | Field::Until(..) => Ok(()),
         }
+    }
+
+    fn text(&mut self) -> Result<(), BadRequest> {
+        let bytes = if self.is_flexible {
+            self.length()?
+        } else {
+            self.short_length()?
+        };
+        if bytes > MAX_TEXT_BYTES {
+            return Err(BadRequest::LongText);
+        }
+        self.last_text_bytes = bytes;
+        self.skip(bytes)
     }
 
     fn tagged_fields(&mut self) -> Result<(), BadRequest> {
@@ -64,7 +80,11 @@ impl<'a> Walk<'a> {
 
     fn array(&mut self) -> Result<usize, BadRequest> {
         let count = self.length()?;
-        self.count(count)
+        self.repeated_bytes += self.count(count)? * self.last_text_bytes;
+        if self.repeated_bytes > MAX_REPEATED_BYTES {
+            return Err(BadRequest::LongText);
+        }
+        Ok(count)
     }
 
     /// Adds `count` items, each of which takes at least one byte, and returns `count`.
