@@ -4,7 +4,7 @@ use super::budget::{Part, SMALL_BYTES};
 use super::end::End;
 use bytes::BufMut;
 use kafka_core::guard::{self, Guarded, HEAD_BYTES, Head};
-use kafka_protocol::messages::{ApiKey, ResponseHeader};
+use kafka_protocol::messages::ResponseHeader;
 use kafka_protocol::protocol::Encodable;
 use std::io;
 use std::pin::pin;
@@ -88,7 +88,11 @@ impl Reader {
             self.fill(&mut frame, bytes, Instant::now(), part).await?;
         }
         let request = Guarded::check(frame.into())?;
-        part.grow_to(request.memory_bytes()).await;
+        if bytes <= SMALL_BYTES {
+            part.grow_to(request.memory_bytes()).await;
+        } else {
+            part.overdraw_to(request.memory_bytes())?;
+        }
         Ok(request)
     }
 
@@ -122,10 +126,7 @@ impl Writer {
         let size = response
             .size(head.version)
             .map_err(|why| unencodable(head, &why))?;
-        // A Produce must not wait here: the requests behind it may hold all the memory.
-        if head.api.key != ApiKey::Produce {
-            part.grow_to(size).await;
-        }
+        part.overdraw_to(size)?;
         let frame = encode(head, &*response, size).map_err(|why| unencodable(head, &why))?;
         drop(response);
         let mut stream = self.0.lock().await;
