@@ -106,3 +106,18 @@ async fn producers_get_their_own_ids_and_no_transactions() {
     init.transactional_id = Some(StrBytes::from_static_str("x").into());
     assert_eq!(client.call(4, &init).await.error_code, 53);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tiny_timeout_does_not_evade_the_limit_of_a_range() {
+    let world = World::start(|limits| {
+        (limits.range_inflight_batches, limits.room_wait_ms) = (1, 50);
+    })
+    .await;
+    let (mut hasty, mut other) = (world.kafka().await, world.kafka().await);
+    world.node.withhold_acks(true);
+    let produce = request(-1, batch(1, 9, None)).with_timeout_ms(1);
+    hasty.send(VERSION, &produce).await;
+    wait_for("the batch", async || world.node.end(1) == 1).await;
+    assert_eq!(only(other.call(VERSION, &produce).await).error_code, 19);
+    assert_eq!(world.node.end(1), 1);
+}

@@ -21,6 +21,9 @@ use std::sync::Arc;
 
 /// The most faulty records that one answer names. A small compressed batch can hold very many.
 const MAX_RECORD_ERRORS: usize = 10_000;
+/// A batch that times out gives up its room in the range, but stays in the queue to the primary.
+/// With a shorter timeout one client could overfill that queue, which then drops anybody's batches.
+const MIN_TIMEOUT_MS: u64 = 5_000;
 
 /// The partitions that one connection has written to.
 #[derive(Default)]
@@ -145,6 +148,7 @@ fn admit(session: &Session, request: &ProduceRequest) -> Result<Acks, Failure> {
         return Err(Failure::new(error, "transactions are not supported yet"));
     }
     let timeout_ms = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0);
+    let timeout_ms = timeout_ms.map(|ms| ms.max(MIN_TIMEOUT_MS));
     match request.acks {
         // This client would not resend a batch, so even a stopping router takes it.
         0 => Ok(Acks::None),
