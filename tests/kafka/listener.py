@@ -1,6 +1,7 @@
 """Tries what a new user does first: a file both ways, the README's example, TLS, a transaction."""
 
 import re
+import socket
 import sys
 import time
 
@@ -71,3 +72,18 @@ def transactions():
             error = refusal.args[0]
         check("a transactional producer stops at once, and learns why",
               time.monotonic() - began < 10 and "not supported" in str(error), str(error))
+
+
+def mistakes():
+    with Cluster("--router 1 --set router.kafka.advertise=nowhere.invalid") as cluster:
+        port = int(cluster.bootstrap.rpartition(":")[2])
+        for source, start in 3 * [("127.0.0.1", b"\x16\3\1\2"), ("127.0.0.2", b"\x7f\0\0\0")]:
+            with socket.create_connection(("127.0.0.1", port), 10, (source, 0)) as tcp:
+                tcp.sendall(start)
+                assert tcp.recv(1) == b"", "the router must close the connection"
+        unresolved, by = "cannot resolve kafka.advertise", time.monotonic() + 60
+        while unresolved not in (log := cluster.seam("dev logs router-1 -n 1000")):
+            assert time.monotonic() < by, "the router must warn of its address"
+            time.sleep(0.2)
+        for line in [unresolved, "TLS at a plain port", "claims 2130706432 bytes"]:
+            check(f"the router logs once: {line}", log.count(line) == 1)

@@ -44,6 +44,7 @@ def judged(judge, needs, variant):
 
 
 TRIALS = {"file": listener.file, "tls": listener.tls, "transactions": listener.transactions}
+TRIALS["mistakes"] = listener.mistakes
 for variant in ["", "-rolling", "-killed"]:
     TRIALS |= {name + variant: partial(judged, *it, variant) for name, it in JUDGES.items()}
 for client in ["librdkafka", "java"]:
