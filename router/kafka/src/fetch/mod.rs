@@ -20,6 +20,8 @@ use uuid::Uuid;
 
 /// The most bytes of records in one answer, unless its first batch is larger.
 const MAX_ANSWER_BYTES: usize = 16 << 20;
+/// The longest wait of a fetch. The shell does not see a client leave that has sent more requests.
+const MAX_WAIT_MS: i32 = 600_000;
 
 /// A place in one partition, from which the shell reads ahead. Dropping it ends the read.
 pub trait Cursor {
@@ -124,7 +126,7 @@ impl<C: Cursor> Fetcher<C> {
         let count = self.apply(request, by_id)?;
         let mut fetch = Fetch {
             since: now,
-            max_wait_us: not_negative(request.max_wait_ms) as u64 * 1000,
+            max_wait_us: not_negative(request.max_wait_ms.min(MAX_WAIT_MS)) as u64 * 1000,
             min_bytes: not_negative(request.min_bytes),
             max_bytes: not_negative(request.max_bytes).min(MAX_ANSWER_BYTES),
             opened: false,

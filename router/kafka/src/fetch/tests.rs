@@ -123,6 +123,12 @@ fn a_session_tells_only_news_and_repeats_what_the_client_did_not_pass() {
 }
 
 #[test]
+fn no_fetch_waits_for_weeks() {
+    let endless = request(0, &[(0, 0)]).with_max_wait_ms(i32::MAX);
+    assert_eq!(Rig::with_end(0).wait_ms(&endless) / 1000, 600);
+}
+
+#[test]
 fn a_wrong_id_or_epoch_leaves_the_session_as_it_was() {
     let mut rig = Rig::with_end(0);
     let unknown = Some(ResponseError::FetchSessionIdNotFound);
