@@ -7,7 +7,7 @@ use kafka_core::fetch::{self, Fetch, Fetcher, Progress, Topic};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use seam_wire::batch::for_kafka;
-use seam_wire::topic::is_internal;
+use seam_wire::topic::validate_user_name;
 use seam_wire::{ErrorCode, Offset, WireError};
 use std::pin::pin;
 use std::sync::Arc;
@@ -121,7 +121,7 @@ fn range_name(
         return Ok(RangeName::new(view.name, Some(view.id), index));
     }
     let name = topic.name.as_str();
-    if is_internal(name) {
+    if validate_user_name(name).is_err() {
         return Err(unknown);
     }
     Ok(RangeName::new(name.to_owned(), None, index))

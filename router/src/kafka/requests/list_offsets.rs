@@ -6,7 +6,7 @@ use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, TopicName};
-use seam_wire::topic::is_internal;
+use seam_wire::topic::validate_user_name;
 use seam_wire::{ErrorCode, Offset, WireError};
 use std::collections::BTreeMap;
 use tokio::task::JoinSet;
@@ -66,7 +66,9 @@ pub async fn serve(session: &Session, request: ListOffsetsRequest) -> ListOffset
 
 async fn look_up(session: &Session, topic: &str, index: i32, timestamp: Option<i64>) -> Found {
     let timestamp = timestamp.ok_or(ResponseError::InvalidRequest)?;
-    let index = u32::try_from(index).ok().filter(|_| !is_internal(topic));
+    let index = u32::try_from(index)
+        .ok()
+        .filter(|_| validate_user_name(topic).is_ok());
     let index = index.ok_or(ResponseError::UnknownTopicOrPartition)?;
     if session.stop().is_cancelled() {
         return Err(ResponseError::NotLeaderOrFollower);

@@ -15,7 +15,7 @@ use kafka_protocol::protocol::StrBytes;
 use partition::{Ack, Acks, Partition};
 use seam_wire::RangeId;
 use seam_wire::batch::BatchHeader;
-use seam_wire::topic::{MAX_NAME_LEN, is_internal};
+use seam_wire::topic::validate_user_name;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -121,7 +121,7 @@ impl Producing {
         topic: &str,
         index: i32,
     ) -> Result<Arc<Partition>, ResponseError> {
-        if index < 0 || topic.len() > MAX_NAME_LEN || is_internal(topic) {
+        if index < 0 || validate_user_name(topic).is_err() {
             return Err(ResponseError::UnknownTopicOrPartition);
         }
         let range = session.writable(RangeName::new(topic.to_owned(), None, index as u32));
