@@ -103,7 +103,7 @@ impl Cursor {
             start,
             end: buffer.knows_end.then_some(end),
             bytes: buffer.bytes,
-            is_full: buffer.is_full(),
+            is_full: buffer.is_full(&self.shared.router),
         })
     }
 
@@ -135,8 +135,9 @@ struct Buffer {
 }
 
 impl Buffer {
-    fn is_full(&self) -> bool {
-        self.bytes >= self.limit_bytes.max(1)
+    /// While memory is short, a cursor holds only one message, as a native tail does.
+    fn is_full(&self, router: &Router) -> bool {
+        self.bytes > 0 && (self.bytes >= self.limit_bytes || router.memory.is_short())
     }
 
     fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Vec<Bytes> {
@@ -191,7 +192,7 @@ impl Shared {
     }
 
     fn is_full(&self) -> bool {
-        self.buffer.lock().is_full()
+        self.buffer.lock().is_full(&self.router)
     }
 
     /// Returns the log start. Fails if the topic or the cursor's offset is deleted.

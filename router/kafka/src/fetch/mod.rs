@@ -123,7 +123,9 @@ impl<C: Cursor> Fetcher<C> {
         by_id: bool,
         mut open: impl FnMut(&Topic, i32, Offset) -> Result<C, ResponseError>,
     ) -> Result<Fetch, ResponseError> {
-        let count = self.apply(request, by_id)?;
+        self.apply(request, by_id)?;
+        // The cursors that this fetch leaves out hold records too.
+        let share = MAX_ANSWER_BYTES / self.partitions.len().max(1);
         let mut fetch = Fetch {
             since: now,
             max_wait_us: not_negative(request.max_wait_ms.min(MAX_WAIT_MS)) as u64 * 1000,
@@ -142,7 +144,7 @@ impl<C: Cursor> Fetcher<C> {
                 fetch.opened = true;
             }
             if let Some(Ok(cursor)) = &mut partition.cursor {
-                cursor.read_ahead(wanted.max_bytes.min(MAX_ANSWER_BYTES / count));
+                cursor.read_ahead(wanted.max_bytes.min(share));
             }
         }
         Ok(fetch)

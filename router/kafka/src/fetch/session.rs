@@ -26,12 +26,12 @@ pub(super) struct FetchSession {
 
 impl<C: Cursor> Fetcher<C> {
     /// Starts, continues or ends the session, and notes which partitions the client wants now.
-    /// Returns their number. Changes nothing if it fails.
+    /// Changes nothing if it fails.
     pub(super) fn apply(
         &mut self,
         request: &FetchRequest,
         by_id: bool,
-    ) -> Result<usize, ResponseError> {
+    ) -> Result<(), ResponseError> {
         let is_full = matches!(request.session_epoch, INITIAL_EPOCH | FINAL_EPOCH);
         if is_full {
             self.restart(request.session_epoch == INITIAL_EPOCH, by_id);
@@ -66,7 +66,7 @@ impl<C: Cursor> Fetcher<C> {
         if count == 0 || count > MAX_PARTITIONS || has_long_name {
             self.session = None;
         }
-        Ok(count)
+        Ok(())
     }
 
     fn restart(&mut self, wants_session: bool, by_id: bool) {

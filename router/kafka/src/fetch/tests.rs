@@ -195,3 +195,15 @@ fn a_fetch_waits_for_its_bytes_but_not_with_an_error_or_a_full_cursor() {
     rig.end.set(None);
     assert_eq!(rig.wait_ms(&at(0).with_max_wait_ms(0)), 250);
 }
+
+#[test]
+fn a_cursor_that_a_fetch_leaves_out_counts_against_the_read_ahead() {
+    let mut rig = Rig::with_end((MAX_ANSWER_BYTES * 3 / 4 / BATCH) as u64);
+    let greedy = |index| {
+        let mut request = request(-1, &[(index, 0)]).with_min_bytes(i32::MAX);
+        request.topics[0].partitions[0].partition_max_bytes = i32::MAX;
+        request
+    };
+    assert_eq!(rig.wait_ms(&greedy(0)), 500);
+    assert_eq!(rig.wait_ms(&greedy(1)), 0, "half of the bytes fill it");
+}

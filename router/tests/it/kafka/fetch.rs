@@ -21,14 +21,18 @@ fn topic() -> TopicName {
 
 /// Fetches one batch at `offset`, and waits for it longer than any test runs.
 async fn fetch(client: &mut KafkaClient, offset: i64) -> PartitionData {
+    fetch_bytes(client, offset, 1).await
+}
+
+async fn fetch_bytes(client: &mut KafkaClient, offset: i64, bytes: i32) -> PartitionData {
     let partition = FetchPartition::default()
         .with_fetch_offset(offset)
-        .with_partition_max_bytes(1);
+        .with_partition_max_bytes(bytes);
     let topic = FetchTopic::default()
         .with_topic(topic())
         .with_partitions(vec![partition]);
     let request = FetchRequest::default()
-        .with_min_bytes(1)
+        .with_min_bytes(bytes)
         .with_max_wait_ms(600_000)
         .with_topics(vec![topic]);
     let mut answer: FetchResponse = client.call(12, &request).await;
@@ -166,4 +170,17 @@ async fn a_search_finds_the_first_retained_record_that_is_late_enough() {
     delete_below(&world, 2).await;
     assert_eq!(find(&mut client, -2).await, (2, -1));
     assert_eq!(find(&mut client, 6).await, (2, 7));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn while_memory_is_short_a_cursor_gathers_no_more_than_one_message() {
+    let _ballast = std::hint::black_box(vec![1u8; 64 << 20]);
+    let world = World::start(|limits| limits.memory_bytes = 64 << 20).await;
+    world.await_metric("memory_shortages", 1).await;
+    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    for seq in 0..2 {
+        let offset = producer.commit(seq, batch(1, 10, None)).await as i64;
+        let data = fetch_bytes(&mut client, offset, 1 << 20).await;
+        assert_eq!(offsets(data), [offset]);
+    }
 }
