@@ -2,6 +2,7 @@
 
 mod access;
 mod client;
+mod configs;
 mod connection;
 mod fetch;
 mod produce;

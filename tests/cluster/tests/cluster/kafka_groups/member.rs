@@ -15,6 +15,7 @@ const JOIN_GROUP_V0: [i16; 2] = [11, 0];
 const HEARTBEAT_V0: [i16; 2] = [12, 0];
 const LEAVE_GROUP_V0: [i16; 2] = [13, 0];
 const SYNC_GROUP_V0: [i16; 2] = [14, 0];
+const DELETE_GROUPS_V0: [i16; 2] = [42, 0];
 /// The errors after which a client asks again: the coordinator loads, is away, or is another.
 const PASSING: [i16; 3] = [14, 15, 16];
 /// No session ends during a test.
@@ -110,6 +111,16 @@ impl Member {
     pub fn leave(&self) -> i16 {
         let id = || Fields::default().text(&self.id);
         settled(|| self.send(LEAVE_GROUP_V0, id()).answer().get_i16())
+    }
+
+    pub fn delete_group(&self) -> i16 {
+        settled(|| {
+            let groups = Fields::default().int(1).text(self.group);
+            let answer = Connection::to(self.router)
+                .send(DELETE_GROUPS_V0, groups)
+                .answer();
+            answer.slice(answer.len() - 2..).get_i16()
+        })
     }
 
     pub fn send_commit(&self, offset: i64, metadata: &str) -> Connection {

@@ -13,6 +13,7 @@ use std::process::Stdio;
 const INCONSISTENT_GROUP_PROTOCOL: i16 = 23;
 const UNKNOWN_MEMBER_ID: i16 = 25;
 const REBALANCE_IN_PROGRESS: i16 = 27;
+const GROUP_ID_NOT_FOUND: i16 = 69;
 const TWO_ROUTERS: &str = "--metad 1 --segd 3 --router 2";
 
 /// Starts a cluster whose topic `events` holds the records 0 to 9.
@@ -151,6 +152,7 @@ fn the_kinds_take_turns(cluster: &Cluster, router: SocketAddr) {
 fn a_group_may_have_a_name_that_no_topic_may_have(cluster: &Cluster, router: SocketAddr) {
     let client = Member::new(router, "team/a:1");
     assert_eq!(client.committed().0, -1);
+    assert_eq!(client.delete_group(), GROUP_ID_NOT_FOUND);
     assert_eq!(client.commit(3, ""), 0);
     assert_contains(&cluster.seam("group list"), &["team/a:1"]);
     let group = cluster.json("group describe team/a:1");
