@@ -12,6 +12,7 @@ from pathlib import Path
 import apache
 import exchange
 import faults
+import groups
 import listener
 import own_tests
 import speed
@@ -49,6 +50,7 @@ for variant in ["", "-rolling", "-killed"]:
     TRIALS |= {name + variant: partial(judged, *it, variant) for name, it in JUDGES.items()}
 for client in ["librdkafka", "java"]:
     TRIALS |= {f"{name}-{client}": partial(it, client) for name, it in faults.TRIALS.items()}
+TRIALS["coordinator-dies"] = groups.coordinator_dies
 TRIALS |= {"upgrade": upgrade.both_ways, "speed": speed.throughput, "idle": speed.idle}
 
 
