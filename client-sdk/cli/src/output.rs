@@ -109,11 +109,19 @@ pub fn columns(headings: &[&str], rows: impl IntoIterator<Item: AsRef<[String]>>
     for (column, cell) in table.iter().flat_map(|row| row.iter().enumerate()) {
         widths[column] = cell.chars().count().max(widths[column]);
     }
-    let pad = |(cell, &width)| format!("{cell:<width$}  ");
+    // `format!` panics at a width above 65,535.
+    let pad = |(cell, &width): (&String, &usize)| {
+        printable(cell) + " ".repeat(width + 2 - cell.chars().count()).as_str()
+    };
     let lines = table
         .iter()
         .map(|row| String::from_iter(row.iter().zip(&widths).map(pad)));
     lines.map(|line| line.trim_end().to_owned()).collect()
+}
+
+/// Replaces control characters, so that a name that a client chose cannot steer the terminal.
+pub fn printable(text: &str) -> String {
+    text.replace(char::is_control, " ")
 }
 
 /// Writes each warning to standard error, so that it also shows with `--json`.
@@ -153,6 +161,12 @@ pub fn is_closed_stdout(error: &anyhow::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cell_may_be_very_wide_and_loses_its_control_characters() {
+        let lines = columns(&["A", "B"], [["\x1b[2J".to_owned(), "t".repeat(70_000)]]);
+        assert_eq!((&lines[0][..], &lines[1][..7]), ("A     B", " [2J  t"));
+    }
 
     #[test]
     fn each_cause_appears_once() {

@@ -3,7 +3,7 @@
 use super::position::{POSITION_HELP, Position, parse_position};
 use crate::consent::Consent;
 use crate::global::Global;
-use crate::output::{Out, or_dash};
+use crate::output::{Out, or_dash, printable};
 use crate::session;
 use anyhow::Result;
 use clap::Subcommand;
@@ -97,7 +97,7 @@ impl GroupCommand {
                 if out.is_json() {
                     return out.json(&names);
                 }
-                names.iter().try_for_each(|name| out.line(name))
+                names.iter().try_for_each(|name| out.line(printable(name)))
             }
             GroupCommand::Describe { group } => describe(&groups.describe(&group).await?, out),
             GroupCommand::Reset {
@@ -143,7 +143,7 @@ fn describe(group: &GroupInfo, out: &mut Out) -> Result<()> {
         return out.json(group);
     }
     let (name, generation) = (&group.name, group.generation);
-    let kind = group.kafka_protocol_type.as_ref();
+    let kind = group.kafka_protocol_type.as_deref().map(printable);
     let kind = kind.map_or_else(String::new, |it| format!(", Kafka clients ({it})"));
     out.line(format!("group {name}, generation {generation}{kind}\n"))?;
     let member_row = |member: &GroupMember| {
@@ -164,7 +164,7 @@ fn describe(group: &GroupInfo, out: &mut Out) -> Result<()> {
         out.table(&headings, group.members.iter().map(member_row))?;
     }
     for topic in &group.topics {
-        out.line(format!("\ntopic {}", topic.topic))?;
+        out.line(format!("\ntopic {}", printable(&topic.topic)))?;
         let rows = topic.ranges.iter().map(range_row);
         out.table(&["  RANGE", "COMMITTED", "END", "LAG", "OWNER"], rows)?;
     }

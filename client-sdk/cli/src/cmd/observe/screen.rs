@@ -58,7 +58,7 @@ impl Screen {
             } else {
                 0
             };
-            let line = line.replace(char::is_control, " ");
+            let line = crate::output::printable(line);
             frame += &format!("\x1b[{row}H\x1b[{style}m{line:<width$.width$}\x1b[0m");
         }
         if frame != self.shown {
