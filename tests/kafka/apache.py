@@ -102,7 +102,8 @@ def connect(bootstrap):
         settings[f"{store}.storage.topic"] = f"{name}-{store}"
         settings[f"{store}.storage.replication.factor"] = -1
     Path("worker.properties").write_text("".join(f"{k}={v}\n" for k, v in settings.items()))
-    command = java("org.apache.kafka.connect.cli.ConnectDistributed", "worker.properties")
+    command = java("org.apache.kafka.connect.cli.ConnectDistributed", "worker.properties",
+                   jars="connect")
     source, sink = Path("source.txt"), Path("sink.txt")
     sink.touch()
     connectors = [

@@ -29,7 +29,7 @@ JUDGES = {
     "franz-go": (own_tests.franz_go, "franz-go"),
     "tools": (apache.tools, "kafka"),
     "streams": (apache.streams, "kafka"),
-    "connect": (apache.connect, "kafka"),
+    "connect": (apache.connect, "connect"),
 }
 
 

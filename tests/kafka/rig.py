@@ -88,11 +88,11 @@ def installed(name):
     return Path(subprocess.check_output([HERE / "install", name], text=True).strip())
 
 
-def java(program, *arguments, heap="512m"):
+def java(program, *arguments, heap="512m", jars="kafka"):
     """Returns the command for a class of Apache Kafka, or for a source file."""
     return ["java", f"-Xmx{heap}", "-XX:+ExitOnOutOfMemoryError", "-XX:TieredStopAtLevel=1",
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-            "-cp", installed("kafka") / "lib/*", program, *arguments]
+            "-cp", installed(jars) / "lib/*", program, *arguments]
 
 
 def kcat_write(bootstrap, topic, text, *flags):

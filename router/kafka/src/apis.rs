@@ -78,9 +78,10 @@ offer! {
         Since(7, &Structs(&[Until(12, &Text), Since(13, &UUID), Array(&I32)])),
         Since(11, &Text),
     ];
-    ListOffsets(ListOffsetsRequest), 1..=7, &[
+    ListOffsets(ListOffsetsRequest), 1..=10, &[
         I32, Since(2, &I8),
         Structs(&[Text, Structs(&[I32, Since(4, &I32), I64])]),
+        Since(10, &I32),
     ];
     Metadata(MetadataRequest), 0..=12, &[
         Structs(&[Since(10, &UUID), Text]),

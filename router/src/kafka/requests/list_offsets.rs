@@ -15,6 +15,8 @@ use tokio::task::JoinSet;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
+const EARLIEST_LOCAL: i64 = -4;
+const LATEST_IN_OBJECT_STORAGE: i64 = -5;
 
 /// The most partitions that one request looks up at a time. A search holds a read from a node.
 const AT_ONCE: usize = 16;
@@ -83,7 +85,8 @@ async fn look_up(session: &Session, topic: &str, index: i32, timestamp: Option<i
     let found = match timestamp {
         0.. => session.first_since(name, timestamp).await,
         LATEST => session.offsets(name).await.map(|(_, log)| untimed(log.end)),
-        EARLIEST => session.earliest(name).map(untimed),
+        EARLIEST | EARLIEST_LOCAL => session.earliest(name).map(untimed),
+        LATEST_IN_OBJECT_STORAGE => session.earliest(name).map(|_| None),
         MAX_TIMESTAMP => session.max_timestamp(name).await,
         _ => return Err(ResponseError::UnsupportedVersion),
     };

@@ -164,6 +164,8 @@ async fn a_search_finds_the_first_retained_record_that_is_late_enough() {
         (99_001, (-1, -1)),
         (-1, (8, -1)),
         (-3, (5, 99_000)),
+        (-4, (0, -1)),
+        (-5, (-1, -1)),
     ] {
         assert_eq!(find(&mut client, timestamp).await, expected, "{timestamp}");
     }
