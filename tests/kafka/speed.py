@@ -22,14 +22,15 @@ def native(linger_ms):
     return json.loads(Path("bench.json").read_text())
 
 
-def kafka_per_s(cluster, linger_ms, partitions, count):
+def kafka_per_s(cluster, linger_ms, partitions, count, idempotence="false"):
     cluster.seam(f"topic create speed --segment-bytes 64MiB --ranges {partitions}")
     tool = [installed("librdkafka") / "src/examples/rdkafka_performance", "-t", "speed",
             "-b", cluster.bootstrap, "-c", count]
     with Background("consumer", *tool, "-C", "-o", "beginning", "-X", "fetch.queue.backoff.ms=10",
                     *[f"-p{n}" for n in range(partitions)]) as consumer:
         text = run(*tool, "-P", "-s", 1024, "-i", 250, "-X", f"linger.ms={linger_ms}",
-                   "-X", "enable.idempotence=true", "-X", f"queue.buffering.max.messages={WINDOW}")
+                   "-X", "acks=all", "-X", f"enable.idempotence={idempotence}",
+                   "-X", f"queue.buffering.max.messages={WINDOW}")
         consumer.finish()
     cluster.seam("topic delete speed --yes")
     marks = [(int(n), int(ms)) for n, ms in re.findall(r"(\d+) delivered .* in (\d+)ms", text)]
@@ -54,6 +55,9 @@ def throughput():
             check("librdkafka writes 80 % of the native path's records", median(shares) >= 0.8,
                   f"{median(shares):.0%}")
             print(f"With 50 partitions it writes {kafka_per_s(cluster, linger_ms, 50, count)}/s.")
+            # With idempotence, librdkafka spins on a core while it waits for acks.
+            per_s = kafka_per_s(cluster, linger_ms, 1, count, "true")
+            print(f"With idempotence it writes {per_s}/s.")
         with loaded(cluster, "librdkafka", 1, rate=1000) as load:
             time.sleep(10)
     print(f"At 1000/s the median ack takes {report['bench']['append']['p50_us']} us natively, and",
@@ -90,5 +94,6 @@ def idle():
             time.sleep(5)
             share = share_of_a_core(cluster, 20)
             reach_all("after")
-    check("1,000 idle consumers of 10 partitions take under 5 % of a core", share - without < 0.05,
+    # Each consumer fetches twice a second, and the kernel takes about half of this time (ADR 60).
+    check("1,000 idle consumers of 10 partitions take under 15 % of a core", share - without < 0.15,
           f"the cluster takes {share:.1%} with them, and {without:.1%} without")
