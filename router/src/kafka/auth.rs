@@ -73,7 +73,8 @@ async fn handshake(acceptor: &TlsAcceptor, tcp: TcpStream) -> Result<TlsStream<T
         return Err(End::cut("tls", detail));
     }
     acceptor.accept(tcp).await.map_err(|why| {
-        let remedy = "check both certificates and their CAs, and that the client has TLS 1.3";
+        let remedy = "check both certificates and their CAs; the client needs TLS 1.3, and its \
+                      certificate must be X.509 version 3";
         End::cut("tls", format!("the handshake failed: {why}; {remedy}"))
     })
 }

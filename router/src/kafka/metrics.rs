@@ -10,12 +10,14 @@ use std::net::IpAddr;
 
 /// The router logs at most this many cuts. It counts all of them.
 const MAX_LOGGED: usize = 1024;
+const MAX_LOGGED_PER_ADDRESS: usize = 16;
 
 pub struct KafkaMetrics {
     pub connections: Gauge,
     requests: Vec<(ApiKey, Counter)>,
     registry: Registry,
-    logged: Mutex<BTreeSet<(IpAddr, &'static str)>>,
+    /// The address of each logged cut, and the words of its text without the numbers.
+    logged: Mutex<BTreeSet<(IpAddr, String)>>,
 }
 
 impl KafkaMetrics {
@@ -39,7 +41,7 @@ impl KafkaMetrics {
         }
     }
 
-    /// Counts `end` if it is a cut, and logs the first for each address and reason.
+    /// Counts `end` if it is a cut, and logs the first for each address and mistake.
     pub fn note_end(&self, peer: IpAddr, end: End) {
         let End::Cut { reason, detail } = end else {
             return;
@@ -48,9 +50,30 @@ impl KafkaMetrics {
         self.registry
             .counter_with("kafka_cuts", help, &[("reason", reason)])
             .inc();
-        let mut logged = self.logged.lock();
-        if logged.len() < MAX_LOGGED && logged.insert((peer, reason)) {
+        if self.is_news(peer, &detail) {
             tracing::warn!(%peer, reason, %detail, "closed a Kafka connection; logged only once");
         }
     }
+
+    fn is_news(&self, peer: IpAddr, detail: &str) -> bool {
+        let mut logged = self.logged.lock();
+        let from_peer = logged.range((peer, String::new())..);
+        let count = from_peer.take_while(|(from, _)| *from == peer).count();
+        count < MAX_LOGGED_PER_ADDRESS
+            && logged.len() < MAX_LOGGED
+            && logged.insert((peer, detail.matches(char::is_alphabetic).collect()))
+    }
+}
+
+/// Regression: a user's first mistake hid the remedy for the next one.
+#[cfg(test)]
+#[test]
+fn each_mistake_of_an_address_is_logged_once_up_to_a_limit() {
+    let metrics = KafkaMetrics::new(&Registry::default());
+    let is_news = |host, detail: &str| metrics.is_news(IpAddr::from([10, 0, 0, host]), detail);
+    assert!(is_news(1, "claims 7 bytes") && is_news(1, "speaks TLS"));
+    assert!(!is_news(1, "claims 8 bytes"));
+    let varied = (0..100).filter(|n| is_news(2, &"x".repeat(*n)));
+    assert_eq!(varied.count(), MAX_LOGGED_PER_ADDRESS);
+    assert!(is_news(1, "stalls"));
 }
