@@ -15,7 +15,6 @@ pub mod environment;
 pub mod errors;
 pub mod html;
 pub mod measure;
-pub mod peers;
 pub mod program;
 pub mod progress;
 pub mod record;

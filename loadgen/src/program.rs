@@ -2,7 +2,7 @@
 //! cleans up, and writes the report.
 
 use crate::cli::{Cli, ClusterArgs};
-use crate::commands::{CommandError, bench, compare, demo, reads, repair, replay, roll, soak};
+use crate::commands::{CommandError, bench, demo, reads, repair, replay, roll, soak};
 use crate::report::contract::{Environment, RunReport};
 use crate::report::{self, demo_screen, demo_verdict::Verdict, ratio, roll_table, verify_table};
 use crate::verify::{self, FaultTarget, faults::open_lab};
@@ -129,24 +129,6 @@ async fn dispatch(cli: Cli) -> Result<u8> {
             let (cluster, machine) = Connection::open(&args.cluster).await?;
             let work = reads::run(&cluster.target, args, cluster.lab()?, machine);
             (&args.cluster, cluster.run(work, ratio::render).await?)
-        }
-        Cli::Compare(args) => {
-            ensure_writable(&args.svg)?;
-            let (cluster, machine) = Connection::open(&args.cluster).await?;
-            let mut deletions = Vec::new();
-            let work = compare::run(&cluster.target, args, &mut deletions, machine);
-            let report = cluster.run(work, report::compare::render).await;
-            for (stream, deletion) in deletions {
-                if let Err(error) = deletion.await {
-                    eprintln!("loadgen: {error:#}; delete the stream {stream} by hand");
-                }
-            }
-            let report = report?;
-            if let Some(path) = &args.svg {
-                write(path, &html::comparison(&report))?;
-                println!("Picture: {}", path.display());
-            }
-            (&args.cluster, report)
         }
         Cli::Replay(args) => {
             let (mut cluster, machine) = Connection::open(&args.cluster).await?;

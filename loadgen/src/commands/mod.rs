@@ -1,7 +1,6 @@
 //! The subcommands of `loadgen`. Each has its arguments, and a function that runs it.
 
 pub mod bench;
-pub mod compare;
 pub mod demo;
 pub mod reads;
 pub mod repair;

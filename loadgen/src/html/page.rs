@@ -1,6 +1,5 @@
 //! The text and the tables of the page, around its pictures. Each function returns HTML.
 
-use super::STYLE;
 use super::figures::{close_up, growth, percentiles, silence, timeline};
 use super::svg::escape;
 use crate::measure::sample::Side;
@@ -9,6 +8,8 @@ use crate::report::roll::{Mode, Run};
 use crate::report::text::{difference, duration, p_value, signed};
 use crate::report::{contract::RunReport, roll_claims::SIGNIFICANCE};
 use seam_wire::units::bytes_rough;
+
+const STYLE: &str = include_str!("style.css");
 
 /// Returns the whole page for a `roll` or `demo` report.
 pub fn render(report: &RunReport) -> String {

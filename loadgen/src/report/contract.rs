@@ -35,9 +35,6 @@ pub struct RunReport {
     /// The paired measurements of `reads`.
     #[serde(skip_serializing_if = "Vec::is_empty", skip_deserializing)]
     pub ratios: Vec<super::ratio::PairedRatio>,
-    /// The systems of `compare`, Seamlog first.
-    #[serde(skip_serializing_if = "Vec::is_empty", skip_deserializing)]
-    pub systems: Vec<super::compare::SystemFigures>,
     /// Set by `roll --topics`, which leaves `runs` empty.
     #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
     pub crowd: Option<super::crowd::CrowdFigures>,

@@ -1,7 +1,6 @@
 //! The result of a run: the JSON report, the claims judged on it, and the printed tables.
 
 pub mod claim;
-pub mod compare;
 pub mod contract;
 pub mod crowd;
 pub mod demo_screen;

@@ -2,7 +2,6 @@
 //! returns one `<svg>` element. Lengths and positions are in SVG user units.
 
 pub mod close_up;
-pub mod compare;
 pub mod growth;
 pub mod overview;
 pub mod percentiles;
