@@ -11,8 +11,6 @@ import uuid
 from collections import Counter
 from pathlib import Path
 
-from confluent_kafka.admin import AdminClient, NewTopic
-
 HERE = Path(__file__).resolve().parent
 CLIENTS = HERE / "clients"
 PROGRAMS = Path(os.environ["PROGRAMS"])
@@ -113,11 +111,14 @@ def unique(name):
 
 
 def admin_client(bootstrap):
+    # tests/speed uses the rest of this file without that package.
+    from confluent_kafka.admin import AdminClient
     return AdminClient({"bootstrap.servers": bootstrap})
 
 
 def new_topic(bootstrap, name, partitions):
     """Creates a topic through the Kafka protocol, and returns its full name."""
+    from confluent_kafka.admin import NewTopic
     admin, topic = admin_client(bootstrap), unique(name)
     admin.create_topics([NewTopic(topic, partitions, -1)])[topic].result(60)
     return topic

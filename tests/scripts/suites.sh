@@ -18,7 +18,8 @@ kafka         100           Kafka's clients, their tests and tools    Python, Go
 fuzz           25        5  the parsers of Kafka clients' bytes       g++**
 costs           2           instructions and allocations per append   valgrind**
 rolls          20           300 rolls against placebo windows         a quiet machine
-compare        20           the comparison with other systems         nats-server**, redis-server**
+compare         ?           that the comparison with Kafka runs       Python, Java**, Maven**
+network         ?           speed and rolls with delays and loss      root, Python, a quiet machine
 
 The minutes are rough, and for 2 cores: `default` in a fresh clone, and the others after it.
 * The suite installs this.  ** The suite installs this only if you are root.
@@ -156,6 +157,9 @@ suite_costs() {
 suite_rolls() { step claims count_one deploy/demo --strict --rtt-ms 0,20,60 --rolls 100; }
 
 suite_compare() {
-    clippy clippy -p loadgen --features compare
-    step run count_one deploy/compare --pairs 1 --duration-s 1 --allow-late
+    local flags=(--turns 1 --warm-s 0 --mib 64)
+    [ "$length" != full ] || flags=()
+    step run count_one deploy/compare "${flags[@]}"
 }
+
+suite_network() { step claims count_trials tests/speed/network; }
