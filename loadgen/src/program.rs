@@ -94,7 +94,8 @@ async fn dispatch(cli: Cli) -> Result<u8> {
         Cli::Demo(args) => return run_demo(args).await,
         Cli::Roll(args) if let Some(topics) = args.topics => {
             let (cluster, machine) = Connection::open(&args.cluster).await?;
-            let work = roll::crowd::run(&cluster.target, args, topics, machine);
+            let lab = cluster.dir.as_deref().map(lab::Lab::at).transpose()?;
+            let work = roll::crowd::run(&cluster.target, args, topics, lab, machine);
             (
                 &args.cluster,
                 cluster.run(work, report::crowd::render).await?,

@@ -4,12 +4,14 @@
 use crate::measure::sample::{Block, Sample, Side};
 use crate::measure::{latency::Summary, lateness::LATE_SHARE_MAX};
 use crate::report::claim::{self, JudgedClaim};
-use crate::report::{contract::RunReport, text::duration};
+use crate::report::{contract::RunReport, roll_cost::Usage, text::duration};
 use serde::Serialize;
 
 /// Rolls count as unnoticed if they raise a latency by at most this factor, or by [`SLACK_US`].
 const RATIO_MAX: u64 = 2;
 const SLACK_US: u64 = 1_000;
+/// The 99th percentile may rise by this factor instead.
+const P99_RATIO_MAX: u64 = 3;
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct CrowdFigures {
@@ -22,6 +24,8 @@ pub struct CrowdFigures {
     pub appends_waited: u64,
     pub with_rolls: AckFigures,
     pub placebo: AckFigures,
+    /// What one roll adds to the work of a local cluster. It is empty for other clusters.
+    pub cost_per_roll: Usage,
 }
 
 /// The latency of the acks of one set of topics.
@@ -57,11 +61,12 @@ impl AckFigures {
 
 impl CrowdFigures {
     /// Claims that no append waited for a roll, and that the rolls show neither in the median of
-    /// all acks nor in that of the worst second. `late_share` is the share of late records.
+    /// all acks, nor in that of the worst second, nor in the 99th percentile. `late_share` is the
+    /// share of late records.
     pub fn claims(&self, late_share: f64) -> Vec<JudgedClaim> {
-        let compare = |name, us: fn(&AckFigures) -> u64| {
+        let compare = |name, ratio: u64, us: fn(&AckFigures) -> u64| {
             let (rolling, placebo) = (us(&self.with_rolls), us(&self.placebo));
-            let limit = (placebo * RATIO_MAX).max(placebo + SLACK_US);
+            let limit = (placebo * ratio).max(placebo + SLACK_US);
             let [found, usual, most] = [rolling, placebo, limit].map(duration);
             let evidence = format!("{found} with rolls, {usual} without (limit {most})");
             let too_few = self.rolls < 2 * self.topics;
@@ -72,8 +77,13 @@ impl CrowdFigures {
         let waited = format!("{} appends waited for a roll", self.appends_waited);
         vec![
             JudgedClaim::new("no_append_waited", self.appends_waited == 0, waited),
-            compare("rolls_spare_the_median", |acks| acks.all.p50_us),
-            compare("rolls_spare_the_worst_second", AckFigures::worst_second_us),
+            compare("rolls_spare_the_median", RATIO_MAX, |acks| acks.all.p50_us),
+            compare(
+                "rolls_spare_the_worst_second",
+                RATIO_MAX,
+                AckFigures::worst_second_us,
+            ),
+            compare("rolls_spare_the_p99", P99_RATIO_MAX, |acks| acks.all.p99_us),
         ]
     }
 }
@@ -94,6 +104,9 @@ pub fn render(report: &RunReport) -> String {
         let [p50, p99, worst] =
             [acks.all.p50_us, acks.all.p99_us, acks.worst_second_us()].map(duration);
         out += &format!("  {name:12}acks p50 {p50}, p99 {p99}, p50 of the worst second {worst}\n");
+    }
+    for (name, amount) in &crowd.cost_per_roll {
+        out += &format!("  each roll adds {amount:7.2} {name}\n");
     }
     out + &claim::render(&report.claims)
 }
@@ -132,6 +145,7 @@ mod tests {
                 ..CrowdFigures::default()
             };
             assert_eq!(figures.claims(0.0)[2].status(), status);
+            assert_eq!(figures.claims(0.0)[3].status(), status);
         }
     }
 }

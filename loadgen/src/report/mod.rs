@@ -9,6 +9,7 @@ pub mod ratio;
 pub mod repair;
 pub mod roll;
 pub mod roll_claims;
+pub mod roll_cost;
 pub mod roll_table;
 pub mod text;
 pub mod verify;

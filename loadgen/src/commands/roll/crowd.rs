@@ -3,18 +3,19 @@
 //! Such a run has no time without a roll. Its placebo is therefore a second set of topics that
 //! never roll, under the same load, half before and half after the rolling set.
 
-use super::RollArgs;
+use super::{RollArgs, meter};
 use crate::commands::{CommandError, topic_prefix};
 use crate::drive::tails::TailRecorder;
 use crate::drive::topic::{LoadedTopic, OpenLoop};
 use crate::measure::{integrity::Integrity, sample::Block};
 use crate::report::contract::{Environment, RunReport};
 use crate::report::crowd::{AckFigures, CrowdFigures};
+use crate::report::roll_cost::{self, Reading};
 use crate::target::{Target, TargetError};
 use crate::{clock::RunClock, progress, report::claim::JudgedClaim};
 use futures::{StreamExt, TryStreamExt, stream};
 use seamlog::TopicConfig;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// With fewer records, a segment has no room between its soft mark and its hard cap.
 const MIN_SEGMENT_RECORDS: u64 = 10;
@@ -81,11 +82,12 @@ impl<T: Target> Crowd<T> {
 }
 
 /// Creates twice `topics` topics and runs the comparison. `machine` becomes the report's
-/// environment.
+/// environment. With `lab`, a local cluster, the report also has the cost of a roll.
 pub async fn run<T: Target>(
     target: &T,
     args: &RollArgs,
     topics: u64,
+    lab: Option<lab::Lab>,
     mut machine: Environment,
 ) -> Result<RunReport, CommandError> {
     let (clock, mut config) = (RunClock::start(), args.topic.config(1 << 30));
@@ -102,8 +104,19 @@ pub async fn run<T: Target>(
 
     let measured_us = args.segment_s * 2_500_000;
     let before = placebo.block("without rolls", measured_us / 2, args).await;
+    let began = Instant::now();
+    let read_meter = || {
+        let usage = meter::read(lab.as_ref()?)
+            .inspect_err(|error| eprintln!("loadgen: cannot tell a roll's cost: {error:#}"))
+            .ok()?;
+        let at_s = began.elapsed().as_secs_f64();
+        Some(Reading { at_s, usage })
+    };
+    let mut readings = Vec::from_iter(read_meter());
     let with_rolls = rolling.block("with rolls", measured_us, args).await;
+    readings.extend(read_meter());
     let after = placebo.block("without rolls", measured_us / 2, args).await;
+    readings.extend(read_meter());
 
     progress::announce("reading everything back", None);
     let mut figures = CrowdFigures {
@@ -119,6 +132,7 @@ pub async fn run<T: Target>(
             figures.appends_waited += roll.appends_waited;
         }
     }
+    figures.cost_per_roll = roll_cost::per_roll(&readings, figures.rolls);
     let integrity = rolling.read_back(target, clock).await?;
     let errors = rolling.load.errors.count + placebo.load.errors.count;
     placebo.load.report_generator(&mut machine);

@@ -2,6 +2,7 @@
 //! topics in turns, one for each [`Mode`], and then judges the claims on the result.
 
 pub mod crowd;
+mod meter;
 mod plan;
 
 pub use plan::RollArgs;

@@ -97,6 +97,8 @@ fn topics_that_roll_together_lose_nothing_and_hold_no_append_back() {
     let line = format!("roll --topics {topics} --rate {rate} --segment-s {segment_s} --no-fail");
     let report = Cluster::up(SMALL).loadgen(&line);
     assert!(number(&report["crowd"]["rolls"]) > 0, "{report}");
+    let commands = report["crowd"]["cost_per_roll"]["metad_commands"].as_f64();
+    assert!(commands.is_some(), "{report}");
     for name in ["verified", "no_append_waited"] {
         let mut claims = array(&report["claims"]).iter();
         assert!(
