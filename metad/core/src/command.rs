@@ -252,6 +252,12 @@ pub enum Command {
     GateOpened { segment: SegmentId, gate: GateStats },
     /// Stores how long the log took to commit the roll into `segment`.
     RollRecorded { segment: SegmentId, record_us: u64 },
+    /// Works like many `GateOpened` and `RollRecorded` commands, but skips unknown segments. It
+    /// needs format level 3.
+    RecordTimings {
+        gates: Vec<(SegmentId, GateStats)>,
+        commits_us: Vec<(SegmentId, u64)>,
+    },
 }
 
 impl Command {
@@ -271,7 +277,7 @@ impl Command {
             AddRanges { .. } | RaiseStarts(_) => None,
             ChangeCopies(_) | AcceptHoles(_) | Depart { .. } => None,
             PrepareRoot { range, .. } | Trim { range, .. } => Some(*range),
-            AdvanceUptime { .. } | RaiseLevel(_) => None,
+            AdvanceUptime { .. } | RaiseLevel(_) | RecordTimings { .. } => None,
             Prepare { prior: segment, .. }
             | MarkReady { segment, .. }
             | AskRelease { segment }

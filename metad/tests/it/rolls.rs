@@ -88,7 +88,7 @@ async fn a_restart_of_all_keeps_the_state_and_its_history() {
     for _ in 0..4 {
         head = nodes.roll(&head).await;
     }
-    // Wait for `RollRecorded`, the last command of a roll. A change of leader loses that command,
+    // Wait for `RecordTimings`, the last command of a roll. A change of leader loses that command,
     // so roll again if it does not come.
     let started = Instant::now();
     let (mut rolled, mut last) = (4, Instant::now());

@@ -159,6 +159,7 @@ impl Machine for Planner {
         while let Some(range) = self.next_to_reconcile(cx) {
             self.reconcile(cx, range);
         }
+        self.rolls.propose_timings_if_due(cx, &mut self.out);
         self.out.drain_into(out);
     }
 
@@ -229,7 +230,7 @@ impl Planner {
             retention::sweep(cx, &mut self.out, *range);
         }
         self.copies.sweep(cx, &self.nodes, &mut self.out);
-        self.rolls.propose_durations(cx, &mut self.out);
+        self.rolls.propose_timings(cx, &mut self.out);
     }
 
     /// Drops the entries of segments that are no longer planned, ready or open.

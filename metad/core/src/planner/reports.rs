@@ -123,8 +123,8 @@ impl Planner {
                 })
             }
             Report::GateOpened { segment, gate } if from_primary => {
-                self.rolls.propose_duration(cx, &mut self.out, segment);
-                ReportAction::Propose(Command::GateOpened { segment, gate })
+                let command = self.rolls.on_gate_opened(cx, &mut self.out, segment, gate);
+                command.map_or(ReportAction::Done, ReportAction::Propose)
             }
             Report::SoftMark { .. } | Report::Ready { .. } | Report::GateOpened { .. } => {
                 is_not("primary")

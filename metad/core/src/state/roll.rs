@@ -120,6 +120,25 @@ impl Meta {
         Ok(Outcome::Done)
     }
 
+    /// Stores the measurements of many rolls. Skips the segments that were removed meanwhile.
+    pub(super) fn record_timings(
+        &mut self,
+        gates: &[(SegmentId, GateStats)],
+        commits_us: &[(SegmentId, u64)],
+    ) -> CommandResult {
+        for &(id, gate) in gates {
+            if self.segments.contains_key(&id) {
+                self.gate_opened(id, gate)?;
+            }
+        }
+        for &(id, record_us) in commits_us {
+            if self.segments.contains_key(&id) {
+                self.roll_recorded(id, record_us)?;
+            }
+        }
+        Ok(Outcome::Done)
+    }
+
     fn roll_into(&mut self, next: SegmentId) -> Result<Option<&mut RollRecord>, Refusal> {
         let history = &mut self.range_mut(self.try_record(next)?.range).history;
         Ok(history.get_mut(next))

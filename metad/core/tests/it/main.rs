@@ -18,5 +18,6 @@ mod retention;
 mod rig;
 mod space;
 mod stops;
+mod timings;
 mod topics;
 mod trim;

@@ -49,6 +49,7 @@ pub(in crate::planner) enum Subject {
     RequestRoll(SegmentId),
     GateOpened(SegmentId),
     RollRecorded(SegmentId),
+    RecordTimings,
 }
 
 impl Subject {
@@ -86,6 +87,7 @@ impl Subject {
             RequestRoll { segment, .. } => Subject::RequestRoll(*segment),
             GateOpened { segment, .. } => Subject::GateOpened(*segment),
             RollRecorded { segment, .. } => Subject::RollRecorded(*segment),
+            RecordTimings { .. } => Subject::RecordTimings,
         }
     }
 }

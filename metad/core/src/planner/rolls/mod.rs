@@ -4,6 +4,7 @@
 mod candidates;
 mod progress;
 mod renewal;
+mod timings;
 mod turns;
 
 pub(super) use candidates::SuccessorRequest;
@@ -23,10 +24,7 @@ pub(super) struct Rolls {
     successor_requests: BTreeMap<SegmentId, SuccessorRequest>,
     /// Times of each candidate, kept until it is sealed or reclaimed.
     candidate_times: BTreeMap<SegmentId, CandidateTimes>,
-    /// Microseconds that each `CommitRoll` took, by the new segment. They are proposed as
-    /// `RollRecorded` later, so that the write does not compete with the new segment's first
-    /// records.
-    commit_durations_us: BTreeMap<SegmentId, u64>,
+    timings: timings::Timings,
     /// The rolls that are being prepared, and those that wait for that.
     turns: turns::Turns,
     /// For each range that replaced a segment for a lost replica in the last `reroll_ms`: the next

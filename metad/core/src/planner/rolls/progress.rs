@@ -3,8 +3,8 @@
 //! In this file `proposed_at` is `None` if this leader was not waiting for the command.
 
 use super::Rolls;
+use crate::OpeningStats;
 use crate::planner::{Context, Outbox};
-use crate::{Command, OpeningStats};
 use seam_wire::{SegmentId, Tick};
 
 /// The leader's timer and measurements for one candidate.
@@ -103,7 +103,7 @@ impl Rolls {
         self.candidate_times.remove(&segment);
         self.end_turn(segment);
         let duration = proposed_at.map(|at| (next, now.since(at)));
-        self.commit_durations_us.extend(duration);
+        self.timings.commits_us.extend(duration);
     }
 
     /// Returns when segment `id` was committed, or when this leader first timed it.
@@ -123,27 +123,5 @@ impl Rolls {
     /// Returns how long the log took to commit the first `MarkReady` of `id`, or 0 if unknown.
     pub fn ready_us(&self, id: SegmentId) -> u64 {
         self.candidate_times.get(&id).map_or(0, |t| t.ready_us)
-    }
-
-    /// Proposes the duration of the `CommitRoll` into `segment`, if it is still waiting.
-    pub fn propose_duration(&mut self, cx: Context<'_>, out: &mut Outbox, segment: SegmentId) {
-        if let Some(record_us) = self.commit_durations_us.remove(&segment) {
-            out.propose(cx, Command::RollRecorded { segment, record_us });
-        }
-    }
-
-    /// Proposes all waiting durations of `CommitRoll` commands.
-    pub fn propose_durations(&mut self, cx: Context<'_>, out: &mut Outbox) {
-        for (segment, record_us) in std::mem::take(&mut self.commit_durations_us) {
-            out.propose(cx, Command::RollRecorded { segment, record_us });
-        }
-    }
-
-    /// Keeps an abandoned `RollRecorded` to propose it again. Only this leader knows the
-    /// measurement, so no caller would repeat it.
-    pub fn on_abandoned(&mut self, command: &Command) {
-        if let Command::RollRecorded { segment, record_us } = *command {
-            self.commit_durations_us.insert(segment, record_us);
-        }
     }
 }
