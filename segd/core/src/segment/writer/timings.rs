@@ -56,7 +56,11 @@ impl StartTimings {
         if before.first_delivery_us != gate.first_delivery_us {
             cx.span_as_new("successor.first_delivery", self.first_commit);
         }
-        let (segment, delay_us) = (cx.segment, cx.settings.measures_delay_us);
+        let (segment, mut delay_us) = (cx.segment, cx.settings.measures_delay_us);
+        if self.first_commit.is_none() {
+            // The first commit replaces this report, so a node with many rolls waits longer for it.
+            delay_us = cx.unhurried_us(delay_us).min(4 * delay_us);
+        }
         cx.report_after(delay_us, Report::GateOpened { segment, gate });
     }
 }
