@@ -15,6 +15,8 @@ seam_service::metric_struct! {
         pub tail_bytes: Counter,
         /// Pauses of readers of old records, in favour of appends
         pub old_read_pauses: Counter,
+        /// Bytes a second that appends leave to background work; 0 for no limit
+        pub background_limit_bytes: Gauge,
         /// Tails ended with an error
         pub tail_errors: Counter,
         /// Tails ended because retention deleted their records

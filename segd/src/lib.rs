@@ -5,6 +5,7 @@
 //! records.
 
 pub mod appends;
+pub mod background;
 pub mod cluster_clock;
 pub mod completions;
 pub mod config;
@@ -21,7 +22,6 @@ pub mod listen;
 pub mod meta;
 pub mod meta_backup;
 pub mod node_loop;
-mod old_reads;
 mod peer_level;
 pub mod program;
 pub mod reach;

@@ -3,13 +3,13 @@
 //! ones for their fills.
 
 use crate::appends;
+use crate::background::Background;
 use crate::config::SegdLimits;
 use crate::counters::NodeMetrics;
 use crate::fill::Fills;
 use crate::health::NodeHealth;
 use crate::meta_backup::MetaBackup;
 use crate::node_loop::{Inbox, NodeEvent};
-use crate::old_reads::OldReadPace;
 use crate::store::Store;
 use crate::tails;
 use seam_service::memory_limit::MemoryLimit;
@@ -33,7 +33,7 @@ pub struct StreamContext {
     pub inbox: Inbox,
     /// The replicas' records, which tails (read streams) and queries read directly.
     pub store: Arc<Store>,
-    pub old_reads: Arc<parking_lot::Mutex<OldReadPace>>,
+    pub background: Background,
     pub fills: Arc<Fills>,
     pub counters: Arc<NodeMetrics>,
     pub limits: SegdLimits,

@@ -1,6 +1,7 @@
 //! The task that owns the node's core: it receives events from all other tasks, steps the core and
 //! carries out its effects.
 
+use crate::background::Background;
 use crate::completions::Completions;
 use crate::counters::NodeMetrics;
 use crate::fill::FillFacts;
@@ -124,6 +125,8 @@ pub struct NodeLoop {
     pub streams: BTreeMap<StreamId, AppendStream>,
     /// Reports finished journal writes back to this loop, in the order of their requests.
     pub completions: Arc<Completions>,
+    /// Learns from this loop how long appends wait.
+    pub background: Background,
     /// Sees every input and effect, and makes tracing spans of them.
     pub traces: NodeTraces,
     pub clock: Clock,
@@ -142,6 +145,8 @@ impl NodeLoop {
                 upkeep_due = Tick(now.0 + UPKEEP_US);
                 *self.health.lagging.lock() = self.runner.machine.lagging_followers();
                 *self.health.load.lock() = self.runner.machine.load(now);
+                let limit = self.background.limit_bytes_per_s().unwrap_or(0);
+                self.counters.background_limit_bytes.set(limit as i64);
             }
             // While the disk is behind, peers and routers wait. This bounds the node's memory.
             let behind = self.store.is_behind();
@@ -240,6 +245,7 @@ impl NodeLoop {
                     }
                 }
             }
+            Input::Persisted { token } => self.background.on_persisted(*token),
             Input::StreamClosed { stream } => drop(self.streams.remove(stream)),
             Input::JournalFailed => self.health.disk_failed.store(true, Ordering::Relaxed),
             _ => {}
@@ -280,6 +286,7 @@ impl NodeLoop {
                 writes,
                 durability,
             } => {
+                self.background.on_persist(token, &writes);
                 let Self {
                     store, completions, ..
                 } = self;

@@ -1,5 +1,6 @@
 //! Starts a node's parts from its settings, and shuts them down.
 
+use crate::background::Background;
 use crate::completions::Completions;
 use crate::config::SegdConfig;
 use crate::counters::NodeMetrics;
@@ -11,7 +12,6 @@ use crate::listen::{StreamContext, accept_loop};
 use crate::meta::MetadLink;
 use crate::meta_backup::MetaBackup;
 use crate::node_loop::{Inbox, NodeEvent, NodeLoop};
-use crate::old_reads::OldReadPace;
 use crate::registration::{Exit, Registration};
 use crate::status;
 use crate::store::Store;
@@ -33,7 +33,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// The advice that is logged when the journal fails.
@@ -118,7 +117,15 @@ impl Server {
         }
         let events = inbox.internal.clone();
         store.on_copy_changed(move |segment| drop(events.send(NodeEvent::CopyChanged(segment))));
-        let scrub = crate::store::scrub(Arc::clone(&store), config.limits.clone());
+        if config.limits.repair_slow_sync_ms > 0 {
+            tracing::warn!("the node ignores limits.repair_slow_sync_ms; remove that setting");
+        }
+        let background = Background::new(config.limits.old_read_bytes_per_s);
+        let scrub = crate::store::scrub(
+            Arc::clone(&store),
+            config.limits.clone(),
+            background.clone(),
+        );
         let space = crate::space::watch(
             Arc::clone(&store),
             Arc::clone(&health),
@@ -127,7 +134,15 @@ impl Server {
             registry.clone(),
         );
         let handshake_timeout = config.quic.handshake_timeout();
-        let fills = Fills::new(&config, &cluster, &endpoint, &store, &inbox, &counters);
+        let fills = Fills::new(
+            &config,
+            &cluster,
+            &endpoint,
+            &store,
+            &inbox,
+            &counters,
+            &background,
+        );
         let metad = Arc::new(MetadLink {
             fills: Arc::clone(&fills),
             client,
@@ -155,6 +170,7 @@ impl Server {
             health,
             streams: BTreeMap::new(),
             completions: Arc::new(Completions::new(inbox.clone())),
+            background: background.clone(),
             traces: NodeTraces::new(clock),
             clock,
         };
@@ -170,11 +186,10 @@ impl Server {
         let reaction = "this node caches no records";
         let memory = MemoryLimit::start(config.limits.memory_bytes, reaction, &registry);
         let trim = Arc::clone(&store).keep_cache_trimmed(config.limits.clone(), memory.clone());
-        let old_reads = OldReadPace::new(config.limits.old_read_bytes_per_s, Instant::now());
         let shared = StreamContext {
             memory,
             queue_room: Arc::new(tokio::sync::Semaphore::new(config.limits.input_bytes())),
-            old_reads: Arc::new(old_reads.into()),
+            background,
             max_streams: config.quic.max_bidi_streams,
             fills: Arc::clone(&fills),
             meta_backup,

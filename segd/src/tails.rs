@@ -11,6 +11,7 @@ use seam_wire::frame::Frame;
 use seam_wire::msg::{FromSegd, ToSegd};
 use seam_wire::{Offset, RangeId, SegmentId};
 use segd_core::io::Input;
+use segd_core::pace::Lane;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -245,10 +246,7 @@ async fn read(
 
 /// Returns how long `bytes` of old records must wait, so that the node's appends go first.
 fn old_read_pause(bytes: usize, shared: &StreamContext) -> Duration {
-    // Take the lock first: `pause_for` needs times and totals that never go backwards.
-    let mut pace = shared.old_reads.lock();
-    let journal = shared.store.journal().stats();
-    let pause = pace.pause_for(tokio::time::Instant::now(), bytes, &journal);
+    let pause = shared.background.pause(Lane::Reads, bytes);
     if !pause.is_zero() {
         shared.counters.old_read_pauses.inc();
     }

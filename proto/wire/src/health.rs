@@ -122,7 +122,8 @@ pub struct NodeCopies {
     pub bytes_left: u64,
     /// Number of unsealed segments whose replica the node lacks.
     pub open_lacking: u64,
-    /// The fastest rate at which the node fills copies; 0 if unknown.
+    /// The node's ceiling for fills, or without one the recent peak of its background work; 0 if
+    /// unknown.
     pub repair_bytes_per_s: u64,
     /// How long filling takes. `None` if nothing is left, the rate is unknown, or a fill cannot
     /// succeed.

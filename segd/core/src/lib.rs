@@ -19,6 +19,7 @@ pub mod inventory;
 pub mod io;
 mod marks;
 pub mod node;
+pub mod pace;
 pub mod primary;
 pub mod quorum;
 mod rate;

@@ -111,8 +111,8 @@ pub struct SegdLimits {
     pub cache_bytes: usize,
     /// The most bytes of records in one message to a reader. A larger batch is still sent whole.
     pub tail_chunk_bytes: u32,
-    /// While the node takes 100 batches a second or more, all readers of uncached records share
-    /// this many bytes per second, plus twice the bytes that it takes. 0 means 4 MiB for each core.
+    /// The most bytes per second for all readers of uncached records together. With 0, they get
+    /// what appends leave.
     /// Each reader still gets about five messages a second, however large their batches are.
     pub old_read_bytes_per_s: u64,
     /// A segment file is synced once it has this many unsynced bytes. This frees journal space;
@@ -144,12 +144,12 @@ pub struct SegdLimits {
     /// The most copies that one heartbeat lists, from 1 to 16,384.
     pub inventory_copies: usize,
     /// The most bytes per second that the node copies to itself for repairs and moves, and the most
-    /// that it sends to all other nodes for theirs. At least 1024.
+    /// that it sends to all other nodes for theirs: at least 1024. With 0, they get what appends
+    /// leave.
     pub repair_bytes_per_s: u64,
     /// The number of segments that the node copies at once, from 1 to 256. They share the rate.
     pub repair_parallel: usize,
-    /// The node copies at a quarter of the rate while its journal's syncs take more than this many
-    /// milliseconds on average. With 0, it does so whenever it takes appends.
+    /// The node ignores this setting of 0.1.0, and warns if it is not 0.
     pub repair_slow_sync_ms: u64,
     /// How many milliseconds a repair waits for another node's answer before it asks the next node.
     pub repair_timeout_ms: u64,
@@ -197,7 +197,7 @@ impl Default for SegdLimits {
             scrub_bytes_per_s: 2 << 20,
             scrub_pause_ms: 30_000,
             part_keep_ms: 3_600_000,
-            repair_bytes_per_s: 32 << 20,
+            repair_bytes_per_s: 0,
             repair_parallel: 4,
             repair_slow_sync_ms: 0,
             repair_timeout_ms: 5_000,
@@ -213,6 +213,14 @@ impl SegdLimits {
     /// Returns how many bytes of received records may wait for processing.
     pub fn input_bytes(&self) -> usize {
         self.memory_bytes / 32
+    }
+
+    /// Returns `repair_bytes_per_s`, or `u64::MAX` if that sets no ceiling.
+    pub fn repair_ceiling(&self) -> u64 {
+        match self.repair_bytes_per_s {
+            0 => u64::MAX,
+            ceiling => ceiling,
+        }
     }
 
     /// Returns the settings of the core, with its shares of `memory_bytes`.

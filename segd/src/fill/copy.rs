@@ -15,6 +15,7 @@ use seam_wire::msg::Decision;
 use seam_wire::{NodeId, Offset, Tick};
 use seam_work::blocking;
 use segd_core::fill::{Assembly, FillStep, source_rankings};
+use segd_core::pace::Lane;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -182,6 +183,10 @@ impl RunningFill<'_> {
                     pacer.begin_step().await;
                 }
                 pacer.end_step(payload.len());
+                if !payload.is_empty() {
+                    let cost = payload.len().max(pacer.fee_bytes());
+                    self.fills.background.wait(Lane::Copies, cost).await;
+                }
                 let Err(why) = assembly.on_batches(node, payload) else {
                     return;
                 };

@@ -13,6 +13,7 @@ mod verify;
 
 pub use copy::FillFacts;
 
+use crate::background::Background;
 use crate::config::SegdLimits;
 use crate::counters::NodeMetrics;
 use crate::node_loop::Inbox;
@@ -52,9 +53,10 @@ pub struct Fills {
     links: SourceLinks,
     /// metad has accepted this disk. Before that, its data may be another cluster's (invariant H7).
     is_admitted: AtomicBool,
-    /// Paces the node's own fills.
+    background: Background,
+    /// Holds the node's own fills to `repair_bytes_per_s`.
     filling: Pacer,
-    /// Paces what the node reads for others, however many they are.
+    /// Does the same for what the node reads for others, however many they are.
     serving: Pacer,
     /// When the last warning about a failed fill or source was logged.
     last_warning: Mutex<Option<seam_wire::Tick>>,
@@ -71,6 +73,7 @@ impl Fills {
         store: &Arc<Store>,
         inbox: &Inbox,
         counters: &Arc<NodeMetrics>,
+        background: &Background,
     ) -> Arc<Fills> {
         let (limits, clock) = (&config.limits, Clock::new());
         let timeout = Duration::from_millis(limits.repair_timeout_ms);
@@ -87,8 +90,9 @@ impl Fills {
             verify_ordered: Notify::new(),
             is_admitted: AtomicBool::new(false),
             links: SourceLinks::new(cluster.clone(), endpoint.clone(), timeout),
-            filling: Pacer::new(limits.repair_bytes_per_s, limits, store.journal(), clock),
-            serving: Pacer::new(limits.repair_bytes_per_s, limits, store.journal(), clock),
+            background: background.clone(),
+            filling: Pacer::new(limits.repair_ceiling(), clock),
+            serving: Pacer::new(limits.repair_ceiling(), clock),
             last_warning: Mutex::default(),
         })
     }
@@ -115,7 +119,10 @@ impl Fills {
     /// once. Call this before listing the copies, so that a fill that ends meanwhile appears in at
     /// least one of the two lists.
     pub fn report(&self, inventory: &mut Inventory) {
-        inventory.repair_bytes_per_s = self.limits.repair_bytes_per_s;
+        inventory.repair_bytes_per_s = match self.limits.repair_bytes_per_s {
+            0 => self.background.peak_bytes_per_s(),
+            ceiling => ceiling,
+        };
         inventory.verifying = !self.unverified.lock().is_empty();
         self.queue.lock().report(inventory);
     }

@@ -1,7 +1,5 @@
 //! Makes tasks wait for a [`Throttle`], in the order of their arrival.
 
-use crate::config::SegdLimits;
-use seam_journal::Journal;
 use seam_transport::clock::Clock;
 use seam_wire::Tick;
 use segd_core::fill::Throttle;
@@ -11,18 +9,14 @@ pub struct Pacer {
     throttle: parking_lot::Mutex<Throttle>,
     /// Held by the task whose step comes next.
     turn: tokio::sync::Mutex<()>,
-    /// Slow syncs of this journal lower the rate.
-    journal: Journal,
     clock: Clock,
 }
 
 impl Pacer {
-    pub fn new(bytes_per_s: u64, limits: &SegdLimits, journal: &Journal, clock: Clock) -> Self {
-        let slow_sync_us = limits.repair_slow_sync_ms.saturating_mul(1_000);
+    pub fn new(bytes_per_s: u64, clock: Clock) -> Self {
         Pacer {
-            throttle: Throttle::new(bytes_per_s, slow_sync_us).into(),
+            throttle: Throttle::new(bytes_per_s).into(),
             turn: Default::default(),
-            journal: journal.clone(),
             clock,
         }
     }
@@ -32,9 +26,9 @@ impl Pacer {
         self.throttle.lock().step_bytes()
     }
 
-    /// Returns whether the node copies at the lower rate, to spare its writers.
-    pub fn is_slow(&self) -> bool {
-        self.throttle.lock().is_slow()
+    /// Returns the minimum cost of a step, in bytes.
+    pub fn fee_bytes(&self) -> usize {
+        self.throttle.lock().fee_bytes() as usize
     }
 
     /// Waits until a step may begin, and charges its minimum cost. Steps may overlap. Cancel safe.
@@ -51,9 +45,6 @@ impl Pacer {
     }
 
     fn try_begin_step(&self) -> Result<(), Tick> {
-        let (now, stats) = (self.clock.now(), self.journal.stats());
-        let mut throttle = self.throttle.lock();
-        throttle.observe_syncs(now, stats.syncs, stats.sync_total.as_micros() as u64);
-        throttle.begin_step(now)
+        self.throttle.lock().begin_step(self.clock.now())
     }
 }

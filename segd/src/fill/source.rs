@@ -11,12 +11,9 @@ use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::fetch::{Fetch, Fetched, Wanted};
 use seam_wire::frame::Frame;
 use seam_wire::{ErrorCode, NodeId, WireError};
+use segd_core::pace::Lane;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
-
-/// While the node takes appends, each piece of an answer waits this long, so that they go first.
-const PIECE_PAUSE: Duration = Duration::from_millis(1);
 
 impl Fills {
     /// Answers the one request on a stream that the node `from` opened. A request for batches waits
@@ -51,8 +48,8 @@ impl Fills {
             .counters
             .fill_served_bytes
             .inc_by(answer.payload.len() as u64);
-        let pause = PIECE_PAUSE * u32::from(pacer.is_slow());
-        if writer.write_paced(&answer, |_| pause).await.is_ok() {
+        let pause = |bytes| shared.background.pause(Lane::Copies, bytes);
+        if writer.write_paced(&answer, pause).await.is_ok() {
             let _ = writer.finish(); // This fails only if the asker has left.
         }
     }

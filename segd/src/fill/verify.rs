@@ -3,8 +3,11 @@
 
 use super::Fills;
 use super::pace::Pacer;
-use crate::store::CopyCheck;
+use crate::background::Background;
+use crate::store::{CopyCheck, SegmentLog};
 use seam_wire::SegmentId;
+use segd_core::pace::Lane;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The pause after an error that says nothing about the copy, such as a lack of descriptors.
@@ -18,19 +21,19 @@ impl Fills {
     }
 
     /// Reads the queued segments, one at a time. Never returns.
-    pub async fn run_verifications(self: std::sync::Arc<Self>) {
+    pub async fn run_verifications(self: Arc<Self>) {
         let rate = self
             .limits
-            .repair_bytes_per_s
+            .repair_ceiling()
             .max(self.limits.scrub_bytes_per_s);
-        let pacer = Pacer::new(rate, &self.limits, self.store.journal(), self.clock);
+        let pacer = Pacer::new(rate, self.clock);
         loop {
             let Some(segment) = self.unverified.lock().first().copied() else {
                 self.verify_ordered.notified().await;
                 continue;
             };
             if let Some(log) = self.store.log(segment)
-                && let Err(error) = run_paced(CopyCheck::new(log).without_cache(), &pacer).await
+                && let Err(error) = run_paced(log, &pacer, &self.background).await
             {
                 self.warn(format_args!("cannot verify {segment} for now: {error}"));
                 tokio::time::sleep(RETRY).await;
@@ -43,12 +46,19 @@ impl Fills {
     }
 }
 
-async fn run_paced(mut check: CopyCheck, pacer: &Pacer) -> anyhow::Result<()> {
+async fn run_paced(
+    log: Arc<SegmentLog>,
+    pacer: &Pacer,
+    background: &Background,
+) -> anyhow::Result<()> {
+    let mut check = CopyCheck::new(log).without_cache();
     while !check.is_finished() {
         pacer.begin_step().await;
         let (bytes, rest) = seam_work::blocking(move || (check.step(), check)).await?;
         check = rest;
-        pacer.end_step(bytes? as usize);
+        let bytes = bytes? as usize;
+        pacer.end_step(bytes);
+        background.wait(Lane::Copies, bytes).await;
     }
     Ok(())
 }

@@ -6,7 +6,9 @@ use super::file_reader::{FileReader, ReadError};
 use super::folder::file_name;
 use super::scan::Scan;
 use super::{SegmentLog, footer};
+use crate::background::Background;
 use seam_wire::copies::Digest;
+use segd_core::pace::Lane;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -36,14 +38,16 @@ impl CopyCheck {
         self
     }
 
-    /// Takes all steps, at no more than `bytes_per_s`. Each counts as at least `STEP_BYTES`,
-    /// because small files cost seeks. Fails like [`Self::step`].
-    pub async fn run(mut self, bytes_per_s: u64) -> anyhow::Result<()> {
+    /// Takes all steps as background work, at no more than `bytes_per_s`. For that rate each counts
+    /// as at least `STEP_BYTES`, because small files cost seeks. Fails like [`Self::step`].
+    pub async fn run(mut self, bytes_per_s: u64, background: &Background) -> anyhow::Result<()> {
         while !self.is_finished() {
             let began = Instant::now();
             let (bytes, rest) = seam_work::blocking(move || (self.step(), self)).await?;
             self = rest;
-            let cost_us = bytes?.max(STEP_BYTES) * 1_000_000 / bytes_per_s.max(1);
+            let bytes = bytes?;
+            background.wait(Lane::Copies, bytes as usize).await;
+            let cost_us = bytes.max(STEP_BYTES) * 1_000_000 / bytes_per_s.max(1);
             sleep_until(began + Duration::from_micros(cost_us)).await;
         }
         Ok(())

@@ -10,6 +10,7 @@ use super::file_reader::ReadError;
 use super::file_writer::FileTask;
 use super::folder::file_name;
 use super::{SegmentLog, Store, footer};
+use crate::background::Background;
 use crate::config::SegdLimits;
 use seam_journal::whole;
 use seam_wire::envelope::ENVELOPE_HEADER_LEN;
@@ -25,8 +26,11 @@ const POSITION: &str = "scrub-position";
 const STORE_EVERY: Duration = Duration::from_secs(600);
 
 /// Runs both checks for ever. Reads no copies if `scrub_period_ms` is 0.
-pub async fn scrub(store: Arc<Store>, limits: SegdLimits) {
-    tokio::join!(watch_folder(&store, &limits), read_copies(&store, &limits));
+pub async fn scrub(store: Arc<Store>, limits: SegdLimits, background: Background) {
+    tokio::join!(
+        watch_folder(&store, &limits),
+        read_copies(&store, &limits, &background)
+    );
 }
 
 async fn watch_folder(store: &Arc<Store>, limits: &SegdLimits) {
@@ -42,7 +46,7 @@ async fn watch_folder(store: &Arc<Store>, limits: &SegdLimits) {
     }
 }
 
-async fn read_copies(store: &Arc<Store>, limits: &SegdLimits) {
+async fn read_copies(store: &Arc<Store>, limits: &SegdLimits, background: &Background) {
     if limits.scrub_period_ms == 0 {
         return;
     }
@@ -73,7 +77,7 @@ async fn read_copies(store: &Arc<Store>, limits: &SegdLimits) {
                 store_position(store, log.id).await;
             }
             if let Err(error) = CopyCheck::new(log)
-                .run(rate.max(limits.scrub_bytes_per_s))
+                .run(rate.max(limits.scrub_bytes_per_s), background)
                 .await
             {
                 tracing::warn!(%error, "cannot check a copy; the next pass tries again");

@@ -455,7 +455,12 @@ fn the_scrub_keeps_its_period_and_finds_rot_in_an_open_replica() {
         ..limits()
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.spawn(segd::store::scrub(Arc::clone(&rig.store), limits));
+    let background = segd::background::Background::new(0);
+    runtime.spawn(segd::store::scrub(
+        Arc::clone(&rig.store),
+        limits,
+        background,
+    ));
     for _pass in 0..2 {
         wait_until(|| fs::remove_file(dir.path().join("scrub-position")).is_ok());
     }

@@ -230,7 +230,7 @@ impl Planner {
         );
         Some(if self.copies.is_reading_overdue(cx, node.id) {
             lasting(format!(
-                "{why}, and is overdue: check its log, or raise its limits.repair_bytes_per_s"
+                "{why}, and is overdue: check its log, its disk and its limits.repair_bytes_per_s"
             ))
         } else {
             passing(why)

@@ -5,11 +5,10 @@ use seam_wire::{SegmentId, Tick};
 use segd_core::fill::{FillQueue, Throttle};
 
 /// Returns the steps of `bytes` each in one second, after a long idle time. Timers fire on whole
-/// milliseconds, and each of the journal's syncs takes `sync_us`.
-fn steps_per_second(rate: u64, bytes: u64, sync_us: u64) -> u64 {
-    let (mut throttle, mut steps) = (Throttle::new(rate, 20_000), 0);
+/// milliseconds.
+fn steps_per_second(rate: u64, bytes: u64) -> u64 {
+    let (mut throttle, mut steps) = (Throttle::new(rate), 0);
     for ms in 60_000..61_000 {
-        throttle.observe_syncs(Tick(ms * 1_000), ms, ms * sync_us);
         while throttle.begin_step(Tick(ms * 1_000)).is_ok() {
             throttle.end_step(bytes);
             steps += 1;
@@ -19,15 +18,14 @@ fn steps_per_second(rate: u64, bytes: u64, sync_us: u64) -> u64 {
 }
 
 #[test]
-fn the_rate_holds_for_any_size_of_step_and_falls_while_syncs_are_slow() {
-    for (rate, bytes, sync_us, expected) in [
-        (32 << 20, 256 << 10, 500, 128),
-        (32 << 20, 8 << 20, 500, 4),
-        (32 << 20, 100, 500, 256),
-        (32 << 20, 256 << 10, 30_000, 32),
-        (2 << 30, 1 << 20, 500, 2048),
+fn the_rate_holds_for_any_size_of_step() {
+    for (rate, bytes, expected) in [
+        (32 << 20, 256 << 10, 128),
+        (32 << 20, 8 << 20, 4),
+        (32 << 20, 100, 256),
+        (2 << 30, 1 << 20, 2048),
     ] {
-        let steps = steps_per_second(rate, bytes, sync_us);
+        let steps = steps_per_second(rate, bytes);
         assert!(
             steps.abs_diff(expected) <= 1 + expected / 100,
             "{steps}, not {expected}"

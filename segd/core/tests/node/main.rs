@@ -9,6 +9,7 @@ mod fill_pace;
 mod followers;
 mod loss;
 mod many;
+mod pace;
 mod recovery;
 mod rig;
 mod room;

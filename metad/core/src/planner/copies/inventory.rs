@@ -63,7 +63,7 @@ pub(super) struct NodeInventory {
     pub progress: Option<FillProgress>,
     /// When a fill last failed that had failed several times before.
     pub failing_at: Option<Tick>,
-    /// The node's own limit on the rate of its fills.
+    /// The fastest rate at which the node expects to fill.
     pub repair_bytes_per_s: u64,
     /// The total size of the node's data disk.
     pub disk_bytes: u64,

@@ -1,0 +1,107 @@
+//! Gives a node's background work what its appends leave (ADR 64). Background work is the reading
+//! of uncached records, and the filling, serving and checking of copies.
+//!
+//! `limit` sets one rate for it all. This file times the appends, and turns the rate into pauses.
+
+mod limit;
+
+use crate::io::Token;
+use limit::Limit;
+use seam_wire::Tick;
+use std::collections::VecDeque;
+
+/// The longest pause, however many tasks wait. Routers and fills leave a silent node.
+pub const MAX_PAUSE_US: u64 = 200_000;
+/// How far work may run ahead of its rate. Timers fire late, and a disk takes uneven times.
+const SLACK_US: u64 = 8_000;
+
+/// A kind of background work. While both wait, each gets half the rate, however many tasks it has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lane {
+    /// Clients read uncached records.
+    Reads,
+    /// The node fills, serves or checks copies.
+    Copies,
+}
+
+/// The pace of all background work on one node.
+#[derive(Debug)]
+pub struct Pace {
+    limit: Limit,
+    /// The appends that wait for the journal, oldest first, each with its start and its size.
+    appends: VecDeque<(Token, Tick, u64)>,
+    reads: Schedule,
+    copies: Schedule,
+    /// The operator's ceiling for reads in bytes a second, if there is one.
+    read_ceiling: Option<(u64, Schedule)>,
+}
+
+impl Pace {
+    /// Holds [`Lane::Reads`] to `read_bytes_per_s` even without appends, unless that is 0.
+    pub fn new(read_bytes_per_s: u64) -> Self {
+        Pace {
+            limit: Limit::new(),
+            appends: VecDeque::new(),
+            reads: Schedule::default(),
+            copies: Schedule::default(),
+            read_ceiling: (read_bytes_per_s > 0).then(|| (read_bytes_per_s, Schedule::default())),
+        }
+    }
+
+    /// Notes that `bytes` of records go to the journal. Tokens must rise from call to call.
+    pub fn on_append(&mut self, now: Tick, token: Token, bytes: u64) {
+        self.appends.push_back((token, now, bytes));
+    }
+
+    /// Ends the wait of all appends up to and including `through`.
+    pub fn on_persisted(&mut self, now: Tick, through: Token) {
+        self.limit.advance(now);
+        while let Some(&(token, began, bytes)) = self.appends.front()
+            && token <= through
+        {
+            self.appends.pop_front();
+            self.limit.count_append(bytes, now.since(began));
+        }
+    }
+
+    /// Counts `bytes` of work, and returns how long its task must pause: [`MAX_PAUSE_US`] at most.
+    pub fn pause_us(&mut self, now: Tick, lane: Lane, bytes: u64) -> u64 {
+        let limit = self.limit_bytes_per_s(now);
+        self.limit.count_background(bytes);
+        let (own, other, ceiling) = match lane {
+            Lane::Reads => (&mut self.reads, &self.copies, self.read_ceiling.as_mut()),
+            Lane::Copies => (&mut self.copies, &self.reads, None),
+        };
+        let lanes = 1 + u64::from(other.ends_at > now);
+        let for_limit = limit.map_or(0, |rate| own.add(now, bytes, rate / lanes));
+        let for_ceiling = ceiling.map_or(0, |(rate, schedule)| schedule.add(now, bytes, *rate));
+        for_limit.max(for_ceiling).max(self.limit.rest_us(now))
+    }
+
+    /// Returns the limit for both lanes together, or `None` while the appends need none.
+    pub fn limit_bytes_per_s(&mut self, now: Tick) -> Option<u64> {
+        self.limit.advance(now);
+        self.limit.bytes_per_s()
+    }
+
+    /// Returns the highest rate of the last 15 to 30 seconds, but at least 8 MiB/s.
+    pub fn peak_bytes_per_s(&self) -> u64 {
+        self.limit.peak_bytes_per_s()
+    }
+}
+
+/// Spreads work evenly over time, in the order of its arrival.
+#[derive(Debug, Default)]
+struct Schedule {
+    /// When all work so far would end if it ran at its rate.
+    ends_at: Tick,
+}
+
+impl Schedule {
+    /// Adds `bytes` at a positive rate, and returns their pause in microseconds.
+    fn add(&mut self, now: Tick, bytes: u64, bytes_per_s: u64) -> u64 {
+        let ahead_us = self.ends_at.since(now) + bytes * 1_000_000 / bytes_per_s;
+        self.ends_at = now.after_us(ahead_us.min(SLACK_US + MAX_PAUSE_US));
+        self.ends_at.since(now.after_us(SLACK_US))
+    }
+}

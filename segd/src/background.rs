@@ -1,0 +1,68 @@
+//! Shares the node's [`Pace`] between the node loop, which times the appends, and the tasks that
+//! do background work.
+
+use parking_lot::Mutex;
+use seam_transport::clock::Clock;
+use segd_core::io::{Token, Write};
+use segd_core::pace::{Lane, Pace};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A handle of the pace. Its clones share one rate.
+#[derive(Clone)]
+pub struct Background {
+    pace: Arc<Mutex<Pace>>,
+    clock: Clock,
+}
+
+impl Background {
+    /// Takes the setting `old_read_bytes_per_s`.
+    pub fn new(old_read_bytes_per_s: u64) -> Self {
+        Background {
+            pace: Arc::new(Mutex::new(Pace::new(old_read_bytes_per_s))),
+            clock: Clock::new(),
+        }
+    }
+
+    /// Starts to time these journal writes, if they have records.
+    pub fn on_persist(&self, token: Token, writes: &[Write]) {
+        let mut bytes = 0;
+        for write in writes {
+            if let Write::Records { payload, .. } = write {
+                bytes += payload.len() as u64;
+            }
+        }
+        if bytes > 0 {
+            self.pace.lock().on_append(self.clock.now(), token, bytes);
+        }
+    }
+
+    /// Ends the wait of all writes up to and including `token`.
+    pub fn on_persisted(&self, token: Token) {
+        self.pace.lock().on_persisted(self.clock.now(), token);
+    }
+
+    /// Counts `bytes` of work, and returns how long the caller must pause: 200 ms at most.
+    pub fn pause(&self, lane: Lane, bytes: usize) -> Duration {
+        let now = self.clock.now();
+        Duration::from_micros(self.pace.lock().pause_us(now, lane, bytes as u64))
+    }
+
+    /// Counts `bytes` of work, and sleeps for their pause.
+    pub async fn wait(&self, lane: Lane, bytes: usize) {
+        let pause = self.pause(lane, bytes);
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// Answers [`Pace::limit_bytes_per_s`].
+    pub fn limit_bytes_per_s(&self) -> Option<u64> {
+        self.pace.lock().limit_bytes_per_s(self.clock.now())
+    }
+
+    /// Answers [`Pace::peak_bytes_per_s`].
+    pub fn peak_bytes_per_s(&self) -> u64 {
+        self.pace.lock().peak_bytes_per_s()
+    }
+}
