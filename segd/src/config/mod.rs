@@ -135,7 +135,7 @@ pub struct SegdLimits {
     /// to find damage. It reads as fast as that requires. 0 turns the scrub off.
     pub scrub_period_ms: u64,
     /// The scrub reads at least this many bytes per second, so a small node needs less than the
-    /// period. A file counts as at least 512 KiB.
+    /// period. With 0, the period alone sets its rate. A file counts as at least 512 KiB.
     pub scrub_bytes_per_s: u64,
     /// The pause before each pass of the scrub over all copies, in milliseconds.
     pub scrub_pause_ms: u64,
@@ -194,7 +194,7 @@ impl Default for SegdLimits {
             close_delay_ms: 500,
             folder_check_ms: 20_000,
             scrub_period_ms: 14 * 24 * 3_600_000,
-            scrub_bytes_per_s: 2 << 20,
+            scrub_bytes_per_s: 0,
             scrub_pause_ms: 30_000,
             part_keep_ms: 3_600_000,
             repair_bytes_per_s: 0,

@@ -24,6 +24,9 @@ use tokio::time::{Instant, sleep};
 const POSITION: &str = "scrub-position";
 /// The scrub stores its position at most this often.
 const STORE_EVERY: Duration = Duration::from_secs(600);
+/// The scrub reads a file at least this fast, and then waits. An open file keeps its disk space
+/// after retention has deleted it.
+const MIN_FILE_BYTES_PER_S: u64 = 2 << 20;
 
 /// Runs both checks for ever. Reads no copies if `scrub_period_ms` is 0.
 pub async fn scrub(store: Arc<Store>, limits: SegdLimits, background: Background) {
@@ -70,17 +73,25 @@ async fn read_copies(store: &Arc<Store>, limits: &SegdLimits, background: &Backg
         let cost = |log: Arc<SegmentLog>| log.state.lock().file_bytes + STEP_BYTES;
         let bytes: u64 = store.logs_from(SegmentId(0)).map(cost).sum();
         let rate = bytes.saturating_mul(2500).div_ceil(limits.scrub_period_ms);
+        let rate = rate.max(limits.scrub_bytes_per_s).max(1);
+        let (mut due, latest) = (Duration::ZERO, period * 2 / 5);
         let logs = store.logs_from(std::mem::take(&mut first));
         for log in logs.take_while(move |log| Some(log.id) <= last) {
-            if stored_at.elapsed() >= STORE_EVERY.min(period / 10) {
-                stored_at = Instant::now();
-                store_position(store, log.id).await;
-            }
-            if let Err(error) = CopyCheck::new(log)
-                .run(rate.max(limits.scrub_bytes_per_s), background)
-                .await
-            {
+            let is_last = Some(log.id) == last;
+            let next = SegmentId(if is_last { 0 } else { log.id.0 + 1 });
+            // An open replica may have grown far beyond its part of the pass.
+            due = latest.min(due + Duration::from_millis(cost(Arc::clone(&log)) * 1000 / rate));
+            let check = CopyCheck::new(log).run(rate.max(MIN_FILE_BYTES_PER_S), background);
+            if let Err(error) = check.await {
                 tracing::warn!(%error, "cannot check a copy; the next pass tries again");
+            }
+            let wait = due.saturating_sub(began.elapsed());
+            if stored_at.elapsed() + wait >= STORE_EVERY.min(period / 10) {
+                stored_at = Instant::now();
+                store_position(store, next).await;
+            }
+            if !wait.is_zero() {
+                sleep(wait).await;
             }
         }
         if began.elapsed() > period {

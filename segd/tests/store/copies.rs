@@ -471,3 +471,25 @@ fn the_scrub_keeps_its_period_and_finds_rot_in_an_open_replica() {
     drop(runtime);
     rig.stop();
 }
+
+#[test]
+fn the_scrub_of_a_small_node_stores_its_position_before_it_waits_for_days() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut rig, _) = open(dir.path());
+    rig.replicate(110);
+    let limits = SegdLimits {
+        scrub_pause_ms: 10,
+        ..limits()
+    };
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let background = segd::background::Background::new(0);
+    runtime.spawn(segd::store::scrub(
+        Arc::clone(&rig.store),
+        limits,
+        background,
+    ));
+    // A scrub that went on reading would write this file only after ten minutes.
+    wait_until(|| dir.path().join("scrub-position").exists());
+    drop(runtime);
+    rig.stop();
+}

@@ -73,7 +73,8 @@ async fn all_disks_are_replaced_one_by_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flipped_bit_and_a_deleted_file_are_repaired_without_a_reader() {
-    let eager = "--set segd.limits.scrub_pause_ms=200 --set segd.limits.folder_check_ms=200";
+    let eager = "--set segd.limits.scrub_pause_ms=200 --set segd.limits.folder_check_ms=200 \
+                 --set segd.limits.scrub_bytes_per_s=2MiB";
     let cluster = Cluster::up(&format!("{SMALL} {eager}"));
     let (topic, records) = cluster.with_sealed(TopicConfig::default(), 3).await;
     let first_file = |node| {
