@@ -55,11 +55,12 @@ impl<T: Target> Archive<T> {
         Ok(())
     }
 
-    /// Reads all records through `target` without comparing them, and adds their size to `bytes`
-    /// as they arrive.
-    pub async fn read(&self, target: &T, bytes: &mut u64) -> Result<()> {
-        let mut consumer = target.consumer(&self.topic, 0, false).await?;
-        for _ in 0..self.records {
+    /// Reads one of `parts` equal parts, which count from 0, through `target`. Adds the size of the
+    /// records to `bytes` as they arrive, and does not compare them.
+    pub async fn read(&self, target: &T, part: u32, parts: u32, bytes: &mut u64) -> Result<()> {
+        let [from, end] = [part, part + 1].map(|n| self.records * u64::from(n) / u64::from(parts));
+        let mut consumer = target.consumer(&self.topic, from, false).await?;
+        for _ in from..end {
             consumer.next().await?.context("the archive ends early")?;
             *bytes += RECORD_BYTES;
         }

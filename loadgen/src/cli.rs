@@ -136,7 +136,7 @@ pub struct PairArgs {
     #[arg(long, value_name = "S", default_value_t = 10.0)]
     duration_s: f64,
     /// Records a second in each turn.
-    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
     pub rate: u64,
 }
 

@@ -4,6 +4,8 @@
 use super::topic_prefix;
 use crate::cli::{ClusterArgs, LoadArgs, PairArgs, TopicArgs};
 use crate::drive::topic::{LoadedTopic, OpenLoop};
+use crate::old_readers::{MIB, OldReaders, evict_segment_files};
+use crate::report::background;
 use crate::report::claim::JudgedClaim;
 use crate::report::contract::{Environment, RunReport};
 use crate::report::ratio::{Bound, PairedRatio};
@@ -11,21 +13,17 @@ use crate::{archive::Archive, bare, clock::RunClock, cluster::ClusterTarget};
 use crate::{measure::sample::Side, progress, target::Target};
 use anyhow::Result;
 use lab::Lab;
-use rustix::fs::{Advice, fadvise};
 use seam_wire::units::parse_bytes;
 use std::time::{Duration, Instant};
-use tokio::sync::oneshot;
 
 const SETTLE_US: u64 = 1_000_000;
 const SEGMENT_BYTES: u64 = 64 << 20;
-const MIB: f64 = (1 << 20) as f64;
 
 const AFTER_HELP: &str = "\
 The run measures three things in pairs, on a cluster from `seam dev up --router 1`:
   - what segd spends on a topic with --tails consumers, and on a topic with one;
   - how fast one consumer reads old records from the disk, and a bare QUIC stream from memory;
-  - the writers' p99 while another client reads old records as fast as it can, and without it.
-    The nodes slow that reader down (limits.old_read_bytes_per_s), so the run shows its rate too.
+  - the writers' latency and the rate of --readers readers of old records, together and alone.
 
 Examples:
   loadgen reads --json reads.json
@@ -45,6 +43,10 @@ pub struct ReadsArgs {
     /// The size of the old records.
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "512MiB")]
     old_bytes: u64,
+    /// The number of readers of old records beside the writers.
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=1000))]
+    readers: u32,
     #[command(flatten)]
     turns: PairArgs,
     #[command(flatten)]
@@ -128,7 +130,7 @@ async fn old_records(
     for _ in 0..args.turns.pairs {
         evict_segment_files(lab)?;
         let (began, mut bytes) = (Instant::now(), 0);
-        archive.read(target, &mut bytes).await?;
+        archive.read(target, 0, 1, &mut bytes).await?;
         let took = began.elapsed();
         let rate = |took: Duration| bytes as f64 / MIB / took.as_secs_f64();
         let bare = bare::quic_stream(lab, bytes).await?;
@@ -137,57 +139,52 @@ async fn old_records(
     Ok(ratio)
 }
 
-/// Drops the segment files from the page cache, where old records would not be.
-fn evict_segment_files(lab: &Lab) -> Result<()> {
-    for node in lab.select("segd")? {
-        for file in lab.segment_files(&node.name)? {
-            fadvise(std::fs::File::open(file.path)?, 0, None, Advice::DontNeed)?;
-        }
-    }
-    Ok(())
-}
-
-/// Returns the writers' p99 beside a reader, and what the reader gets meanwhile.
+/// Returns what writers and readers of old records cost each other.
 async fn writers(
     args: &ReadsArgs,
     lab: &Lab,
     archive: &Archive<ClusterTarget>,
     topic: &mut Topic,
-) -> Result<[PairedRatio; 2]> {
-    let figures = "MiB/s meanwhile, that reader : the writers";
+) -> Result<[PairedRatio; 5]> {
+    let figures = |of| format!("The writers' {of} in ms, beside readers of old records : alone");
+    let mut p50 = PairedRatio::new("reads_spare_p50", figures("p50"), background::P50);
+    let mut p99 = PairedRatio::new("reads_spare_p99", figures("p99"), background::P99);
+    let figures = "MiB/s of the readers, beside the writers : alone";
+    let mut floor = PairedRatio::new("reads_keep_half", figures, background::FLOOR);
+    let figures = "MiB/s meanwhile, the readers : the writers";
     let mut gain = PairedRatio::new("the_reader_catches_up", figures, Bound::AtLeast(2.0));
     let written = args.turns.rate as f64 * args.load.record_bytes as f64 / MIB;
-    let figures = "The writers' p99 in ms, beside a reader of old records : alone";
-    let mut ratio = PairedRatio::new("reads_spare_p99", figures, Bound::AtMost(1.5));
-    progress::announce("writers with and without a reader of old records", None);
-    let mut p99_ms = async || {
-        let block = topic.open_loop(args.turns.turn(&args.load, SETTLE_US));
-        block.await.latencies(Side::Append).summary().p99_us as f64 / 1e3
+    let readers = OldReaders {
+        lab: lab.clone(),
+        archive: archive.clone(),
+        producer: args.cluster.producer,
+        count: args.readers,
+    };
+    progress::announce("writers and readers of old records", None);
+    let turn = args.turns.turn(&args.load, SETTLE_US);
+    let mut latency_ms = async || {
+        let all = topic
+            .open_loop(turn)
+            .await
+            .latencies(Side::Append)
+            .summary();
+        (all.p50_us as f64 / 1e3, all.p99_us as f64 / 1e3)
     };
     for _ in 0..args.turns.pairs {
-        let alone = p99_ms().await;
-        let (stop, stopped) = oneshot::channel::<()>();
-        let (lab, archive, producer) = (lab.clone(), archive.clone(), args.cluster.producer);
-        // The reader has its own thread and connection, as another program would.
-        let reader = tokio::task::spawn_blocking(move || {
-            seam_service::runtime(1)?.block_on(async {
-                let client = seamlog::Client::connect(lab.client_config()?)?;
-                let target = ClusterTarget::new(client, producer);
-                let mut stopped = std::pin::pin!(stopped);
-                let (began, mut bytes) = (Instant::now(), 0);
-                loop {
-                    evict_segment_files(&lab)?;
-                    tokio::select! {
-                        read = archive.read(&target, &mut bytes) => read?,
-                        _ = &mut stopped => break,
-                    };
-                }
-                anyhow::Ok(bytes as f64 / MIB / began.elapsed().as_secs_f64())
-            })
-        });
-        ratio.pairs.push((p99_ms().await, alone));
-        drop(stop);
-        gain.pairs.push((reader.await??, written));
+        tokio::time::sleep(background::RECOVERY).await;
+        let idle = tokio::time::sleep(Duration::from_micros(turn.duration_us));
+        let ((), read_alone) = readers.during(idle).await?;
+        let alone = latency_ms().await;
+        let (beside, read) = readers.during(latency_ms()).await?;
+        p50.pairs.push((beside.0, alone.0));
+        p99.pairs.push((beside.1, alone.1));
+        floor.pairs.push((read, read_alone));
+        gain.pairs.push((read, written));
     }
-    Ok([ratio, gain])
+    let at_floor = PairedRatio {
+        name: "reads_bound_p99",
+        bound: background::P99_AT_FLOOR,
+        ..p99.clone()
+    };
+    Ok([p99, gain, floor, p50, at_floor])
 }

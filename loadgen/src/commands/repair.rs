@@ -1,19 +1,22 @@
 //! `loadgen repair`: measures how long a local cluster needs to refill a lost disk, and how much
-//! that slows its writers down. A block is a period of load at a fixed rate. A pair is one block
-//! without a repair and one during a repair.
+//! that slows its writers down. A block is a period of load at a fixed rate. A pair compares the
+//! writers and a repair together with each of them alone.
 
 use super::topic_prefix;
 use crate::cli::{ClusterArgs, LoadArgs, PairArgs, TopicArgs};
 use crate::drive::topic::LoadedTopic;
 use crate::measure::{latency::Summary, sample::Side};
+use crate::old_readers::OldReaders;
+use crate::report::background;
 use crate::report::claim::JudgedClaim;
 use crate::report::contract::{Environment, RunReport};
-use crate::report::repair::{RepairFigures, RepairPair};
+use crate::report::repair::{RepairFigures, RepairPair, TimedRepair};
 use crate::{archive::Archive, clock::RunClock, cluster::ClusterTarget, progress, target::Target};
 use anyhow::{Context, Result, ensure};
 use lab::Lab;
 use seam_wire::units::{bytes_rough, parse_bytes};
 use seamlog::{Admin, CheckAnswer, CheckFor, HealthState, NodeInfo};
+use std::cell::Cell;
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
@@ -26,14 +29,15 @@ const PATIENCE: Duration = Duration::from_secs(120);
 
 const AFTER_HELP: &str = "\
 The run writes old records until one node holds --disk-bytes, and times a plain copy of that node's
-files. It then DESTROYS the node's disk, and times the repair. Each pair runs the open loop of
-`loadgen bench` twice: without a repair, and during the repair of another such loss.
+files. It then DESTROYS the node's disk, and times the repair. Each pair runs three more turns:
+the open loop of `loadgen bench`, the repair of another such loss, and both together.
 
 It needs a cluster from `seam dev up`. With `--segd 3` it takes three times --disk-bytes of space.
 
 Examples:
   loadgen repair --json repair.json
-  loadgen repair --disk-bytes 10GiB --pairs 0";
+  loadgen repair --disk-bytes 10GiB --pairs 1
+  loadgen repair --readers 10";
 
 #[derive(clap::Args)]
 #[command(after_help = AFTER_HELP)]
@@ -41,8 +45,12 @@ pub struct RepairArgs {
     #[command(flatten)]
     pub cluster: ClusterArgs,
     /// How much the lost disk holds. Its repair must last longer than one block.
-    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "256MiB")]
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "2GiB")]
     disk_bytes: u64,
+    /// The number of readers of old records during both repairs of each pair.
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(value_parser = clap::value_parser!(u32).range(0..=1000))]
+    readers: u32,
     #[command(flatten)]
     turns: PairArgs,
     /// The size at which a segment rolls.
@@ -55,7 +63,7 @@ pub struct RepairArgs {
 }
 
 /// Runs the measurement on the cluster of `lab`. Creates two topics, and destroys the disk of the
-/// fullest node once, and again for each pair. Fails if metad forbids that. `machine` becomes the
+/// fullest node once, and twice for each pair. Fails if metad forbids that. `machine` becomes the
 /// report's environment.
 pub async fn run(
     target: &ClusterTarget,
@@ -83,7 +91,18 @@ pub async fn run(
             break fullest.name;
         }
     };
-    let victim = Victim { admin, lab, node };
+    let readers = OldReaders {
+        lab: lab.clone(),
+        archive: archive.clone(),
+        producer: args.cluster.producer,
+        count: args.readers,
+    };
+    let victim = Victim {
+        admin,
+        lab,
+        node,
+        readers,
+    };
     let mut figures = victim.time_repair().await?;
 
     let name = topic_prefix() + "-writers";
@@ -128,6 +147,7 @@ struct Victim {
     lab: Lab,
     /// The node's name.
     node: String,
+    readers: OldReaders,
 }
 
 impl Victim {
@@ -149,7 +169,7 @@ impl Victim {
         Ok(RepairFigures {
             node: self.node.clone(),
             lost_bytes: copies.held_bytes,
-            repair_bytes_per_s: copies.repair_bytes_per_s,
+            repair_bytes_per_s: self.info().await?.copies.repair_bytes_per_s,
             repair_us: started.elapsed().as_micros() as u64,
             plain_copy_us: plain_copy.as_micros() as u64,
             pairs: Vec::new(),
@@ -173,21 +193,50 @@ impl Victim {
         Ok(took)
     }
 
-    /// Runs `block` in the healthy cluster and during a repair, and waits until that has ended.
+    /// Runs a repair alone, `block` alone, and then `block` again and again during a repair. The
+    /// first of those blocks gives the latency.
     async fn measure_pair(
         &self,
         block: &mut impl AsyncFnMut() -> Result<Summary>,
     ) -> Result<RepairPair> {
+        tokio::time::sleep(background::RECOVERY).await;
+        self.replace_disk().await?;
+        let alone = self.follow_repair().await?;
         let without_repair = block().await?;
         self.replace_disk().await?;
-        let with_repair = block().await?;
-        let (filled_bytes, copies) = (self.filled_bytes()?, self.info().await?.copies);
-        self.await_healthy().await?;
+        let is_repaired = Cell::new(false);
+        let repair = async {
+            let timed = self.follow_repair().await;
+            is_repaired.set(true);
+            timed
+        };
+        let load = async {
+            let first = (block().await?, self.filled_bytes()?, self.info().await?);
+            while !is_repaired.get() {
+                block().await?;
+            }
+            anyhow::Ok(first)
+        };
+        let (under_load, (with_repair, filled_bytes, node)) = tokio::try_join!(repair, load)?;
         Ok(RepairPair {
             without_repair,
             with_repair,
             filled_bytes,
-            repair_lasted: copies.bytes_left > 0,
+            repair_lasted: node.copies.bytes_left > 0,
+            alone,
+            under_load,
+        })
+    }
+
+    /// Runs the readers until the cluster is healthy. The node must just have started.
+    async fn follow_repair(&self) -> Result<TimedRepair> {
+        let began = Instant::now();
+        let (healthy, read_mib_per_s) = self.readers.during(self.await_healthy()).await?;
+        healthy?;
+        Ok(TimedRepair {
+            took_us: began.elapsed().as_micros() as u64,
+            filled_bytes: self.filled_bytes()?,
+            read_mib_per_s,
         })
     }
 

@@ -1,5 +1,6 @@
 //! The result of a run: the JSON report, the claims judged on it, and the printed tables.
 
+pub mod background;
 pub mod claim;
 pub mod contract;
 pub mod crowd;

@@ -223,7 +223,7 @@ fn loadgen_repair_destroys_a_disk_and_finds_every_record_and_copy_again() {
     let cluster = Cluster::up(SMALL);
     let report = cluster.loadgen(
         "repair --disk-bytes 1MiB --segment-bytes 256KiB --pairs 1 --duration-s 0.5 --rate 50 \
-         --no-fail",
+         --readers 2 --no-fail",
     );
     for name in ["verified", "fully_replicated", "old_records_kept"] {
         let mut claims = array(&report["claims"]).iter();
@@ -232,6 +232,12 @@ fn loadgen_repair_destroys_a_disk_and_finds_every_record_and_copy_again() {
     }
     let repair = &report["repair"];
     assert!(number(&repair["lost_bytes"]) >= 1 << 20, "{repair}");
+    for turn in ["alone", "under_load"] {
+        assert!(
+            number(&repair["pairs"][0][turn]["filled_bytes"]) > 0,
+            "{repair}"
+        );
+    }
     for block in ["without_repair", "with_repair"] {
         assert!(number(&repair["pairs"][0][block]["count"]) > 0, "{repair}");
     }
