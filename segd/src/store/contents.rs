@@ -10,6 +10,8 @@ use std::io::{self, IoSlice};
 
 /// The least distance in the file between two regular entries of the index.
 const INDEX_BYTES: u64 = 32 << 10;
+/// The largest read that the index suggests. A thinned or damaged index has long gaps.
+const MAX_SPAN_BYTES: u64 = 2 << 20;
 /// Files are written out to the disk, and read in the background, in steps of this size. Larger
 /// steps would hold up the journal's syncs.
 pub const STEP_BYTES: u64 = 512 << 10;
@@ -73,6 +75,19 @@ impl Contents {
             .last()
             .map_or(0, |(_, position)| *position)
     }
+
+    /// Returns how many bytes to read at the byte `start`, so that the read ends at an entry of the
+    /// index: the last within `max_bytes` and at or below `until`, or else the next. Returns `None`
+    /// if there is no such entry within 2 MiB.
+    pub fn span_at(&self, start: u64, until: Option<Offset>, max_bytes: usize) -> Option<u64> {
+        let later = &self.index[self.index.partition_point(|(_, at)| *at <= start)..];
+        let limit = start + MAX_SPAN_BYTES.min(max_bytes as u64);
+        let fitting = later
+            .partition_point(|(base, at)| *at <= limit && until.is_none_or(|until| *base <= until));
+        let (_, end) = later.get(fitting.saturating_sub(1))?;
+        end.checked_sub(start)
+            .filter(|bytes| *bytes <= MAX_SPAN_BYTES)
+    }
 }
 
 /// Writes `envelopes` back to back from the byte `position` on, in one call. Starts the write-out
@@ -93,4 +108,19 @@ pub fn write_envelopes(
         file.start_write_out(steps);
     }
     Ok(())
+}
+
+#[test]
+fn a_read_ends_at_an_entry_of_the_index_unless_that_is_far() {
+    let positions = [100, 200, 300, 5000, 9 << 20];
+    let contents = Contents {
+        index: (0..).map(Offset).zip(positions).collect(),
+        ..Contents::default()
+    };
+    assert_eq!(contents.span_at(100, None, 250), Some(200));
+    assert_eq!(contents.span_at(100, Some(Offset(1)), 250), Some(100));
+    assert_eq!(contents.span_at(100, None, usize::MAX), Some(4900));
+    assert_eq!(contents.span_at(300, None, 250), Some(4700));
+    assert_eq!(contents.span_at(5000, None, 250), None);
+    assert_eq!(contents.span_at(9 << 20, None, 250), None);
 }

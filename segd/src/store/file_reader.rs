@@ -68,6 +68,8 @@ pub struct FileReader {
     end: u64,
     /// Below this byte position the reader reads no more than it needs.
     read_ahead_from: u64,
+    /// The size of the first read, if the caller knows a better one than `CHUNK_BYTES`.
+    first_read_bytes: Option<u64>,
 }
 
 impl FileReader {
@@ -80,7 +82,14 @@ impl FileReader {
             position,
             end,
             read_ahead_from: 0,
+            first_read_bytes: None,
         }
+    }
+
+    /// Sets the size of the first read. The reader returns the same envelopes with any size.
+    pub fn with_first_read(mut self, bytes: Option<u64>) -> Self {
+        self.first_read_bytes = bytes;
+        self
     }
 
     /// Makes the reader read only the envelopes that it returns.
@@ -185,11 +194,12 @@ impl FileReader {
     /// Reads until the buffer has `need` bytes or reaches the end. A bad sector behind these bytes
     /// does not fail the call.
     fn fill(&mut self, need: u64) -> io::Result<()> {
-        if self.position >= self.read_ahead_from && need < CHUNK_BYTES {
-            if self.extend_to(CHUNK_BYTES).is_ok() {
+        let chunk_bytes = self.first_read_bytes.take().unwrap_or(CHUNK_BYTES);
+        if self.position >= self.read_ahead_from && need < chunk_bytes {
+            if self.extend_to(chunk_bytes).is_ok() {
                 return Ok(());
             }
-            self.read_ahead_from = self.position + CHUNK_BYTES;
+            self.read_ahead_from = self.position + chunk_bytes;
         }
         self.extend_to(need)
     }

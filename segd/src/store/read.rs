@@ -85,7 +85,13 @@ impl SegmentLog {
     ) -> Result<Option<Batches>, ReadError> {
         let segment = self.id;
         let position = self.position_before(open, from)?;
-        let mut reader = FileReader::new(segment, Arc::clone(&open.file), position, open.data_end);
+        let span = self
+            .state
+            .lock()
+            .contents
+            .span_at(position, until, max_bytes);
+        let mut reader = FileReader::new(segment, Arc::clone(&open.file), position, open.data_end)
+            .with_first_read(span);
         let (mut found, mut batches, mut bytes) = (None::<(Offset, Offset)>, Vec::new(), 0);
         let mut last_seen = None;
         loop {
