@@ -16,6 +16,7 @@ use seam_wire::{Offset, RangeId, WireError};
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::sleep;
@@ -28,7 +29,7 @@ const WAITING_END_PAUSE: Duration = Duration::from_secs(1);
 
 impl Session {
     /// Opens a cursor at `from` without waiting for a node. It notifies `news` when it has more
-    /// records, has learnt the end, or has failed.
+    /// records, has learnt the end or a new log start, or has failed.
     ///
     /// # Errors
     /// Fails if the client may not read the topic or the range is unknown. [`Cursor::progress`]
@@ -37,7 +38,7 @@ impl Session {
         &self,
         name: RangeName,
         from: Offset,
-        news: Arc<Notify>,
+        news: Arc<News>,
     ) -> Result<Cursor, WireError> {
         let range = self.resolve(Action::Read, name.clone())?;
         let buffer = Buffer {
@@ -54,6 +55,11 @@ impl Session {
         });
         let task = tokio::spawn(shared.clone().run(self.clone(), name, from));
         Ok(Cursor {
+            next: from,
+            limit_bytes: 0,
+            idle: Mutex::default(),
+            end: shared.end.clone(),
+            news: shared.news.clone(),
             shared,
             _task: AbortOnDropHandle::new(task),
         })
@@ -70,8 +76,30 @@ impl Session {
     }
 }
 
+/// Tells a client's task that one of its cursors has changed.
+#[derive(Default)]
+pub struct News {
+    count: AtomicU64,
+    notify: Notify,
+}
+
+impl News {
+    /// Waits for a change since the last call. Cancel safe.
+    pub async fn notified(&self) {
+        self.notify.notified().await;
+    }
+}
+
 /// One client's place in one range. It counts against `limits.tails` until it is dropped.
+///
+/// It repeats a few fields of `shared`, so that an idle client's fetch touches little memory.
 pub struct Cursor {
+    next: Offset,
+    limit_bytes: usize,
+    /// The last progress if it had no records, and the count of `news` before it was read.
+    idle: Mutex<Option<(u64, Progress)>>,
+    end: Arc<KnownEnd>,
+    news: Arc<News>,
     shared: Arc<Shared>,
     _task: AbortOnDropHandle<()>,
 }
@@ -79,20 +107,33 @@ pub struct Cursor {
 impl Cursor {
     /// Returns the first offset that the client has not taken.
     pub fn offset(&self) -> Offset {
-        self.shared.buffer.lock().next
+        self.next
     }
 
     /// Lets the cursor read until it holds `bytes`. It always reads one message from its feed.
     pub fn read_ahead(&mut self, bytes: usize) {
-        let before = std::mem::replace(&mut self.shared.buffer.lock().limit_bytes, bytes);
-        if bytes > before {
+        if std::mem::replace(&mut self.limit_bytes, bytes) != bytes {
+            self.shared.buffer.lock().limit_bytes = bytes;
             self.shared.room.notify_one();
         }
     }
 
-    /// Returns what the cursor has now. Fails at once if the topic or the cursor's offset is
+    /// Returns what the cursor has now. Fails as soon as the topic or the cursor's offset is
     /// deleted. Any other error of its tail comes after the records that it has read.
     pub fn progress(&self) -> Result<Progress, WireError> {
+        let (count, mut idle) = (self.news.count.load(SeqCst), self.idle.lock());
+        if let Some((seen, progress)) = *idle
+            && seen == count
+            && progress.end >= Some(self.end.get())
+        {
+            return Ok(progress);
+        }
+        let progress = self.read_progress()?;
+        *idle = (progress.bytes == 0).then_some((count, progress));
+        Ok(progress)
+    }
+
+    fn read_progress(&self) -> Result<Progress, WireError> {
         let start = self.shared.log_start()?;
         let buffer = self.shared.buffer.lock();
         if let Some(error) = buffer.error.as_ref().filter(|_| buffer.bytes == 0) {
@@ -110,7 +151,9 @@ impl Cursor {
     /// Takes as many whole batches as fit into `max_bytes`, as runs of batches. With `at_least_one`
     /// it takes the first batch whatever its size. That batch may start below the cursor's offset.
     pub fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Vec<Bytes> {
-        let runs = self.shared.buffer.lock().take(max_bytes, at_least_one);
+        let mut buffer = self.shared.buffer.lock();
+        let runs = buffer.take(max_bytes, at_least_one);
+        self.next = buffer.next;
         if !runs.is_empty() {
             self.shared.room.notify_one();
         }
@@ -172,7 +215,7 @@ struct Shared {
     buffer: Mutex<Buffer>,
     /// Notified when the buffer may no longer be full.
     room: Notify,
-    news: Arc<Notify>,
+    news: Arc<News>,
 }
 
 impl Shared {
@@ -188,7 +231,8 @@ impl Shared {
 
     fn publish(&self, change: impl FnOnce(&mut Buffer)) {
         change(&mut self.buffer.lock());
-        self.news.notify_one();
+        self.news.count.fetch_add(1, SeqCst);
+        self.news.notify.notify_one();
     }
 
     fn is_full(&self) -> bool {
@@ -212,9 +256,12 @@ impl Shared {
     /// Waits until [`Self::log_start`] fails. A tail notices that only when its stream breaks.
     async fn until_deleted(&self) -> WireError {
         let mut changes = self.router.metadata.subscribe(self.range);
+        let mut known = None;
         loop {
-            if let Err(error) = self.log_start() {
-                return error;
+            match self.log_start() {
+                Ok(start) if known.replace(start) != Some(start) => self.publish(|_| {}),
+                Ok(_) => {}
+                Err(error) => return error,
             }
             let changed = changes.changed().await;
             changed.expect("the cache keeps a sender that has receivers");

@@ -23,7 +23,7 @@ pub use crate::range::{Answer, AnswerSink, SinkError};
 pub use access::{RangeName, Service};
 pub use admin::{ADMIN_CALLS_PER_ROUTER, AdminAnswer};
 pub use append::{Appender, WritableRange};
-pub use cursor::Cursor;
+pub use cursor::{Cursor, News};
 pub use groups::{GroupLog, GroupLogError};
 pub use read::Tail;
 pub use times::TimedOffset;

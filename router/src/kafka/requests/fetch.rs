@@ -1,7 +1,7 @@
 //! `Fetch`: the shell around a connection's [`Fetcher`]. It opens the cursors, and waits on them.
 
 use crate::kafka::budget::Part;
-use crate::service::{Cursor, RangeName, Session};
+use crate::service::{Cursor, News, RangeName, Session};
 use bytes::Bytes;
 use kafka_core::fetch::{self, Fetch, Fetcher, Progress, Topic};
 use kafka_protocol::ResponseError;
@@ -12,7 +12,7 @@ use seam_wire::{ErrorCode, Offset, WireError};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::Mutex;
 use tokio::time::{sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -30,7 +30,7 @@ pub struct Fetches {
     /// A fetch holds the lock until it is answered.
     fetcher: Arc<Mutex<Fetcher<KafkaCursor>>>,
     /// All cursors of the connection notify it.
-    news: Arc<Notify>,
+    news: Arc<News>,
     _closer: AbortOnDropHandle<()>,
 }
 
