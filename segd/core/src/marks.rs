@@ -14,6 +14,11 @@ use seam_wire::report::{Announcement, MarkBasis, RollCause};
 use seam_wire::topic::{Anticipation, TopicConfig};
 use seam_wire::{SegmentId, Tick, mix::SplitMix64};
 
+/// A node with many rolls does their unhurried steps together, on a *beat* with this period. The
+/// steps then share packets, syncs and metad's commits (ADR 65).
+pub const BEAT_US: u64 = 200_000;
+/// A segment that fills in less time than this rolls without beats.
+const UNHURRIED_AGE_US: u64 = 2_000_000;
 /// A roll is announced this many roll latencies before the hard cap is expected.
 const SAFETY: u64 = 3;
 /// The roll latency that is assumed until one has been measured.
@@ -206,6 +211,22 @@ impl Marks {
         fill.used >= self.soft_mark(fill)
     }
 
+    /// Returns whether the segment rolls in a crowd, and neither fills fast nor was asked to roll.
+    pub fn is_unhurried(&self, now: Tick) -> bool {
+        self.spread_us > 0 && self.requested.is_none() && now.since(self.opened) >= UNHURRIED_AGE_US
+    }
+
+    /// Returns whether an unhurried segment is a beat or one record before a soft mark of its fill.
+    pub fn nears_soft_mark(&self, now: Tick) -> bool {
+        self.is_unhurried(now) && (self.nears(&self.bytes) || self.nears(&self.records))
+    }
+
+    fn nears(&self, fill: &Fill) -> bool {
+        let record = fill.used / self.records.used.max(1);
+        let ahead = fill.rate.amount_in(BEAT_US).max(record);
+        fill.used.saturating_add(ahead) >= self.soft_mark(fill)
+    }
+
     /// The ceiling is [`CEILING_BYTES`], so appends go on however long metad is away (invariant
     /// R12). Without anticipation, it is the hard cap.
     fn is_at_ceiling(&self) -> bool {
@@ -289,7 +310,9 @@ impl Marks {
 
     /// Explains an announcement made now: its cause, and how the soft mark was computed.
     pub fn announcement(&self, now: Tick) -> Announcement {
-        let cause = self.cause(now, |fill| self.is_past_soft_mark(fill));
+        let cause = self.cause(now, |fill| {
+            self.is_past_soft_mark(fill) || self.is_unhurried(now) && self.nears(fill)
+        });
         // Age is a fill in milliseconds that grows by 1000 per second.
         let mut age = Fill::empty(self.max_age_us / 1000, now, 1000);
         age.used = now.since(self.opened) / 1000;

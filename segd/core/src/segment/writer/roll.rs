@@ -39,6 +39,8 @@ pub(crate) struct OutgoingRoll {
     pings_slowed: bool,
     /// The highest value of the view's `roll_requested` counter that was acted on.
     requests_seen: u32,
+    /// The beat at which the roll is announced, unless its soft mark comes first.
+    beat_at: Option<Tick>,
     /// When the first `SoftMark` report was made.
     first_announced_at: Option<Tick>,
     /// When the latest `SoftMark` report was made. Cleared when a candidate falls silent.
@@ -103,7 +105,7 @@ impl Writer {
             self.ping_candidates(cx);
         }
         if urgency == RollUrgency::NotDue {
-            return;
+            return self.announce_on_beat(cx);
         }
         if self.roll.handoff.best(true).is_none() {
             self.announce(cx);
@@ -121,6 +123,19 @@ impl Writer {
             self.roll.due_at.get_or_insert(now);
             let reason = view.roll_reason.or(self.marks.requested);
             self.marks.requested = reason.or(Some(RollReason::Operator));
+        }
+    }
+
+    /// Announces at the node's next beat if the soft mark is near. The mark itself waits for no
+    /// beat, so a successor is never prepared later for this.
+    fn announce_on_beat(&mut self, cx: &mut Context<'_>) {
+        if self.roll.is_announced() || !self.marks.nears_soft_mark(cx.now) {
+            return;
+        }
+        let next_beat = cx.now.after_us(cx.on_beat_us(0));
+        match self.roll.beat_at.get_or_insert(next_beat).since(cx.now) {
+            0 => self.announce(cx),
+            left_us => cx.timer_within(Timer::Roll, left_us),
         }
     }
 
@@ -216,6 +231,11 @@ impl Writer {
             usual_us
         };
         roll.pings_slowed = interval_us > usual_us;
+        // A beat may come a little early, or a timer that fires late would skip each second one.
+        let interval_us = match cx.roll_spread_us() {
+            0 => interval_us,
+            _ => cx.on_beat_us(interval_us - usual_us / 2),
+        };
         let nonce = cx.segment.0; // The node routes the `Pong` by this number.
         for (id, candidate) in roll.handoff.ready().collect::<Vec<_>>() {
             let unanswered = roll.unanswered_pings.entry(id).or_default();
@@ -326,11 +346,15 @@ impl Writer {
         }
         let switched_at = self.roll.switched_at.unwrap_or(cx.now);
         cx.span_as_old("roll.seal", Some(switched_at));
+        let mut record_after_us = cx.settings.record_delay_us;
+        if self.marks.is_unhurried(cx.now) {
+            record_after_us = cx.on_beat_us(record_after_us);
+        }
         let stats = RollStats {
             seal_us: cx.now.since(switched_at),
             begin_us: self.roll.begun_at.map_or(0, |at| at.since(switched_at)),
             ready_to_switch_us: self.roll.ready_at.map_or(0, |at| switched_at.since(at)),
-            record_after_us: cx.settings.record_delay_us,
+            record_after_us,
             ..self.roll.stats
         };
         let report = Report::Sealed {
@@ -340,6 +364,6 @@ impl Writer {
             next: decision.next,
             stats,
         };
-        cx.report_after(cx.settings.record_delay_us, report);
+        cx.report_after(record_after_us, report);
     }
 }

@@ -61,6 +61,6 @@ impl StartTimings {
             // The first commit replaces this report, so a node with many rolls waits longer for it.
             delay_us = cx.unhurried_us(delay_us).min(4 * delay_us);
         }
-        cx.report_after(delay_us, Report::GateOpened { segment, gate });
+        cx.report_after(cx.on_beat_us(delay_us), Report::GateOpened { segment, gate });
     }
 }
