@@ -7,6 +7,7 @@ mod accept;
 mod acks;
 #[cfg_attr(feature = "sim", expect(dead_code))]
 mod config;
+mod congestion;
 mod connect;
 #[cfg(not(feature = "sim"))]
 mod endpoint;
