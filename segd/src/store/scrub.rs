@@ -65,23 +65,23 @@ async fn read_copies(store: &Arc<Store>, limits: &SegdLimits, background: &Backg
         sleep(Duration::from_millis(limits.scrub_pause_ms.max(10)).min(period / 10)).await;
         // New copies wait for the next pass, or a busy node would never end this one. So two
         // passes and their pauses must fit into the period.
-        let (last, began) = (
-            store.segments.read().keys().next_back().copied(),
-            Instant::now(),
-        );
-        // A small file costs a whole step, or many idle ranges would keep the node busy.
-        let cost = |log: Arc<SegmentLog>| log.state.lock().file_bytes + STEP_BYTES;
-        let bytes: u64 = store.logs_from(SegmentId(0)).map(cost).sum();
+        let planned = store.logs_from(SegmentId(0));
+        let planned = Vec::from_iter(planned.map(|log| (log.id, cost(&log))));
+        let (last, began) = (planned.last().map(|(id, _)| *id), Instant::now());
+        let bytes: u64 = planned.iter().map(|(_, cost)| cost).sum();
         let rate = bytes.saturating_mul(2500).div_ceil(limits.scrub_period_ms);
         let rate = rate.max(limits.scrub_bytes_per_s).max(1);
-        let (mut due, latest) = (Duration::ZERO, period * 2 / 5);
-        let logs = store.logs_from(std::mem::take(&mut first));
-        for log in logs.take_while(move |log| Some(log.id) <= last) {
-            let is_last = Some(log.id) == last;
-            let next = SegmentId(if is_last { 0 } else { log.id.0 + 1 });
-            // An open replica may have grown far beyond its part of the pass.
-            due = latest.min(due + Duration::from_millis(cost(Arc::clone(&log)) * 1000 / rate));
-            let check = CopyCheck::new(log).run(rate.max(MIN_FILE_BYTES_PER_S), background);
+        let (mut due, first) = (Duration::ZERO, std::mem::take(&mut first));
+        for (id, planned_cost) in planned {
+            let Some(log) = store.log(id).filter(|_| id >= first) else {
+                continue;
+            };
+            let next = SegmentId(if Some(id) == last { 0 } else { id.0 + 1 });
+            let part = Duration::from_millis(planned_cost * 1000 / rate);
+            due += part;
+            let left = due.saturating_sub(began.elapsed());
+            let rate = file_rate(cost(&log), part, left);
+            let check = CopyCheck::new(log).run(rate, background);
             if let Err(error) = check.await {
                 tracing::warn!(%error, "cannot check a copy; the next pass tries again");
             }
@@ -94,10 +94,22 @@ async fn read_copies(store: &Arc<Store>, limits: &SegdLimits, background: &Backg
                 sleep(wait).await;
             }
         }
-        if began.elapsed() > period {
+        if began.elapsed() > period / 2 {
             tracing::warn!(took = ?began.elapsed(), "the disk is too slow for scrub_period_ms");
         }
     }
+}
+
+/// Returns a file's size plus one step. Without that, many idle ranges would keep the node busy.
+fn cost(log: &SegmentLog) -> u64 {
+    log.state.lock().file_bytes + STEP_BYTES
+}
+
+/// Returns the rate that reads `bytes` in the time that is `left` of the file's `part` of the pass.
+/// The file may have grown since the pass began. A late pass catches up at twice the rate.
+fn file_rate(bytes: u64, part: Duration, left: Duration) -> u64 {
+    let time_ms = left.max(part / 2).as_millis().max(1) as u64;
+    MIN_FILE_BYTES_PER_S.max(bytes * 1000 / time_ms)
 }
 
 async fn store_position(store: &Store, next: SegmentId) {
@@ -203,4 +215,12 @@ impl SegmentLog {
         self.state.lock().checked_stamp = Some(stamp);
         Ok(())
     }
+}
+
+#[test]
+fn a_file_that_has_grown_keeps_its_part_and_a_late_pass_catches_up() {
+    let part = Duration::from_secs(64);
+    assert_eq!(file_rate(STEP_BYTES, part, part), MIN_FILE_BYTES_PER_S);
+    assert_eq!(file_rate(1 << 30, part, part), 16 << 20);
+    assert_eq!(file_rate(1 << 30, part, Duration::ZERO), 32 << 20);
 }

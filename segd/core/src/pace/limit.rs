@@ -119,8 +119,13 @@ impl Limit {
         current.max(last).max(MIN_BYTES_PER_S)
     }
 
-    /// Ends the window and the cycle if they are due.
-    pub fn advance(&mut self, now: Tick) {
+    /// Returns the rate at which readers gain on the writers.
+    pub fn catch_up_bytes_per_s(&self) -> u64 {
+        2 * self.appended_bytes_per_s
+    }
+
+    /// Ends the window and the cycle if they are due. The oldest append has waited `waiting_us`.
+    pub fn advance(&mut self, now: Tick, waiting_us: u64) {
         let length_us = now.since(self.window.began);
         if length_us < WINDOW_US {
             return;
@@ -133,7 +138,8 @@ impl Limit {
         let rate = per_s(ended.background_bytes);
 
         self.appended_bytes_per_s = per_s(ended.appended_bytes);
-        self.percent = self.next_percent(wait_us);
+        let stall_us = (waiting_us >= WINDOW_US).then_some(waiting_us);
+        self.percent = self.next_percent(wait_us.or(stall_us), length_us);
         self.phase = match self.phase {
             Phase::Probe if is_busy && self.shows_peak(rate) => Phase::Rest {
                 until: now.after_us(REST_US),
@@ -154,14 +160,15 @@ impl Limit {
     }
 
     /// Returns the share after a window with this mean wait; `None` stands for too few appends.
-    fn next_percent(&self, wait_us: Option<u64>) -> u64 {
+    fn next_percent(&self, wait_us: Option<u64>, length_us: u64) -> u64 {
         let calm_us = self.cycles.iter().filter_map(|it| it.calm_wait_us).min();
         let target = match wait_us.zip(calm_us).map(|(wait, calm)| wait * 100 / calm) {
             Some(percent) if percent > SUFFERING_PERCENT => LEAST_PERCENT,
             Some(percent) if percent > SLOW_PERCENT => FLOOR_PERCENT,
             Some(_) | None => 100,
         };
-        target.clamp(self.percent * 3 / 4, self.percent + RISE_PERCENT)
+        let rise = RISE_PERCENT * (length_us / WINDOW_US);
+        target.clamp(self.percent * 3 / 4, self.percent + rise)
     }
 
     /// Returns whether unlimited work at `rate` has stopped growing, and has come near its share
@@ -171,9 +178,8 @@ impl Limit {
             && rate.min(self.background_bytes_per_s) >= self.share() * 3 / 4
     }
 
-    /// Returns the share in bytes a second. It is at least twice the appends, so readers catch up.
+    /// Returns the share in bytes a second.
     fn share(&self) -> u64 {
-        let least = MIN_BYTES_PER_S.max(2 * self.appended_bytes_per_s);
-        least.max(self.peak_bytes_per_s() * self.percent / 100)
+        MIN_BYTES_PER_S.max(self.peak_bytes_per_s() * self.percent / 100)
     }
 }

@@ -55,7 +55,7 @@ impl Pace {
 
     /// Ends the wait of all appends up to and including `through`.
     pub fn on_persisted(&mut self, now: Tick, through: Token) {
-        self.limit.advance(now);
+        self.advance(now);
         while let Some(&(token, began, bytes)) = self.appends.front()
             && token <= through
         {
@@ -73,20 +73,30 @@ impl Pace {
             Lane::Copies => (&mut self.copies, &self.reads, None),
         };
         let lanes = 1 + u64::from(other.ends_at > now);
-        let for_limit = limit.map_or(0, |rate| own.add(now, bytes, rate / lanes));
+        let least = match lane {
+            Lane::Reads => self.limit.catch_up_bytes_per_s(),
+            Lane::Copies => 0,
+        };
+        let for_limit = limit.map_or(0, |rate| own.add(now, bytes, least.max(rate / lanes)));
         let for_ceiling = ceiling.map_or(0, |(rate, schedule)| schedule.add(now, bytes, *rate));
         for_limit.max(for_ceiling).max(self.limit.rest_us(now))
     }
 
     /// Returns the limit for both lanes together, or `None` while the appends need none.
     pub fn limit_bytes_per_s(&mut self, now: Tick) -> Option<u64> {
-        self.limit.advance(now);
+        self.advance(now);
         self.limit.bytes_per_s()
     }
 
     /// Returns the highest rate of the last 15 to 30 seconds, but at least 8 MiB/s.
     pub fn peak_bytes_per_s(&self) -> u64 {
         self.limit.peak_bytes_per_s()
+    }
+
+    fn advance(&mut self, now: Tick) {
+        let oldest = self.appends.front();
+        let waiting_us = oldest.map_or(0, |(_, began, _)| now.since(*began));
+        self.limit.advance(now, waiting_us);
     }
 }
 

@@ -192,3 +192,32 @@ fn no_reader_of_a_crowd_pauses_until_its_router_leaves() {
     let pauses = (0..10_000).map(|_| pace.pause_us(Tick(0), Lane::Reads, 128 << 10));
     assert_eq!(pauses.max(), Some(MAX_PAUSE_US));
 }
+
+#[test]
+fn a_repair_yields_to_heavy_writers_that_suffer() {
+    let mut disk = Disk::with_a_reader(5_000);
+    disk.tasks = vec![(Tick(0), Lane::Copies)];
+    disk.append_bytes = disk.bytes_per_s / 1_000;
+    disk.run_appends(1);
+    assert_within(disk.run(25).copies, 10..16);
+}
+
+#[test]
+fn a_sync_that_hangs_lowers_the_limit() {
+    let mut disk = Disk::with_a_reader(40);
+    disk.run(5);
+    let now = Tick(disk.now_ms * 1_000);
+    disk.pace.on_append(now, Token(u64::MAX), 1024);
+    disk.append_bytes = 0;
+    disk.run(1);
+    assert_within(disk.run(2).reads, 9..13);
+}
+
+#[test]
+fn an_idle_time_lifts_the_limit() {
+    let mut disk = Disk::with_a_reader(40);
+    disk.run(5);
+    disk.append_bytes = 0;
+    disk.run_appends(3);
+    assert_eq!(disk.run(1).reads, 100);
+}
