@@ -17,6 +17,8 @@ use seam_wire::{SegmentId, Tick, mix::SplitMix64};
 /// A node with many rolls does their unhurried steps together, on a *beat* with this period. The
 /// steps then share packets, syncs and metad's commits (ADR 65).
 pub const BEAT_US: u64 = 200_000;
+/// Announcements and timings use each third beat, because no failover waits for them.
+pub const SLOW_BEAT_US: u64 = 3 * BEAT_US;
 /// A segment that fills in less time than this rolls without beats.
 const UNHURRIED_AGE_US: u64 = 2_000_000;
 /// A roll is announced this many roll latencies before the hard cap is expected.
@@ -223,7 +225,7 @@ impl Marks {
 
     fn nears(&self, fill: &Fill) -> bool {
         let record = fill.used / self.records.used.max(1);
-        let ahead = fill.rate.amount_in(BEAT_US).max(record);
+        let ahead = fill.rate.amount_in(SLOW_BEAT_US).max(record);
         fill.used.saturating_add(ahead) >= self.soft_mark(fill)
     }
 

@@ -183,7 +183,7 @@ impl Default for SegdLimits {
             threads: 0,
             memory_bytes: 2 << 30,
             cache_idle_ms: 10_000,
-            roll_spacing_ms: 25,
+            roll_spacing_ms: 100,
             cache_bytes: 8 << 20,
             tail_chunk_bytes: 256 << 10,
             old_read_bytes_per_s: 0,

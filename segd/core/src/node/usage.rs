@@ -6,7 +6,6 @@
 //! Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998).
 
 use super::context::Context;
-use crate::marks::BEAT_US;
 
 /// Up to this many filling segments or pending rolls need neither spreading nor slower retries.
 const FEW: usize = 32;
@@ -78,11 +77,11 @@ impl Context<'_> {
 
     /// Returns the time until the node's next beat after `delay_us`. Only a node that spreads its
     /// rolls has beats; any other returns `delay_us`.
-    pub fn on_beat_us(&self, delay_us: u64) -> u64 {
+    pub fn on_beat_us(&self, period_us: u64, delay_us: u64) -> u64 {
         if self.roll_spread_us() == 0 {
             return delay_us;
         }
-        (self.now.0 + delay_us).next_multiple_of(BEAT_US) - self.now.0
+        (self.now.0 + delay_us).next_multiple_of(period_us) - self.now.0
     }
 
     /// Returns [`shared_interval_us`] for a repetition in a roll that no append waits for.

@@ -88,18 +88,17 @@ fn a_crowd_announces_on_a_beat_before_its_soft_marks() {
     };
     let mut rig = heads(80, 20, settings);
     let is_announcement = |it: &Report| matches!(it, Report::SoftMark { .. });
-    rig.wait(1);
+    rig.now = rig.now.after_us(1);
     for seq in 0..20 {
         for id in 1..=80 {
             let effects = rig.append_on(StreamId(id), seq, 10);
             assert!(!effects.reports().iter().any(is_announcement), "{seq}");
         }
-        let mut on_the_beat = rig.wait(200_000).reports();
+        let mut on_the_beat = rig.wait_seconds(1).reports();
         on_the_beat.retain(is_announcement);
         if !on_the_beat.is_empty() {
             return assert_eq!((seq, on_the_beat.len()), (16, 80));
         }
-        rig.wait(800_000);
     }
     panic!("no segment has announced its roll");
 }

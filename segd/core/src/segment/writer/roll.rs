@@ -8,7 +8,7 @@
 use super::Writer;
 use crate::handoff::Handoff;
 use crate::io::{Counter, Effect};
-use crate::marks::RollUrgency;
+use crate::marks::{BEAT_US, RollUrgency, SLOW_BEAT_US};
 use crate::node::context::Context;
 use crate::node::reports::ReportKind;
 use crate::node::timers::Timer;
@@ -132,7 +132,7 @@ impl Writer {
         if self.roll.is_announced() || !self.marks.nears_soft_mark(cx.now) {
             return;
         }
-        let next_beat = cx.now.after_us(cx.on_beat_us(0));
+        let next_beat = cx.now.after_us(cx.on_beat_us(SLOW_BEAT_US, 0));
         match self.roll.beat_at.get_or_insert(next_beat).since(cx.now) {
             0 => self.announce(cx),
             left_us => cx.timer_within(Timer::Roll, left_us),
@@ -234,7 +234,7 @@ impl Writer {
         // A beat may come a little early, or a timer that fires late would skip each second one.
         let interval_us = match cx.roll_spread_us() {
             0 => interval_us,
-            _ => cx.on_beat_us(interval_us - usual_us / 2),
+            _ => cx.on_beat_us(BEAT_US, interval_us - usual_us / 2),
         };
         let nonce = cx.segment.0; // The node routes the `Pong` by this number.
         for (id, candidate) in roll.handoff.ready().collect::<Vec<_>>() {
@@ -348,7 +348,7 @@ impl Writer {
         cx.span_as_old("roll.seal", Some(switched_at));
         let mut record_after_us = cx.settings.record_delay_us;
         if self.marks.is_unhurried(cx.now) {
-            record_after_us = cx.on_beat_us(record_after_us);
+            record_after_us = cx.on_beat_us(BEAT_US, record_after_us);
         }
         let stats = RollStats {
             seal_us: cx.now.since(switched_at),

@@ -1,6 +1,7 @@
 //! Measures the new segment's side of a roll, for traces and for `seam roll explain`.
 
 use crate::io::Counter;
+use crate::marks::SLOW_BEAT_US;
 use crate::node::context::Context;
 use crate::node::timers::Timer;
 use seam_wire::Tick;
@@ -61,6 +62,7 @@ impl StartTimings {
             // The first commit replaces this report, so a node with many rolls waits longer for it.
             delay_us = cx.unhurried_us(delay_us).min(4 * delay_us);
         }
-        cx.report_after(cx.on_beat_us(delay_us), Report::GateOpened { segment, gate });
+        let delay_us = cx.on_beat_us(SLOW_BEAT_US, delay_us);
+        cx.report_after(delay_us, Report::GateOpened { segment, gate });
     }
 }
