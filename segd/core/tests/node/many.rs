@@ -1,7 +1,6 @@
 //! A node that writes many segments, and a metad that is slow to prepare their successors.
 
 use crate::rig::*;
-use std::collections::BTreeSet;
 
 /// Starts the primary of the segments `1..=count`, which each roll at `records`.
 fn heads(count: u64, records: u64, settings: NodeSettings) -> Rig {
@@ -24,11 +23,21 @@ fn prepare(rig: &mut Rig, id: u64) {
     rig.receive(4, SegmentId(1000 + id), Peer::Pong { nonce: id });
 }
 
-/// Lets a second pass in which all pings are answered. Returns their number.
-fn answer_pings_for_a_second(rig: &mut Rig) -> usize {
+fn prepare_announced(rig: &mut Rig, effects: &Effects) {
+    for report in effects.reports() {
+        if let Report::SoftMark { segment, .. } = report {
+            prepare(rig, segment.0);
+        }
+    }
+}
+
+/// Lets a second pass in which all announcements and pings are answered. Counts the pings.
+fn answer_for_a_second(rig: &mut Rig) -> usize {
     let mut pings = 0;
     for _ in 0..10 {
-        for msg in rig.tick().sent_to(4) {
+        let effects = rig.tick();
+        prepare_announced(rig, &effects);
+        for msg in effects.sent_to(4) {
             if let Peer::Ping { nonce } = msg {
                 pings += 1;
                 rig.receive(4, SegmentId(1000 + nonce), Peer::Pong { nonce });
@@ -58,20 +67,14 @@ fn segments_that_fill_together_roll_at_different_times_before_their_hard_cap() {
         reports_at_once: usize::MAX,
         ..NodeSettings::default()
     };
-    let (mut rig, mut prepared) = (heads(80, 20, settings), BTreeSet::new());
+    let mut rig = heads(80, 20, settings);
     let (mut open, mut switches) = (Vec::from_iter(1..=80), Vec::new());
     for seq in 0..20 {
         for &id in &open {
             let effects = rig.append_on(StreamId(id), seq, 10);
-            let asks = effects
-                .reports()
-                .iter()
-                .any(|it| matches!(it, Report::SoftMark { .. }));
-            if asks && prepared.insert(id) {
-                prepare(&mut rig, id);
-            }
+            prepare_announced(&mut rig, &effects);
         }
-        answer_pings_for_a_second(&mut rig);
+        answer_for_a_second(&mut rig);
         let switched = open.extract_if(.., |id| rig.primary(SegmentId(*id)).seal().is_some());
         switches.push(switched.count());
     }
@@ -88,7 +91,7 @@ fn a_crowd_announces_on_a_beat_before_its_soft_marks() {
     };
     let mut rig = heads(80, 20, settings);
     let is_announcement = |it: &Report| matches!(it, Report::SoftMark { .. });
-    rig.now = rig.now.after_us(1);
+    rig.tick();
     for seq in 0..20 {
         for id in 1..=80 {
             let effects = rig.append_on(StreamId(id), seq, 10);
@@ -114,8 +117,8 @@ fn idle_segments_past_their_soft_mark_ping_no_more_than_a_few_would() {
         rig.append_on(StreamId(id), 0, SEGMENT_BYTES - 1000);
         prepare(&mut rig, id);
     }
-    answer_pings_for_a_second(&mut rig);
-    let pings: usize = (0..4).map(|_| answer_pings_for_a_second(&mut rig)).sum();
+    answer_for_a_second(&mut rig);
+    let pings: usize = (0..4).map(|_| answer_for_a_second(&mut rig)).sum();
     assert!(pings <= 4 * 5 * 32, "{pings}");
     assert_eq!(rig.append(1, 10).sent_to(4), [Peer::Ping { nonce: 1 }]);
 }
