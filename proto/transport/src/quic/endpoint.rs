@@ -1,10 +1,11 @@
 //! Creates QUIC endpoints. An endpoint is one UDP socket that dials, and may also accept.
 
 use super::config::{QuicConfig, QuicConfigError};
+use super::gso::JoiningSocket;
 use crate::net;
 use crate::tls::TlsMaterial;
 use quinn::crypto::rustls::{NoInitialCipherSuite, QuicClientConfig, QuicServerConfig};
-use quinn::{ClientConfig, Endpoint, ServerConfig, TokioRuntime};
+use quinn::{ClientConfig, Endpoint, ServerConfig};
 use quinn_proto::HashedConnectionIdGenerator;
 use ring::hmac;
 use std::io;
@@ -69,7 +70,8 @@ fn bind(
     }
     let unbound = |source| EndpointError::Bind { addr, source };
     let socket = net::udp(addr, config.socket_buffer_bytes).map_err(unbound)?;
-    let made = Endpoint::new_with_abstract_socket(settings, server, socket, Arc::new(TokioRuntime));
+    let socket = Arc::new(JoiningSocket(socket));
+    let made = Endpoint::new_with_abstract_socket(settings, server, socket.clone(), socket);
     let mut endpoint = made.map_err(unbound)?;
     endpoint.set_default_client_config(client);
     Ok(endpoint)

@@ -12,6 +12,8 @@ mod connect;
 #[cfg(not(feature = "sim"))]
 mod endpoint;
 mod greeting;
+#[cfg(not(feature = "sim"))]
+mod gso;
 mod incoming;
 mod silence;
 
