@@ -18,8 +18,8 @@ kafka         100           Kafka's clients, their tests and tools    Python, Go
 fuzz           25        5  the parsers of Kafka clients' bytes       g++**
 costs           2           instructions and allocations per append   valgrind**
 rolls          20           300 rolls against placebo windows         a quiet machine
-compare         ?           that the comparison with Kafka runs       Python, Java**, Maven**
-network         ?           speed and rolls with delays and loss      root, Python, a quiet machine
+compare         4           that the comparison with Kafka runs       Python, Java**, Maven**
+network        15           speed and rolls with delays and loss      root, Python, a quiet machine
 
 The minutes are rough, and for 2 cores: `default` in a fresh clone, and the others after it.
 * The suite installs this.  ** The suite installs this only if you are root.

@@ -43,6 +43,8 @@ def number(value):
 
 
 def spread(values):
+    if len(values) == 1:
+        return number(values[0])
     return f"{number(median(values))} ({number(min(values))} to {number(max(values))})"
 
 

@@ -45,7 +45,7 @@ pub struct RepairArgs {
     #[command(flatten)]
     pub cluster: ClusterArgs,
     /// How much the lost disk holds. Its repair must last longer than one block.
-    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "2GiB")]
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, default_value = "4GiB")]
     disk_bytes: u64,
     /// The number of readers of old records during both repairs of each pair.
     #[arg(long, value_name = "N", default_value_t = 0)]

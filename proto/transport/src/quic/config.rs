@@ -24,7 +24,7 @@ pub(super) const FIRST_STREAMS: u32 = 4096;
 #[serde(default, deny_unknown_fields)]
 pub struct QuicConfig {
     /// The largest UDP payload that path discovery tries, from 1200 to 6500 bytes. 1452 suits
-    /// Ethernet. 6500 is more than twice as fast over loopback and with jumbo frames.
+    /// Ethernet. 6500 is up to twice as fast over loopback and with jumbo frames.
     pub max_mtu: u16,
     /// Whether to use UDP segmentation offload. Switching it off costs more than half of the
     /// throughput, so do that only for network cards that get it wrong.
