@@ -103,14 +103,16 @@ impl Process {
                     self.paused_ranges.remove(&range);
                 }
                 Effect::Answer { ticket, result } => {
-                    let mut claims = self.commits[ticket as usize].take().expect("one answer");
+                    let claims = self.commits[ticket as usize].take().expect("one answer");
                     match result {
                         Ok(()) => self.answers.push((claims, Vec::new())),
                         Err(CommitError::Fenced { ranges }) => self.answers.push((claims, ranges)),
                         // The outcome is unknown, so the next commit repeats these claims.
                         Err(_) => {
-                            claims.append(&mut self.uncommitted);
-                            self.uncommitted = claims;
+                            for (range, claim) in claims {
+                                let newest = self.uncommitted.entry(range).or_insert(claim);
+                                *newest = claim.max(*newest);
+                            }
                         }
                     }
                 }

@@ -277,6 +277,12 @@ proptest! {
     }
 }
 
+/// Regression: the simulated application repeated the older of two commits that had timed out.
+#[test]
+fn two_commits_that_time_out_leave_the_newer_offset() {
+    run(681_534_783_957_645_516);
+}
+
 #[test]
 fn the_simulation_reaches_repeats_evictions_fences_and_trims() {
     let worlds: Vec<World> = (0..20).map(run).collect();
