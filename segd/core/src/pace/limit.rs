@@ -4,7 +4,7 @@
 //! wait of appends without it. The limit is a share of the peak. The share falls while
 //! appends wait longer than the calm wait allows, and rises otherwise.
 
-use super::MAX_PAUSE_US;
+use super::{Lane, MAX_PAUSE_US};
 use seam_wire::Tick;
 
 /// The node judges the appends, and sets the limit, after each window of at least this length.
@@ -18,8 +18,9 @@ const REST_US: u64 = MAX_PAUSE_US;
 const SLOW_PERCENT: u64 = 150;
 /// Slow appends lower the share to this percentage. It exceeds half: appends lower the peak.
 const FLOOR_PERCENT: u64 = 60;
-/// Appends suffer if their mean wait exceeds this percentage of the calm wait.
-const SUFFERING_PERCENT: u64 = 800;
+/// Appends suffer if their mean wait exceeds this percentage of the calm wait. An ack rises by
+/// much less, because the wait is only a part of it, and the calm wait is that of the best window.
+const SUFFERING_PERCENT: u64 = 2_000;
 /// Appends that suffer lower the share to this percentage.
 const LEAST_PERCENT: u64 = 12;
 /// The share rises by this much in each window that does not lower it.
@@ -42,12 +43,13 @@ struct Window {
     waited_us: u64,
 }
 
-/// The best windows of one cycle.
+/// The best windows of one cycle, and its work on copies.
 #[derive(Clone, Copy, Debug, Default)]
 struct Cycle {
     began: Tick,
     peak_bytes_per_s: u64,
     calm_wait_us: Option<u64>,
+    copied_bytes: u64,
 }
 
 /// The parts of a cycle, in their order.
@@ -93,8 +95,11 @@ impl Limit {
         self.window.waited_us += waited_us;
     }
 
-    pub fn count_background(&mut self, bytes: u64) {
+    pub fn count_background(&mut self, lane: Lane, bytes: u64) {
         self.window.background_bytes += bytes;
+        if lane == Lane::Copies {
+            self.cycles[0].copied_bytes += bytes;
+        }
     }
 
     /// Returns the limit for all background work together, or `None` while there is none.
@@ -155,6 +160,11 @@ impl Limit {
         if now.since(current.began) >= CYCLE_US {
             *last = std::mem::take(current);
             current.began = now;
+            // The other node of a fill has a limit too. If each took that for its new peak, the
+            // two would slow each other down in every cycle.
+            if last.copied_bytes > MIN_BYTES_PER_S * CYCLE_US / 1_000_000 {
+                current.peak_bytes_per_s = last.peak_bytes_per_s;
+            }
             self.phase = Phase::Probe;
         }
     }

@@ -67,7 +67,7 @@ impl Pace {
     /// Counts `bytes` of work, and returns how long its task must pause: [`MAX_PAUSE_US`] at most.
     pub fn pause_us(&mut self, now: Tick, lane: Lane, bytes: u64) -> u64 {
         let limit = self.limit_bytes_per_s(now);
-        self.limit.count_background(bytes);
+        self.limit.count_background(lane, bytes);
         let (own, other, ceiling) = match lane {
             Lane::Reads => (&mut self.reads, &self.copies, self.read_ceiling.as_mut()),
             Lane::Copies => (&mut self.copies, &self.reads, None),

@@ -120,13 +120,13 @@ fn a_new_reader_has_its_half_at_once_and_the_whole_disk_after_the_appends() {
 
 #[test]
 fn work_gives_up_its_half_while_appends_suffer_but_never_stops() {
-    let [bad, hopeless] = [300, 5_000].map(|harm_percent| {
+    let [bad, hopeless] = [800, 5_000].map(|harm_percent| {
         let mut disk = Disk::with_a_reader(harm_percent);
         // By then the node knows the calm wait only from the rests.
         disk.run(41);
         disk.run(30)
     });
-    assert_within(bad.wait, 600..900);
+    assert_within(bad.wait, 1_500..2_250);
     assert_within(hopeless.reads, 10..15);
 }
 
@@ -220,4 +220,15 @@ fn an_idle_time_lifts_the_limit() {
     disk.append_bytes = 0;
     disk.run_appends(3);
     assert_eq!(disk.run(1).reads, 100);
+}
+
+/// Regression: a long repair kept only a quarter of its rate.
+#[test]
+fn a_repair_does_not_take_the_limit_of_its_source_for_the_peak() {
+    let mut disk = Disk::with_a_reader(40);
+    disk.tasks = vec![(Tick(0), Lane::Copies)];
+    disk.run(5);
+    disk.bytes_per_s = disk.bytes_per_s * 6 / 10;
+    disk.run(45);
+    assert_within(disk.run(30).copies, 80..88);
 }
