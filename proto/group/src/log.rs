@@ -6,7 +6,7 @@ use seam_wire::topic::{AlterTopic, TopicConfig, validate_name};
 use std::ops::Range;
 
 /// The log of a group with a [plain name](is_plain_name) has this prefix before that name.
-pub const TOPIC_PREFIX: &str = "seam.group.";
+pub const TOPIC_PREFIX: &str = seam_wire::topic::GROUP_PREFIX;
 /// The log of any other group has this prefix before a hash of the name.
 const HASHED_PREFIX: &str = "seam.kgroup.";
 /// The longest plain name. Another value would give existing groups another log.

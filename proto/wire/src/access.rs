@@ -1,6 +1,6 @@
-//! Decides who may do what. Routers, metad and segd all ask [`permit`] (ADR 42).
+//! Decides what each role may do. Routers, metad and segd all ask [`permit`] (ADR 42).
 //!
-//! The role in a certificate decides, so every client may use and administer every topic and node.
+//! What a client may do to topics, groups and the cluster is up to the [policy](crate::policy).
 //! This module verifies no certificate: `seam-transport` does that, and builds the [`Principal`].
 
 use crate::{ErrorCode, WireError};
@@ -8,6 +8,13 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
 use thiserror::Error;
+
+/// The start of every principal in a rule.
+pub const USER_PREFIX: &str = "User:";
+/// The start of a certificate's principal. Its common name follows.
+pub const CERTIFICATE_PREFIX: &str = "User:CN=";
+/// The name of a Kafka client that has not logged in.
+pub const ANONYMOUS: &str = "ANONYMOUS";
 
 /// The kind of a process. It determines which requests the process may make.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -44,7 +51,7 @@ impl fmt::Display for Role {
     }
 }
 
-/// The sender of a request: the holder of a verified certificate. Cheap to clone.
+/// The sender of a request: the holder of a verified certificate or password. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Principal {
     /// The one of `names` that stands for the holder in messages: the shortest that begins with the
@@ -54,6 +61,8 @@ pub struct Principal {
     /// order does not depend on the certificate's.
     pub names: Arc<[Arc<str>]>,
     pub role: Role,
+    /// Its name in rules, quotas and the audit: `User:CN=billing`, or `User:billing`.
+    pub user: Arc<str>,
 }
 
 impl fmt::Display for Principal {
@@ -63,14 +72,45 @@ impl fmt::Display for Principal {
 }
 
 impl Principal {
-    /// Returns a client with one name, where no certificate gives a role.
+    /// Returns the client whose certificate has this common name.
     pub fn client(name: &str) -> Principal {
         let name: Arc<str> = name.into();
         Principal {
+            user: Principal::user_of_certificate(&name),
             names: [name.clone()].into(),
             name,
             role: Role::Client,
         }
+    }
+
+    /// Returns the client that has logged in with the password of the user `name`.
+    pub fn user(name: &str) -> Principal {
+        Principal {
+            user: [USER_PREFIX, name].concat().into(),
+            ..Principal::client(name)
+        }
+    }
+
+    /// Returns the Kafka client that has not logged in.
+    pub fn anonymous() -> Principal {
+        Principal::user(ANONYMOUS)
+    }
+
+    /// Returns the field `user` for a certificate. No rule matches an empty `common_name`.
+    pub fn user_of_certificate(common_name: &str) -> Arc<str> {
+        [CERTIFICATE_PREFIX, common_name].concat().into()
+    }
+
+    /// Returns the common name, if the principal has shown a certificate with one.
+    pub fn common_name(&self) -> Option<&str> {
+        let name = self.user.strip_prefix(CERTIFICATE_PREFIX);
+        name.filter(|name| !name.is_empty())
+    }
+
+    /// Returns the user's name, if the principal has logged in with a password.
+    pub fn password_user(&self) -> Option<&str> {
+        let name = self.user.strip_prefix(USER_PREFIX);
+        name.filter(|name| !name.contains('=') && *name != ANONYMOUS)
     }
 
     /// Returns true if `name` is one of [`Self::names`].
@@ -84,23 +124,10 @@ impl Principal {
 pub enum Action {
     /// Keep a connection to a router. Each request on it needs its own permission.
     UseRouter,
-    /// Append records to a topic.
-    Write,
-    /// Read a topic's records.
-    Read,
-    /// See the offsets, settings and state of a topic, or the lists and the health of the cluster.
-    Describe,
+    /// Make the admin calls that the policy allows.
+    Administer,
     /// See a topic's open segments. A router does so before it refuses an offset as too high.
     DescribeHeads,
-    /// Create a topic.
-    Create,
-    /// Change a topic's settings, add ranges to it, or roll it.
-    Alter,
-    /// Delete a topic, or its oldest records.
-    Delete,
-    /// Drain, reserve or remove a node, change metad's members, accept or acknowledge a loss,
-    /// remove a router, or finish an upgrade.
-    Operate,
     /// Ask one metad member for its status.
     AskStatus,
     /// Follow all changes of the metadata.
@@ -126,14 +153,8 @@ impl Action {
         use Role::{Client, Metad, Router, Segd};
         match self {
             Action::UseRouter => (&[Client], "use a router"),
-            Action::Write => (&[Client], "write to a topic"),
-            Action::Read => (&[Client], "read a topic"),
-            Action::Describe => (&[Client], "describe a topic or the cluster"),
+            Action::Administer => (&[Client], "make admin calls"),
             Action::DescribeHeads => (&[Router, Client], "describe a topic's heads"),
-            Action::Create => (&[Client], "create a topic"),
-            Action::Alter => (&[Client], "alter or roll a topic"),
-            Action::Delete => (&[Client], "delete a topic"),
-            Action::Operate => (&[Client], "operate the cluster"),
             Action::AskStatus => (&[Metad, Client], "ask for a member's status"),
             Action::Watch => (&[Segd, Router, Client], "watch the metadata"),
             Action::ReportUnreachable => (&[Router], "report unreachable nodes"),
@@ -146,13 +167,15 @@ impl Action {
     }
 }
 
-/// What an [`Action`] applies to.
+/// What an [`Action`] or a client's operation applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource<'a> {
     /// The cluster as a whole.
     Cluster,
     /// The topic with this name. It need not exist.
     Topic(&'a str),
+    /// The consumer group with this name. It need not exist.
+    Group(&'a str),
     /// The name of the node, router or metad member that the principal claims to be.
     ProcessName(&'a str),
 }
@@ -184,27 +207,10 @@ pub fn permit(principal: &Principal, action: Action, resource: Resource<'_>) -> 
         Resource::ProcessName(name) if !principal.has_name(name) => Err(Denied(format!(
             "{principal} may not act as {name:?}; that needs a certificate with this name"
         ))),
-        Resource::Cluster | Resource::Topic(_) | Resource::ProcessName(_) => Ok(()),
+        Resource::Cluster | Resource::Topic(_) | Resource::Group(_) | Resource::ProcessName(_) => {
+            Ok(())
+        }
     }
-}
-
-/// Like [`permit`], for a request that a router has forwarded in the name of `client`.
-///
-/// # Errors
-/// Also refuses [`Action::Operate`]. A router can name any client, and its key must not be enough
-/// to remove nodes or members (ADR 51).
-pub fn permit_forwarded(
-    client: &Principal,
-    action: Action,
-    resource: Resource<'_>,
-) -> Result<(), Denied> {
-    if action == Action::Operate {
-        return Err(Denied(format!(
-            "{client} may not operate the cluster through a router; list metad's members under \
-             [[metad]] in the client's settings"
-        )));
-    }
-    permit(client, action, resource)
 }
 
 #[cfg(test)]
@@ -215,24 +221,16 @@ mod tests {
     fn principal(role: Role) -> Principal {
         let name: Arc<str> = format!("{role}-1").into();
         let names = [name.clone(), "db.example.com".into()].into();
-        Principal { name, names, role }
+        Principal {
+            names,
+            role,
+            ..Principal::client(&name)
+        }
     }
 
     #[test]
     fn each_role_may_take_its_own_actions_and_no_others() {
-        let client = [
-            UseRouter,
-            Write,
-            Read,
-            Describe,
-            DescribeHeads,
-            Create,
-            Alter,
-            Delete,
-            Operate,
-            AskStatus,
-            Watch,
-        ];
+        let client = [UseRouter, Administer, DescribeHeads, AskStatus, Watch];
         let router = [
             DescribeHeads,
             Watch,

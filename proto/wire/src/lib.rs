@@ -27,6 +27,7 @@ pub mod members;
 pub mod meta;
 pub mod mix;
 pub mod msg;
+pub mod policy;
 mod quorum;
 pub mod report;
 pub mod roll;

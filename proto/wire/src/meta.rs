@@ -333,6 +333,9 @@ pub enum MetaItem {
         range: RangeId,
         floor: Offset,
     },
+    /// Only routers get it. A full snapshot lists the changes that build the whole policy. It needs
+    /// format level 3.
+    Policy(crate::policy::PolicyChange),
 }
 
 /// One message of the watch stream.

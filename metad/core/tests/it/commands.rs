@@ -586,7 +586,10 @@ fn all_items_holds_nodes_topics_segments_and_the_ids_given_out() {
         MetaItem::Node(_) => 0,
         MetaItem::Topic(_) | MetaItem::Additions(_) | MetaItem::Floor { .. } => 1,
         MetaItem::Segment(_) => 2,
-        MetaItem::Ids { .. } | MetaItem::History(_) | MetaItem::Routers(_) => 3,
+        MetaItem::Ids { .. }
+        | MetaItem::History(_)
+        | MetaItem::Routers(_)
+        | MetaItem::Policy(_) => 3,
     });
     assert_eq!(kinds.collect::<Vec<_>>(), [0, 0, 0, 0, 0, 1, 2, 3]);
 }

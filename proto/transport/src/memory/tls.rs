@@ -17,7 +17,13 @@ impl TlsMaterial {
         let role = name.split('-').next().and_then(Role::named);
         let role = role.expect("a simulated process is named ROLE-NUMBER");
         let names = [name.clone()].into();
-        Ok(TlsMaterial(Principal { name, names, role }))
+        let user = Principal::user_of_certificate(&name);
+        Ok(TlsMaterial(Principal {
+            name,
+            names,
+            role,
+            user,
+        }))
     }
 
     pub fn load_foreign(paths: &TlsPaths) -> Result<TlsMaterial, TlsError> {

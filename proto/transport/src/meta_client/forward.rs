@@ -64,7 +64,7 @@ impl MetaClient {
 
 fn name_client(headers: &mut MetadataMap, client: &Principal) {
     let names: Vec<&str> = client.names.iter().map(|name| &**name).collect();
-    let encoded = codec::encode(&(&*client.name, names));
+    let encoded = codec::encode(&(&*client.name, names, &*client.user));
     headers.insert_bin(CLIENT_KEY, MetadataValue::from_bytes(&encoded));
 }
 
@@ -74,12 +74,13 @@ pub fn client_named_in(headers: &MetadataMap) -> Result<Option<Principal>, Statu
     let Some(value) = headers.get_bin(CLIENT_KEY) else {
         return Ok(None);
     };
-    let decoded = codec::decode::<(String, Vec<String>)>(&value.to_bytes().unwrap_or_default());
+    let decoded =
+        codec::decode::<(String, Vec<String>, String)>(&value.to_bytes().unwrap_or_default());
     // metad logs the name, so a line break in it could forge a line.
     let decoded = decoded
         .ok()
-        .filter(|(name, _)| !name.contains(char::is_control));
-    let (name, names) = decoded.ok_or_else(|| {
+        .filter(|(name, _, user)| !name.chars().chain(user.chars()).any(char::is_control));
+    let (name, names, user) = decoded.ok_or_else(|| {
         Status::invalid_argument(format!(
             "the header {CLIENT_KEY} is malformed; check the router"
         ))
@@ -88,6 +89,7 @@ pub fn client_named_in(headers: &MetadataMap) -> Result<Option<Principal>, Statu
         name: name.into(),
         names: names.into_iter().map(Arc::<str>::from).collect(),
         role: Role::Client,
+        user: user.into(),
     }))
 }
 
@@ -101,6 +103,7 @@ mod tests {
             name: name.into(),
             names: [name, "db.example.com"].map(Arc::<str>::from).into(),
             role,
+            user: "User:billing".into(),
         };
         let mut headers = MetadataMap::new();
         assert_eq!(client_named_in(&headers).unwrap(), None);

@@ -44,6 +44,8 @@ pub enum AdminRequest {
     CheckZone(String),
     /// Asks for the routers that have registered to serve Kafka clients.
     ListRouters,
+    /// Lists or changes rules, users, quotas and the mode.
+    Access(crate::policy::AccessRequest),
 }
 
 /// An operator's request that changes the cluster's state. `name` is the name of a topic.

@@ -9,6 +9,9 @@ use super::{
 use crate::health::{CheckFor, ClusterHealth, NodeCheck};
 use crate::loss::{self, LossConsent};
 use crate::members::{MemberAddr, MemberInfo, MembersRequest};
+use crate::policy::{
+    AccessInfo, AccessRequest, PolicyChange, PolicyChanged, Quota, RouterReport, Rule, RuleFilter,
+};
 use crate::routers::{RouterRegistration, RouterView};
 use crate::topic::{self, TopicConfig};
 use crate::{NodeId, Offset, SegmentId, TopicId};
@@ -79,6 +82,14 @@ requests! {
     RegisterRouter { router: RouterRegistration } -> ()
         = Self::Change(AdminChange::RegisterRouter(router));
     RemoveRouter { name: String } -> () = Self::Change(AdminChange::RemoveRouter(name));
+
+    ChangePolicy { changes: Vec<PolicyChange> } -> PolicyChanged
+        = Self::Access(AccessRequest::Change(changes));
+    ListRules { filter: RuleFilter } -> Vec<Rule> = Self::Access(AccessRequest::ListRules(filter));
+    ListUsers -> Vec<String> = Self::Access(AccessRequest::ListUsers);
+    ListQuotas -> Vec<(String, Quota)> = Self::Access(AccessRequest::ListQuotas);
+    DescribeAccess -> AccessInfo = Self::Access(AccessRequest::Describe);
+    ReportAccess { report: RouterReport } -> () = Self::Access(AccessRequest::Report(report));
 
     Health -> ClusterHealth = Self::Health;
     SealedLoss { name: String, range_index: u32 } -> loss::SealedLoss

@@ -243,9 +243,11 @@ impl TopicConfig {
     }
 }
 
-/// The name prefix of Seamlog's own topics, such as the logs of consumer groups. The servers treat
-/// them like any topic, but the SDK does not let users create, write or delete them.
+/// The name prefix of Seamlog's own topics, such as the logs of consumer groups. No rule for topics
+/// matches them, and the SDK does not let users create, write or delete them.
 pub const INTERNAL_PREFIX: &str = "seam.";
+/// The name prefix of the logs of groups with plain names.
+pub const GROUP_PREFIX: &str = "seam.group.";
 
 /// Returns whether `name` begins with [`INTERNAL_PREFIX`].
 pub fn is_internal(name: &str) -> bool {

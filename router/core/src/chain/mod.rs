@@ -97,6 +97,7 @@ impl Chains {
                 }
                 MetaItem::History(_) => {}
                 MetaItem::Routers(routers) => changes.routers = Some(routers),
+                MetaItem::Policy(_) => {}
                 MetaItem::Ids { next_segment } => {
                     self.next_segment = self.next_segment.max(next_segment)
                 }

@@ -1,0 +1,204 @@
+//! Decides a client's request by the rules, for routers and metad and for both protocols.
+
+use super::rule::MAX_NAME_BYTES;
+use super::{
+    ANY_NAME, CLUSTER_NAME, EVERYBODY, Effect, Mode, Operation, Pattern, Policy, ResourceType,
+    Rule, check_principal,
+};
+use crate::access::{Principal, Resource};
+use crate::topic::{GROUP_PREFIX, is_internal};
+use crate::{ErrorCode, WireError};
+use std::fmt;
+use std::sync::Arc;
+
+/// The answer of [`Policy::decide`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use]
+pub enum Verdict {
+    Allowed,
+    /// Only the mode `warn` allows the request. The caller serves and audits it.
+    WouldRefuse(Refusal),
+    Refused(Refusal),
+}
+
+impl Verdict {
+    /// Returns whether the request is served.
+    pub fn allows(&self) -> bool {
+        !matches!(self, Verdict::Refused(_))
+    }
+
+    /// Fails unless the request is served.
+    pub fn into_result(self) -> Result<(), Refusal> {
+        match self {
+            Verdict::Allowed | Verdict::WouldRefuse(_) => Ok(()),
+            Verdict::Refused(refusal) => Err(refusal),
+        }
+    }
+}
+
+/// A permission that a principal lacks. Its text names the command that would grant it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    pub principal: Arc<str>,
+    pub operation: Operation,
+    pub resource_type: ResourceType,
+    /// The first 255 characters of the resource's name, with `?` for each control character.
+    pub name: String,
+    /// The rule that denies it, or `None` if no rule allows it.
+    pub rule: Option<Box<Rule>>,
+}
+
+impl std::error::Error for Refusal {}
+
+impl From<Refusal> for WireError {
+    fn from(refusal: Refusal) -> Self {
+        WireError::refused(ErrorCode::NotAuthorized, refusal.to_string())
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (principal, operation, kind) = (&self.principal, self.operation, self.resource_type);
+        let (resource, flag) = match kind {
+            ResourceType::Cluster => ("the cluster".to_owned(), "--cluster".to_owned()),
+            ResourceType::Topic | ResourceType::Group => {
+                let name = quoted(&self.name);
+                (format!("the {kind} {name}"), format!("--{kind} {name}"))
+            }
+        };
+        write!(f, "{principal} may not {operation} {resource}; ")?;
+        if let Some(rule) = &self.rule {
+            write!(
+                f,
+                "the rule `{rule}` denies it, and an admin can end that with "
+            )?;
+            f.write_str("`seam acl remove`")
+        } else if check_principal(principal).is_err() {
+            f.write_str("rules need a certificate with exactly one printable common name")
+        } else if kind == ResourceType::Topic && is_internal(&self.name) {
+            f.write_str("the topic is internal, so only an admin that dials metad may change it")
+        } else {
+            f.write_str("an admin can allow it with `seam acl add --principal ")?;
+            write!(f, "{} --operation {operation} {flag}`", quoted(principal))
+        }
+    }
+}
+
+/// Quotes `word` for a shell if it needs that: an admin may paste a name that a client has chosen.
+fn quoted(word: &str) -> String {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "._-:=@".contains(it);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+/// An operation on one resource, in the terms of rules.
+type Question<'a> = (Operation, ResourceType, &'a str);
+
+/// Turns the use of a group's log into the use of that group.
+fn question(operation: Operation, resource: Resource<'_>) -> Question<'_> {
+    use Operation::{Delete, Describe, Read, Write};
+    match resource {
+        Resource::Cluster | Resource::ProcessName(_) => {
+            (operation, ResourceType::Cluster, CLUSTER_NAME)
+        }
+        Resource::Group(name) => (operation, ResourceType::Group, name),
+        Resource::Topic(name) => match (name.strip_prefix(GROUP_PREFIX), operation) {
+            (Some(group), Write) => (Read, ResourceType::Group, group),
+            (Some(group), Read | Describe) => (Describe, ResourceType::Group, group),
+            (Some(group), Delete) => (Delete, ResourceType::Group, group),
+            (_, _) => (operation, ResourceType::Topic, name),
+        },
+    }
+}
+
+impl Policy {
+    /// Decides whether `principal` may do `operation` to `resource`, which need not exist. A rule
+    /// that denies wins, and without a rule that allows, the answer is no. The role plays no part.
+    ///
+    /// No rule for topics matches an internal one. A group's rules stand in for its log: Read lets
+    /// a member append, Describe lets it read, and Delete deletes the log.
+    pub fn decide(
+        &self,
+        principal: &Principal,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> Verdict {
+        let asked = question(operation, resource);
+        if self.mode == Mode::Off {
+            return Verdict::Allowed;
+        }
+        match self.judge(&principal.user, asked) {
+            Ok(()) => Verdict::Allowed,
+            Err(rule) => self.refuse(principal, asked, rule),
+        }
+    }
+
+    /// Decides whether `principal` may get a producer id. It needs Write on some topic, or
+    /// IdempotentWrite on the cluster (KIP-679).
+    pub fn decide_any_write(&self, principal: &Principal) -> Verdict {
+        let (user, write, topic) = (&*principal.user, Operation::Write, ResourceType::Topic);
+        let lets_write = |rule: Rule| {
+            // No literal rule has a line break, so this name stands for the rest of a prefix.
+            let rest = if rule.pattern == Pattern::Prefixed {
+                "\n"
+            } else {
+                ""
+            };
+            (rule.resource_type, rule.effect) == (topic, Effect::Allow)
+                && rule.effect.covers(rule.operation, write)
+                && self
+                    .judge(user, (write, topic, &format!("{}{rest}", rule.name)))
+                    .is_ok()
+        };
+        let mut own = self.rules.of(user).chain(self.rules.of(EVERYBODY));
+        let on_cluster = question(Operation::IdempotentWrite, Resource::Cluster);
+        if own.any(lets_write) || self.judge(user, on_cluster).is_ok() {
+            return Verdict::Allowed;
+        }
+        self.refuse(principal, (write, topic, ANY_NAME), None)
+    }
+
+    /// Succeeds if the rules allow what is asked. Fails with the rule that denies it, if one does.
+    fn judge(&self, user: &str, asked: Question<'_>) -> Result<(), Option<Box<Rule>>> {
+        let (operation, kind, name) = asked;
+        if check_principal(user).is_err() || (kind == ResourceType::Topic && is_internal(name)) {
+            return Err(None);
+        }
+        let mut found = Vec::new();
+        for principal in [user, EVERYBODY] {
+            self.rules.find(principal, kind, name, &mut found);
+        }
+        found.retain(|rule| rule.effect.covers(rule.operation, operation));
+        if let Some(rule) = found.iter().find(|rule| rule.effect == Effect::Deny) {
+            return Err(Some(Box::new(rule.clone())));
+        }
+        let may_create_any = || {
+            (operation, kind) == (Operation::Create, ResourceType::Topic)
+                && self
+                    .judge(user, question(operation, Resource::Cluster))
+                    .is_ok()
+        };
+        (!found.is_empty() || may_create_any())
+            .then_some(())
+            .ok_or(None)
+    }
+
+    fn refuse(&self, who: &Principal, asked: Question<'_>, rule: Option<Box<Rule>>) -> Verdict {
+        let (operation, resource_type, name) = asked;
+        let printable = |it: char| if it.is_control() { '?' } else { it };
+        let refusal = Refusal {
+            principal: who.user.clone(),
+            operation,
+            resource_type,
+            name: name.chars().take(MAX_NAME_BYTES).map(printable).collect(),
+            rule,
+        };
+        match self.mode {
+            Mode::Off => Verdict::Allowed,
+            Mode::Warn => Verdict::WouldRefuse(refusal),
+            Mode::Enforce => Verdict::Refused(refusal),
+        }
+    }
+}

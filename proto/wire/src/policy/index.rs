@@ -1,0 +1,128 @@
+//! Holds the rules in sorted maps, so that a look-up or a change takes logarithmic time.
+
+use super::rule::{ANY_NAME, Effect, Operation, Pattern, ResourceType, Rule};
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+/// Stands between the principal and the name in a key. No valid principal contains it.
+const SEPARATOR: &str = "\0";
+
+/// What a rule says about its principal and resource.
+type Permission = (Effect, Operation);
+/// The sorted permissions under each [`key_of`]. No list is empty.
+type Table = BTreeMap<String, Vec<Permission>>;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct RuleIndex {
+    /// No table is empty, so equal rules give equal indexes.
+    tables: BTreeMap<(ResourceType, Pattern), Table>,
+    pub(super) count: usize,
+}
+
+fn key_of(principal: &str, name: &str) -> String {
+    [principal, SEPARATOR, name].concat()
+}
+
+/// Returns the rules that one entry of a table stands for.
+fn rules_in<'a>(
+    (resource_type, pattern): (ResourceType, Pattern),
+    (key, permissions): (&'a String, &'a Vec<Permission>),
+) -> impl Iterator<Item = Rule> + 'a {
+    let (principal, name) = key.split_once(SEPARATOR).expect("a key has a separator");
+    permissions.iter().map(move |&(effect, operation)| Rule {
+        principal: principal.to_owned(),
+        effect,
+        operation,
+        resource_type,
+        pattern,
+        name: name.to_owned(),
+    })
+}
+
+impl RuleIndex {
+    pub(super) fn contains(&self, rule: &Rule) -> bool {
+        let table = self.tables.get(&(rule.resource_type, rule.pattern));
+        let list = table.and_then(|table| table.get(&key_of(&rule.principal, &rule.name)));
+        list.is_some_and(|list| list.contains(&(rule.effect, rule.operation)))
+    }
+
+    /// Adds or removes `rule`, and returns whether that was a change.
+    pub(super) fn set(&mut self, rule: &Rule, is_present: bool) -> bool {
+        if self.contains(rule) == is_present {
+            return false;
+        }
+        let kind = (rule.resource_type, rule.pattern);
+        let key = key_of(&rule.principal, &rule.name);
+        let table = self.tables.entry(kind).or_default();
+        let mut list = table.remove(&key).unwrap_or_default();
+        match list.binary_search(&(rule.effect, rule.operation)) {
+            Ok(at) => {
+                list.remove(at);
+                self.count -= 1;
+            }
+            Err(at) => {
+                list.insert(at, (rule.effect, rule.operation));
+                self.count += 1;
+            }
+        }
+        if !list.is_empty() {
+            table.insert(key, list);
+        } else if table.is_empty() {
+            self.tables.remove(&kind);
+        }
+        true
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = Rule> {
+        let tables = self.tables.iter();
+        tables.flat_map(|(&kind, table)| table.iter().flat_map(move |entry| rules_in(kind, entry)))
+    }
+
+    /// Returns the rules that name exactly this principal.
+    pub(super) fn of(&self, principal: &str) -> impl Iterator<Item = Rule> {
+        self.tables.iter().flat_map(move |(&kind, table)| {
+            let start = key_of(principal, "");
+            let entries = table.range(start.clone()..);
+            let own = entries.take_while(move |(key, _)| key.starts_with(&start));
+            own.flat_map(move |entry| rules_in(kind, entry))
+        })
+    }
+
+    /// Adds to `found` the rules of exactly this principal whose patterns match `name`.
+    pub(super) fn find(
+        &self,
+        principal: &str,
+        of: ResourceType,
+        name: &str,
+        found: &mut Vec<Rule>,
+    ) {
+        let (literal, prefixed) = ((of, Pattern::Literal), (of, Pattern::Prefixed));
+        let key = key_of(principal, name);
+        if let Some(table) = self.tables.get(&literal) {
+            let any = table.get_key_value(&key_of(principal, ANY_NAME));
+            for entry in any.into_iter().chain(table.get_key_value(&key)) {
+                found.extend(rules_in(literal, entry));
+            }
+        }
+        let Some(table) = self.tables.get(&prefixed) else {
+            return;
+        };
+        // The prefixes of `key` sort before it, with other keys between them. Each remaining prefix
+        // is also a prefix of such a key, so the search continues at what the two have in common.
+        let mut end = Bound::Included(key.as_str());
+        while let Some(entry) = table.range::<str, _>((Bound::Unbounded, end)).next_back() {
+            let pairs = entry.0.chars().zip(key.chars());
+            let equal = pairs.take_while(|(theirs, ours)| theirs == ours);
+            let shared: usize = equal.map(|(it, _)| it.len_utf8()).sum();
+            if shared <= principal.len() {
+                break;
+            }
+            end = if shared == entry.0.len() {
+                found.extend(rules_in(prefixed, entry));
+                Bound::Excluded(&key[..shared])
+            } else {
+                Bound::Included(&key[..shared])
+            };
+        }
+    }
+}

@@ -1,0 +1,257 @@
+//! The policy for clients: rules, users, quotas and the mode (ADR 70).
+//!
+//! metad commits each [`PolicyChange`], and its watch carries them to the routers. Both then ask
+//! [`Policy::decide`]. What the services may do depends on their [roles](crate::access) alone.
+
+mod admin;
+mod decide;
+mod index;
+mod quota;
+mod rule;
+mod user;
+
+pub use admin::{
+    AccessInfo, AccessRequest, PolicyChanged, REPORT_EVERY_MS, RouterReport, WouldRefuse,
+};
+pub use decide::{Refusal, Verdict};
+pub use quota::Quota;
+pub use rule::{
+    ANY_NAME, CLUSTER_NAME, Effect, MAX_NAME_BYTES, Mode, Operation, Pattern, ResourceType, Rule,
+    RuleFilter,
+};
+pub use user::{EVERYBODY, SaltKey, User, Verifier, check_principal, check_user_name};
+
+use crate::choice::UnknownWord;
+use crate::meta::{MetaItem, MetaUpdate};
+use index::RuleIndex;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use thiserror::Error;
+
+/// The most rules of a cluster.
+pub const MAX_RULES: usize = 100_000;
+/// The most users of a cluster, and also the most quotas.
+pub const MAX_USERS: usize = 10_000;
+/// The most changes in one request.
+pub const MAX_CHANGES: usize = 1_000;
+
+/// Why a change of the policy is refused.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum InvalidPolicy {
+    #[error(
+        "write the principal as User:CN=NAME for a certificate, User:NAME for a password, or \
+         User:* for everybody, in at most 255 printable bytes"
+    )]
+    Principal,
+    #[error("the name of a topic or group in a rule needs 1 to 255 printable bytes")]
+    Name,
+    #[error("no rule matches a topic under `seam.`; give the rule to the group instead")]
+    InternalTopic,
+    #[error("a rule for the cluster needs the name kafka-cluster")]
+    ClusterName,
+    #[error("write a rule like `allow User:CN=app read topic:orders`")]
+    RuleText,
+    #[error(transparent)]
+    Word(#[from] UnknownWord),
+    #[error("a user's name needs 1 to 128 of `a-z A-Z 0-9 . _ - @`, and cannot be ANONYMOUS")]
+    UserName,
+    #[error("a SCRAM verifier is malformed; create the user with `seam user create`")]
+    Verifier,
+    #[error("a rate must be above 0; to stop a principal, remove its rules")]
+    ZeroRate,
+    #[error("the mode can be set to warn or enforce only")]
+    ModeOff,
+    #[error("only metad sets the key for salts")]
+    SaltKey,
+    #[error("a request holds at most {} changes; send them in parts", MAX_CHANGES)]
+    TooManyChanges,
+    #[error("a cluster holds at most {most} {what}; remove some first")]
+    Full { most: usize, what: &'static str },
+}
+
+/// One change of the policy. Making it twice is the same as making it once.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum PolicyChange {
+    AddRule(Rule),
+    RemoveRule(Rule),
+    /// Creates the user, or replaces its password.
+    SetUser(Box<User>),
+    /// Removes the user with this name. Its rules and its quota stay.
+    RemoveUser(String),
+    /// Replaces the quota of `principal`, or the default for [`EVERYBODY`]. An empty quota removes
+    /// the entry.
+    SetQuota {
+        principal: String,
+        quota: Quota,
+    },
+    /// Only an admin may ask for it.
+    SetMode(Mode),
+    /// metad makes this change itself, with the first mode.
+    SetSaltKey(SaltKey),
+}
+
+impl PolicyChange {
+    /// Refuses a change that no client may ask for, whatever the policy holds.
+    pub fn check(&self) -> Result<(), InvalidPolicy> {
+        match self {
+            Self::AddRule(rule) | Self::RemoveRule(rule) => rule.check(),
+            Self::SetUser(user) => user.check(),
+            Self::RemoveUser(name) => check_user_name(name),
+            Self::SetQuota { principal, quota } => check_principal(principal).and(quota.check()),
+            Self::SetMode(Mode::Off) => Err(InvalidPolicy::ModeOff),
+            Self::SetMode(Mode::Warn | Mode::Enforce) => Ok(()),
+            Self::SetSaltKey(_) => Err(InvalidPolicy::SaltKey),
+        }
+    }
+}
+
+/// All rules, users and quotas, and the mode. A clone copies them all.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Policy {
+    version: u64,
+    mode: Mode,
+    salt_key: SaltKey,
+    rules: RuleIndex,
+    users: BTreeMap<String, User>,
+    /// By principal. No quota is empty.
+    quotas: BTreeMap<String, Quota>,
+}
+
+impl Policy {
+    /// Returns the version of the last update in which [`Self::follow`] found something, or 0.
+    pub fn version(&self) -> u64 {
+        self.version
+    }
+
+    pub fn mode(&self) -> Mode {
+        self.mode
+    }
+
+    /// Returns the bytes of the [`SaltKey`]. They are empty while the mode is `off`.
+    pub fn salt_key(&self) -> &[u8] {
+        &self.salt_key.0
+    }
+
+    /// Lists the rules, ordered by resource type, pattern, principal and name.
+    pub fn rules(&self) -> impl Iterator<Item = Rule> {
+        self.rules.all()
+    }
+
+    pub fn rule_count(&self) -> usize {
+        self.rules.count
+    }
+
+    pub fn user(&self, name: &str) -> Option<&User> {
+        self.users.get(name)
+    }
+
+    /// Returns the users by name.
+    pub fn users(&self) -> &BTreeMap<String, User> {
+        &self.users
+    }
+
+    /// Returns the quotas as they were set, by principal.
+    pub fn quotas(&self) -> &BTreeMap<String, Quota> {
+        &self.quotas
+    }
+
+    /// Returns the limits of the principal `user`: its own, and the default's for the rest.
+    pub fn quota_of(&self, user: &str) -> Quota {
+        self.own_quota(user).or(self.own_quota(EVERYBODY))
+    }
+
+    fn own_quota(&self, principal: &str) -> Quota {
+        self.quotas.get(principal).copied().unwrap_or_default()
+    }
+
+    /// Returns whether `change` is in force already.
+    pub fn holds(&self, change: &PolicyChange) -> bool {
+        match change {
+            PolicyChange::AddRule(rule) => self.rules.contains(rule),
+            PolicyChange::RemoveRule(rule) => !self.rules.contains(rule),
+            PolicyChange::SetUser(user) => self.user(&user.name) == Some(&**user),
+            PolicyChange::RemoveUser(name) => !self.users.contains_key(name),
+            PolicyChange::SetQuota { principal, quota } => self.own_quota(principal) == *quota,
+            PolicyChange::SetMode(mode) => self.mode == *mode,
+            PolicyChange::SetSaltKey(key) => self.salt_key == *key,
+        }
+    }
+
+    /// Refuses `changes` if their additions exceed a limit. Their removals make no room.
+    pub fn check_room(&self, changes: &[PolicyChange]) -> Result<(), InvalidPolicy> {
+        use PolicyChange::*;
+        let (mut rules, mut users) = (self.rules.count, self.users.len());
+        let mut quotas = self.quotas.len();
+        for change in changes.iter().filter(|change| !self.holds(change)) {
+            match change {
+                AddRule(_) => rules += 1,
+                SetUser(user) => users += usize::from(!self.users.contains_key(&user.name)),
+                SetQuota { principal, .. } => {
+                    quotas += usize::from(!self.quotas.contains_key(principal))
+                }
+                RemoveRule(_) | RemoveUser(_) | SetMode(_) | SetSaltKey(_) => {}
+            }
+        }
+        let counts = [
+            (rules, MAX_RULES, "rules"),
+            (users, MAX_USERS, "users"),
+            (quotas, MAX_USERS, "quotas"),
+        ];
+        let full = counts.into_iter().find(|(count, most, _)| count > most);
+        full.map_or(Ok(()), |(_, most, what)| {
+            Err(InvalidPolicy::Full { most, what })
+        })
+    }
+
+    /// Makes `change` without checking it. Returns false if it was in force already.
+    pub fn apply(&mut self, change: &PolicyChange) -> bool {
+        use PolicyChange::*;
+        match change {
+            AddRule(rule) => self.rules.set(rule, true),
+            RemoveRule(rule) => self.rules.set(rule, false),
+            SetUser(user) => {
+                let old = self.users.insert(user.name.clone(), User::clone(user));
+                old.as_ref() != Some(&**user)
+            }
+            RemoveUser(name) => self.users.remove(name).is_some(),
+            SetQuota { principal, quota } if *quota == Quota::default() => {
+                self.quotas.remove(principal).is_some()
+            }
+            SetQuota { principal, quota } => {
+                self.quotas.insert(principal.clone(), *quota) != Some(*quota)
+            }
+            SetMode(mode) => std::mem::replace(&mut self.mode, *mode) != *mode,
+            SetSaltKey(key) => std::mem::replace(&mut self.salt_key, key.clone()) != *key,
+        }
+    }
+
+    /// Applies a whole update of the watch. Returns true if it is a snapshot or holds a change.
+    pub fn follow(&mut self, update: &MetaUpdate) -> bool {
+        if update.reset {
+            *self = Policy::default();
+        }
+        let mut is_touched = update.reset;
+        for item in &update.items {
+            if let MetaItem::Policy(change) = item {
+                self.apply(change);
+                is_touched = true;
+            }
+        }
+        if is_touched {
+            self.version = update.version;
+        }
+        is_touched
+    }
+
+    /// Lists the changes that turn the default policy into this one.
+    pub fn as_changes(&self) -> Vec<PolicyChange> {
+        use PolicyChange::*;
+        let mut changes = vec![SetMode(self.mode), SetSaltKey(self.salt_key.clone())];
+        changes.retain(|change| !Policy::default().holds(change));
+        changes.extend(self.rules().map(AddRule));
+        changes.extend(self.users.values().cloned().map(Box::new).map(SetUser));
+        let quotas = self.quotas.clone().into_iter();
+        changes.extend(quotas.map(|(principal, quota)| SetQuota { principal, quota }));
+        changes
+    }
+}

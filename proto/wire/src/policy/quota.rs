@@ -1,0 +1,45 @@
+//! The limits of one principal. Routers and metad apply them.
+
+use super::InvalidPolicy;
+use serde::{Deserialize, Serialize};
+
+/// A principal's limits. `None` leaves a limit to the default quota.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Quota {
+    /// The bytes a second that it may append through each router, after decompression.
+    pub producer_byte_rate: Option<u64>,
+    /// The bytes a second that it may read through each router.
+    pub consumer_byte_rate: Option<u64>,
+    /// The most ranges in the topics and groups that it has created.
+    pub ranges: Option<u64>,
+    /// The changes a second that it may ask of metad.
+    pub changes_per_s: Option<u64>,
+    /// The rolls a second in the topics that it has created.
+    pub rolls_per_s: Option<u64>,
+}
+
+impl Quota {
+    /// Takes each limit that is not set from `default`.
+    pub fn or(self, default: Quota) -> Quota {
+        Quota {
+            producer_byte_rate: self.producer_byte_rate.or(default.producer_byte_rate),
+            consumer_byte_rate: self.consumer_byte_rate.or(default.consumer_byte_rate),
+            ranges: self.ranges.or(default.ranges),
+            changes_per_s: self.changes_per_s.or(default.changes_per_s),
+            rolls_per_s: self.rolls_per_s.or(default.rolls_per_s),
+        }
+    }
+
+    pub(super) fn check(&self) -> Result<(), InvalidPolicy> {
+        let rates = [
+            self.producer_byte_rate,
+            self.consumer_byte_rate,
+            self.changes_per_s,
+            self.rolls_per_s,
+        ];
+        if rates.contains(&Some(0)) {
+            return Err(InvalidPolicy::ZeroRate);
+        }
+        Ok(())
+    }
+}
