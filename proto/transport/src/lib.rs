@@ -7,6 +7,7 @@
 //! | `tls`, `identity`, `crypto`, `handshake` | certificates, and who a peer is |
 //! | `cluster` | the cluster to which a process belongs |
 //! | `pki` | a certificate authority for development and tests |
+//! | `scram` | the verifiers of passwords |
 //! | `net` | real or simulated sockets |
 //! | `memory` | QUIC and TLS replaced by queues, for the simulator |
 //! | `runner`, `clock` | the loop around a pure core, and its time |
@@ -33,6 +34,7 @@ pub mod net;
 pub mod pki;
 pub mod quic;
 pub mod runner;
+pub mod scram;
 pub mod stream;
 pub mod telemetry;
 #[cfg_attr(feature = "sim", path = "memory/tls.rs")]

@@ -3,6 +3,7 @@
 //! | module | decides |
 //! | --- | --- |
 //! | `apis`, `guard` | which requests the router offers, and which bytes it may decode |
+//! | `sasl` | what the messages of a login say |
 //! | `leaders` | which router leads a partition or coordinates a group |
 //! | `produce` | which error a failed batch gets |
 //! | `fetch` | what a fetch reads, and how long it waits |
@@ -18,3 +19,4 @@ pub mod group;
 pub mod guard;
 pub mod leaders;
 pub mod produce;
+pub mod sasl;
