@@ -9,6 +9,7 @@ mod brokers;
 mod config;
 mod ends;
 mod feeds;
+mod gate;
 mod kafka;
 mod metadata;
 mod metrics;

@@ -4,6 +4,7 @@ use crate::brokers::BrokerList;
 use crate::config::RouterLimits;
 use crate::ends::KnownEnds;
 use crate::feeds::Feeds;
+use crate::gate::Gate;
 use crate::metadata::MetadataCache;
 use crate::metrics::{ErrorMetrics, RouterMetrics};
 use crate::nodes::NodeConnections;
@@ -30,6 +31,7 @@ pub struct Router {
     /// The bytes of the unanswered appends of all ranges.
     pub inflight_bytes: AtomicUsize,
     pub metadata: MetadataCache,
+    pub gate: Gate,
     /// Empty if the updates do not come from metad.
     pub metad: OnceLock<MetaClient>,
     /// `None` if this router has no Kafka listener.

@@ -123,6 +123,7 @@ impl Server {
             memory: MemoryLimit::start(limits.memory_bytes, reaction, &registry),
             inflight_bytes: Default::default(),
             metadata: Default::default(),
+            gate: Default::default(),
             metad: Default::default(),
             brokers,
             ranges: Default::default(),
@@ -159,6 +160,10 @@ impl Server {
 
         let mut tasks = JoinSet::new();
         tasks.spawn(apply_updates(router.clone(), updates));
+        let audited = router.clone();
+        tasks.spawn(async move {
+            audited.gate.audit.run().await;
+        });
         if let Some(list) = router.brokers.clone() {
             let endpoint = quic::client_endpoint(&tls, quic)?;
             tasks.spawn(dial_peers(list, endpoint, router.cluster.clone()));
@@ -230,6 +235,10 @@ impl Server {
 
 async fn apply_updates(router: Arc<Router>, mut updates: impl Stream<Item = MetaUpdate> + Unpin) {
     while let Some(update) = updates.next().await {
+        // The rules go first, so that no client meets a new topic under older rules.
+        if update.version > router.metadata.read().version() {
+            router.gate.follow(&update);
+        }
         let changes = router.metadata.apply(update, &router.metrics);
         if changes.nodes {
             router.nodes.update(&router);

@@ -101,9 +101,11 @@ impl ProducerShared {
             disk_full_patience_us: micros(settings.disk_full_wait),
             ..ProducerSettings::default()
         };
+        let principal = settings.client.inner.tls.principal();
         let new_inbox = || RangeInbox::new(batching, self.max_record_bytes);
         for range in self.inboxes.grow(total, new_inbox) {
-            let mut machine = RangeProducer::new(ProducerId(rand::random()), sending);
+            let id = ProducerId::of_principal(&principal.user, rand::random());
+            let mut machine = RangeProducer::new(id, sending);
             machine.router_names = routers.router_names();
             tokio::spawn(ProducerLoop::new(Arc::clone(self), range as u32, machine).run());
         }

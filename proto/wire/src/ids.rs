@@ -43,7 +43,7 @@ ids! {
     Epoch(u64), "e";
     /// The position of a record in its range, from 0. An offset named `end` is exclusive.
     Offset(u64), "";
-    /// Identifies a producer session. The SDK draws it at random.
+    /// Identifies a producer session. Its high bits name a principal, and the others are random.
     ProducerId(u64), "p-";
 }
 

@@ -28,6 +28,7 @@ pub mod meta;
 pub mod mix;
 pub mod msg;
 pub mod policy;
+mod producer_id;
 mod quorum;
 pub mod report;
 pub mod roll;

@@ -163,7 +163,10 @@ impl Shared {
         let (principal, (mut reader, writer)) = identified.ok_or(End::Quiet)??;
         let cx = Context {
             // The service counts and logs a refusal.
-            session: self.service.admit(principal).map_err(|_| End::Quiet)?,
+            session: self
+                .service
+                .admit(principal, peer)
+                .map_err(|_| End::Quiet)?,
             config: self.config.clone(),
             groups: self.groups.clone(),
             peer,

@@ -41,7 +41,7 @@ pub async fn accept_loop(
             });
             continue;
         }
-        let session = match service.admit(accepted.principal) {
+        let session = match service.admit(accepted.principal, connection.remote_address()) {
             Ok(session) => session,
             Err(denied) => {
                 quic::close(&connection, code::NOT_AUTHORIZED, &denied.to_string());

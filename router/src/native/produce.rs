@@ -7,13 +7,15 @@ use seam_transport::stream::{FrameReader, FrameSender, TrySendError, spawn_write
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, ToRouter};
 use seam_wire::{ErrorCode, WireError};
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Writes answers to a produce stream from the task that has them (ADR 39).
 struct StreamSink {
     replies: FrameSender<FromRouter>,
     /// The sink cancels this token to end the stream of a client that does not read its answers.
     too_slow: CancellationToken,
+    /// Signals that the range has dropped the sink, which it does after the last answer.
+    _answered: DropGuard,
 }
 
 impl AnswerSink for StreamSink {
@@ -36,7 +38,7 @@ impl AnswerSink for StreamSink {
 
 /// Sends `ProduceOpened`, and passes the client's appends to `target` until the client finishes or
 /// the router stops. Returns once the client has its last answer, or the stream breaks. An invalid
-/// batch fails alone; an invalid frame ends the stream.
+/// batch fails alone; an invalid frame or a revocation ends the stream.
 pub async fn serve(
     session: &Session,
     target: WritableRange<'_>,
@@ -52,15 +54,27 @@ pub async fn serve(
     if replies.send(opened.range(range)).await.is_err() {
         return;
     }
-    let too_slow = CancellationToken::new();
+    let (too_slow, answered) = (CancellationToken::new(), CancellationToken::new());
     let appender = target.open(Box::new(StreamSink {
         replies: replies.clone(),
         too_slow: too_slow.clone(),
+        _answered: answered.clone().drop_guard(),
     }));
     let reading = read_appends(session, &appender, &mut reader, &replies);
-    match too_slow.run_until_cancelled(reading).await {
+    let (end, revocation) = tokio::select! {
+        biased;
+        end = too_slow.run_until_cancelled(reading) => (end, None),
+        error = appender.until_revoked() => (Some(Ok(())), Some(error)),
+    };
+    match end {
         Some(Ok(())) => {
             appender.finish();
+            if let Some(error) = revocation {
+                // The client reads nothing after the error, so the acks go first.
+                answered.cancelled().await;
+                session.count_error(error.code);
+                let _ = replies.send(Frame::new(FromRouter::Error { error })).await;
+            }
             // A client that finishes its side but does not wait for the answers has left.
             if replies.finish().await.is_ok() {
                 return;

@@ -19,6 +19,7 @@ pub async fn serve(
     let opened = Frame::new(FromRouter::TailOpened { range, start });
     client.write(&opened.range(range)).await.ok()?;
     let mut grown = std::pin::pin!(session.until_topic_has_grown(range));
+    let mut revoked = std::pin::pin!(tail.until_revoked());
     loop {
         let item = tokio::select! {
             biased;
@@ -29,6 +30,7 @@ pub async fn serve(
                 return Some(Err(WireError::refused(ErrorCode::InvalidArgument, detail)));
             }
             item = tail.next() => item,
+            error = &mut revoked => return Some(Err(error)),
             _ = client.stopped() => return None,
         };
         let records = match item {
@@ -41,6 +43,8 @@ pub async fn serve(
         let is_written = tokio::select! {
             biased;
             is_written = write(range, &records, client) => is_written,
+            // No error can follow half a frame. The client learns why when it opens a new tail.
+            _ = &mut revoked => false,
             never = tail.free_memory_if_slow() => match never {},
         };
         if !is_written {

@@ -1,13 +1,14 @@
 //! Hands a client's verified batches to their range, which sends the answers.
 
+use super::grant::Grant;
 use super::verify::{self, VerifiedBatch};
 use super::{RangeName, Session};
 use crate::range::{ActiveRange, AnswerSink};
 use crate::router::Router;
 use bytes::Bytes;
 use router_core::forwarder::{ClientAppend, ClientStream, Input, ProducerSeq};
-use seam_wire::access::Action;
 use seam_wire::batch::BatchError;
+use seam_wire::policy::Operation;
 use seam_wire::{Offset, RangeId, TraceContext, WireError};
 use std::sync::Arc;
 
@@ -15,8 +16,8 @@ impl Session {
     /// Finds a range to append to. Fails if the client may not write to the topic, or the range is
     /// unknown.
     pub fn writable(&self, name: RangeName) -> Result<WritableRange<'_>, WireError> {
-        let (router, id) = (&self.router, self.resolve(Action::Write, name)?);
-        Ok(WritableRange { router, id })
+        let (router, (id, grant)) = (&self.router, self.grant(Operation::Write, name)?);
+        Ok(WritableRange { router, id, grant })
     }
 }
 
@@ -24,6 +25,7 @@ impl Session {
 pub struct WritableRange<'a> {
     router: &'a Arc<Router>,
     id: RangeId,
+    grant: Grant,
 }
 
 impl WritableRange<'_> {
@@ -35,7 +37,11 @@ impl WritableRange<'_> {
     pub fn open(self, answers: Box<dyn AnswerSink>) -> Appender {
         let (range, client) = self.router.ranges.join(self.router, self.id, answers);
         self.router.metrics.produce_streams.inc();
-        Appender { range, client }
+        Appender {
+            range,
+            client,
+            grant: self.grant,
+        }
     }
 }
 
@@ -44,6 +50,7 @@ impl WritableRange<'_> {
 pub struct Appender {
     range: Arc<ActiveRange>,
     client: ClientStream,
+    grant: Grant,
 }
 
 impl Appender {
@@ -60,10 +67,23 @@ impl Appender {
         self.range.router.metadata.read().deleted(self.range.id)
     }
 
+    /// Waits until the client may no longer write to the topic. Cancel safe.
+    pub async fn until_revoked(&self) -> WireError {
+        self.grant.until_revoked().await
+    }
+
+    /// Fails if the client may no longer write, or not under the batch's producer id.
+    fn authorize(&self, batch: &VerifiedBatch) -> Result<(), WireError> {
+        self.grant.check()?;
+        batch
+            .producer
+            .map_or(Ok(()), |(id, ..)| self.grant.check_producer(id))
+    }
+
     /// Verifies the native batch in `payload`, and then calls [`Self::forward`].
     ///
     /// # Errors
-    /// Refuses an invalid batch. The sink gets no answer for it, and later appends go on.
+    /// Refuses an invalid or forbidden batch. The sink gets no answer for it; later appends go on.
     pub async fn append(
         &self,
         seq: u64,
@@ -72,15 +92,21 @@ impl Appender {
     ) -> Result<(), WireError> {
         let batch = verify::verify_native(&self.range, payload);
         let batch = batch.inspect_err(|error| self.count(error))?;
+        self.authorize(&batch)?;
         self.forward(seq, batch, None, trace).await;
         Ok(())
     }
 
     /// Verifies a Kafka client's batch for this range. It may have any compression, so the caller
-    /// must have seen format level 3.
-    pub async fn verify_kafka(&self, payload: Bytes) -> Result<VerifiedBatch, BatchError> {
+    /// must have seen format level 3. A forbidden batch fails with a `WireError`.
+    pub async fn verify_kafka<E>(&self, payload: Bytes) -> Result<VerifiedBatch, E>
+    where
+        E: From<BatchError> + From<WireError>,
+    {
         let batch = verify::verify_kafka(&self.range, payload).await;
-        batch.inspect_err(|error| self.count(error))
+        let batch = batch.inspect_err(|error| self.count(error))?;
+        self.authorize(&batch)?;
+        Ok(batch)
     }
 
     fn count(&self, error: &BatchError) {

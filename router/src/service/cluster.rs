@@ -8,6 +8,7 @@ use kafka_core::leaders::Brokers;
 use seam_wire::access::{Action, Principal, Resource, permit};
 use seam_wire::identity::ClusterId;
 use seam_wire::meta::TopicView;
+use seam_wire::policy::Operation;
 use seam_wire::topic::is_internal;
 use seam_wire::{TopicId, WireError};
 use std::sync::Arc;
@@ -69,7 +70,7 @@ impl Session {
 
     /// Like [`Self::find_topic`], and returns the topic's ranges and settings too.
     pub fn topic_view(&self, name: &str) -> Result<TopicView, WireError> {
-        permit(&self.principal, Action::Describe, Resource::Topic(name))?;
+        self.check(Operation::Describe, Resource::Topic(name))?;
         self.router.metadata.read().find_topic(name, None).cloned()
     }
 
@@ -86,6 +87,6 @@ impl Session {
 
     fn sees(&self, topic: &TopicView) -> bool {
         let resource = Resource::Topic(&topic.name);
-        !is_internal(&topic.name) && permit(&self.principal, Action::Describe, resource).is_ok()
+        !is_internal(&topic.name) && self.may(Operation::Describe, resource)
     }
 }

@@ -1,6 +1,7 @@
 //! A *cursor* is a tail for a client that pulls: it stays open between the client's requests, and
 //! a task reads ahead for the next one (ADR 60). An idle cursor has no timer and asks no node.
 
+use super::grant::Grant;
 use super::{RangeName, Session, offsets};
 use crate::ends::KnownEnd;
 use crate::feeds::FeedItem;
@@ -9,9 +10,9 @@ use bytes::Bytes;
 use kafka_core::fetch::Progress;
 use parking_lot::Mutex;
 use seam_transport::clock::Clock;
-use seam_wire::access::Action;
 use seam_wire::batch::BatchHeader;
 use seam_wire::msg::TailFrom;
+use seam_wire::policy::Operation;
 use seam_wire::{Offset, RangeId, WireError};
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -40,7 +41,7 @@ impl Session {
         from: Offset,
         news: Arc<News>,
     ) -> Result<Cursor, WireError> {
-        let range = self.resolve(Action::Read, name.clone())?;
+        let (range, grant) = self.grant(Operation::Read, name.clone())?;
         let buffer = Buffer {
             next: from,
             ..Buffer::default()
@@ -48,6 +49,7 @@ impl Session {
         let shared = Arc::new(Shared {
             router: self.router.clone(),
             range,
+            grant,
             end: self.router.ends.of(range),
             buffer: Mutex::new(buffer),
             room: Notify::new(),
@@ -119,7 +121,8 @@ impl Cursor {
     }
 
     /// Returns what the cursor has now. Fails as soon as the topic or the cursor's offset is
-    /// deleted. Any other error of its tail comes after the records that it has read.
+    /// deleted, or the client may no longer read. Any other error of its tail comes after the
+    /// records that it has read.
     pub fn progress(&self) -> Result<Progress, WireError> {
         let (count, mut idle) = (self.news.count.load(SeqCst), self.idle.lock());
         if let Some((seen, progress)) = *idle
@@ -134,6 +137,7 @@ impl Cursor {
     }
 
     fn read_progress(&self) -> Result<Progress, WireError> {
+        self.shared.grant.check()?;
         let start = self.shared.log_start()?;
         let buffer = self.shared.buffer.lock();
         if let Some(error) = buffer.error.as_ref().filter(|_| buffer.bytes == 0) {
@@ -211,6 +215,7 @@ impl Buffer {
 struct Shared {
     router: Arc<Router>,
     range: RangeId,
+    grant: Grant,
     end: Arc<KnownEnd>,
     buffer: Mutex<Buffer>,
     /// Notified when the buffer may no longer be full.
@@ -222,6 +227,7 @@ impl Shared {
     async fn run(self: Arc<Self>, session: Session, name: RangeName, from: Offset) {
         let error = tokio::select! {
             biased;
+            error = self.grant.until_revoked() => error,
             error = self.until_deleted() => error,
             never = self.learn_end() => match never {},
             error = self.fill(&session, name, from) => error,

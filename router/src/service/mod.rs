@@ -10,7 +10,9 @@ mod append;
 mod bounds;
 mod cluster;
 mod cursor;
+mod grant;
 mod groups;
+mod login;
 mod offsets;
 mod read;
 mod times;
@@ -42,6 +44,8 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 pub struct Session {
     router: Arc<Router>,
     principal: Principal,
+    /// `None` in the router's own session.
+    login: Option<Arc<login::Login>>,
     /// Holds one permit for each further admin call that the client may make.
     admin_turns: Arc<Semaphore>,
 }

@@ -4,8 +4,8 @@ use super::{RangeName, Session};
 use crate::replica::ReplicaAddress;
 use crate::router::{Router, unavailable};
 use router_core::Chains;
-use seam_wire::access::Action;
 use seam_wire::meta::BeginRight;
+use seam_wire::policy::Operation;
 use seam_wire::{Offset, RangeId, WireError};
 use std::ops::Range;
 use std::time::Duration;
@@ -17,14 +17,14 @@ impl Session {
     /// Returns a range's id, and its offsets from the log start to the committed end. Fails if the
     /// client may not describe the topic, the range is unknown, or its head does not answer.
     pub async fn offsets(&self, name: RangeName) -> Result<(RangeId, Range<Offset>), WireError> {
-        let range = self.resolve(Action::Describe, name)?;
+        let range = self.resolve(Operation::Describe, name)?;
         Ok((range, readable(&self.router, range).await?))
     }
 
     /// Returns a range's log start, which is 0 before its first segment. Asks no node. Fails if the
     /// client may not describe the topic or the range is unknown.
     pub fn earliest(&self, name: RangeName) -> Result<Offset, WireError> {
-        let range = self.resolve(Action::Describe, name)?;
+        let range = self.resolve(Operation::Describe, name)?;
         let start = self.router.metadata.read().earliest(range);
         Ok(start.unwrap_or_default())
     }

@@ -1,13 +1,14 @@
 //! Gives a client the records of a range in order, from whichever feed has them.
 
 use super::bounds::{TailBounds, explain};
+use super::grant::Grant;
 use super::{RangeName, Session, offsets};
 use crate::feeds::{FeedItem, FeedReader, Position};
 use crate::relay::SLOW_CLIENT;
 use crate::router::Router;
 use crate::topic_metrics::TopicMetrics;
-use seam_wire::access::Action;
 use seam_wire::msg::TailFrom;
+use seam_wire::policy::Operation;
 use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ impl Session {
         from: TailFrom,
         follow: bool,
     ) -> Result<Tail<'_>, WireError> {
-        let (router, range) = (&self.router, self.resolve(Action::Read, name)?);
+        let (router, (range, grant)) = (&self.router, self.grant(Operation::Read, name)?);
         router.metrics.tails_opened.inc();
         let place = self.tail_place()?;
         let bounds = TailBounds::find(router, range, from, follow).await;
@@ -40,6 +41,7 @@ impl Session {
         router.metrics.tails.inc();
         Ok(Tail {
             router,
+            grant: Arc::new(grant),
             metrics: router.topics.of(router.metadata.read().topic_name(range)),
             position: Position { range, next, until },
             feed: None,
@@ -62,6 +64,7 @@ impl Session {
 /// One client's read of one range. It counts against `limits.tails` until it is dropped.
 pub struct Tail<'a> {
     router: &'a Arc<Router>,
+    grant: Arc<Grant>,
     metrics: Arc<TopicMetrics>,
     position: Position,
     /// `None` while the tail belongs to no feed. It joins one when the client wants more.
@@ -83,6 +86,13 @@ impl Tail<'_> {
         self.position.next
     }
 
+    /// Waits until the client may no longer read the topic. [`Self::next`] notices that only when
+    /// records come.
+    pub fn until_revoked(&self) -> impl Future<Output = WireError> + use<> {
+        let grant = self.grant.clone();
+        async move { grant.until_revoked().await }
+    }
+
     /// Waits for the next records or the tail's end. No call may follow the end. Cancel safe.
     pub async fn next(&mut self) -> FeedItem {
         let end = loop {
@@ -94,6 +104,9 @@ impl Tail<'_> {
             let join = || FeedReader::join(self.router, self.position);
             match self.feed.get_or_insert_with(join).next().await {
                 Some(FeedItem::Records(records)) => {
+                    if let Err(error) = self.grant.check() {
+                        return FeedItem::End(Err(error));
+                    }
                     self.position.next = records.next;
                     let bytes = records.payload.len() as u64;
                     self.router.metrics.tail_bytes.inc_by(bytes);

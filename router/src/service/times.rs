@@ -6,8 +6,8 @@ use crate::feeds::{FeedItem, FeedReader, Position};
 use crate::router::{Router, unavailable};
 use bytes::Bytes;
 use seam_group::seek::{Seek, SeekStep};
-use seam_wire::access::Action;
 use seam_wire::batch::{BatchHeader, arrived_by_ms, records};
+use seam_wire::policy::Operation;
 use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -39,7 +39,7 @@ impl Session {
         name: RangeName,
         target_ms: i64,
     ) -> Result<Option<TimedOffset>, WireError> {
-        let (router, range) = (&self.router, self.resolve(Action::Describe, name)?);
+        let (router, range) = (&self.router, self.resolve(Operation::Describe, name)?);
         let _place = self.tail_place()?;
         let mut rest = offsets::readable(router, range).await?;
         for by in [Time::ArrivalOrTimestamp, Time::Timestamp] {
@@ -65,7 +65,7 @@ impl Session {
     /// Returns the first record with the largest timestamp in about the newest [`SCAN_BYTES`], or
     /// `None` if the range is empty. Fails as [`Session::first_since`] does.
     pub async fn max_timestamp(&self, name: RangeName) -> Result<Option<TimedOffset>, WireError> {
-        let (router, range) = (&self.router, self.resolve(Action::Describe, name)?);
+        let (router, range) = (&self.router, self.resolve(Operation::Describe, name)?);
         let _place = self.tail_place()?;
         let Range { start, mut end } = offsets::readable(router, range).await?;
         let mut best: Option<((i64, Reverse<Offset>), Bytes)> = None;

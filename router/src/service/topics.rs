@@ -6,10 +6,10 @@
 use super::{RangeName, Session, offsets};
 use futures::future::join_all;
 use router_core::Chains;
-use seam_wire::access::Action;
 use seam_wire::admin::TopicInfo;
 use seam_wire::admin::request::{self, Request};
 use seam_wire::meta::TopicView;
+use seam_wire::policy::Operation;
 use seam_wire::topic::{AlterTopic, TopicConfig};
 use seam_wire::{ErrorCode, Offset, RangeId, TopicId, WireError};
 use std::collections::BTreeMap;
@@ -144,7 +144,7 @@ impl Session {
         before: Option<Offset>,
     ) -> Result<NewStart, WireError> {
         let name = RangeName::new(topic.name.clone(), Some(topic.id), index);
-        let range = self.resolve(Action::Delete, name)?;
+        let range = self.resolve(Operation::Delete, name)?;
         let log = offsets::readable(&self.router, range).await?;
         let start = before.unwrap_or(log.end).max(log.start);
         if start > log.end {

@@ -198,7 +198,7 @@ impl<T> RangeProducer<T> {
         self.has_sequence_gap = false;
         self.next_sequence = 0;
         if std::mem::take(&mut self.needs_new_id) || self.epoch == i16::MAX {
-            self.id = ProducerId(SplitMix64(self.id.0).next_u64() & i64::MAX as u64);
+            self.id = self.id.redrawn(SplitMix64(self.id.0).next_u64());
             self.epoch = 0;
         } else {
             self.epoch += 1;

@@ -13,8 +13,9 @@ use super::{RangeName, Session};
 use fold::FoldedLog;
 use seam_group::kafka::MAX_NAME_BYTES;
 use seam_group::log::{config_like, group_of, is_hashed, topic_of};
-use seam_wire::access::{Action, Resource, permit};
+use seam_wire::access::Resource;
 use seam_wire::admin::request::DescribeHeads;
+use seam_wire::policy::Operation;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{ErrorCode, RangeId, TopicId, WireError};
 use std::time::Duration;
@@ -89,7 +90,7 @@ impl Session {
     /// Returns the names of all groups, native ones too. If a name stands only in a log that cannot
     /// be read, the router warns and leaves it out.
     pub async fn group_names(&self) -> Result<Vec<String>, GroupLogError> {
-        permit(&self.principal, Action::Describe, Resource::Cluster).map_err(WireError::from)?;
+        self.check(Operation::Describe, Resource::Cluster)?;
         let (mut names, hashed) = self.plain_names_and_hashed_logs();
         for range in hashed {
             match FoldedLog::read(&self.router, range).await {
@@ -123,7 +124,7 @@ impl Session {
 
     /// Returns the range of the log `topic`, if the router knows it.
     fn find_log(&self, topic: &str) -> Result<Option<RangeId>, WireError> {
-        match self.resolve(Action::Write, RangeName::new(topic.to_owned(), None, 0)) {
+        match self.resolve(Operation::Write, RangeName::new(topic.to_owned(), None, 0)) {
             Err(error) if error.code == ErrorCode::UnknownTopic => Ok(None),
             found => found.map(Some),
         }

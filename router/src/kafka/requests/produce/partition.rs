@@ -87,8 +87,8 @@ impl Partition {
         producer: Option<ProducerStamp>,
         acks: Acks,
     ) -> Result<Ack, Failure> {
-        let verified = self.appender.verify_kafka(batch).await;
-        let batch = verified.map_err(|error| self.state.lock().fail(producer, error.into()))?;
+        let verified = self.appender.verify_kafka::<Failure>(batch).await;
+        let batch = verified.map_err(|error| self.state.lock().fail(producer, error))?;
         let (request, ack) = oneshot::channel();
         let seq = {
             let state = &mut *self.state.lock();

@@ -1,0 +1,71 @@
+//! Holds the router's copy of the policy, and tells open streams when it changes (ADR 71).
+//!
+//! It decides nothing. `service` asks the policy, and records the outcome in the audit.
+
+use crate::router::unavailable;
+use parking_lot::{RwLock, RwLockReadGuard};
+use seam_service::audit::Audit;
+use seam_wire::WireError;
+use seam_wire::meta::MetaUpdate;
+use seam_wire::policy::Policy;
+use std::sync::atomic::{AtomicU64, Ordering};
+use tokio::sync::watch;
+
+#[derive(Default)]
+pub struct Gate {
+    policy: RwLock<Policy>,
+    epoch: AtomicU64,
+    changes: watch::Sender<()>,
+    pub audit: Audit,
+}
+
+impl Gate {
+    /// Locks the policy for reading. Updates wait for the guard, so hold it briefly.
+    pub fn policy(&self) -> RwLockReadGuard<'_, Policy> {
+        self.policy.read()
+    }
+
+    /// Like [`Self::policy`], but fails with `Unavailable` while the router must serve nobody.
+    pub fn current_policy(&self) -> Result<RwLockReadGuard<'_, Policy>, WireError> {
+        if self.epoch() == 0 {
+            let detail = "this router has no metadata from metad yet; try again shortly";
+            return Err(unavailable(detail));
+        }
+        Ok(self.policy())
+    }
+
+    /// Returns a number that rises after each change, and is 0 before the first update. Read it
+    /// before the policy: what you decide then holds while the number stays.
+    pub fn epoch(&self) -> u64 {
+        self.epoch.load(Ordering::Acquire)
+    }
+
+    /// Returns a receiver that signals each rise of [`Self::epoch`].
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    /// Applies an update that is newer than the last one. Nobody sees a part of it.
+    pub fn follow(&self, update: &MetaUpdate) {
+        let has_changed = self.policy.write().follow(update);
+        if has_changed || self.epoch() == 0 {
+            self.announce();
+        }
+    }
+
+    fn announce(&self) {
+        self.epoch.fetch_add(1, Ordering::Release);
+        self.changes.send_replace(());
+    }
+
+    /// Calls `check` now and after each change, and returns its first error. Cancel safe.
+    pub async fn until_fails(&self, check: impl Fn() -> Result<(), WireError>) -> WireError {
+        let mut changes = self.changes();
+        loop {
+            if let Err(error) = check() {
+                return error;
+            }
+            changes.changed().await.expect("the gate keeps the sender");
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! A *grant* is the permission of one open stream (ADR 71).
+//!
+//! It asks the policy again only after a change, so a batch costs no look-up.
+
+use super::{RangeName, Session};
+use seam_wire::access::Resource;
+use seam_wire::policy::{Mode, Operation};
+use seam_wire::{ErrorCode, ProducerId, RangeId, WireError};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+impl Session {
+    /// Like [`Self::resolve`], for a stream that stays open.
+    pub(super) fn grant(
+        &self,
+        operation: Operation,
+        name: RangeName,
+    ) -> Result<(RangeId, Grant), WireError> {
+        let (epoch, topic) = (self.router.gate.epoch(), name.topic.clone());
+        let range = self.resolve(operation, name)?;
+        let grant = Grant {
+            session: self.clone(),
+            operation,
+            topic,
+            checked_in: AtomicU64::new(epoch),
+            own_id: ProducerId::of_principal(&self.principal.user, 0),
+            tolerates_ids_in: AtomicU64::new(0),
+        };
+        Ok((range, grant))
+    }
+}
+
+pub struct Grant {
+    session: Session,
+    operation: Operation,
+    topic: String,
+    /// The gate's epoch in which the policy last allowed the operation.
+    checked_in: AtomicU64,
+    /// One of the producer ids of the session's principal.
+    own_id: ProducerId,
+    /// The gate's epoch in which the mode last allowed the ids of others, or 0.
+    tolerates_ids_in: AtomicU64,
+}
+
+impl Grant {
+    /// Fails as [`Session::check`] does, if the client has lost the permission.
+    pub fn check(&self) -> Result<(), WireError> {
+        let resource = Resource::Topic(&self.topic);
+        self.once_per_epoch(&self.checked_in, || {
+            self.session.check(self.operation, resource)
+        })
+    }
+
+    /// Waits until [`Self::check`] fails. Cancel safe.
+    pub async fn until_revoked(&self) -> WireError {
+        self.session.router.gate.until_fails(|| self.check()).await
+    }
+
+    /// Refuses the producer id of another principal, in the mode `enforce`. A primary would take
+    /// that producer's next batch for a retry, acknowledge it, and drop it.
+    pub fn check_producer(&self, id: ProducerId) -> Result<(), WireError> {
+        if id.has_owner_of(self.own_id) {
+            return Ok(());
+        }
+        self.once_per_epoch(&self.tolerates_ids_in, || self.judge_foreign_id())
+    }
+
+    fn judge_foreign_id(&self) -> Result<(), WireError> {
+        let (session, gate) = (&self.session, &self.session.router.gate);
+        let is_enforced = match gate.policy().mode() {
+            Mode::Off => return Ok(()),
+            Mode::Warn => false,
+            Mode::Enforce => true,
+        };
+        let why = format!(
+            "{} may not write under a producer id that is not its own; start the producer again, \
+             and update it if it uses seamlog 0.1.0",
+            session.principal.user
+        );
+        gate.audit
+            .refusal(session.source(), "write", &why, is_enforced);
+        if is_enforced {
+            return Err(WireError::refused(ErrorCode::NotAuthorized, why));
+        }
+        Ok(())
+    }
+
+    /// Calls `check`, unless `passed_in` shows that it has passed since the last change.
+    fn once_per_epoch(
+        &self,
+        passed_in: &AtomicU64,
+        check: impl FnOnce() -> Result<(), WireError>,
+    ) -> Result<(), WireError> {
+        let epoch = self.session.router.gate.epoch();
+        if passed_in.load(Ordering::Relaxed) != epoch {
+            check()?;
+            passed_in.store(epoch, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+}
