@@ -21,7 +21,7 @@ const CLIENT_RELOAD_TIME: Duration = Duration::from_secs(4);
 impl Topology {
     /// The name and role in each certificate: one for each service, and one that clients share.
     pub(crate) fn certificate_holders(&self) -> Vec<(String, Role)> {
-        let mut holders = vec![("client".to_owned(), Role::Client)];
+        let mut holders = vec![(crate::access::CLIENT.to_owned(), Role::Client)];
         for (role, cert_role) in [
             (LabRole::Metad, Role::Metad),
             (LabRole::Segd, Role::Segd),

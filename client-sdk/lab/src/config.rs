@@ -3,7 +3,7 @@
 
 use crate::files::{cannot, write_toml};
 use crate::relay::{LinkConfig, RelayConfig};
-use crate::{Lab, LabRole, Service, Topology, netns, topology::EtcdTable};
+use crate::{Lab, LabRole, Service, Topology, access, netns, topology::EtcdTable};
 use anyhow::{Context, Result};
 use seam_transport::pki::DevCa;
 use seamlog::{ClientConfig, DevConfig, Peer, QuicConfig, TlsPaths, TopicConfig};
@@ -28,6 +28,8 @@ struct ServiceFile {
     tls: TlsPaths,
     /// For metad: all members, itself included.
     members: Option<Vec<MetadMember>>,
+    /// For metad: the admin and the first rules.
+    access: Option<toml::Table>,
     /// For metad, if its log is in etcd.
     etcd: Option<EtcdTable>,
     /// For segd and routers: the metad members to dial.
@@ -113,6 +115,7 @@ impl Lab {
             metrics_listen: service.metrics,
             tls: ca.paths(&service.name()),
             members: is_metad.then(|| members.collect()),
+            access: is_metad.then(access::settings),
             etcd: topology.etcd.clone().filter(|_| is_metad),
             metad: (!is_metad).then(|| peers(topology, LabRole::Metad)),
             quic: (!is_metad).then(quic),
@@ -128,7 +131,7 @@ impl Lab {
     /// Returns the settings for a client of the cluster, derived from the stored topology.
     pub fn client_config(&self) -> Result<ClientConfig> {
         let topology = self.topology()?;
-        let tls = DevCa::load(self.pki_dir())?.paths("client");
+        let tls = DevCa::load(self.pki_dir())?.paths(access::CLIENT);
         let routers = peers(&topology, LabRole::Router);
         Ok(ClientConfig {
             quic: quic(),

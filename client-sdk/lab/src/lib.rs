@@ -19,6 +19,7 @@
 //! - Methods, the async ones too, block their thread while a process starts or exits.
 //! - Errors are messages for a person, with a remedy. Callers are not expected to match on them.
 
+mod access;
 mod audit;
 mod certificates;
 mod config;

@@ -175,8 +175,8 @@ impl Probe {
         Ok(())
     }
 
-    /// Asks for a topic that does not exist. Only a router that has the metadata can say so.
-    /// Its Kafka listener must be open too.
+    /// Asks for a topic that does not exist. Only a router that has the metadata can say so, or
+    /// refuse by its rules. Its Kafka listener must be open too.
     async fn check_router(&self, router: &Service) -> Result<()> {
         if let Some(addr) = router.kafka {
             let connected = tokio::net::TcpStream::connect(addr).await;
@@ -187,15 +187,16 @@ impl Probe {
         let connection = quic::connect(&endpoint, &addr, &router.name(), DIAL_TIMEOUT).await?;
         let (send, receive) = open_bi(&connection, REQUEST_TIMEOUT).await?;
         let request = ToRouter::FindTopic {
-            topic: "seam.dev.probe".to_owned(),
+            topic: "seam-dev-probe".to_owned(),
         };
         let mut writer = FrameWriter::new(send);
         writer.write(&Frame::new(request)).await?;
         writer.finish()?;
         let answer = FrameReader::new(receive).read::<FromRouter>().await;
         quic::close(&connection, quic::code::DONE, "done");
+        let informed = [ErrorCode::UnknownTopic, ErrorCode::NotAuthorized];
         match answer?.context("the router closed the stream")?.msg {
-            FromRouter::Error { error } if error.code != ErrorCode::UnknownTopic => bail!(error),
+            FromRouter::Error { error } if !informed.contains(&error.code) => bail!(error),
             FromRouter::Error { .. } | FromRouter::TopicFound { .. } => Ok(()),
             other => bail!("unexpected answer: {other:?}"),
         }

@@ -127,7 +127,7 @@ fn the_files_hold_what_the_services_ask_for() -> Result<()> {
     assert_eq!(segd["quic"]["max_mtu"], 6500.into());
     for (name, keys) in [
         ("segd-2", "id zone data_dir metad quic"),
-        ("metad-1", "id data_dir members"),
+        ("metad-1", "id data_dir members access"),
         ("router-1", "metad quic kafka"),
     ] {
         let file: Table = read_toml(&lab.config_file(name))?;
