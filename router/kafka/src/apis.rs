@@ -45,6 +45,8 @@ const I16: Field = Fixed(2);
 const I32: Field = Fixed(4);
 const I64: Field = Fixed(8);
 const UUID: Field = Fixed(16);
+/// An ACL binding, or a filter for bindings.
+const ACL: &[Field] = &[I8, Text, I8, Text, Text, I8, I8];
 
 macro_rules! offer {
     ($($key:ident($message:ident), $versions:expr, $fields:expr;)*) => {
@@ -128,6 +130,9 @@ offer! {
     ];
     DeleteRecords(DeleteRecordsRequest), 0..=2, &[Structs(&[Text, Structs(&[I32, I64])]), I32];
     InitProducerId(InitProducerIdRequest), 0..=4, &[Text, I32, Since(3, &I64), Since(3, &I16)];
+    DescribeAcls(DescribeAclsRequest), 1..=3, ACL;
+    CreateAcls(CreateAclsRequest), 1..=3, &[Structs(ACL)];
+    DeleteAcls(DeleteAclsRequest), 1..=3, &[Structs(ACL)];
     DescribeConfigs(DescribeConfigsRequest), 1..=4, &[
         Structs(&[I8, Text, Array(&Text)]),
         I8, Since(3, &I8),

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `apis`, `guard` | which requests the router offers, and which bytes it may decode |
 //! | `sasl` | what the messages of a login say |
+//! | `acls` | which rules Kafka's ACLs stand for |
 //! | `leaders` | which router leads a partition or coordinates a group |
 //! | `produce` | which error a failed batch gets |
 //! | `fetch` | what a fetch reads, and how long it waits |
@@ -12,6 +13,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod acls;
 pub mod apis;
 pub mod configs;
 pub mod fetch;

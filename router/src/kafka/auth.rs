@@ -15,8 +15,6 @@ use tokio_rustls::server::TlsStream;
 const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
 /// The first byte of a TLS handshake.
 const TLS_HANDSHAKE: u8 = 0x16;
-/// The name of every client of a listener without authentication.
-const ANONYMOUS: &str = "anonymous";
 
 /// Returns the listener's side of TLS, if it has one. `router` was loaded from `router_files`.
 pub fn acceptor(
@@ -38,28 +36,32 @@ pub fn acceptor(
     Ok(Some(TlsAcceptor::from(tls.tcp_server(config.is_mutual())?)))
 }
 
-/// Returns who has opened `tcp`, and the two directions of the connection.
+/// Returns who has opened `tcp`, and the two directions of the connection. The principal is
+/// `None` if the client must still log in with a password.
 pub async fn identify(
     config: &KafkaConfig,
     acceptor: Option<&TlsAcceptor>,
     tcp: TcpStream,
-) -> Result<(Principal, (Reader, Writer)), End> {
+) -> Result<(Option<Principal>, (Reader, Writer)), End> {
     tcp.set_nodelay(true)?;
     let Some(acceptor) = acceptor else {
-        return Ok((Principal::client(ANONYMOUS), frames::split(tcp)));
+        return Ok((Some(Principal::anonymous()), frames::split(tcp)));
     };
     let stream = timeout(HANDSHAKE_LIMIT, Box::pin(handshake(acceptor, tcp))).await;
     let stream = stream.map_err(|_| End::cut("tls", "the handshake timed out"))??;
     let chain = stream.get_ref().1.peer_certificates();
+    if chain.is_none() && config.takes_passwords() {
+        return Ok((None, frames::split(stream)));
+    }
     let principal = if !config.is_mutual() {
-        Ok(Principal::client(ANONYMOUS))
+        Ok(Principal::anonymous())
     } else if config.has_own_ca() {
         foreign_principal_of_chain(chain)
     } else {
         principal_of_chain(chain)
     };
     let principal = principal.map_err(|why| End::cut("tls", why))?;
-    Ok((principal, frames::split(stream)))
+    Ok((Some(principal), frames::split(stream)))
 }
 
 async fn handshake(acceptor: &TlsAcceptor, tcp: TcpStream) -> Result<TlsStream<TcpStream>, End> {
@@ -69,7 +71,7 @@ async fn handshake(acceptor: &TlsAcceptor, tcp: TcpStream) -> Result<TlsStream<T
         return Err(End::Quiet);
     }
     if first != [TLS_HANDSHAKE] {
-        let detail = "the client does not speak TLS; set its security.protocol to SSL";
+        let detail = "the client does not speak TLS; set its security.protocol to SSL or SASL_SSL";
         return Err(End::cut("tls", detail));
     }
     acceptor.accept(tcp).await.map_err(|why| {

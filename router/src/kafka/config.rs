@@ -19,8 +19,9 @@ pub struct KafkaConfig {
     /// The address at which Kafka clients reach this router and no other: `host:port`, or a bare
     /// host or IP, which gets the port of `kafka.listen`. If unset, they dial `kafka.listen`.
     pub advertise: Option<String>,
-    /// `"mtls"` admits clients by their certificates, and `"none"` admits everybody. Only a
-    /// listener on loopback may omit it, and then admits everybody.
+    /// `"mtls"` admits clients by their certificates. `"sasl"` does so too, and lets a client
+    /// without one log in with a password. `"none"` admits everybody as `User:ANONYMOUS`. Only a
+    /// listener on loopback may omit it, which means `"none"`.
     pub auth: Option<KafkaAuth>,
     /// Whether the router creates an unknown topic when a client asks for it and allows that.
     #[serde(default = "default_auto_create")]
@@ -28,8 +29,8 @@ pub struct KafkaConfig {
     /// The number of replicas of a new topic if its client names none, and of a new group's log.
     #[serde(default = "default_replicas")]
     pub replicas: u8,
-    /// The listener's own certificate files. Without them, `"mtls"` uses those of `[tls]`, and
-    /// `"none"` does not encrypt.
+    /// The listener's own certificate files. Without them, `"none"` does not encrypt, and the
+    /// others use those of `[tls]`.
     pub tls: Option<KafkaTls>,
 }
 
@@ -40,6 +41,7 @@ pub struct KafkaConfig {
 pub enum KafkaAuth {
     None,
     Mtls,
+    Sasl,
 }
 
 /// The certificate files of the listener. The router reloads them when they change.
@@ -71,8 +73,13 @@ impl KafkaConfig {
         advertised(self.advertise.as_deref(), self.listen)
     }
 
+    /// Returns whether the listener asks clients for their certificates.
     pub(super) fn is_mutual(&self) -> bool {
-        self.auth == Some(KafkaAuth::Mtls)
+        matches!(self.auth, Some(KafkaAuth::Mtls | KafkaAuth::Sasl))
+    }
+
+    pub(super) fn takes_passwords(&self) -> bool {
+        self.auth == Some(KafkaAuth::Sasl)
     }
 
     pub(super) fn uses_tls(&self) -> bool {
@@ -97,8 +104,8 @@ impl KafkaConfig {
         mistakes.require(
             "kafka.auth",
             self.auth.is_some() || self.listen.ip().is_loopback(),
-            "other machines can reach kafka.listen; write auth = \"mtls\", or auth = \"none\" to \
-             let all of them read, write and delete every topic",
+            "other machines can reach kafka.listen; write auth = \"sasl\" or \"mtls\", or \
+             auth = \"none\" to let all of them in as User:ANONYMOUS",
         );
         mistakes.require(
             "kafka.auth",

@@ -30,6 +30,7 @@ pub async fn serve(
     budget: &Budget,
     metrics: &KafkaMetrics,
 ) -> End {
+    let session = cx.session.clone();
     let mut connection = Connection {
         // A child token has a lock of its own, so connections do not contend for one.
         stop: cx.session.stop().child_token(),
@@ -40,13 +41,14 @@ pub async fn serve(
         budget,
         metrics,
     };
-    loop {
-        if let Err(end) = connection.serve_next().await {
-            // The batches before a bad request still get their acks.
-            let _ = connection.unanswered.shrink_to(0).await;
-            return end;
-        }
-    }
+    let end = tokio::select! {
+        biased;
+        why = session.until_closed() => End::cut("revoked", why.detail),
+        end = connection.serve_all() => end,
+    };
+    // The batches of earlier requests still get their acks.
+    let _ = connection.unanswered.shrink_to(0).await;
+    end
 }
 
 struct Connection<'c> {
@@ -60,6 +62,14 @@ struct Connection<'c> {
 }
 
 impl Connection<'_> {
+    async fn serve_all(&mut self) -> End {
+        loop {
+            if let Err(end) = self.serve_next().await {
+                return end;
+            }
+        }
+    }
+
     async fn serve_next(&mut self) -> Result<(), End> {
         let (budget, writer) = (self.budget, self.writer);
         // The producers of a stuck range must leave memory for the others.

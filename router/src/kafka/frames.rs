@@ -2,8 +2,9 @@
 
 use super::budget::{Part, SMALL_BYTES};
 use super::end::End;
-use bytes::BufMut;
-use kafka_core::guard::{self, Guarded, HEAD_BYTES, Head};
+use bytes::{BufMut, Bytes};
+use kafka_core::guard::{self, BadRequest, Guarded, HEAD_BYTES, Head};
+use kafka_core::sasl::MAX_LOGIN_BYTES;
 use kafka_protocol::messages::ResponseHeader;
 use kafka_protocol::protocol::Encodable;
 use std::io;
@@ -96,6 +97,17 @@ impl Reader {
         Ok(request)
     }
 
+    /// Reads a frame of a login, without its size prefix. The caller limits the time.
+    pub async fn read_login(&mut self) -> Result<Bytes, End> {
+        let (bytes, max) = (self.0.read_u32().await? as usize, MAX_LOGIN_BYTES);
+        if bytes > max {
+            return Err(BadRequest::Size { bytes, max }.into());
+        }
+        let mut frame = vec![0u8; bytes];
+        self.0.read_exact(&mut frame).await?;
+        Ok(frame.into())
+    }
+
     /// Reads until `frame` has `bytes`.
     async fn fill(
         &mut self,
@@ -138,6 +150,20 @@ impl Writer {
             }
         }
         in_time(began, &part, stream.flush()).await
+    }
+
+    /// Sends an answer of a login, which is too small for the budget. The caller limits the time.
+    pub async fn write_login(&self, head: Head, response: Box<dyn Response>) -> Result<(), End> {
+        let frame = encode(head, &*response, 0).map_err(|why| unencodable(head, &why))?;
+        self.write_bare(&frame[4..]).await
+    }
+
+    /// Like [`Self::write_login`], for a message that gets only a size prefix.
+    pub async fn write_bare(&self, message: &[u8]) -> Result<(), End> {
+        let frame = [&(message.len() as u32).to_be_bytes()[..], message].concat();
+        let mut stream = self.0.lock().await;
+        stream.write_all(&frame).await?;
+        Ok(stream.flush().await?)
     }
 }
 

@@ -5,11 +5,12 @@
 
 use super::budget::{Budget, SMALL_BYTES};
 use super::end::End;
+use super::frames::{self, Reader, Writer};
 use super::groups::Groups;
 use super::metrics::KafkaMetrics;
 use super::requests::Context;
 use super::requests::metadata::default_topic;
-use super::{KafkaConfig, auth, connection, frames};
+use super::{KafkaConfig, auth, connection, login};
 use crate::service::{Service, Session};
 use anyhow::Context as _;
 use seam_service::metrics::Registry;
@@ -156,17 +157,34 @@ impl Shared {
         });
     }
 
+    /// Runs the TLS handshake and the login, as far as the listener has them.
+    async fn enter(
+        &self,
+        tcp: TcpStream,
+        peer: SocketAddr,
+    ) -> Result<(Session, Reader, Writer), End> {
+        let identify = auth::identify(&self.config, self.acceptor.as_ref(), tcp);
+        let (principal, (mut reader, writer)) = identify.await?;
+        let session = match principal {
+            // The service counts and logs a refusal.
+            Some(principal) => self.service.admit(principal, peer).map_err(|_| End::Quiet),
+            None => login::log_in(&self.service, peer, &mut reader, &writer).await,
+        };
+        match session {
+            Ok(session) => Ok((session, reader, writer)),
+            Err(end) => {
+                frames::close(reader, writer).await;
+                Err(end)
+            }
+        }
+    }
+
     /// Serves one connection to its end. Fails if the client does not get in.
     async fn serve(&self, tcp: TcpStream, peer: SocketAddr) -> Result<(), End> {
-        let identify = auth::identify(&self.config, self.acceptor.as_ref(), tcp);
-        let identified = self.own.stop().run_until_cancelled(identify).await;
-        let (principal, (mut reader, writer)) = identified.ok_or(End::Quiet)??;
+        let entered = self.own.stop().run_until_cancelled(self.enter(tcp, peer));
+        let (session, mut reader, writer) = entered.await.ok_or(End::Quiet)??;
         let cx = Context {
-            // The service counts and logs a refusal.
-            session: self
-                .service
-                .admit(principal, peer)
-                .map_err(|_| End::Quiet)?,
+            session,
             config: self.config.clone(),
             groups: self.groups.clone(),
             peer,

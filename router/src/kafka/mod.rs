@@ -1,8 +1,8 @@
 //! The listener for Kafka's protocol, over TCP or TLS (ADR 57). Like `native`, it calls only
 //! `service`. Its decisions are in the crate `kafka-core`.
 //!
-//! `listen` accepts a client, and `auth` finds out who it is. `connection` takes its requests from
-//! `frames`, and passes each to its handler in `requests`.
+//! `listen` accepts a client, and `auth` or `login` finds out who it is. `connection` takes its
+//! requests from `frames`, and passes each to its handler in `requests`.
 
 mod auth;
 mod budget;
@@ -12,7 +12,9 @@ mod end;
 mod frames;
 mod groups;
 mod listen;
+mod login;
 mod metrics;
+mod refusal;
 mod requests;
 
 pub use config::{KafkaAuth, KafkaConfig, KafkaTls};

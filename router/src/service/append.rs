@@ -67,6 +67,11 @@ impl Appender {
         self.range.router.metadata.read().deleted(self.range.id)
     }
 
+    /// Fails if the client may no longer write to the topic.
+    pub fn check_grant(&self) -> Result<(), WireError> {
+        self.grant.check()
+    }
+
     /// Waits until the client may no longer write to the topic. Cancel safe.
     pub async fn until_revoked(&self) -> WireError {
         self.grant.until_revoked().await

@@ -68,9 +68,9 @@ impl Session {
         (self.topic_uuid(id) == uuid && self.sees(topic)).then(|| topic.clone())
     }
 
-    /// Like [`Self::find_topic`], and returns the topic's ranges and settings too.
-    pub fn topic_view(&self, name: &str) -> Result<TopicView, WireError> {
-        self.check(Operation::Describe, Resource::Topic(name))?;
+    /// Returns a topic with its ranges and settings, if the client may do `operation` on it.
+    pub fn topic_view(&self, operation: Operation, name: &str) -> Result<TopicView, WireError> {
+        self.check(operation, Resource::Topic(name))?;
         self.router.metadata.read().find_topic(name, None).cloned()
     }
 

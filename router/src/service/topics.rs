@@ -42,7 +42,7 @@ impl Session {
     ) -> Result<TopicId, WireError> {
         let (name, by) = (name.to_owned(), Instant::now() + limit);
         let topic = self
-            .change_topic(request::CreateTopic { name, config }, limit)
+            .call_metad(request::CreateTopic { name, config }, limit)
             .await?;
         self.until_shown(by, |chains| is_open(chains, &topic))
             .await?;
@@ -58,7 +58,7 @@ impl Session {
     ) -> Result<(), WireError> {
         let (name, by) = (name.to_owned(), Instant::now() + limit);
         let topic = self
-            .change_topic(request::AddRanges { name, total }, limit)
+            .call_metad(request::AddRanges { name, total }, limit)
             .await?;
         self.until_shown(by, |chains| is_open(chains, &topic)).await
     }
@@ -85,7 +85,7 @@ impl Session {
     ) -> Result<(), WireError> {
         let (name, by) = (old.name.clone(), Instant::now() + limit);
         let new = self
-            .change_topic(request::AlterTopic { name, patch }, limit)
+            .call_metad(request::AlterTopic { name, patch }, limit)
             .await?;
         // A later change may replace the new settings between two looks.
         let is_shown = |chains: &Chains| {
@@ -100,7 +100,7 @@ impl Session {
         let id_in = |chains: &Chains| chains.find_topic(name, None).ok().map(|topic| topic.id);
         let known = id_in(&self.router.metadata.read());
         let delete = request::DeleteTopic { name: name.into() };
-        self.change_topic(delete, limit).await?;
+        self.call_metad(delete, limit).await?;
         self.until_shown(by, |chains| known.is_none() || id_in(chains) != known)
             .await
     }
@@ -173,7 +173,7 @@ impl Session {
             starts: Vec::from_iter(rising.iter().map(|(index, new)| (*index, new.start))),
         };
         let limit = by.saturating_duration_since(Instant::now());
-        self.change_topic(raise, limit).await?;
+        self.call_metad(raise, limit).await?;
         for (_, new) in rising {
             let is_shown = |chains: &Chains| {
                 chains
@@ -185,16 +185,17 @@ impl Session {
         Ok(())
     }
 
-    async fn change_topic<R: Request>(
+    /// Like [`Self::admin`], and decodes the answer.
+    pub async fn call_metad<R: Request>(
         &self,
-        change: R,
+        request: R,
         limit: Duration,
     ) -> Result<R::Answer, WireError> {
         if limit.is_zero() {
             let detail = "the time ran out before this change; ask for it again";
             return Err(WireError::retry(ErrorCode::DeadlineExceeded, detail));
         }
-        let answer = self.admin(change.into(), limit).await?;
+        let answer = self.admin(request.into(), limit).await?;
         let decoded = answer.message.unpack();
         decoded.map_err(|status| WireError::unknown(ErrorCode::Internal, status.message()))
     }

@@ -6,18 +6,21 @@ mod task;
 
 pub use request::{Commits, Request};
 
+use super::refusal::{forbidden, require};
 use crate::service::Session;
 use kafka_core::group::Outcome;
 use kafka_protocol::error::ResponseError;
 use parking_lot::Mutex;
 use request::Reply;
 use seam_group::kafka::MAX_NAME_BYTES;
+use seam_wire::access::Resource;
 use seam_wire::topic::TopicConfig;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use task::GroupTask;
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
 
 /// The most requests that wait for one group's task. Clients repeat further ones.
@@ -56,18 +59,39 @@ impl Groups {
 
     /// Sends a request to the task of the group `name`, and waits for the answer. A change that
     /// fails with `NotCoordinator` or `CoordinatorNotAvailable` may have applied.
+    ///
+    /// It first checks that `session` may ask. A waiting join or sync ends with that permission.
     pub async fn ask<T>(
         self: &Arc<Self>,
+        session: &Session,
         name: &str,
         request: impl FnOnce(Reply<T>) -> Request,
     ) -> Outcome<T> {
+        // One Kafka request can name very many groups that are refused without a wait.
+        consume_budget().await;
         let (reply, answer) = oneshot::channel();
-        self.send(name, request(reply))?;
-        match answer.await {
+        let request = request(reply);
+        let (operation, group) = (request.operation(), Resource::Group(name));
+        require(session, operation, group).map_err(|refusal| refusal.0)?;
+        let waits = matches!(request, Request::Join(..) | Request::Sync(..));
+        self.send(name, request)?;
+        let answer = tokio::select! {
+            biased;
+            error = session.until_refused(operation, group), if waits => {
+                return Err(forbidden(error, group).0);
+            }
+            answer = answer => answer,
+        };
+        match answer {
             Ok(outcome) => outcome,
             Err(_) if self.coordinates(name) => Err(ResponseError::CoordinatorNotAvailable),
             Err(_) => Err(ResponseError::NotCoordinator),
         }
+    }
+
+    /// Returns the router's own session, which passes every check.
+    pub fn own_session(&self) -> &Session {
+        &self.session
     }
 
     /// Returns the names of the groups that fall to this router, native ones too.
@@ -132,7 +156,7 @@ impl Groups {
             brokers.mark_unchanged();
             for name in self.names().await.unwrap_or_default() {
                 // The task warns of a failure, and the next request for the group tries again.
-                let _ = self.ask(&name, Request::Describe).await;
+                let _ = self.ask(&self.session, &name, Request::Describe).await;
             }
             if brokers.changed().await.is_err() {
                 return;

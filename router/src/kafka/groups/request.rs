@@ -3,6 +3,7 @@
 use kafka_core::group::{Description, Identity, Join, JoinAnswer, Outcome, SyncRequest, Synced};
 use seam_group::kafka::TopicPlaces;
 use seam_wire::Offset;
+use seam_wire::policy::Operation;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::oneshot;
 
@@ -36,6 +37,19 @@ pub enum Request {
 }
 
 impl Request {
+    /// Returns what the client must be allowed to do on the group.
+    pub(super) fn operation(&self) -> Operation {
+        match self {
+            Request::Join(..)
+            | Request::Sync(..)
+            | Request::Heartbeat { .. }
+            | Request::Leave(..)
+            | Request::Commit { .. } => Operation::Read,
+            Request::FetchCommits(_) | Request::Describe(_) => Operation::Describe,
+            Request::DeleteCommits(..) | Request::Delete(_) => Operation::Delete,
+        }
+    }
+
     /// Whether a group without members would take this request and store something for it.
     pub(super) fn creates_group(&self) -> bool {
         matches!(self, Request::Join(join, _) if join.member.id.is_empty() && join.check().is_ok())

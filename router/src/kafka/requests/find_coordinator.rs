@@ -1,11 +1,15 @@
 //! Answers FindCoordinator with the router of each group. Transactions have no coordinator.
 
 use super::Context;
+use crate::kafka::refusal::{Refusal, require};
 use kafka_core::leaders::Brokers;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
+use seam_wire::access::Resource;
+use seam_wire::policy::Operation;
+use tokio::task::coop::consume_budget;
 
 /// The values of `key_type`.
 const GROUP: i8 = 0;
@@ -19,11 +23,14 @@ pub async fn find_coordinator(
 ) -> FindCoordinatorResponse {
     let (brokers, key_type) = (cx.session.brokers(), request.key_type);
     if cx.version >= FIRST_BATCHED_VERSION {
-        let keys = request.coordinator_keys.into_iter();
-        let found = keys.map(|key| find(&brokers, key_type, key));
-        return FindCoordinatorResponse::default().with_coordinators(found.collect());
+        let mut found = Vec::new();
+        for key in request.coordinator_keys {
+            consume_budget().await;
+            found.push(find(cx, &brokers, key_type, key));
+        }
+        return FindCoordinatorResponse::default().with_coordinators(found);
     }
-    let found = find(&brokers, key_type, request.key);
+    let found = find(cx, &brokers, key_type, request.key);
     FindCoordinatorResponse::default()
         .with_error_code(found.error_code)
         .with_error_message(found.error_message)
@@ -32,9 +39,17 @@ pub async fn find_coordinator(
         .with_port(found.port)
 }
 
-fn find(brokers: &Brokers, key_type: i8, key: StrBytes) -> Coordinator {
+fn find(cx: &Context, brokers: &Brokers, key_type: i8, key: StrBytes) -> Coordinator {
     let found = match key_type {
         GROUP => {
+            let allowed = require(
+                &cx.session,
+                Operation::Describe,
+                Resource::Group(key.as_str()),
+            );
+            if let Err(Refusal(error, why)) = allowed {
+                return refuse(error, why).with_key(key);
+            }
             let router = brokers.coordinator(key.as_str());
             Coordinator::default()
                 .with_node_id(BrokerId(router.id as i32))
@@ -54,10 +69,10 @@ fn find(brokers: &Brokers, key_type: i8, key: StrBytes) -> Coordinator {
     found.with_key(key)
 }
 
-fn refuse(error: ResponseError, why: &'static str) -> Coordinator {
+fn refuse(error: ResponseError, why: impl Into<StrBytes>) -> Coordinator {
     Coordinator::default()
         .with_error_code(error.code())
-        .with_error_message(Some(StrBytes::from_static_str(why)))
+        .with_error_message(Some(why.into()))
         .with_node_id(BrokerId(-1))
         .with_port(-1)
 }

@@ -5,6 +5,7 @@
 
 use super::Context;
 use crate::kafka::KafkaConfig;
+use crate::kafka::refusal::require;
 use crate::service::Session;
 use futures::future::join_all;
 use kafka_core::leaders::Brokers;
@@ -20,10 +21,13 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use seam_wire::ErrorCode;
+use seam_wire::access::Resource;
 use seam_wire::meta::TopicView;
+use seam_wire::policy::Operation;
 use seam_wire::topic::{TopicConfig, is_internal, validate_name};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
@@ -65,6 +69,7 @@ pub async fn metadata(cx: &Context, request: MetadataRequest) -> MetadataRespons
             Instant::now() + CREATE_WAIT,
         );
         for some in wanted.chunks(CREATIONS_AT_ONCE) {
+            consume_budget().await;
             let searches = Vec::from_iter(some.iter().map(|topic| find(cx, topic, may_create, by)));
             let found = join_all(searches).await;
             topics.extend(some.iter().zip(found).map(|(asked, found)| match found {
@@ -141,7 +146,7 @@ async fn find(
     if validate_name(name).is_err() || (is_internal(name) && may_create) {
         return Err(ResponseError::InvalidTopicException);
     }
-    match cx.session.topic_view(name) {
+    match cx.session.topic_view(Operation::Describe, name) {
         Ok(topic) if !is_internal(name) => Ok(topic),
         Err(error) if error.code == ErrorCode::NotAuthorized => {
             Err(ResponseError::TopicAuthorizationFailed)
@@ -153,6 +158,7 @@ async fn find(
 
 async fn create(cx: &Context, name: &str, by: Instant) -> Result<TopicView, ResponseError> {
     let session = &cx.session;
+    require(session, Operation::Create, Resource::Topic(name)).map_err(|refusal| refusal.0)?;
     let mut config = default_topic(&cx.config);
     if name == OFFSETS_TOPIC {
         config.ranges = 1;
@@ -164,7 +170,8 @@ async fn create(cx: &Context, name: &str, by: Instant) -> Result<TopicView, Resp
     let limit = by.saturating_duration_since(Instant::now());
     let created = timeout_at(by, session.create_topic(name, config, limit)).await;
     // The topic may exist even so, because another client was first.
-    session.topic_view(name).map_err(|_| match created {
+    let topic = session.topic_view(Operation::Describe, name);
+    topic.map_err(|_| match created {
         Ok(Err(error)) if error.code == ErrorCode::NotAuthorized => {
             ResponseError::TopicAuthorizationFailed
         }

@@ -1,5 +1,6 @@
 //! Passes each request to its handler.
 
+mod acls;
 mod fetch;
 mod find_coordinator;
 mod groups;
@@ -90,7 +91,9 @@ impl Handlers {
                     }
                 })
             }
-            Request::InitProducerId(it) => reply(ready(init_producer_id::init_producer_id(&it))),
+            Request::InitProducerId(it) => {
+                reply(ready(init_producer_id::init_producer_id(session, &it)))
+            }
             Request::Fetch(it) => {
                 let fetches = self.fetches.get_or_insert_with(|| Fetches::new(session));
                 reply(fetches.serve(session, cx.version, it, part))
@@ -122,6 +125,10 @@ impl Handlers {
             Request::DeleteRecords(it) => reply(topics::delete_records::serve(cx, it)),
             Request::DescribeConfigs(it) => reply(topics::describe_configs::serve(cx, it)),
             Request::IncrementalAlterConfigs(it) => reply(topics::alter_configs::serve(cx, it)),
+
+            Request::DescribeAcls(it) => reply(acls::describe(cx, it)),
+            Request::CreateAcls(it) => reply(acls::create(cx, it)),
+            Request::DeleteAcls(it) => reply(acls::delete(cx, it)),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Refuses SASL as a Kafka listener without it does, so that the client reports a failed login.
+//! Refuses SASL on a connection that has its principal already, as Kafka does.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
@@ -9,7 +9,7 @@ pub fn handshake() -> SaslHandshakeResponse {
 }
 
 pub fn authenticate() -> SaslAuthenticateResponse {
-    let why = "this router offers no SASL; set security.protocol to SSL or PLAINTEXT";
+    let why = "a password needs kafka.auth = \"sasl\" and a new connection without a certificate";
     SaslAuthenticateResponse::default()
         .with_error_code(ResponseError::IllegalSaslState.code())
         .with_error_message(Some(StrBytes::from_static_str(why)))

@@ -2,6 +2,8 @@
 
 use super::{Context, code, text};
 use crate::kafka::groups::Request;
+use crate::service::Session;
+use kafka_core::acls::Numbered;
 use kafka_core::group::{Description, Outcome, metadata_for};
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -10,6 +12,8 @@ use kafka_protocol::messages::{
     DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
     GroupId, ListGroupsRequest, ListGroupsResponse,
 };
+use seam_wire::access::Resource;
+use seam_wire::policy::Operation;
 use std::collections::BTreeSet;
 
 /// How many groups one request opens side by side.
@@ -17,16 +21,19 @@ const GROUPS_AT_ONCE: usize = 16;
 /// Kafka's names for the state of a group that does not exist, and of one that cannot be read.
 const DEAD: &str = "Dead";
 const UNKNOWN: &str = "Unknown";
-/// The bits of Kafka's operations Read, Delete and Describe. Every client may do all three.
-const GROUP_OPERATIONS: i32 = (1 << 3) | (1 << 6) | (1 << 8);
+const GROUP_OPERATIONS: [Operation; 3] = [Operation::Read, Operation::Delete, Operation::Describe];
 
-/// Describes the groups, in the order of `names`.
-async fn describe_all(cx: &Context, names: &[String]) -> Vec<Outcome<Option<Description>>> {
+/// Describes the groups to `session`, in the order of `names`.
+async fn describe_all(
+    cx: &Context,
+    session: &Session,
+    names: &[String],
+) -> Vec<Outcome<Option<Description>>> {
     let mut outcomes = Vec::new();
     for some in names.chunks(GROUPS_AT_ONCE) {
         let mut asked = Vec::new();
         for name in some {
-            asked.push(cx.groups.ask(name, Request::Describe));
+            asked.push(cx.groups.ask(session, name, Request::Describe));
         }
         outcomes.extend(futures::future::join_all(asked).await);
     }
@@ -35,11 +42,14 @@ async fn describe_all(cx: &Context, names: &[String]) -> Vec<Outcome<Option<Desc
 
 pub async fn list_groups(cx: &Context, request: ListGroupsRequest) -> ListGroupsResponse {
     let mut response = ListGroupsResponse::default();
-    let names = match cx.groups.names().await {
+    let mut names = match cx.groups.names().await {
         Ok(names) => names,
         Err(error) => return response.with_error_code(error.code()),
     };
-    let outcomes = describe_all(cx, &names).await;
+    if !cx.session.may(Operation::Describe, Resource::Cluster) {
+        names.retain(|name| cx.session.may(Operation::Describe, Resource::Group(name)));
+    }
+    let outcomes = describe_all(cx, cx.groups.own_session(), &names).await;
     let wanted = BTreeSet::from_iter(request.states_filter.iter().map(|it| it.to_lowercase()));
     for (name, outcome) in names.into_iter().zip(outcomes) {
         let (state, protocol_type) = match outcome {
@@ -67,7 +77,7 @@ pub async fn describe_groups(
     // A small request that repeats a large group would get a huge answer.
     let mut seen = BTreeSet::new();
     names.retain(|name| seen.insert(name.clone()));
-    let outcomes = describe_all(cx, &names).await;
+    let outcomes = describe_all(cx, &cx.session, &names).await;
     let mut response = DescribeGroupsResponse::default();
     for (name, outcome) in names.into_iter().zip(outcomes) {
         let mut group = match outcome {
@@ -75,10 +85,12 @@ pub async fn describe_groups(
             Ok(None) => DescribedGroup::default().with_group_state(text(DEAD.to_owned())),
             Err(error) => DescribedGroup::default().with_error_code(error.code()),
         };
-        group.group_id = GroupId(text(name));
-        if request.include_authorized_operations {
-            group.authorized_operations = GROUP_OPERATIONS;
+        if request.include_authorized_operations && group.error_code == 0 {
+            let allowed = GROUP_OPERATIONS.into_iter();
+            let allowed = allowed.filter(|it| cx.session.may(*it, Resource::Group(&name)));
+            group.authorized_operations = allowed.map(|it| 1_i32 << it.number()).sum();
         }
+        group.group_id = GroupId(text(name));
         response.groups.push(group);
     }
     response
@@ -104,7 +116,10 @@ fn described(Description { state, round }: Description) -> DescribedGroup {
 pub async fn delete_groups(cx: &Context, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut results = Vec::new();
     for group in request.groups_names {
-        let outcome = cx.groups.ask(group.as_str(), Request::Delete).await;
+        let outcome = cx
+            .groups
+            .ask(&cx.session, group.as_str(), Request::Delete)
+            .await;
         let result = DeletableGroupResult::default().with_group_id(group);
         results.push(result.with_error_code(code(&outcome)));
     }

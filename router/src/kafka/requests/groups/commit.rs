@@ -3,6 +3,7 @@
 
 use super::{Context, code, identity};
 use crate::kafka::groups::Request;
+use crate::kafka::refusal::{Refusal, require};
 use kafka_core::group::Outcome;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::offset_commit_response::{
@@ -17,28 +18,35 @@ use kafka_protocol::messages::{
 use seam_group::entry::Subscription;
 use seam_group::kafka::{MAX_METADATA_BYTES, Place, TopicPlaces};
 use seam_wire::Offset;
+use seam_wire::access::Resource;
+use seam_wire::policy::Operation;
 use seam_wire::topic::is_internal;
+use tokio::task::coop::consume_budget;
 
-/// Collects the valid changes that a request makes in one topic. `None` if the topic is unknown.
-struct TopicChanges(Option<TopicPlaces>);
+/// Collects the valid changes that a request makes in one topic, or holds the error for all.
+struct TopicChanges(Outcome<TopicPlaces>);
+
+/// Returns the topic `name` without any places, if the client may read it.
+fn readable(cx: &Context, name: &str) -> Outcome<TopicPlaces> {
+    if is_internal(name) {
+        return Err(ResponseError::UnknownTopicOrPartition);
+    }
+    let found = cx.session.topic_view(Operation::Read, name);
+    let found = found.map_err(|error| Refusal::of(error, ResponseError::InvalidRequest).0)?;
+    Ok(TopicPlaces {
+        topic: Subscription {
+            topic: found.name,
+            id: found.id,
+            ranges: found.ranges.len() as u32,
+        },
+        places: Vec::new(),
+    })
+}
 
 impl TopicChanges {
-    fn new(cx: &Context, name: &str) -> Self {
-        let found = cx.session.find_topic(name).ok();
-        let found = found.filter(|_| !is_internal(name));
-        TopicChanges(found.map(|(id, ranges)| TopicPlaces {
-            topic: Subscription {
-                topic: name.to_owned(),
-                id,
-                ranges,
-            },
-            places: Vec::new(),
-        }))
-    }
-
     fn add(&mut self, partition: i32, offset: Option<Offset>, metadata: &str) -> Outcome<()> {
         let unknown = ResponseError::UnknownTopicOrPartition;
-        let known = self.0.as_mut().ok_or(unknown)?;
+        let known = self.0.as_mut().map_err(|error| *error)?;
         let range = u32::try_from(partition).ok();
         let range = range.filter(|it| *it < known.topic.ranges).ok_or(unknown)?;
         if metadata.len() > MAX_METADATA_BYTES {
@@ -53,14 +61,18 @@ impl TopicChanges {
     }
 
     fn finish(self) -> Option<TopicPlaces> {
-        self.0.filter(|it| !it.places.is_empty())
+        self.0.ok().filter(|it| !it.places.is_empty())
     }
 }
 
 pub async fn offset_commit(cx: &Context, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let (mut topics, mut response) = (Vec::new(), OffsetCommitResponse::default());
+    // A forbidden group comes before any error of a topic.
+    let group = Resource::Group(request.group_id.as_str());
+    let allowed = require(&cx.session, Operation::Read, group).map_err(|refusal| refusal.0);
     for topic in request.topics {
-        let mut changes = TopicChanges::new(cx, topic.name.as_str());
+        consume_budget().await;
+        let mut changes = TopicChanges(allowed.and_then(|()| readable(cx, topic.name.as_str())));
         let mut answer = OffsetCommitResponseTopic::default().with_name(topic.name);
         for partition in topic.partitions {
             // Clients read a negative offset as no commit.
@@ -87,7 +99,10 @@ pub async fn offset_commit(cx: &Context, request: OffsetCommitRequest) -> Offset
         topics,
         reply,
     };
-    let outcome = cx.groups.ask(request.group_id.as_str(), ask).await;
+    let outcome = cx
+        .groups
+        .ask(&cx.session, request.group_id.as_str(), ask)
+        .await;
     let partitions = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
     for partition in partitions.filter(|it| it.error_code == 0) {
         partition.error_code = code(&outcome);
@@ -98,7 +113,8 @@ pub async fn offset_commit(cx: &Context, request: OffsetCommitRequest) -> Offset
 pub async fn offset_delete(cx: &Context, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let (mut topics, mut response) = (Vec::new(), OffsetDeleteResponse::default());
     for topic in request.topics {
-        let mut changes = TopicChanges::new(cx, topic.name.as_str());
+        consume_budget().await;
+        let mut changes = TopicChanges(readable(cx, topic.name.as_str()));
         let mut answer = OffsetDeleteResponseTopic::default().with_name(topic.name);
         for partition in topic.partitions {
             let added = changes.add(partition.partition_index, None, "");
@@ -112,7 +128,11 @@ pub async fn offset_delete(cx: &Context, request: OffsetDeleteRequest) -> Offset
         response.topics.push(answer);
     }
     let ask = |reply| Request::DeleteCommits(topics, reply);
-    let subscribed = match cx.groups.ask(request.group_id.as_str(), ask).await {
+    let subscribed = match cx
+        .groups
+        .ask(&cx.session, request.group_id.as_str(), ask)
+        .await
+    {
         Ok(subscribed) => subscribed,
         Err(error) => return OffsetDeleteResponse::default().with_error_code(error.code()),
     };

@@ -5,12 +5,16 @@
 
 use super::{Context, code, text};
 use crate::kafka::groups::{Commits, Request};
+use crate::kafka::refusal::require;
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest, OffsetFetchResponse, TopicName};
+use seam_wire::access::Resource;
+use seam_wire::policy::Operation;
 use std::collections::BTreeSet;
+use tokio::task::coop::consume_budget;
 
 /// From this version on, a request has a list of groups.
 const FIRST_BATCHED_VERSION: i16 = 8;
@@ -45,18 +49,28 @@ async fn fetch_group(
     group: GroupId,
     wanted: Option<Wanted>,
 ) -> OffsetFetchResponseGroup {
-    let outcome = cx.groups.ask(group.as_str(), Request::FetchCommits).await;
+    let outcome = cx
+        .groups
+        .ask(&cx.session, group.as_str(), Request::FetchCommits)
+        .await;
     let (error_code, commits) = (code(&outcome), outcome.unwrap_or_default());
     let (mut topics, mut seen) = (Vec::new(), BTreeSet::new());
-    for (name, indices) in wanted.unwrap_or_else(|| all_of(&commits)) {
-        let (places, mut partitions) = (commits.get(name.as_str()), Vec::new());
+    for (name, indices) in wanted.unwrap_or_else(|| all_of(cx, &commits)) {
+        consume_budget().await;
+        let topic = Resource::Topic(name.as_str());
+        // Each partition repeats the group's error, because version 1 has no other place.
+        let error_code = match error_code {
+            0 => code(&require(&cx.session, Operation::Describe, topic).map_err(|it| it.0)),
+            _ => error_code,
+        };
+        let places = commits.get(name.as_str()).filter(|_| error_code == 0);
+        let mut partitions = Vec::new();
         for index in indices {
             let (offset, metadata) = match places.and_then(|it| it.get(&index)) {
                 Some(_) if !seen.insert((name.clone(), index)) => continue,
                 Some((offset, metadata)) => (offset.0 as i64, metadata.clone()),
                 None => (NO_COMMIT, String::new()),
             };
-            // Each partition repeats the group's error, because version 1 has no other place.
             partitions.push(
                 OffsetFetchResponsePartitions::default()
                     .with_partition_index(index)
@@ -74,8 +88,11 @@ async fn fetch_group(
         .with_error_code(error_code)
 }
 
-fn all_of(commits: &Commits) -> Wanted {
-    Vec::from_iter(commits.iter().map(|(name, places)| {
+/// Returns the partitions with commits, in the topics that the client may describe.
+fn all_of(cx: &Context, commits: &Commits) -> Wanted {
+    let sees = |name: &str| cx.session.may(Operation::Describe, Resource::Topic(name));
+    let visible = commits.iter().filter(|(name, _)| sees(name.as_str()));
+    Vec::from_iter(visible.map(|(name, places)| {
         let indices = Vec::from_iter(places.keys().copied());
         (TopicName(text(name.clone())), indices)
     }))

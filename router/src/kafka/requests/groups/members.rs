@@ -24,7 +24,7 @@ pub async fn join_group(cx: &Context, request: JoinGroupRequest) -> JoinGroupRes
     let (group, member) = (request.group_id.as_str().to_owned(), join.member.id.clone());
     drop(request);
     let ask = |reply| Request::Join(join, reply);
-    let (error, member) = match cx.groups.ask(&group, ask).await {
+    let (error, member) = match cx.groups.ask(&cx.session, &group, ask).await {
         Ok(JoinAnswer::Joined(joined)) => return joined_response(joined),
         Ok(JoinAnswer::UseId(id)) => (ResponseError::MemberIdRequired, id),
         Err(error) => (error, member),
@@ -79,7 +79,7 @@ pub async fn sync_group(cx: &Context, request: SyncGroupRequest) -> SyncGroupRes
     let (group, sync) = (request.group_id.as_str().to_owned(), sync_of(&request));
     drop(request);
     let ask = |reply| Request::Sync(sync, reply);
-    match cx.groups.ask(&group, ask).await {
+    match cx.groups.ask(&cx.session, &group, ask).await {
         Ok(synced) => SyncGroupResponse::default()
             .with_protocol_type(Some(text(synced.protocol_type)))
             .with_protocol_name(synced.protocol.map(text))
@@ -108,7 +108,10 @@ pub async fn heartbeat(cx: &Context, request: HeartbeatRequest) -> HeartbeatResp
         generation: request.generation_id,
         reply,
     };
-    let outcome = cx.groups.ask(request.group_id.as_str(), ask).await;
+    let outcome = cx
+        .groups
+        .ask(&cx.session, request.group_id.as_str(), ask)
+        .await;
     HeartbeatResponse::default().with_error_code(code(&outcome))
 }
 
@@ -122,7 +125,11 @@ pub async fn leave_group(cx: &Context, request: LeaveGroupRequest) -> LeaveGroup
     };
     let ask = |reply| Request::Leave(leaving, reply);
     let response = LeaveGroupResponse::default();
-    let outcomes = match cx.groups.ask(request.group_id.as_str(), ask).await {
+    let outcomes = match cx
+        .groups
+        .ask(&cx.session, request.group_id.as_str(), ask)
+        .await
+    {
         Ok(outcomes) if is_batched => outcomes,
         Ok(outcomes) => return response.with_error_code(code(&outcomes[0])),
         Err(error) => return response.with_error_code(error.code()),

@@ -13,7 +13,6 @@ use kafka_protocol::messages::produce_response::{
 use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use partition::{Ack, Acks, Partition};
-use seam_wire::RangeId;
 use seam_wire::batch::BatchHeader;
 use seam_wire::topic::validate_user_name;
 use std::collections::HashMap;
@@ -28,7 +27,8 @@ const MIN_TIMEOUT_MS: u64 = 5_000;
 /// The partitions that one connection has written to.
 #[derive(Default)]
 pub struct Producing {
-    partitions: HashMap<RangeId, Arc<Partition>>,
+    /// By topic and index.
+    partitions: HashMap<(String, i32), Arc<Partition>>,
     /// Remembers a producer whose first batch found no partition. The router may learn of the
     /// partition before the batches behind that one arrive.
     too_early: Resend,
@@ -62,7 +62,7 @@ impl Producing {
         let mut record_errors_left = MAX_RECORD_ERRORS;
         let mut topics = Vec::with_capacity(request.topic_data.len());
         for topic in request.topic_data {
-            let mut batches = Vec::with_capacity(topic.partition_data.len());
+            let mut batches: Vec<SentBatch> = Vec::with_capacity(topic.partition_data.len());
             for data in topic.partition_data {
                 let mut sent = match &acks {
                     Ok(acks) => {
@@ -71,7 +71,14 @@ impl Producing {
                     }
                     Err(failure) => SentBatch::refused(data.index, failure.clone()),
                 };
-                if let Err(Failure { records, .. }) = &mut sent.ack {
+                if let Err(Failure {
+                    records, message, ..
+                }) = &mut sent.ack
+                {
+                    // The message would repeat the topic's name for each partition.
+                    if acks.is_ok() && sent.partition.is_none() && !batches.is_empty() {
+                        *message = String::new();
+                    }
                     records.truncate(record_errors_left);
                     records.shrink_to_fit();
                     record_errors_left -= records.len();
@@ -103,9 +110,7 @@ impl Producing {
                     ack,
                 }
             }
-            Err(error) => {
-                // A message would repeat the topic's name for each partition.
-                let mut failure = Failure::new(error, "");
+            Err(mut failure) => {
                 if let Some(first @ (_, _, 0)) = producer {
                     self.too_early.failed(first, &mut failure);
                 }
@@ -114,28 +119,30 @@ impl Producing {
         }
     }
 
-    /// Looks the partition up for each batch, because its topic may have been created again.
+    /// Returns the open partition, or opens it. Only opening asks the rules each time.
     fn partition(
         &mut self,
         session: &Session,
         topic: &str,
         index: i32,
-    ) -> Result<Arc<Partition>, ResponseError> {
+    ) -> Result<Arc<Partition>, Failure> {
         if index < 0 || validate_user_name(topic).is_err() {
-            return Err(ResponseError::UnknownTopicOrPartition);
+            return Err(Failure::new(ResponseError::UnknownTopicOrPartition, ""));
         }
-        let range = session.writable(RangeName::new(topic.to_owned(), None, index as u32));
-        let range = range.map_err(|cause| Failure::from(cause).error)?;
-        let (id, known) = (range.id(), &mut self.partitions);
-        if let Some(partition) = known.get(&id) {
+        let (key, known) = ((topic.to_owned(), index), &mut self.partitions);
+        if let Some(partition) = known.get(&key)
+            && !partition.appender.is_topic_deleted()
+        {
+            partition.appender.check_grant()?;
             return Ok(partition.clone());
         }
+        let range = session.writable(RangeName::new(topic.to_owned(), None, index as u32))?;
         // Sweep only before the table grows, so that opening many partitions takes linear time.
         if known.len() == known.capacity() {
             known.retain(|_, partition| !partition.appender.is_topic_deleted());
         }
         let partition = Partition::open(range, self.too_early);
-        known.insert(id, partition.clone());
+        known.insert(key, partition.clone());
         Ok(partition)
     }
 }

@@ -14,8 +14,10 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 };
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
+use seam_wire::policy::Operation;
 use seam_wire::topic::AlterTopic;
 use std::collections::BTreeMap;
+use tokio::task::coop::consume_budget;
 
 pub async fn serve(
     cx: &Context,
@@ -27,6 +29,7 @@ pub async fn serve(
     });
     let mut results = Vec::new();
     for some in resources.chunks(TOPICS_AT_ONCE) {
+        consume_budget().await;
         let calls = Vec::from_iter(
             some.iter()
                 .map(|it| alter(&cx.session, it, only_checks, by)),
@@ -54,7 +57,7 @@ async fn alter(
         let why = "clients can change only topics; a broker's settings are in router.toml";
         return Err(Refusal::new(InvalidRequest, why));
     }
-    let topic = find(session, &resource.resource_name)?;
+    let topic = find(session, Operation::AlterConfigs, &resource.resource_name)?;
     let patch = configs::patch(&topic.config, &edits(&resource.configs)?);
     let patch = patch.map_err(|why| Refusal::new(InvalidConfig, why))?;
     if only_checks || patch == AlterTopic::default() {

@@ -1,6 +1,6 @@
 //! Answers `CreateTopics`. metad places the replicas, so an assignment gives only their number.
 
-use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, status};
+use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, require, status};
 use crate::kafka::requests::Context;
 use crate::kafka::requests::metadata::default_topic;
 use futures::future::join_all;
@@ -14,7 +14,10 @@ use kafka_protocol::messages::create_topics_response::{
     CreatableTopicConfigs, CreatableTopicResult,
 };
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
+use seam_wire::access::Resource;
+use seam_wire::policy::Operation;
 use seam_wire::topic::{MAX_NAME_LEN, MAX_RANGES, TopicConfig, validate_user_name};
+use tokio::task::coop::consume_budget;
 use uuid::Uuid;
 
 /// The most topics in one request, because the answer lists the settings of each.
@@ -26,6 +29,7 @@ pub async fn serve(cx: &Context, request: CreateTopicsRequest) -> CreateTopicsRe
     let (taken, rest) = topics.split_at(topics.len().min(MAX_TOPICS));
     let mut outcomes = Vec::new();
     for some in taken.chunks(TOPICS_AT_ONCE) {
+        consume_budget().await;
         let calls = Vec::from_iter(some.iter().map(|topic| create(cx, topic, only_checks, by)));
         outcomes.extend(join_all(calls).await);
     }
@@ -51,9 +55,10 @@ async fn create(
         );
         return Err(Refusal::new(InvalidTopicException, why));
     }
+    require(session, Operation::Create, Resource::Topic(name))?;
     let config = settings(topic, &default_topic(&cx.config), session.node_count());
     // Programs that create their topics at each start expect this answer before any other.
-    if (only_checks || config.is_err()) && session.find_topic(name).is_ok() {
+    if (only_checks || config.is_err()) && session.topic_view(Operation::Create, name).is_ok() {
         return Err(Refusal::new(
             TopicAlreadyExists,
             format!("topic {name:?} exists already"),

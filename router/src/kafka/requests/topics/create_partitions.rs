@@ -8,12 +8,15 @@ use kafka_protocol::ResponseError::{InvalidPartitions, InvalidReplicaAssignment}
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
+use seam_wire::policy::Operation;
+use tokio::task::coop::consume_budget;
 
 pub async fn serve(cx: &Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let (by, only_checks) = (Deadline::after(request.timeout_ms), request.validate_only);
     let topics = distinct(request.topics, |topic| topic.name.clone());
     let mut results = Vec::new();
     for some in topics.chunks(TOPICS_AT_ONCE) {
+        consume_budget().await;
         let calls = Vec::from_iter(some.iter().map(|it| grow(&cx.session, it, only_checks, by)));
         let outcomes = join_all(calls).await;
         for (topic, outcome) in some.iter().zip(outcomes) {
@@ -32,7 +35,7 @@ async fn grow(
     by: Deadline,
 ) -> Result<(), Refusal> {
     let topic = topic.once()?;
-    let mut config = find(session, &topic.name)?.config;
+    let mut config = find(session, Operation::Alter, &topic.name)?.config;
     let (old, total) = (config.ranges, u32::try_from(topic.count).unwrap_or(0));
     if total <= old {
         let why = format!("the topic has {old} partitions already; give a higher number");

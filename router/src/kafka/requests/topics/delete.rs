@@ -1,6 +1,6 @@
 //! Answers `DeleteTopics`, which names each topic by its name or, from version 6 on, by its id.
 
-use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, require_visible, status};
+use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, require, require_visible, status};
 use crate::kafka::requests::Context;
 use crate::service::Session;
 use futures::future::join_all;
@@ -8,6 +8,9 @@ use kafka_protocol::ResponseError::{InvalidRequest, UnknownTopicId};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, TopicName};
+use seam_wire::access::Resource;
+use seam_wire::policy::Operation;
+use tokio::task::coop::consume_budget;
 use uuid::Uuid;
 
 pub async fn serve(cx: &Context, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
@@ -18,6 +21,7 @@ pub async fn serve(cx: &Context, request: DeleteTopicsRequest) -> DeleteTopicsRe
     let topics = distinct(topics, |topic| (topic.name.clone(), topic.topic_id));
     let mut results = Vec::new();
     for some in topics.chunks(TOPICS_AT_ONCE) {
+        consume_budget().await;
         let calls = Vec::from_iter(some.iter().map(|topic| delete(&cx.session, topic, by)));
         let outcomes = join_all(calls).await;
         for (Named { item, .. }, outcome) in some.iter().zip(outcomes) {
@@ -45,6 +49,7 @@ async fn delete(
     let (name, id) = match (&topic.name, topic.topic_id.is_nil()) {
         (Some(name), true) => {
             require_visible(name)?;
+            require(session, Operation::Delete, Resource::Topic(name.as_str()))?;
             let id = session
                 .find_topic(name)
                 .map_or(0, |(id, _)| session.topic_uuid(id));

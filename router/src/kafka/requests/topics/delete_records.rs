@@ -14,7 +14,9 @@ use kafka_protocol::messages::delete_records_response::{
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use seam_wire::Offset;
 use seam_wire::meta::TopicView;
+use seam_wire::policy::Operation;
 use std::collections::BTreeMap;
+use tokio::task::coop::consume_budget;
 
 /// The offset that stands for the committed end.
 const HIGH_WATERMARK: i64 = -1;
@@ -22,6 +24,7 @@ const HIGH_WATERMARK: i64 = -1;
 pub async fn serve(cx: &Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let (by, mut results) = (Deadline::after(request.timeout_ms), Vec::new());
     for some in request.topics.chunks(TOPICS_AT_ONCE) {
+        consume_budget().await;
         let calls = Vec::from_iter(some.iter().map(|topic| delete(&cx.session, topic, by)));
         results.extend(join_all(calls).await);
     }
@@ -36,7 +39,7 @@ async fn delete(
     let topic = if by.left().is_zero() {
         Err(ResponseError::RequestTimedOut)
     } else {
-        find(session, &asked.name).map_err(|refusal| refusal.0)
+        find(session, Operation::Delete, &asked.name).map_err(|refusal| refusal.0)
     };
     let topic = topic.as_ref().map_err(|error| *error);
     let checked = Vec::from_iter(asked.partitions.iter().map(|it| check(topic?, it)));

@@ -1,6 +1,6 @@
 //! Answers `DescribeConfigs` for topics and for this broker, from the router's own metadata.
 
-use super::{BROKER_RESOURCE, Refusal, TOPIC_RESOURCE, distinct, find, status};
+use super::{BROKER_RESOURCE, Refusal, TOPIC_RESOURCE, distinct, find, require, status};
 use crate::kafka::requests::Context;
 use crate::kafka::requests::metadata::default_topic;
 use kafka_core::configs::{self, Entry, Source};
@@ -10,6 +10,9 @@ use kafka_protocol::messages::describe_configs_response::{
 };
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
+use seam_wire::access::Resource;
+use seam_wire::policy::Operation;
+use tokio::task::coop::consume_budget;
 
 pub async fn serve(cx: &Context, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let with_synonyms = request.include_synonyms;
@@ -17,7 +20,9 @@ pub async fn serve(cx: &Context, request: DescribeConfigsRequest) -> DescribeCon
     let resources = distinct(request.resources, |it| {
         (it.resource_type, it.resource_name.clone())
     });
-    let results = resources.into_iter().map(|named| {
+    let mut results = Vec::new();
+    for named in resources {
+        consume_budget().await;
         let resource = named.item;
         let found = entries(cx, resource.resource_type, &resource.resource_name);
         let (code, message) = status(&found);
@@ -26,26 +31,38 @@ pub async fn serve(cx: &Context, request: DescribeConfigsRequest) -> DescribeCon
             found.retain(|entry| keys.iter().any(|key| key.as_str() == entry.key));
         }
         let described = found.into_iter().map(|it| describe(it, with_synonyms));
-        DescribeConfigsResult::default()
+        let result = DescribeConfigsResult::default()
             .with_error_code(code)
             .with_error_message(message)
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name)
-            .with_configs(described.collect())
-    });
-    DescribeConfigsResponse::default().with_results(results.collect())
+            .with_configs(described.collect());
+        results.push(result);
+    }
+    DescribeConfigsResponse::default().with_results(results)
 }
 
 fn entries(cx: &Context, kind: i8, name: &str) -> Result<Vec<Entry>, Refusal> {
     let (session, kafka) = (&cx.session, &cx.config);
     let brokers = session.brokers();
     let own = brokers.own();
+    if kind == BROKER_RESOURCE {
+        require(session, Operation::DescribeConfigs, Resource::Cluster)?;
+    }
     match kind {
-        TOPIC_RESOURCE => Ok(configs::of_topic(&find(session, name)?.config)),
+        TOPIC_RESOURCE => Ok(configs::of_topic(
+            &find(session, Operation::DescribeConfigs, name)?.config,
+        )),
         // The empty name asks for what clients have set for all brokers.
         BROKER_RESOURCE if name.is_empty() => Ok(Vec::new()),
         BROKER_RESOURCE if name == own.id.to_string() => {
-            let protocol = if kafka.uses_tls() { "SSL" } else { "PLAINTEXT" };
+            let protocol = if session.principal().password_user().is_some() {
+                "SASL_SSL"
+            } else if kafka.uses_tls() {
+                "SSL"
+            } else {
+                "PLAINTEXT"
+            };
             let listener = format!("{protocol}://{}", own.kafka_addr());
             let topic = default_topic(kafka);
             Ok(configs::of_broker(

@@ -9,12 +9,12 @@ pub mod delete;
 pub mod delete_records;
 pub mod describe_configs;
 
+use crate::kafka::refusal::{Refusal, require, status};
 use crate::service::Session;
 use kafka_protocol::ResponseError;
-use kafka_protocol::protocol::StrBytes;
 use seam_wire::meta::TopicView;
+use seam_wire::policy::Operation;
 use seam_wire::topic::validate_user_name;
-use seam_wire::{ErrorCode, WireError};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -27,44 +27,6 @@ const MAX_TIMEOUT_MS: i32 = 60_000;
 /// Kafka's numbers for the kinds of resources that have settings.
 const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
-
-/// Why one topic of a request failed, with the text for the client.
-struct Refusal(ResponseError, StrBytes);
-
-impl Refusal {
-    fn new(error: ResponseError, why: impl Into<StrBytes>) -> Self {
-        Refusal(error, why.into())
-    }
-
-    /// Converts an error of the service. `invalid` stands for a wrong argument in this request.
-    fn of(error: WireError, invalid: ResponseError) -> Self {
-        use ResponseError as Kafka;
-        let known = [
-            (ErrorCode::InvalidArgument, invalid),
-            (ErrorCode::AlreadyExists, Kafka::TopicAlreadyExists),
-            (ErrorCode::UnknownTopic, Kafka::UnknownTopicOrPartition),
-            (ErrorCode::UnknownRange, Kafka::UnknownTopicOrPartition),
-            (ErrorCode::TopicDeleted, Kafka::UnknownTopicOrPartition),
-            (ErrorCode::OffsetOutOfRange, Kafka::OffsetOutOfRange),
-            (ErrorCode::NotAuthorized, Kafka::TopicAuthorizationFailed),
-            (ErrorCode::Internal, Kafka::UnknownServerError),
-        ];
-        // In all other cases metad or the nodes could not do it in time.
-        let found = known.into_iter().find(|(code, _)| *code == error.code);
-        Refusal::new(
-            found.map_or(Kafka::RequestTimedOut, |it| it.1),
-            error.detail,
-        )
-    }
-}
-
-/// Returns the error code and the message of an answer.
-fn status<T>(result: &Result<T, Refusal>) -> (i16, Option<StrBytes>) {
-    match result {
-        Ok(_) => (0, None),
-        Err(Refusal(error, why)) => (error.code(), Some(why.clone())),
-    }
-}
 
 /// The end of the time for all topics of a request.
 #[derive(Clone, Copy)]
@@ -125,8 +87,9 @@ fn require_visible(name: &str) -> Result<(), Refusal> {
     validate_user_name(name).map_err(|_| Refusal::new(unknown, "there is no such topic"))
 }
 
-fn find(session: &Session, name: &str) -> Result<TopicView, Refusal> {
+/// Returns the topic `name`, if the client may do `operation` on it.
+fn find(session: &Session, operation: Operation, name: &str) -> Result<TopicView, Refusal> {
     require_visible(name)?;
-    let found = session.topic_view(name);
+    let found = session.topic_view(operation, name);
     found.map_err(|error| Refusal::of(error, ResponseError::InvalidRequest))
 }
