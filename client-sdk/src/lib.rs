@@ -98,6 +98,15 @@ pub use seam_wire::space::{DiskSpace, SpaceLevel, TopicBytes};
 pub use seam_wire::topic::{AckMode, Anticipation, Cleanup, Placement, TopicConfig, is_internal};
 pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};
 
+/// Rules, users, quotas and the mode, for [`Admin::change_policy`].
+pub mod policy {
+    pub use seam_transport::scram::{draw_password, new_user};
+    pub use seam_wire::policy::{
+        AccessInfo, EVERYBODY, Effect, InvalidPolicy, MAX_CHANGES, Mode, Operation, Pattern,
+        PolicyChange, PolicyChanged, Quota, ResourceType, Rule, RuleFilter, User, WouldRefuse,
+    };
+}
+
 /// Compiles the Rust examples of these pages as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]

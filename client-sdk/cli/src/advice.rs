@@ -75,9 +75,12 @@ fn next_command(error: &anyhow::Error, typed: &ArgMatches) -> String {
 /// it needs none, or is no command.
 fn aimed(command: &str, typed: &ArgMatches) -> Option<String> {
     let rest = command.strip_prefix("seam ")?;
-    if ["--config", "--dir", "--help"]
-        .iter()
-        .any(|flag| rest.contains(flag))
+    // A refused client hands this command to an admin, who has other settings.
+    let is_for_an_admin = rest.starts_with("acl ") && !rest.starts_with("acl list");
+    if is_for_an_admin
+        || ["--config", "--dir", "--help"]
+            .iter()
+            .any(|flag| rest.contains(flag))
     {
         return None;
     }

@@ -1,8 +1,8 @@
 //! The top level of the command line: the subcommands and their help.
 
 use crate::cmd::{
-    cluster, completion, consume, group, metad, nodes, observe, produce, range, ready, roll,
-    routers, status, topic,
+    access, cluster, completion, consume, group, metad, nodes, observe, produce, range, ready,
+    roll, routers, status, topic,
 };
 use crate::dev;
 use crate::global::Global;
@@ -41,6 +41,15 @@ pub enum CliCommand {
     /// List, describe, reset or delete consumer groups.
     #[command(subcommand)]
     Group(group::GroupCommand),
+    /// Issue an application's credentials, or show and set whether the rules are enforced.
+    #[command(subcommand)]
+    Access(access::AccessCommand),
+    /// Add, remove or list the rules that say who may do what.
+    #[command(subcommand)]
+    Acl(access::AclCommand),
+    /// Manage the users as which Kafka clients log in with a password.
+    #[command(subcommand)]
+    User(access::UserCommand),
     /// Move a topic's write head to a new segment now, or explain how it moved.
     Roll(roll::RollCommandArgs),
     /// Accept a loss of records so that a stuck range can continue.

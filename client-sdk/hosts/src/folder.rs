@@ -3,9 +3,10 @@
 //! ```text
 //! hosts.toml                   the plan
 //! ca.key, tls/ca.crt           the CA
-//! tls/NAME.crt, tls/NAME.key   for each server, and for client-1
-//! NAME.toml, client.toml       settings
-//! HOST.tar, client.tar         what one host or a client needs
+//! tls/NAME.crt, tls/NAME.key   for each server, and for admin, client-1 and monitor
+//! NAME.toml                    the settings of each server, and of admin, client and monitor
+//! NAME.tar                     what one host, or one of these clients, needs
+//! issued/                      copies of the certificates of further applications
 //! ```
 //!
 //! Compose and the chart depend on these names. A refused call changes no file.
@@ -13,8 +14,8 @@
 use crate::archive::{self, Files};
 use crate::error::{HostsError, Result, require};
 use crate::files::{self, PUBLIC, SECRET, written};
-use crate::settings::{self, CA, CLIENT, credentials};
-use crate::{Plan, Tier};
+use crate::settings::{self, CA, credentials};
+use crate::{Plan, Tier, clients};
 use seam_transport::{Role, config::load_toml, pki::Authority};
 use std::fs::{self, File};
 use std::path::Path;
@@ -23,9 +24,9 @@ use std::time::UNIX_EPOCH;
 pub use seam_transport::pki::LEAF_DAYS;
 
 const PLAN: &str = "hosts.toml";
-const CA_KEY: &str = "ca.key";
-/// The name of the clients' settings file.
-pub const CLIENT_SETTINGS: &str = "client.toml";
+pub(crate) const CA_KEY: &str = "ca.key";
+/// The name of the admin's settings file.
+pub const ADMIN_SETTINGS: &str = "admin.toml";
 
 /// Writes a new cluster into `dir`, which must be missing or empty. If it already holds the same
 /// hosts, the call keeps all keys, completes what is missing, and returns false.
@@ -55,6 +56,13 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
         format!(
             "{shown} holds this cluster with other settings for Kafka clients; set kafka.auth \
              below [settings.router] in {PLAN}, and run `seam cluster renew`"
+        ),
+    )?;
+    require(
+        wanted.first_rules().is_none() || wanted.first_rules() == plan.first_rules(),
+        format!(
+            "{shown} holds this cluster with other first rules; leave out --first-rule, and use \
+             `seam acl add` once it runs"
         ),
     )?;
     if !dir.join(CA_KEY).exists() && !dir.join(CA).exists() {
@@ -130,8 +138,14 @@ fn derive(dir: &Path, plan: &Plan, renews: impl Fn(&str) -> bool) -> Result<File
     })?;
     let mut derived = Files::new();
     derived.insert(CA.to_owned(), trusted);
-    derived.insert(CLIENT_SETTINGS.to_owned(), settings::client(plan)?);
-    let mut holders = vec![(CLIENT.to_owned(), Role::Client, None)];
+    let mut holders = Vec::new();
+    for client in &clients::ALL {
+        derived.insert(
+            format!("{}.toml", client.stem),
+            settings::client(plan, client)?,
+        );
+        holders.push((client.name.to_owned(), Role::Client, None));
+    }
     for process in plan.processes() {
         derived.insert(process.name() + ".toml", settings::server(plan, process)?);
         // Kafka clients compare a router's certificate with the host that they dial.
@@ -180,9 +194,11 @@ fn write(dir: &Path, plan: &Plan, derived: &Files) -> Result<()> {
         }
         write_archive(&dir.join(host.archive()), &own)?;
     }
-    let [cert, key] = credentials(CLIENT);
-    let client = Files::from([CLIENT_SETTINGS, CA, cert.as_str(), key.as_str()].map(file));
-    write_archive(&dir.join("client.tar"), &client)?;
+    for client in &clients::ALL {
+        let mut own = Files::from([file(CA), file(&format!("{}.toml", client.stem))]);
+        own.extend(credentials(client.name).map(|path| file(&path)));
+        write_archive(&dir.join(format!("{}.tar", client.stem)), &own)?;
+    }
     files::sync(dir)
 }
 

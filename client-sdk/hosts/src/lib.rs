@@ -6,7 +6,9 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod application;
 mod archive;
+mod clients;
 mod error;
 mod files;
 pub mod folder;

@@ -88,8 +88,8 @@ impl Host {
             ),
         )?;
         require(
-            name != "client",
-            "client.tar is the archive for clients; give that host's full name or its address",
+            crate::clients::ALL.iter().all(|client| name != client.stem),
+            format!("{name}.tar is a client's archive; give that host's full name or its address"),
         )?;
         require(
             self.zone.as_deref().is_none_or(is_word),
@@ -154,6 +154,22 @@ impl Plan {
         kafka.insert("auth".to_owned(), auth.into());
         let router = self.settings.entry(Tier::Router).or_default();
         router.insert("kafka".to_owned(), kafka.into());
+    }
+
+    /// Lets the cluster start with `rules`, besides those of its three clients.
+    pub fn start_with(&mut self, rules: Vec<String>) {
+        let mut access = toml::Table::new();
+        access.insert("first_rules".to_owned(), rules.into());
+        let metad = self.settings.entry(Tier::Metad).or_default();
+        metad.insert("access".to_owned(), access.into());
+    }
+
+    /// Returns the operator's first rules.
+    pub(crate) fn first_rules(&self) -> Option<&toml::Value> {
+        self.settings
+            .get(&Tier::Metad)?
+            .get("access")?
+            .get("first_rules")
     }
 
     /// Returns the operator's settings for the routers' Kafka listeners, if they have listeners.
@@ -303,6 +319,7 @@ mod tests {
             ("a b 10.0.0.256", "", "cannot dial"),
             ("a b 127.0.0.1", "", "cannot dial"),
             ("a b client", "", "full name"),
+            ("a b admin", "", "full name"),
             ("a=x b=y c", "", "c has no zone"),
             ("a=x b=y c=", "", "zone of c is invalid"),
             ("a=x b=y c=z", "a=y", "both zones"),

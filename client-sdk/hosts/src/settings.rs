@@ -1,13 +1,12 @@
 //! Writes the text of the settings files. Paths of certificates are relative to the file, so one
 //! text works in the cluster's folder and on its host.
 
+use crate::clients::{self, Client};
 use crate::error::{Result, require};
 use crate::{Host, Plan, Process, Tier};
 use std::net::SocketAddr;
 use toml::{Table, Value};
 
-/// The name in the clients' certificate.
-pub const CLIENT: &str = "client-1";
 /// The path of the trusted CAs.
 pub const CA: &str = "tls/ca.crt";
 const KAFKA_PORT: u16 = 9092;
@@ -39,6 +38,9 @@ pub fn server(plan: &Plan, process: Process<'_>) -> Result<String> {
     for (key, value) in decided(plan, process) {
         let why = format!("the hosts decide {key}; remove it from [settings.{tier}] in hosts.toml");
         require(file.insert(key, value).is_none(), why)?;
+    }
+    if tier == Tier::Metad {
+        clients::add_access(&mut file)?;
     }
     if let Some(Value::Table(kafka)) = file.get_mut("kafka") {
         add_kafka_addrs(kafka, process.host, any)?;
@@ -88,12 +90,14 @@ fn decided(plan: &Plan, process: Process<'_>) -> Table {
     table
 }
 
-/// Returns the settings of a client that reaches all routers and all members.
-pub fn client(plan: &Plan) -> Result<String> {
+/// Returns the settings of a client.
+pub fn client(plan: &Plan, client: &Client) -> Result<String> {
     let mut file = Table::new();
     set(&mut file, "routers", peers(plan, Tier::Router));
-    set(&mut file, "metad", peers(plan, Tier::Metad));
-    set(&mut file, "tls", tls(CLIENT));
+    if client.dials_metad {
+        set(&mut file, "metad", peers(plan, Tier::Metad));
+    }
+    set(&mut file, "tls", tls(client.name));
     text(&file)
 }
 
@@ -121,6 +125,6 @@ fn tls(name: &str) -> Table {
     table
 }
 
-fn set(table: &mut Table, key: &str, value: impl Into<Value>) {
+pub fn set(table: &mut Table, key: &str, value: impl Into<Value>) {
     table.insert(key.to_owned(), value.into());
 }

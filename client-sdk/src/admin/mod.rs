@@ -1,6 +1,7 @@
 //! Administers topics, nodes and rolls. The calls go to metad over gRPC, or through a router if
 //! the settings name no member.
 
+mod access;
 mod copies;
 mod forwarded;
 mod members;

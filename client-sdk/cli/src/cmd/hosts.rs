@@ -16,7 +16,7 @@ pub enum HostsCommand {
 Examples:
   seam cluster init m1 m2 m3                          every host runs all three tiers
   seam cluster init m1=east m2=west m3=north          with zones
-  seam cluster init m1 m2 m3 --kafka mtls             also for Kafka clients
+  seam cluster init m1 m2 m3 --kafka sasl             also for Kafka clients
   seam cluster init m1 m2 m3 --segd d1,d2,d3,d4       segd runs on hosts of its own")]
     Init(Init),
     /// Install this host's archive from standard input, and start its services. Needs root.
@@ -58,10 +58,15 @@ pub struct Init {
     /// The hosts of the routers.
     #[arg(long, value_name = "HOSTS", value_delimiter = ',', num_args = 1..)]
     router: Vec<String>,
-    /// Let the routers serve Kafka clients on TCP port 9092. With `none`, whoever reaches that port
-    /// can read, write and delete every topic.
-    #[arg(long, value_name = "AUTH", value_parser = ["mtls", "none"])]
+    /// Let the routers serve Kafka clients on TCP port 9092. `sasl` takes a password or a
+    /// certificate, and `mtls` only a certificate. With `none`, all clients act as User:ANONYMOUS,
+    /// which has no rules at first.
+    #[arg(long, value_name = "AUTH", value_parser = ["sasl", "mtls", "none"])]
     kafka: Option<String>,
+    /// One more rule to start with, such as "allow User:CN=shop write topic:orders". Repeat the
+    /// flag for several.
+    #[arg(long, value_name = "RULE")]
+    first_rule: Vec<seamlog::policy::Rule>,
     #[command(flatten)]
     folder: Folder,
 }
@@ -98,7 +103,7 @@ impl HostsCommand {
                 let plan = folder::renew(&dir)?;
                 warn(&plan.warnings());
                 let next = format!(
-                    "The new certificates last {} days. Give clients the new client.tar, and \
+                    "The new certificates last {} days. Give clients their new archives, and \
                      type:\n{}",
                     folder::LEAF_DAYS,
                     joins(&dir, &plan.hosts)
@@ -117,6 +122,9 @@ impl Init {
         if let Some(auth) = &self.kafka {
             plan.serve_kafka(auth);
         }
+        if !self.first_rule.is_empty() {
+            plan.start_with(self.first_rule.iter().map(ToString::to_string).collect());
+        }
         let state = match folder::init(dir, &plan)? {
             true => "holds the keys to the cluster: keep it secret, and back it up",
             false => "already holds this cluster, and keeps its keys",
@@ -124,10 +132,11 @@ impl Init {
         warn(&plan.warnings());
         let next = format!(
             "The folder {} {state}.\nInstall the package on each host, and type:\n{}\n  \
-             export SEAM_CONFIG={}\n  seam status --wait 2m",
+             export SEAM_CONFIG={}\n  seam status --wait 2m\n\
+             Give client.tar to applications, and monitor.tar to your monitoring.",
             dir.display(),
             joins(dir, &plan.hosts),
-            std::path::absolute(dir.join(folder::CLIENT_SETTINGS))?.display()
+            std::path::absolute(dir.join(folder::ADMIN_SETTINGS))?.display()
         );
         print(dir, &plan.hosts, &next, out)
     }

@@ -1,6 +1,7 @@
 //! The commands that use a cluster through the SDK, like any other client. Each command is a clap
 //! type whose `run` method carries it out and prints the result.
 
+pub mod access;
 pub mod cluster;
 pub mod completion;
 pub mod consume;

@@ -91,6 +91,7 @@ fn print(survey: &Survey, out: &mut Out) -> Result<()> {
         peers().filter_map(|peer| Some(format!("{}: {}", peer.name, peer.error.as_ref()?))),
     );
     lines.extend(survey.releases.advice().map(String::from));
+    lines.extend(survey.access_warnings.iter().cloned());
     lines.extend(survey.wrong_clocks.iter().map(ToString::to_string));
     for (label, names) in [
         ("unprotected, with a single copy", &survey.unprotected),
@@ -110,7 +111,8 @@ fn print(survey: &Survey, out: &mut Out) -> Result<()> {
         lines.extend(survey.copies.iter().flat_map(copies_view::remedies));
     }
     lines.extend(survey.waits.iter().map(|wait| wait.why.clone()));
-    if survey.unknown.is_some() && peers().all(|peer| peer.state != PeerState::Leader) {
+    let is_silent = survey.unknown.is_some() && !survey.is_refused;
+    if is_silent && peers().all(|peer| peer.state != PeerState::Leader) {
         lines.push(NO_LEADER.to_owned());
     }
     lines.push(last_line(survey));

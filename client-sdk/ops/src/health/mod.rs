@@ -1,6 +1,7 @@
 //! Judges the health of a whole cluster. metad's leader knows the state of the copies; a [`Survey`]
 //! adds what each member and router answers, and gives the verdict.
 
+mod access;
 mod clocks;
 mod members;
 mod probe;

@@ -10,7 +10,8 @@ use crate::error::Result;
 use futures::future::{join, join_all, join3};
 use seam_wire::units::count;
 use seamlog::{
-    Client, ClientConfig, CopyHealth, HealthState, NodeInfo, NodeStatus, RangeHealth, Wait,
+    Client, ClientConfig, CopyHealth, ErrorCode, HealthState, NodeInfo, NodeStatus, RangeHealth,
+    Wait,
 };
 use serde::Serialize;
 
@@ -51,10 +52,15 @@ pub struct Survey {
     pub disks: Vec<DiskWarning>,
     /// The nodes to whose advertised address no other node can connect.
     pub unreached_nodes: Vec<String>,
+    /// What is unsafe about the mode or the admins, a sentence for each. It leaves `state` alone.
+    pub access_warnings: Vec<String>,
     #[serde(flatten)]
     pub releases: Releases,
     /// The error, if metad's leader did not answer.
     pub unknown: Option<String>,
+    /// `unknown` is set because of this client's certificate or rules.
+    #[serde(skip)]
+    pub is_refused: bool,
 }
 
 impl Survey {
@@ -107,6 +113,7 @@ impl Survey {
             metad,
             routers: routers.into_iter().map(|it| it.row).collect(),
             wrong_clocks: wrong_clocks(answers.iter().flatten()),
+            access_warnings: super::access::warnings(answers.iter().flatten()),
             releases: Releases::of(answers.iter().flatten()),
             unreached_nodes: Vec::from_iter(
                 answers
@@ -127,7 +134,10 @@ impl Survey {
                 survey.waits = health.waits;
                 survey.unknown_nodes = health.unknown_nodes;
             }
-            Err(error) => survey.unknown = Some(error.to_string()),
+            Err(error) => {
+                survey.is_refused = error.code() == Some(ErrorCode::NotAuthorized);
+                survey.unknown = Some(error.to_string());
+            }
         }
         survey.disks = disk_warnings(answers.iter().flatten(), survey.nodes.iter().flatten());
         survey.state = survey.judge();

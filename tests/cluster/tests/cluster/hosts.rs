@@ -67,6 +67,25 @@ fn a_host_gets_only_its_own_keys_and_only_a_renewal_replaces_them() {
 }
 
 #[test]
+fn each_client_gets_its_own_key_and_the_operator_adds_to_the_first_rules() {
+    run(r#"
+        keys() { tar -tf cluster/$1.tar | grep key; }
+        test "$(keys admin) $(keys client)" = 'tls/admin.key tls/client-1.key'
+        test "$(keys monitor)" = tls/monitor.key
+        if grep metad cluster/client.toml; then exit 1; fi
+        seam cluster init a b c --kafka none --dir next --first-rule 'allow User:x read topic:y'
+        grep 'User:x read topic:y.*CN=monitor' next/metad-1.toml
+        if grep ANONYMOUS next/metad-1.toml; then exit 1; fi
+        refused 'other first rules' seam cluster init a b c --dir next \
+            --first-rule 'allow User:x all topic:y'
+        printf '[settings.metad.access]\nadmins = ["ops"]\n' >>cluster/hosts.toml
+        seam cluster renew
+        join $first
+        grep -Fx 'admins = ["ops", "admin"]' etc/metad.toml
+    "#);
+}
+
+#[test]
 fn a_refused_command_changes_no_file() {
     run(r#"
         refused 'other hosts' seam cluster init m1 m2 m3
@@ -128,7 +147,7 @@ fn a_flag_takes_all_words_after_it() {
 fn each_kafka_listener_advertises_its_own_host() {
     run(r#"
         refused kafka.auth seam cluster init 203.0.113.1=a m2=b m3=c --kafka mtls
-        for auth in mtls none; do
+        for auth in sasl mtls none; do
             seam cluster init a b c --kafka $auth --dir $auth
             grep -x 'advertise = "b:9092"' $auth/router-2.toml
             router --config $auth/router-2.toml --check-config

@@ -8,6 +8,7 @@
 
 mod bad_input;
 mod certificates;
+mod credentials;
 mod disk_space;
 mod docs;
 mod explain;

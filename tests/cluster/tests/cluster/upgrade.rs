@@ -53,6 +53,22 @@ fn assert_all_run(cluster: &Cluster, programs: &Path) -> String {
     version
 }
 
+/// Asserts that the upgraded cluster only warns, and tells whom `enforce` would lock out.
+fn assert_rules_come_last(cluster: &Cluster) {
+    assert_eq!(cluster.json("access status")["mode"], "warn");
+    assert_contains(&cluster.seam("status"), &["access enforce"]);
+    until("a router's report", || {
+        cluster.seam("access status").contains("User:CN=client")
+    });
+    cluster.refuses("access enforce", &["User:CN=client"]);
+    cluster.seam("acl add --principal User:CN=client --consumer --topic notes --group both");
+    cluster.seam("access enforce --yes");
+    cluster.seam("consume notes --group both");
+    until("a refusal", || {
+        !cluster.run("produce notes", "late\n").status.success()
+    });
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
     let cluster = Cluster::not_started();
@@ -135,6 +151,9 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
     println!(
         "\n{table}{sent} records were acked, and read once and in order; no client saw an error"
     );
+    if release.is_some() {
+        assert_rules_come_last(&cluster);
+    }
     let limit_ms = 2 * longest_ms[0] + ACK_SLACK_MS;
     let is_as_in_a_restart = longest_ms.iter().all(|ms| *ms <= limit_ms);
     assert!(

@@ -1,0 +1,58 @@
+//! The three clients that every cluster starts with, and their first rules (ADR 74).
+
+use crate::error::{Result, require};
+use toml::{Table, Value};
+
+/// A holder of a certificate with the role `client`.
+pub struct Client {
+    /// The name of its settings file and of its archive, without the extension.
+    pub stem: &'static str,
+    /// The name in its certificate.
+    pub name: &'static str,
+    pub dials_metad: bool,
+}
+
+pub const ALL: [Client; 3] = [
+    Client {
+        stem: "admin",
+        name: "admin",
+        dials_metad: true,
+    },
+    Client {
+        stem: "client",
+        name: "client-1",
+        dials_metad: false,
+    },
+    Client {
+        stem: "monitor",
+        name: "monitor",
+        dials_metad: true,
+    },
+];
+
+/// Adds the admin and the first rules to metad's `settings`. The operator's own stay in the lists.
+pub fn add_access(settings: &mut Table) -> Result<()> {
+    let ours = include_str!("access.toml").parse();
+    merge(settings, ours.expect("access.toml is TOML"))
+}
+
+fn merge(into: &mut Table, from: Table) -> Result<()> {
+    for (key, value) in from {
+        match (into.get_mut(&key), value) {
+            (Some(Value::Table(theirs)), Value::Table(ours)) => merge(theirs, ours)?,
+            (Some(Value::Array(theirs)), Value::Array(mut ours)) => {
+                ours.retain(|item| !theirs.contains(item));
+                theirs.extend(ours);
+            }
+            (theirs, ours) => {
+                let kind = ours.type_str();
+                require(
+                    theirs.is_none(),
+                    format!("write {key} in hosts.toml as a TOML {kind}"),
+                )?;
+                into.insert(key, ours);
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,74 @@
+//! An operator gives applications their credentials and rules with `seam`, and takes them away.
+
+use crate::rig::{Cluster, SMALL, array, assert_contains, until};
+use std::fs;
+
+const SHOP: &str = "--config shop/client.toml";
+
+#[test]
+fn an_issued_client_does_what_it_was_given_and_a_refusal_names_the_rest() {
+    let cluster = Cluster::up(SMALL);
+    assert_eq!(cluster.json("access status")["mode"], "enforce");
+    cluster.seam("topic create orders");
+    cluster.seam("topic create wages");
+    cluster.seam("access issue shop --produce orders");
+    cluster.seam("access issue billing --consume orders --group billing");
+    cluster.feed(&format!("{SHOP} produce orders"), "one\n");
+    let as_member = "--config billing/client.toml consume orders --group billing";
+    assert_eq!(cluster.seam(as_member), "one\n");
+    let listed = cluster.seam(&format!("{SHOP} topic list"));
+    assert!(
+        listed.contains("orders") && !listed.contains("wages"),
+        "{listed}"
+    );
+    assert_contains(&cluster.seam(&format!("{SHOP} status")), &["User:CN=shop"]);
+
+    let consume = format!("{SHOP} consume orders");
+    let rule = "--principal User:CN=shop --operation read --topic orders";
+    let (add, remove) = (format!("acl add {rule}"), format!("acl remove {rule}"));
+    cluster.refuses(&consume, &[&format!("seam {add}")]);
+    cluster.refuses(&format!("{SHOP} {add}"), &["User:CN=shop"]);
+    cluster.seam(&add);
+    let reads = || cluster.run(&consume, "").stdout == b"one\n";
+    until("the new rule", reads);
+    cluster.seam("access issue shop");
+    assert!(reads(), "a renewal keeps the rules");
+    cluster.seam(&remove);
+    until("the revocation", || !reads());
+    cluster.refuses(&remove, &["there is no rule"]);
+
+    cluster.seam("access warn --yes");
+    until("the mode warn", reads);
+    assert_contains(&cluster.seam("status"), &["access enforce"]);
+    until("the router's report", || {
+        cluster.seam("access status").contains("User:CN=shop")
+    });
+    cluster.refuses("access enforce", &["User:CN=shop", "--yes"]);
+    cluster.seam("access enforce --yes");
+    until("the mode enforce", || !reads());
+}
+
+#[test]
+fn a_refused_issue_changes_nothing() {
+    let cluster = Cluster::up(SMALL);
+    until("a broker", || !array(&cluster.json("routers")).is_empty());
+    cluster.seam("access issue reports --password --consume orders");
+    let path = cluster.scratch().join("reports/java.properties");
+    let state = || {
+        let file = fs::read_to_string(&path).expect("readable");
+        (cluster.seam("acl list"), cluster.seam("user list"), file)
+    };
+    let before = state();
+    for (flags, why) in [
+        ("client", "is an admin"),
+        ("segd-9", "uses the name"),
+        ("reports --password", "exists"),
+        ("other --out reports", "not empty"),
+        ("other --password --out reports", "not empty"),
+        ("other --password --consume seam.group.x", "no rule matches"),
+    ] {
+        cluster.refuses(&format!("access issue {flags} --produce wages"), &[why]);
+    }
+    assert_eq!(state(), before);
+    assert!(!cluster.scratch().join("other").exists());
+}
