@@ -13,7 +13,7 @@ x-service: &service
   <<: *program
   depends_on:
     init: { condition: service_completed_successfully }
-  environment: [SEAM_CONFIG=/cluster/client.toml, SEAM_LOG, OTEL_EXPORTER_OTLP_ENDPOINT]
+  environment: [SEAM_CONFIG=/cluster/admin.toml, SEAM_LOG, OTEL_EXPORTER_OTLP_ENDPOINT]
   volumes: ["cluster:/cluster:ro"]
   restart: unless-stopped
   stop_grace_period: 30s # A node hands its write heads over before it stops.
@@ -40,6 +40,9 @@ services:
     command: >-
       seam cluster init --dir /data --metad metad-1,metad-2,metad-3
       --segd segd-1,segd-2,segd-3 --router router-1,router-2
+      --first-rule "allow User:ANONYMOUS all topic:*"
+      --first-rule "allow User:ANONYMOUS all group:*"
+      --first-rule "allow User:ANONYMOUS describe cluster"
     volumes: ["cluster:/data"]
 
   metad-1:
@@ -68,7 +71,7 @@ services:
     command: segd --config /cluster/segd-3.toml --set data_dir=/data
     volumes: ["cluster:/cluster:ro", "segd-3:/data"]
 
-  # The Kafka listeners ask for no certificate, so only this machine may reach them.
+  # Kafka clients act as User:ANONYMOUS without a login, so only this machine may reach them.
   router-1:
     <<: *router
     command: >-
@@ -82,14 +85,14 @@ services:
       --set kafka.listen=0.0.0.0:9093 --set kafka.advertise=${SEAMLOG_KAFKA_2:-127.0.0.1}:9093
     ports: ["${SEAMLOG_ADDRESS:-127.0.0.1}:7010:7000/udp", "127.0.0.1:9093:9093"]
 
-  # This is the client: `docker compose run --rm seam status`. In the profile `watch` it also
+  # This is the admin: `docker compose run --rm seam status`. In the profile `watch` it also
   # serves the metrics of topics and groups.
   seam:
     <<: *service
     profiles: [watch]
     init: true # The first process of a container would ignore Ctrl-C.
     entrypoint: [seam]
-    command: metrics --listen 0.0.0.0:7203 --wait forever
+    command: metrics --config /cluster/monitor.toml --listen 0.0.0.0:7203 --wait forever
 
   # These three ask for no password, so only this machine may reach them.
   prometheus:

@@ -43,9 +43,12 @@ router:
   settings: {}
   podTemplate: {}
 
+# Each name gets a certificate, and the Secret client-NAME. `seam acl add` gives it its rules.
+applications: []
+
 kafka:
-  # With mtls or none, the routers serve Kafka clients on TCP 9092. With none, whoever reaches them
-  # can read, write and delete every topic.
+  # With sasl, mtls or none, the routers serve Kafka clients on TCP 9092. sasl takes a password or a
+  # certificate, and mtls only a certificate. With none, all clients act as User:ANONYMOUS.
   auth: ""
   # Clients dial router-1.DOMAIN and so on. The default domain works only inside Kubernetes.
   domain: ""
@@ -73,7 +76,8 @@ clusterDomain: cluster.local
 tls:
   # Helm creates these Secrets, each with one CA. The first CA signs, and the pods trust all.
   authorities: [ca-1]
-  # This Secret has ca.crt, and NAME.crt and NAME.key for each pod and for client-1.
+  # This Secret has ca.crt, and NAME.crt and NAME.key for each pod, for each application, and for
+  # admin, client-1 and monitor.
   existingSecret: ""
   # This issuer of cert-manager signs, for example { name: seamlog, kind: Issuer }.
   issuerRef: {}

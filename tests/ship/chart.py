@@ -176,6 +176,22 @@ def trial_hooks():
     assert "job/scale" not in render(ISSUER, online=False)
 
 
+def trial_clients():
+    before, after = render(), render("applications={billing}")
+    assert not restarted(before, after)
+    for secret, holder in [("admin", "admin"), ("monitor", "monitor"), ("client", "client-1"),
+                           ("client-billing", "billing")]:
+        files = after[f"secret/{secret}"]["data"]
+        assert set(files) == {"client.toml", "ca.crt", f"{holder}.crt", f"{holder}.key"}
+        client = tomllib.loads(base64.b64decode(files["client.toml"]).decode())
+        assert set(client["tls"].values()) < set(files)
+        assert ("metad" in client) == (holder in ["admin", "monitor"])
+    access = settings(render("kafka.auth=none"), "metad")["access"]
+    assert access["admins"] == ["admin"] and "ANONYMOUS" not in str(access["first_rules"])
+    refused("uses the name", "applications={metad-4}")
+    refused("must list admin", "metad.settings.access.admins={ops}")
+
+
 def trial_zones():
     add("Node", "bare")
     refused("no Kubernetes node with the label", f"zoneLabel={ZONE}")

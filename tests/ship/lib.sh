@@ -77,6 +77,22 @@ kafka_round_trip() {
     same "$(seq 100)" "$("${kcat[@]}" -C -eq | sort -n)"
 }
 
+# check_access ADMIN APPLICATION MONITOR: checks that a new cluster tells its three clients apart.
+# Each argument is a function that runs `seam` as that client.
+check_access() {
+    same enforce "$("$1" access status --json | jq -r .mode)"
+    "$2" topic create private
+    seq 10 | "$2" produce private
+    same "$(seq 4)" "$("$2" consume private --group readers --count 4)"
+    refused CN=client-1 "$2" acl add --principal 'User:*' --operation all --cluster
+    refused CN=client-1 "$2" nodes drain segd-1
+    "$3" status --wait 2m
+    "$3" metrics | grep 'lag.*readers.* 6'
+    refused CN=monitor "$3" consume private
+    refused CN=monitor "$3" topic delete private --yes
+    "$1" topic delete private --yes
+}
+
 # -- the stall probe
 
 # probe_start CLIENT_TOML [PREFIX...]: starts a producer and a reader of the new topic $probe_topic

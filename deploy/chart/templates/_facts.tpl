@@ -25,10 +25,13 @@ app.kubernetes.io/component: {{ . }}
 {{- else }}authorities{{ end }}
 {{- end }}
 
-{{/* Takes a role and a count, and gives the holders of its certificates, separated by spaces. */}}
+{{/*
+Takes a role and a count, and gives the holders of its certificates, separated by spaces. The
+clients are those that the chart's own pods act as.
+*/}}
 {{- define "seamlog.holders" }}
 {{- $role := first . }}
-{{- if eq $role "client" }}client-1{{ else }}
+{{- if eq $role "client" }}admin monitor{{ else }}
 {{- range $i := until (int (last .)) }}{{ if $i }} {{ end }}{{ $role }}-{{ add1 $i }}{{ end }}
 {{- end }}
 {{- end }}

@@ -96,8 +96,15 @@ projected:
         optional: true
         items: [{ key: tls.crt, path: {{ . }}.crt }, { key: tls.key, path: {{ . }}.key }]
     {{- end }}
+    {{- else if eq $role "client" }}
+    - secret: { name: admin, items: [{ key: ca.crt, path: ca.crt }] }
+    {{- range $holders }}
+    - secret:
+        name: {{ . }}
+        items: [{ key: {{ . }}.crt, path: {{ . }}.crt }, { key: {{ . }}.key, path: {{ . }}.key }]
+    {{- end }}
     {{- else }}
-    - secret: { name: {{ $role }}{{ if ne $role "client" }}-tls{{ end }} }
+    - secret: { name: {{ $role }}-tls }
     {{- end }}
     {{- if eq $role "metad" }}
     {{- with $.Values.etcd.caSecret }}

@@ -1,12 +1,23 @@
-{{- /* A certificate for each pod, and the Secret `client` for applications. */}}
+{{- /* A certificate for each pod, and a Secret for each client. */}}
 {{- $namespace := .Release.Namespace }}
 {{- $tls := .Values.tls }}
-{{- $holders := dict "client" (list "client-1") }}
+{{- $secretOf := dict "admin" "admin" "monitor" "monitor" "client-1" "client" }}
+{{- range .Values.applications }}
+  {{- if regexMatch "^((metad|segd|router|client)(-[0-9]+)?|admin|monitor|ca|localhost)$" . }}
+    {{- fail (print "applications: the cluster uses the name " . ". Choose another one.") }}
+  {{- end }}
+  {{- $_ := set $secretOf . (print "client-" .) }}
+{{- end }}
+{{- $holders := dict "client" (keys $secretOf | sortAlpha) }}
 {{- range list "metad" "segd" "router" }}
   {{- $names := include "seamlog.holders" (list . (get $.Values .).replicas) }}
   {{- $_ := set $holders . (splitList " " $names) }}
 {{- end }}
-{{- $secrets := dict "client" (dict "client.toml" (include "seamlog.clientFile" .)) }}
+{{- $secrets := dict }}
+{{- range $holder, $name := $secretOf }}
+  {{- $file := include "seamlog.clientFile" (list $ $holder) }}
+  {{- $_ := set $secrets $name (dict "client.toml" $file) }}
+{{- end }}
 {{- $annotations := dict }}
 
 {{- if $tls.existingSecret }}
@@ -76,15 +87,13 @@ data:
   {{- end }}
 
   {{- range $role, $names := $holders }}
-    {{- $files := dict "ca.crt" $bundle }}
     {{- range $names }}
       {{- $key := genPrivateKey "ecdsa" }}
       {{- $dns := include "seamlog.certifiedNames" (list $ $role .) | fromJsonArray }}
       {{- $leaf := genSignedCertWithKey . nil $dns 365 (first $authorities) $key }}
-      {{- $_ := merge $files (dict (print . ".crt") $leaf.Cert (print . ".key") $leaf.Key) }}
+      {{- $files := dict "ca.crt" $bundle (print . ".crt") $leaf.Cert (print . ".key") $leaf.Key }}
+      {{- $_ := merge $secrets (dict (get $secretOf . | default (print $role "-tls")) $files) }}
     {{- end }}
-    {{- $name := ternary $role (print $role "-tls") (eq $role "client") }}
-    {{- $_ := merge $secrets (dict $name $files) }}
   {{- end }}
 {{- end }}
 

@@ -16,9 +16,14 @@ data_dir = "/data"
 {{- end }}
 {{- end }}
 
-{{- define "seamlog.clientFile" -}}
-routers = [{ name = "router", addr = "router.{{ include "seamlog.domain" . }}:7000" }]
-tls = { ca = "ca.crt", cert = "client-1.crt", key = "client-1.key" }
+{{- /* Takes the root and a holder. Applications reach only the routers. */}}
+{{- define "seamlog.clientFile" }}
+{{- $ := first . }}{{ $name := last . -}}
+routers = [{ name = "router", addr = "router.{{ include "seamlog.domain" $ }}:7000" }]
+tls = { ca = "ca.crt", cert = "{{ $name }}.crt", key = "{{ $name }}.key" }
+{{- if has $name (list "admin" "monitor") }}
+{{ include "seamlog.metadList" $ }}
+{{- end }}
 {{ end }}
 
 {{- $metad := include "seamlog.metadList" . }}
@@ -29,6 +34,7 @@ metadata: { name: seamlog, namespace: {{ quote .Release.Namespace }} }
 data:
   metad.toml: |
     {{- include "seamlog.serviceFile" "metad" | nindent 4 }}
+    {{- .Files.Get "access.toml" | trim | nindent 4 }}
     {{- range until (int .Values.metad.replicas) }}
     [[members]]
     id = {{ add1 . }}
@@ -55,7 +61,9 @@ data:
     {{- include "seamlog.serviceFile" "router" | nindent 4 }}
     {{- $metad | nindent 4 }}
   seam.toml: |
-    {{- print (include "seamlog.clientFile" .) $metad | nindent 4 }}
+    {{- include "seamlog.clientFile" (list . "admin") | trim | nindent 4 }}
+  monitor.toml: |
+    {{- include "seamlog.clientFile" (list . "monitor") | trim | nindent 4 }}
   segd.toml: |
     {{- $segd | nindent 4 }}
 {{- if eq (include "seamlog.zoneSource" .) "file" }}

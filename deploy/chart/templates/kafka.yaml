@@ -10,7 +10,7 @@ clients compare them with the host that they dial.
 */}}
 {{- define "seamlog.certifiedNames" }}
 {{- $ := first . }}{{ $role := index . 1 }}{{ $names := list (last .) $role }}
-{{- if and (eq $role "router") (eq $.Values.kafka.auth "mtls") }}
+{{- if and (eq $role "router") (has $.Values.kafka.auth (list "sasl" "mtls")) }}
   {{- $names = append $names (print (last .) "." (include "seamlog.kafkaDomain" $)) }}
   {{- $names = append $names (print "kafka." (include "seamlog.domain" $)) }}
 {{- end }}

@@ -12,7 +12,12 @@ spec:
   terminationGracePeriodSeconds: 1
   containers:
     - name: seam
-      command: [seam, metrics, "--listen=0.0.0.0:{{ $port }}", --wait=forever]
+      command:
+        - seam
+        - metrics
+        - --config=/etc/seamlog/monitor.toml
+        - --listen=0.0.0.0:{{ $port }}
+        - --wait=forever
       {{- include "seamlog.container" (list . .Values.seam) | nindent 6 }}
         - { name: SEAM_CONFIG, value: /etc/seamlog/seam.toml }
       ports: [{ name: metrics, containerPort: {{ $port }} }]

@@ -34,8 +34,14 @@
   {{- fail "Set only one of tls.existingSecret and tls.issuerRef." }}
 {{- else if and (or $tls.issuerRef $tls.caConfigMap) (not $tls.issuerRef.name) }}
   {{- fail "Set tls.issuerRef.name: tls.issuerRef and tls.caConfigMap need it." }}
-{{- else if eq $tls.existingSecret "client" }}
-  {{- fail "tls.existingSecret: the chart writes the Secret `client`. Choose another name." }}
+{{- else if regexMatch "^(admin|monitor|client(-.*)?)$" $tls.existingSecret }}
+  {{- fail "tls.existingSecret: the chart writes the Secrets of clients. Choose another name." }}
+{{- end }}
+
+{{- $metad := include "seamlog.flat" .Values.metad.settings | fromJson }}
+{{- $admins := dig "access.admins" (list "admin") $metad }}
+{{- if not (and (kindIs "slice" $admins) (has "admin" $admins)) }}
+  {{- fail "metad.settings.access.admins must list admin, because the chart's Jobs act as it." }}
 {{- end }}
 
 {{- with .Values.etcd }}
