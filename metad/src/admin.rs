@@ -219,10 +219,13 @@ impl AdminService {
 impl Admin for AdminService {
     async fn call(&self, call: Request<AdminMessage>) -> Result<Response<AdminMessage>, Status> {
         let caller = Caller::of(&self.engine, &call)?;
-        let request: AdminRequest = call.get_ref().clone().unpack().or_else(|status| {
-            caller.check(&self.engine, Action::Describe, Resource::Cluster)?;
-            Err(bad_request(&self.engine, status.message()))
-        })?;
+        let request: AdminRequest = call
+            .get_ref()
+            .unpack_at_most(seam_grpc::MAX_REQUEST_BYTES)
+            .or_else(|status| {
+                caller.check(&self.engine, Action::Describe, Resource::Cluster)?;
+                Err(bad_request(&self.engine, status.message()))
+            })?;
         let audit = AuditLine::begin(&caller, &request);
         let answer = self.serve(&caller, request).await;
         if let Some(audit) = audit {

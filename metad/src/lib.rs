@@ -22,6 +22,7 @@ mod entry;
 mod found_again;
 mod history;
 mod hub;
+mod intake;
 mod leadership;
 mod log;
 mod members;

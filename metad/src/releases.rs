@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use seam_grpc::admin_client::AdminClient;
 use seam_grpc::{ProcessRelease, Release, StatusRequest, WatchUpdate};
 use seam_transport::meta_client::{RETRY_KEY, WRONG_RELEASE_KEY};
-use seam_wire::access::{Principal, Role};
+use seam_wire::access::Principal;
 use seam_wire::members::MemberAddr;
 use seam_wire::meta::NodeState;
 use std::path::PathBuf;
@@ -127,11 +127,10 @@ pub fn track<S: Stream<Item = Result<WatchUpdate, Status>>>(
 ) -> impl Stream<Item = S::Item> {
     let name = watcher.name.to_string();
     let entry = Arc::new(ProcessRelease { name, release });
-    if watcher.role != Role::Client {
-        let mut watchers = engine.releases.watchers.lock();
-        watchers.retain(|entry| entry.strong_count() > 0);
-        watchers.push(Arc::downgrade(&entry));
-    }
+    let mut watchers = engine.releases.watchers.lock();
+    watchers.retain(|entry| entry.strong_count() > 0);
+    watchers.push(Arc::downgrade(&entry));
+    drop(watchers);
     updates.map(move |update| {
         let format_level = engine.releases.level.borrow().number;
         check_caller(&engine, entry.release.as_ref())?;

@@ -145,6 +145,8 @@ impl Metad {
         let reaction = "this member refuses new topics while it leads";
         let memory = MemoryLimit::start(limits.memory_bytes, reaction, &registry);
         let routes = routes(config, &engine, &log, memory, &tls);
+        let calls = registry.pool("calls", limits.memory_bytes / 8);
+        let routes = crate::intake::guard(routes, engine.clone(), calls);
         let (stop_serving, stopped) = oneshot::channel::<()>();
         let serving = tokio::spawn(server.serve(routes, async move { drop(stopped.await) }));
         tasks.spawn(leadership::follow_leadership(engine.clone()));
@@ -296,7 +298,7 @@ fn routes(
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let admin = AdminServer::new(admin)
-        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_decoding_message_size(seam_grpc::MAX_REQUEST_BYTES as usize)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let backups = BackupsService::new(engine.clone(), config.limits.backup_bytes_per_s);
     log.routes()

@@ -8,6 +8,7 @@ use seam_transport::Role;
 use seam_transport::config::{ROUTER_PORT, advertised};
 use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::MetaMember;
+use seam_transport::net::IS_SIMULATED;
 use seam_transport::quic::QuicConfig;
 use seam_transport::tls::TlsPaths;
 use seam_wire::batch::{BatchLimits, MAX_BATCH_BYTES, MAX_UNCOMPRESSED_BYTES};
@@ -84,9 +85,9 @@ pub struct RouterLimits {
     /// The number of threads that serve the network, up to 1024. 0 means one for each core, but
     /// only one on a machine with two cores.
     pub threads: usize,
-    /// The memory that the router may use, in bytes; at least 64 MiB. Unanswered appends share a
-    /// quarter of it, and the large requests and answers of Kafka clients an eighth. Near the
-    /// limit, the router drops what it has read ahead for slow readers.
+    /// The memory that the router may use, in bytes; at least 64 MiB. One principal may hold fixed
+    /// parts of it, such as a quarter for unanswered appends. Near the limit, the router drops what
+    /// it has read ahead for slow readers.
     /// The default is at most 80 % of the memory limit of the process's cgroup.
     pub memory_bytes: usize,
     /// How long an append waits for room in its range before the router refuses it as overloaded.
@@ -107,7 +108,8 @@ pub struct RouterLimits {
     /// The deadline for finding a range's committed end, a copy of a sealed segment, or a replica
     /// for a bounded tail. Keep it below the 4 s after which the SDK leaves a silent router.
     pub query_ms: u64,
-    /// The most tails that the router serves at once. Further clients are sent to another router.
+    /// The most tails that the router serves at once for one principal. All together get twice as
+    /// many at most. Further clients are sent to another router.
     pub tails: usize,
     /// The most bytes that a node may send ahead of a tail's client, from 64 KiB to 1 GiB. A tail
     /// that falls further behind others stops sharing their stream from the node.
@@ -162,10 +164,18 @@ impl RouterLimits {
         }
     }
 
-    /// Returns how many large batches the router decompresses at once: as many as an eighth of its
-    /// memory holds, from 1 to 64.
+    /// Returns how many large batches the router decompresses at once for one principal: as many
+    /// as an eighth of its memory holds, on at most half of the cores, and at least one.
     pub fn decompress_turns(&self) -> usize {
-        (self.memory_bytes / 8 / self.max_uncompressed_bytes.max(1)).clamp(1, 64)
+        let cores = std::thread::available_parallelism().ok();
+        let cores = cores.filter(|_| !IS_SIMULATED).map_or(1, usize::from);
+        let fitting = self.memory_bytes / 8 / self.max_uncompressed_bytes.max(1);
+        fitting.min(cores / 2).max(1)
+    }
+
+    /// Returns the most bytes of unanswered appends of one principal.
+    pub fn append_bytes(&self) -> usize {
+        self.memory_bytes / 4
     }
 
     /// Returns the settings for the forwarder of one range.
@@ -176,11 +186,11 @@ impl RouterLimits {
         }
     }
 
-    /// Returns how many bytes of unanswered appends one range may have while all ranges together
-    /// have `used`: as many as are still free, so that stuck ranges always leave room for the
-    /// others.
+    /// Returns how many bytes of unanswered appends one range may have while `used` count
+    /// against its writer: as many as are still free, so that stuck ranges always leave room for
+    /// the others.
     pub fn range_bytes(&self, used: usize) -> usize {
-        let free = (self.memory_bytes / 4).saturating_sub(used);
+        let free = self.append_bytes().saturating_sub(used);
         free.min(self.forwarder().max_inflight_bytes)
     }
 

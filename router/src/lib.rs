@@ -17,6 +17,7 @@ mod native;
 mod nodes;
 mod own_log;
 mod pings;
+mod pools;
 mod program;
 mod range;
 mod ranges;

@@ -163,10 +163,15 @@ impl ErrorMetrics {
     pub fn bad_frame(&self, peer: &str, reason: &'static str, detail: &dyn std::fmt::Display) {
         let help = "Invalid frames that ended their stream";
         self.count("bad_frames", help, &[("reason", reason)]);
-        let mut logged = self.logged_peers.lock();
-        if logged.len() < MAX_LOGGED_PEERS && logged.insert(peer.to_owned()) {
+        if self.is_first_of(peer) {
             tracing::warn!(%peer, reason, %detail, "a bad frame ended a stream; logged only once");
         }
+    }
+
+    /// Returns true if the log has no line about `peer` yet, and has room for one.
+    pub fn is_first_of(&self, peer: &str) -> bool {
+        let mut logged = self.logged_peers.lock();
+        logged.len() < MAX_LOGGED_PEERS && logged.insert(peer.to_owned())
     }
 
     /// Counts a client stream that the router refused or ended with an error.

@@ -12,13 +12,13 @@ use parking_lot::Mutex;
 use router_core::forwarder::{
     ClientAppend, ClientStream, Effect, Input, RangeForwarder, UpstreamId,
 };
+use seam_transport::pool::Share;
 use seam_transport::runner::Runner;
 use seam_wire::frame::Frame;
 use seam_wire::msg::ToSegd;
 use seam_wire::{Offset, RangeId, SegmentId, TraceContext, WireError};
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -156,16 +156,12 @@ impl ActiveRange {
         }
         let core = &state.runner.machine;
         let (inflight, before) = (core.inflight_batches(), core.counters());
-        let bytes_before = core.inflight_bytes();
         state.runner.step(input, &self.router.metadata.read());
         while let Some(effect) = state.runner.next_effect() {
             self.carry_out(state, effect, trace);
         }
         let core = &state.runner.machine;
         self.router.metrics.add_forwarder(&before, &core.counters());
-        // The sum wraps around too, so a decrease subtracts.
-        let change = core.inflight_bytes().wrapping_sub(bytes_before);
-        self.router.inflight_bytes.fetch_add(change, Relaxed);
         if core.inflight_batches() < inflight {
             self.room.notify_waiters();
         }
@@ -269,11 +265,10 @@ impl ActiveRange {
 
     /// Waits until the core would admit `append`, for `limits.room_wait_ms` at most. Returns at
     /// once if the core will refuse it for following a refused batch. Reserves no room.
-    pub async fn wait_for_room(&self, append: &ClientAppend) {
+    pub async fn wait_for_room(&self, append: &ClientAppend, writer: &Share) {
         let must_wait = || {
             let core = &mut self.state.lock().runner.machine;
-            let used = self.router.inflight_bytes.load(Relaxed);
-            core.limit_inflight_bytes(self.router.limits.range_bytes(used));
+            core.limit_inflight_bytes(self.router.limits.range_bytes(writer.load()));
             !core.has_room(append.payload.len()) && !core.follows_refused(append)
         };
         if must_wait() {

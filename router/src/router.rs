@@ -8,6 +8,7 @@ use crate::gate::Gate;
 use crate::metadata::MetadataCache;
 use crate::metrics::{ErrorMetrics, RouterMetrics};
 use crate::nodes::NodeConnections;
+use crate::pools::Pools;
 use crate::ranges::ActiveRanges;
 use crate::topic_metrics::TopicLabels;
 use seam_service::memory_limit::MemoryLimit;
@@ -15,9 +16,7 @@ use seam_transport::clock::Clock;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::{ErrorCode, WireError};
-use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
-use tokio::sync::Semaphore;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 pub struct Router {
@@ -28,8 +27,7 @@ pub struct Router {
     pub limits: RouterLimits,
     pub clock: Clock,
     pub memory: MemoryLimit,
-    /// The bytes of the unanswered appends of all ranges.
-    pub inflight_bytes: AtomicUsize,
+    pub pools: Pools,
     pub metadata: MetadataCache,
     pub gate: Gate,
     /// Empty if the updates do not come from metad.
@@ -44,12 +42,6 @@ pub struct Router {
     pub tail_nodes: NodeConnections,
     pub feeds: Feeds,
     pub ends: KnownEnds,
-    /// Holds one permit for each further tail that clients may open.
-    pub tail_permits: Semaphore,
-    /// Holds one permit for each further admin call that the router may forward.
-    pub admin_turns: Semaphore,
-    /// Holds one permit for each further batch that a blocking thread may decompress.
-    pub decompress_turns: Arc<Semaphore>,
     pub metrics: RouterMetrics,
     pub errors: ErrorMetrics,
     pub topics: TopicLabels,

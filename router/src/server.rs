@@ -6,9 +6,10 @@ use crate::kafka;
 use crate::metrics::{ErrorMetrics, RouterMetrics};
 use crate::native::{accept_loop, dial_peers};
 use crate::nodes::NodeConnections;
+use crate::pools::Pools;
 use crate::range::RangeStatus;
 use crate::router::Router;
-use crate::service::{ADMIN_CALLS_PER_ROUTER, Service};
+use crate::service::Service;
 use crate::topic_metrics::TopicLabels;
 use seam_service::memory_limit::MemoryLimit;
 use seam_service::metrics::{MetricsServer, Registry, serve_health};
@@ -23,7 +24,6 @@ use serde_json::json;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio_stream::{Stream, StreamExt};
 use tokio_util::sync::CancellationToken;
@@ -108,7 +108,12 @@ impl Server {
         };
         let RouterConfig { quic, limits, .. } = &config;
         let tls = tls.with_greetings();
-        let endpoint = quic::endpoint(config.listen, &tls, quic)?;
+        // One stream carries the greeting, and one the heartbeats of another router.
+        let listening = quic::QuicConfig {
+            max_uni_streams: 2,
+            ..quic.clone()
+        };
+        let endpoint = quic::endpoint(config.listen, &tls, &listening)?;
         let tail_quic = quic.with_independent_streams(limits.tail_window_bytes);
         let reaction = "this router reads nothing ahead for slow readers";
         let stop = CancellationToken::new();
@@ -121,7 +126,7 @@ impl Server {
             limits: limits.clone(),
             clock: Clock::new(),
             memory: MemoryLimit::start(limits.memory_bytes, reaction, &registry),
-            inflight_bytes: Default::default(),
+            pools: Pools::new(limits, &registry),
             metadata: Default::default(),
             gate: Default::default(),
             metad: Default::default(),
@@ -131,9 +136,6 @@ impl Server {
             tail_nodes: NodeConnections::new(quic::client_endpoint(&tls, &tail_quic)?, &config),
             feeds: Default::default(),
             ends: Default::default(),
-            tail_permits: Semaphore::new(limits.tails),
-            decompress_turns: Arc::new(Semaphore::new(limits.decompress_turns())),
-            admin_turns: Semaphore::new(ADMIN_CALLS_PER_ROUTER),
             metrics: RouterMetrics::new(&registry),
             errors: ErrorMetrics {
                 registry: registry.clone(),
@@ -173,12 +175,7 @@ impl Server {
         }
         let service = Service::new(router.clone());
         let greeter = Greeter::new(cluster, &acceptor, quic.handshake_timeout());
-        tasks.spawn(accept_loop(
-            acceptor,
-            greeter,
-            service,
-            quic.max_bidi_streams,
-        ));
+        tasks.spawn(accept_loop(acceptor, greeter, service, listening));
         let (swept, idle) = (router.clone(), Duration::from_millis(limits.range_idle_ms));
         tasks.spawn(async move { swept.ranges.sweep(idle).await });
         let listen = endpoint.local_addr()?;

@@ -1,8 +1,12 @@
-//! Tests a leader that is short of memory.
+//! Tests a leader that is short of memory, and the bounds on clients' calls.
 
 use crate::cluster::Cluster;
+use seam_grpc::admin_client::AdminClient;
+use seam_grpc::metadata_client::MetadataClient;
+use seam_grpc::{AdminMessage, WatchRequest};
 use seam_transport::Role;
-use seam_wire::admin::request;
+use seam_wire::admin::{AdminRequest, request};
+use tonic::Code;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_short_of_memory_refuses_new_topics_and_names_the_remedy() {
@@ -16,4 +20,22 @@ async fn a_leader_short_of_memory_refuses_new_topics_and_names_the_remedy() {
     let client = cluster.client("client", Role::Client);
     let error = format!("{:?}", client.admin(create).await.unwrap_err());
     assert!(error.contains("raise its limits.memory_bytes"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_gets_no_watch_and_no_large_request_decoded() {
+    let cluster = Cluster::started().await;
+    let channel = cluster.channel(cluster.leader().await, "client", Role::Client);
+    let mut metadata = MetadataClient::new(channel.clone());
+    let status = metadata.watch(WatchRequest::default()).await.unwrap_err();
+    assert_eq!(status.code(), Code::PermissionDenied, "{status}");
+
+    let named = |bytes| AdminMessage::pack(&AdminRequest::DescribeTopic("x".repeat(bytes)));
+    let body = vec![0; 1 << 20].into();
+    let mut admin = AdminClient::new(channel);
+    for message in [named(2 << 20), named(5_000), AdminMessage { body }] {
+        let status = admin.call(message).await.unwrap_err();
+        assert_eq!(status.code(), Code::InvalidArgument, "{status}");
+        assert!(status.message().len() < 500, "{status}");
+    }
 }

@@ -222,7 +222,8 @@ async fn a_new_leader_finds_the_one_missing_copy_among_many_segments() {
             .iter()
             .all(|range| range.truncated && range.head().is_some())
     );
-    let mut watch = admin.watch(0, "test");
+    let router = cluster.client("router-1", Role::Router);
+    let mut watch = router.watch(0, "test");
     let whole = timed("the whole state for a watcher", watch.next())
         .await
         .unwrap();

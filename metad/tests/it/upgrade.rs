@@ -88,8 +88,6 @@ async fn the_level_rises_only_on_request_and_when_all_processes_know_it() {
     cluster.kill(2).await;
     finish(&cluster, "metad-3 does not answer").await;
 
-    // The leader does not count a client's watch, just as it may miss that of a router.
-    let (overlooked, _watch) = watcher(&cluster, "reader", Role::Client).await;
     let old_router = watcher(&cluster, "router-1", Role::Router).await;
     cluster.release = next_release();
     cluster.start(2).await;
@@ -106,9 +104,6 @@ async fn the_level_rises_only_on_request_and_when_all_processes_know_it() {
         (*node.format_level().borrow() == NEXT_LEVEL).then_some(())
     })
     .await;
-    timeout(TIMEOUT, overlooked.release_refused())
-        .await
-        .unwrap();
     cluster.release = Release::this();
     assert_refused(&cluster, "start seamlog 99.0.0 or later").await;
 }

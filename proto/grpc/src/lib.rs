@@ -12,6 +12,16 @@ include!("generated.rs");
 
 /// The largest size of an admin message before compression.
 const MAX_ADMIN_BYTES: u32 = 128 << 20;
+/// The largest admin request, both before and after compression.
+pub const MAX_REQUEST_BYTES: u32 = 1 << 20;
+
+/// Estimates the most memory that an admin request of `sent_bytes` takes once it is decoded. LZ4
+/// expands 256 times at most, and a server keeps a few copies.
+pub fn request_memory_bytes(sent_bytes: usize) -> usize {
+    4 * sent_bytes
+        .saturating_mul(256)
+        .min(MAX_REQUEST_BYTES as usize)
+}
 
 impl AdminMessage {
     /// Encodes a request or an answer of `seam_wire::admin`. The bytes name their fields, so that a
@@ -30,7 +40,13 @@ impl AdminMessage {
     pub fn unpack_at_most<T: DeserializeOwned>(&self, max_bytes: u32) -> Result<T, tonic::Status> {
         let value = match self.body.first_chunk().copied().map(u32::from_le_bytes) {
             Some(bytes) if bytes <= max_bytes => codec::load_compressed(&self.body),
-            _ => Err(codec::CodecError::Malformed("bad length".to_owned())),
+            Some(bytes) => {
+                return Err(tonic::Status::invalid_argument(format!(
+                    "cannot decode the admin message: it claims {bytes} bytes, and the limit is \
+                     {max_bytes}; ask for less in one call"
+                )));
+            }
+            None => Err(codec::CodecError::Malformed("bad length".to_owned())),
         };
         value.map_err(|why| {
             tonic::Status::invalid_argument(format!(

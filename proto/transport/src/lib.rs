@@ -8,6 +8,7 @@
 //! | `cluster` | the cluster to which a process belongs |
 //! | `pki` | a certificate authority for development and tests |
 //! | `scram` | the verifiers of passwords |
+//! | `pool` | divides a server's resources among principals |
 //! | `net` | real or simulated sockets |
 //! | `memory` | QUIC and TLS replaced by queues, for the simulator |
 //! | `runner`, `clock` | the loop around a pure core, and its time |
@@ -32,6 +33,7 @@ pub mod meta_client;
 pub mod net;
 #[cfg(feature = "pki")]
 pub mod pki;
+pub mod pool;
 pub mod quic;
 pub mod runner;
 pub mod scram;

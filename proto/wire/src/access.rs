@@ -156,7 +156,7 @@ impl Action {
             Action::Administer => (&[Client], "make admin calls"),
             Action::DescribeHeads => (&[Router, Client], "describe a topic's heads"),
             Action::AskStatus => (&[Metad, Client], "ask for a member's status"),
-            Action::Watch => (&[Segd, Router, Client], "watch the metadata"),
+            Action::Watch => (&[Segd, Router], "watch the metadata"),
             Action::ReportUnreachable => (&[Router], "report unreachable nodes"),
             Action::Forward => (&[Router], "forward a client's call"),
             Action::UseSegments => (&[Router], "use a node's segments"),
@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn each_role_may_take_its_own_actions_and_no_others() {
-        let client = [UseRouter, Administer, DescribeHeads, AskStatus, Watch];
+        let client = [UseRouter, Administer, DescribeHeads, AskStatus];
         let router = [
             DescribeHeads,
             Watch,

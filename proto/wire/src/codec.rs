@@ -144,5 +144,6 @@ fn nothing_left(rest: &[u8]) -> Result<(), CodecError> {
 }
 
 fn malformed(why: impl Display) -> CodecError {
-    CodecError::Malformed(why.to_string())
+    // serde quotes a string that it did not expect, and a peer chooses its length.
+    CodecError::Malformed(why.to_string().chars().take(1024).collect())
 }

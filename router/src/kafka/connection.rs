@@ -3,7 +3,7 @@
 //! As in Kafka, a request starts when the one before it has its answer. Only a Produce does not
 //! wait for the acks of earlier ones, so that their batches share a sync.
 
-use super::budget::{Budget, Part};
+use super::budget::{Budget, Part, SMALL_BYTES};
 use super::end::End;
 use super::frames::{Reader, Writer};
 use super::metrics::KafkaMetrics;
@@ -27,10 +27,14 @@ pub async fn serve(
     cx: Context,
     reader: &mut Reader,
     writer: &Writer,
-    budget: &Budget,
     metrics: &KafkaMetrics,
 ) -> End {
     let session = cx.session.clone();
+    let _held = match cx.session.keep_open(SMALL_BYTES) {
+        Ok(held) => held,
+        Err(error) => return End::cut("full", error.detail),
+    };
+    let budget = &Budget(cx.session.shares().kafka.clone());
     let mut connection = Connection {
         // A child token has a lock of its own, so connections do not contend for one.
         stop: cx.session.stop().child_token(),

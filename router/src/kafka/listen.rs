@@ -3,7 +3,7 @@
 //! The router binds the port at its start, so that a wrong address stops it. It listens only once
 //! it is a broker. Until then the kernel refuses clients, and they try their next address.
 
-use super::budget::{Budget, SMALL_BYTES};
+use super::budget::SMALL_BYTES;
 use super::end::End;
 use super::frames::{self, Reader, Writer};
 use super::groups::Groups;
@@ -45,7 +45,6 @@ struct Shared {
     config: Arc<KafkaConfig>,
     acceptor: Option<TlsAcceptor>,
     groups: Arc<Groups>,
-    budget: Budget,
     metrics: KafkaMetrics,
 }
 
@@ -74,7 +73,6 @@ impl Listener {
     /// Serves clients until it is dropped. The open connections go on until the router stops.
     pub async fn run(self, service: Service) {
         let own = service.own_session();
-        let budget = Budget::new(own.limits().memory_bytes / 8, &self.registry);
         let metrics = KafkaMetrics::new(&self.registry);
         service.until_broker().await;
         let (listen, advertise) = (self.config.listen, self.config.advertised());
@@ -88,7 +86,6 @@ impl Listener {
             acceptor: self.acceptor,
             service,
             own,
-            budget,
             metrics,
         });
         loop {
@@ -191,7 +188,7 @@ impl Shared {
             version: 0,
             client_id: String::new(),
         };
-        let end = connection::serve(cx, &mut reader, &writer, &self.budget, &self.metrics).await;
+        let end = connection::serve(cx, &mut reader, &writer, &self.metrics).await;
         self.metrics.note_end(peer.ip(), end);
         frames::close(reader, writer).await;
         Ok(())

@@ -1,22 +1,32 @@
 //! Serves a stream that carries one admin call.
 
 use super::finish;
-use crate::service::{AdminAnswer, Session};
+use crate::service::{AdminAnswer, Session, off_thread};
 use bytes::Bytes;
-use seam_grpc::AdminMessage;
+use seam_grpc::{AdminMessage, MAX_REQUEST_BYTES, request_memory_bytes};
+use seam_transport::pool::Held;
 use seam_transport::stream::FrameWriter;
 use seam_wire::admin::AdminRequest;
 use seam_wire::frame::Frame;
 use seam_wire::msg::FromRouter;
 use seam_wire::{ErrorCode, WireError};
 
-/// The largest admin request before compression. A real one holds a name and a few numbers.
-const MAX_REQUEST_BYTES: u32 = 64 << 10;
+/// A larger request is decoded off the network threads, because it can expand 256 times.
+const INLINE_BYTES: usize = 512;
 
-/// Decodes the payload of an `Admin` frame. Counts and refuses one that is malformed or too large.
-pub fn decode(session: &Session, body: Bytes) -> Result<AdminRequest, WireError> {
-    let message = AdminMessage { body };
-    message.unpack_at_most(MAX_REQUEST_BYTES).map_err(|status| {
+/// Decodes the payload of an `Admin` frame. Returns the request, and the memory to hold during its
+/// call. Counts and refuses one that is malformed or too large.
+pub async fn decode(session: &Session, body: Bytes) -> Result<(AdminRequest, Held), WireError> {
+    let sent_bytes = body.len();
+    let held = session.keep_open(request_memory_bytes(sent_bytes))?;
+    let unpack = move || AdminMessage { body }.unpack_at_most::<AdminRequest>(MAX_REQUEST_BYTES);
+    let request = if sent_bytes <= INLINE_BYTES {
+        unpack()
+    } else {
+        let unpacked = off_thread(&session.shares().threads, unpack).await;
+        unpacked.ok_or_else(|| WireError::retry(ErrorCode::Unavailable, "the router stops"))?
+    };
+    request.map(|request| (request, held)).map_err(|status| {
         session.count_violation("frame", &status.message());
         WireError::refused(ErrorCode::InvalidArgument, status.message())
     })

@@ -4,6 +4,7 @@
 //! It only translates between frames and calls of `service`, which checks every request.
 
 mod admin;
+mod intake;
 mod peers;
 mod produce;
 mod tail;
@@ -12,24 +13,30 @@ pub use peers::dial_peers;
 
 use crate::service::{RangeName, Service, Session};
 use bytes::Bytes;
-use seam_transport::quic::{self, Acceptor, Greeter, RecvStream, SendStream, code};
-use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
+use futures::FutureExt;
+use intake::{CONNECTION_BYTES, Intake, STREAM_BYTES};
+use seam_grpc::MAX_REQUEST_BYTES;
+use seam_transport::quic::{
+    self, Acceptor, Connection, Greeter, QuicConfig, RecvStream, SendStream, code,
+};
+use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, ToRouter};
 use seam_wire::{ErrorCode, WireError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long the router waits for a client to receive a stream's last message.
 const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Serves each client connection in a task of its own. Closes the connections of other roles and
-/// of other clusters. A client may have `max_streams` streams open. Other routers connect
+/// of other clusters. `config` has the endpoint's settings. Other routers connect
 /// here too, for their heartbeats.
 pub async fn accept_loop(
     mut acceptor: Acceptor,
     greeter: Greeter,
     service: Service,
-    max_streams: u32,
+    config: QuicConfig,
 ) {
     while let Some(accepted) = acceptor.accept().await {
         let connection = accepted.connection;
@@ -48,19 +55,51 @@ pub async fn accept_loop(
                 continue;
             }
         };
-        let mut streams = quic::IncomingStreams::new(connection.clone(), max_streams);
-        let is_0_1 = !quic::both_greet(&connection);
-        let serve_streams = async move {
-            while let Some((send, recv, open)) = streams.accept().await {
-                let serving = session.clone();
-                session.tasks().spawn(async move {
-                    serve_stream(&serving, is_0_1, send, recv).await;
-                    drop(open);
-                });
+        let (greeter, config) = (greeter.clone(), config.clone());
+        tokio::spawn(
+            async move { serve_connection(&session, &connection, &greeter, &config).await },
+        );
+    }
+}
+
+/// Serves a client until its connection ends. Closes it if its principal has no room.
+async fn serve_connection(
+    session: &Session,
+    connection: &Connection,
+    greeter: &Greeter,
+    config: &QuicConfig,
+) {
+    let _held = match session.keep_open(CONNECTION_BYTES) {
+        Ok(held) => held,
+        Err(error) => return quic::close(connection, code::OVERLOADED, &error.detail),
+    };
+    let mut streams = quic::IncomingStreams::new(connection.clone(), config.max_bidi_streams);
+    let (is_0_1, intake) = (!quic::both_greet(connection), Arc::<Intake>::default());
+    let serve_streams = async {
+        while let Some((send, recv, open)) = streams.accept().await {
+            match session.keep_open(STREAM_BYTES) {
+                Ok(held) => {
+                    let (serving, intake) = (session.clone(), intake.clone());
+                    session.tasks().spawn(async move {
+                        serve_stream(&serving, &intake, is_0_1, send, recv).await;
+                        drop((open, held));
+                    });
+                }
+                Err(error) => {
+                    session.count_error(error.code);
+                    let frame = Frame::new(FromRouter::Error { error });
+                    // A refusal gets no task. A client whose window is full sees the stream end.
+                    let _ = FrameWriter::new(send).write(&frame).now_or_never();
+                    // One packet can open thousands of streams.
+                    tokio::task::yield_now().await;
+                }
             }
-        };
-        let greeter = greeter.clone();
-        tokio::spawn(async move { greeter.serve_client(&connection, serve_streams).await });
+        }
+    };
+    tokio::select! {
+        biased;
+        () = intake.watch_unread(session, connection, config.connection_window_bytes) => {}
+        () = greeter.serve_client(connection, serve_streams) => {}
     }
 }
 
@@ -68,13 +107,15 @@ pub async fn accept_loop(
 /// `is_0_1` says that the client runs release 0.1.0.
 async fn serve_stream(
     session: &Session,
+    intake: &Intake,
     is_0_1: bool,
     send: SendStream,
     recv: RecvStream,
 ) -> Option<()> {
     let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
     let mut payload = Bytes::new();
-    let first = reader.read::<ToRouter>().await.transpose()?.map(|frame| {
+    let first = intake.read(session, &mut reader, MAX_REQUEST_BYTES as usize);
+    let first = first.await.transpose()?.map(|(frame, _)| {
         // A stream may live long, so it keeps no payload that it does not need.
         if let ToRouter::Admin { .. } = frame.msg {
             payload = frame.payload;
@@ -88,7 +129,7 @@ async fn serve_stream(
             range_index,
         }) => match session.writable(RangeName::new(topic, topic_id, range_index)) {
             Ok(range) => {
-                produce::serve(session, range, writer.into_inner(), reader).await;
+                produce::serve(session, intake, range, writer.into_inner(), reader).await;
                 return None;
             }
             Err(error) => Err(error),
@@ -124,8 +165,8 @@ async fn serve_stream(
             found.map(|(id, ranges)| FromRouter::TopicFound { id, ranges })
         }
         // The calls are boxed, or the task of every stream would have their size.
-        Ok(ToRouter::Admin { timeout_ms }) => match admin::decode(session, payload) {
-            Ok(request) => {
+        Ok(ToRouter::Admin { timeout_ms }) => match admin::decode(session, payload).await {
+            Ok((request, _held)) => {
                 let call = Box::pin(session.admin(request, Duration::from_millis(timeout_ms)));
                 Err(admin::serve(call, &mut writer).await?)
             }
@@ -141,7 +182,7 @@ async fn serve_stream(
             reader.stop(code::BAD_FRAME);
             Err(WireError::refused(ErrorCode::InvalidArgument, detail))
         }
-        Err(error) => Err(count_read_error(session, error)?),
+        Err(error) => Err(error?),
     };
     let last = last.unwrap_or_else(|error| {
         session.count_error(error.code);
@@ -157,16 +198,4 @@ async fn finish(writer: &mut FrameWriter) -> Option<()> {
     // A shutdown closes the connection after this task, which drops whatever has not arrived.
     let _ = tokio::time::timeout(LAST_MESSAGE_TIMEOUT, writer.stopped()).await;
     Some(())
-}
-
-/// Counts an invalid or truncated frame. Returns the error to send back if the frame
-/// was invalid, and `None` if the stream just ended or broke.
-fn count_read_error(session: &Session, error: StreamError) -> Option<WireError> {
-    if let StreamError::Truncated { .. } = error {
-        session.count_violation("truncated", &error);
-    } else if let StreamError::Frame(error) = error {
-        session.count_violation("frame", &error);
-        return Some(error.into());
-    }
-    None
 }

@@ -1,13 +1,18 @@
 //! Reads the appends of a client's produce stream, and turns their answers into frames.
 
-use super::count_read_error;
+use super::intake::Intake;
 use crate::service::{Answer, AnswerSink, Appender, Session, SinkError, WritableRange};
 use seam_transport::quic::{SendStream, code};
 use seam_transport::stream::{FrameReader, FrameSender, TrySendError, spawn_writer};
-use seam_wire::frame::Frame;
+use seam_wire::frame::{Frame, MAX_PAYLOAD_BYTES};
 use seam_wire::msg::{FromRouter, ToRouter};
 use seam_wire::{ErrorCode, WireError};
 use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// The router reads no more appends while this many bytes of answers wait for the client.
+const UNREAD_BYTES: usize = 4 << 10;
+/// It checks that once for this many appends.
+const UNREAD_CHECK_EVERY: u64 = 32;
 
 /// Writes answers to a produce stream from the task that has them (ADR 39).
 struct StreamSink {
@@ -41,6 +46,7 @@ impl AnswerSink for StreamSink {
 /// batch fails alone; an invalid frame or a revocation ends the stream.
 pub async fn serve(
     session: &Session,
+    intake: &Intake,
     target: WritableRange<'_>,
     send: SendStream,
     mut reader: FrameReader,
@@ -60,7 +66,7 @@ pub async fn serve(
         too_slow: too_slow.clone(),
         _answered: answered.clone().drop_guard(),
     }));
-    let reading = read_appends(session, &appender, &mut reader, &replies);
+    let reading = read_appends(session, intake, &appender, &mut reader, &replies);
     let (end, revocation) = tokio::select! {
         biased;
         end = too_slow.run_until_cancelled(reading) => (end, None),
@@ -94,18 +100,27 @@ pub async fn serve(
 /// send if the client breaks the protocol, and with `None` if the client has left.
 async fn read_appends(
     session: &Session,
+    intake: &Intake,
     appender: &Appender,
     reader: &mut FrameReader,
     replies: &FrameSender<FromRouter>,
 ) -> Result<(), Option<WireError>> {
     let (stop, range) = (session.stop(), appender.range());
-    for seq in 0.. {
-        let read = stop.run_until_cancelled(reader.read::<ToRouter>());
-        let frame = match read.await {
-            Some(Ok(Some(frame))) => frame,
-            Some(Ok(None)) | None => break,
-            Some(Err(error)) => return Err(count_read_error(session, error)),
+    for seq in 0u64.. {
+        if seq % UNREAD_CHECK_EVERY == UNREAD_CHECK_EVERY - 1 {
+            replies
+                .until_queue_below(UNREAD_BYTES)
+                .await
+                .map_err(|_| None)?;
+        }
+        let read = stop.run_until_cancelled(intake.read(session, reader, MAX_PAYLOAD_BYTES));
+        let Some((mut frame, mut held)) = read.await.transpose()?.flatten() else {
+            break;
         };
+        // Each range takes one batch even without room. That batch keeps its frame's memory.
+        if let Some(held) = held.take_if(|_| session.shares().appends.room() == 0) {
+            frame.payload = held.attach_to(frame.payload);
+        }
         if frame.msg != (ToRouter::Append { seq }) {
             let detail = format!("expected append {seq} on this stream, got {:?}", frame.msg);
             session.count_violation("order", &detail);

@@ -14,8 +14,6 @@ use std::time::Duration;
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout};
 
-/// The most calls that a router has at metad. Further ones wait.
-pub const ADMIN_CALLS_PER_ROUTER: usize = 64;
 /// The most calls and unsent answers of one session, so that it cannot keep the others waiting.
 pub(super) const ADMIN_CALLS_PER_SESSION: usize = 16;
 
@@ -63,7 +61,7 @@ impl Session {
         let metad = router.metad.get().ok_or_else(starting)?;
         let turns = async {
             let own = self.admin_turns.acquire().await.ok()?;
-            Some((own, router.admin_turns.acquire().await.ok()?))
+            Some((own, self.shares.admin_calls.take(1).await))
         };
         let Ok(Some((own, _shared))) = timeout(limit, turns).await else {
             let name = &router.name;
@@ -72,7 +70,9 @@ impl Session {
         };
         let left = limit.saturating_sub(started.elapsed());
         let answer = call(metad.on_behalf_of(&self.principal, left)).await;
-        let message = answer.map_err(|error| explain(error, &router.name, metad))?;
+        let mut message = answer.map_err(|error| explain(error, &router.name, metad))?;
+        let unsent = self.shares.connections.force(message.body.len());
+        message.body = unsent.attach_to(message.body);
         Ok(AdminAnswer {
             message,
             _turn: own,

@@ -12,6 +12,9 @@ use seam_wire::policy::Operation;
 use seam_wire::{Offset, RangeId, TraceContext, WireError};
 use std::sync::Arc;
 
+/// An estimate of the memory that an unanswered append takes besides its batch.
+const APPEND_BYTES: usize = 256;
+
 impl Session {
     /// Finds a range to append to. Fails if the client may not write to the topic, or the range is
     /// unknown.
@@ -95,7 +98,7 @@ impl Appender {
         payload: Bytes,
         trace: Option<TraceContext>,
     ) -> Result<(), WireError> {
-        let batch = verify::verify_native(&self.range, payload);
+        let batch = verify::verify_native(&self.range, &self.grant.shares().threads, payload).await;
         let batch = batch.inspect_err(|error| self.count(error))?;
         self.authorize(&batch)?;
         self.forward(seq, batch, None, trace).await;
@@ -108,7 +111,7 @@ impl Appender {
     where
         E: From<BatchError> + From<WireError>,
     {
-        let batch = verify::verify_kafka(&self.range, payload).await;
+        let batch = verify::verify_kafka(&self.range, &self.grant.shares().threads, payload).await;
         let batch = batch.inspect_err(|error| self.count(error))?;
         self.authorize(&batch)?;
         Ok(batch)
@@ -146,7 +149,10 @@ impl Appender {
             deadline: Default::default(),
             trace,
         };
-        range.wait_for_room(&append).await;
+        let share = &self.grant.shares().appends;
+        range.wait_for_room(&append, share).await;
+        let held = share.force(append.payload.len() + APPEND_BYTES);
+        append.payload = held.attach_to(append.payload);
         let most_ms = router.limits.append_deadline_ms;
         let timeout_ms = timeout_ms.map_or(most_ms, |ms| ms.min(most_ms));
         let timeout_us = timeout_ms.saturating_mul(1_000);

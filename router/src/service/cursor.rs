@@ -10,6 +10,7 @@ use bytes::Bytes;
 use kafka_core::fetch::Progress;
 use parking_lot::Mutex;
 use seam_transport::clock::Clock;
+use seam_transport::pool::Held;
 use seam_wire::batch::BatchHeader;
 use seam_wire::msg::TailFrom;
 use seam_wire::policy::Operation;
@@ -27,14 +28,16 @@ use tokio_util::task::AbortOnDropHandle;
 const END_PAUSE: Duration = Duration::from_millis(100);
 /// The pause between these questions while a cursor waits for its client.
 const WAITING_END_PAUSE: Duration = Duration::from_secs(1);
+/// An estimate of the memory of a cursor without records.
+const CURSOR_BYTES: usize = 8 << 10;
 
 impl Session {
     /// Opens a cursor at `from` without waiting for a node. It notifies `news` when it has more
     /// records, has learnt the end or a new log start, or has failed.
     ///
     /// # Errors
-    /// Fails if the client may not read the topic or the range is unknown. [`Cursor::progress`]
-    /// reports the other errors of [`Session::read`].
+    /// Fails if the client may not read the topic, the range is unknown, or the principal has no
+    /// room. [`Cursor::progress`] reports the other errors of [`Session::read`].
     pub fn cursor(
         &self,
         name: RangeName,
@@ -42,6 +45,7 @@ impl Session {
         news: Arc<News>,
     ) -> Result<Cursor, WireError> {
         let (range, grant) = self.grant(Operation::Read, name.clone())?;
+        let _held = self.keep_open(CURSOR_BYTES)?;
         let buffer = Buffer {
             next: from,
             ..Buffer::default()
@@ -63,6 +67,7 @@ impl Session {
             end: shared.end.clone(),
             news: shared.news.clone(),
             shared,
+            _held,
             _task: AbortOnDropHandle::new(task),
         })
     }
@@ -103,6 +108,7 @@ pub struct Cursor {
     end: Arc<KnownEnd>,
     news: Arc<News>,
     shared: Arc<Shared>,
+    _held: Held,
     _task: AbortOnDropHandle<()>,
 }
 

@@ -3,6 +3,8 @@
 //! It asks the policy again only after a change, so a batch costs no look-up.
 
 use super::{RangeName, Session};
+use crate::pools::Pools;
+use seam_transport::pool::Share;
 use seam_wire::access::Resource;
 use seam_wire::policy::{Mode, Operation};
 use seam_wire::{ErrorCode, ProducerId, RangeId, WireError};
@@ -42,6 +44,10 @@ pub struct Grant {
 }
 
 impl Grant {
+    pub fn shares(&self) -> &Pools<Share> {
+        self.session.shares()
+    }
+
     /// Fails as [`Session::check`] does, if the client has lost the permission.
     pub fn check(&self) -> Result<(), WireError> {
         let resource = Resource::Topic(&self.topic);

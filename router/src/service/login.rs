@@ -73,6 +73,7 @@ impl Service {
     fn session(&self, principal: Principal, login: Option<Login>) -> Session {
         Session {
             router: self.router.clone(),
+            shares: self.router.pools.shares_of(&principal.user),
             principal,
             login: login.map(Arc::new),
             admin_turns: Arc::new(Semaphore::new(ADMIN_CALLS_PER_SESSION)),

@@ -15,6 +15,7 @@ mod groups;
 mod login;
 mod offsets;
 mod read;
+mod shares;
 mod times;
 mod topics;
 mod verify;
@@ -23,15 +24,18 @@ pub use crate::brokers::BrokerList;
 pub use crate::feeds::{FeedItem, Records};
 pub use crate::range::{Answer, AnswerSink, SinkError};
 pub use access::{RangeName, Service};
-pub use admin::{ADMIN_CALLS_PER_ROUTER, AdminAnswer};
+pub use admin::AdminAnswer;
 pub use append::{Appender, WritableRange};
 pub use cursor::{Cursor, News};
 pub use groups::{GroupLog, GroupLogError};
 pub use read::Tail;
+pub use shares::off_thread;
 pub use times::TimedOffset;
 
 use crate::config::RouterLimits;
+use crate::pools::Pools;
 use crate::router::Router;
+use seam_transport::pool::Share;
 use seam_wire::ErrorCode;
 use seam_wire::access::Principal;
 use std::fmt::Display;
@@ -44,6 +48,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 pub struct Session {
     router: Arc<Router>,
     principal: Principal,
+    shares: Arc<Pools<Share>>,
     /// `None` in the router's own session.
     login: Option<Arc<login::Login>>,
     /// Holds one permit for each further admin call that the client may make.

@@ -3,17 +3,20 @@
 use super::bounds::{TailBounds, explain};
 use super::grant::Grant;
 use super::{RangeName, Session, offsets};
-use crate::feeds::{FeedItem, FeedReader, Position};
+use crate::feeds::{FeedItem, FeedReader, Position, Records};
 use crate::relay::SLOW_CLIENT;
 use crate::router::Router;
 use crate::topic_metrics::TopicMetrics;
+use seam_transport::pool::Held;
 use seam_wire::msg::TailFrom;
 use seam_wire::policy::Operation;
 use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::convert::Infallible;
 use std::sync::Arc;
-use tokio::sync::SemaphorePermit;
 use tokio_util::task::AbortOnDropHandle;
+
+/// Records up to this size take nothing of the pool `reads`, so a reader that keeps up never waits.
+const SMALL_BYTES: usize = 16 << 10;
 
 impl Session {
     /// Opens a tail. With `follow` it goes on past the present committed end.
@@ -47,13 +50,14 @@ impl Session {
             feed: None,
             real_end,
             awaits_real_end: false,
+            reserved: None,
             _place: place,
         })
     }
 
     /// Takes one of the `limits.tails` places, or fails with `Overloaded`.
-    pub(super) fn tail_place(&self) -> Result<SemaphorePermit<'_>, WireError> {
-        self.router.tail_permits.try_acquire().map_err(|_| {
+    pub(super) fn tail_place(&self) -> Result<Held, WireError> {
+        self.shares.tails.try_take(1).ok_or_else(|| {
             let name = &self.router.name;
             let detail = format!("{name} has reached limits.tails; use another router");
             WireError::retry(ErrorCode::Overloaded, detail)
@@ -73,7 +77,9 @@ pub struct Tail<'a> {
     real_end: Option<AbortOnDropHandle<Result<Offset, WireError>>>,
     /// True once the tail has delivered these sealed segments.
     awaits_real_end: bool,
-    _place: SemaphorePermit<'a>,
+    /// The memory that the tail has waited for. It covers the next records.
+    reserved: Option<Held>,
+    _place: Held,
 }
 
 impl Tail<'_> {
@@ -104,6 +110,9 @@ impl Tail<'_> {
             let join = || FeedReader::join(self.router, self.position);
             match self.feed.get_or_insert_with(join).next().await {
                 Some(FeedItem::Records(records)) => {
+                    let Some(records) = self.hold(records).await else {
+                        continue;
+                    };
                     if let Err(error) = self.grant.check() {
                         return FeedItem::End(Err(error));
                     }
@@ -122,6 +131,28 @@ impl Tail<'_> {
             }
         };
         FeedItem::End(end.inspect_err(|error| count_failure(self.router, error)))
+    }
+
+    /// Counts `records` against the principal until its client has taken them. Without room it
+    /// drops them and the feed, waits for room, and returns `None`. Cancel safe.
+    async fn hold(&mut self, records: Arc<Records>) -> Option<Arc<Records>> {
+        let (bytes, reserved) = (records.payload.len(), self.reserved.take());
+        if bytes <= SMALL_BYTES {
+            return Some(records);
+        }
+        let share = &self.grant.shares().reads;
+        let Some(mut held) = reserved.or_else(|| share.try_take(bytes)) else {
+            drop(records);
+            self.feed = None;
+            self.reserved = Some(share.take(bytes).await);
+            return None;
+        };
+        held.resize(bytes);
+        Some(Arc::new(Records {
+            next: records.next,
+            payload: held.attach_to(records.payload.clone()),
+            roll_trace: records.roll_trace,
+        }))
     }
 
     /// Moves the tail's end from that of the sealed segments to the committed end. Cancel safe.

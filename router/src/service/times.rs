@@ -1,24 +1,21 @@
 //! Finds records by their producers' timestamps. There is no time index, so a search bisects the
 //! range by the headers of single batches, and then scans a bounded number of bytes (ADR 60).
 
-use super::{RangeName, Session, offsets};
+use super::{RangeName, Session, off_thread, offsets};
 use crate::feeds::{FeedItem, FeedReader, Position};
 use crate::router::{Router, unavailable};
 use bytes::Bytes;
 use seam_group::seek::{Seek, SeekStep};
+use seam_transport::pool::Share;
 use seam_wire::batch::{BatchHeader, arrived_by_ms, records};
 use seam_wire::policy::Operation;
 use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 
 /// A scan ends after it has read this much.
 const SCAN_BYTES: usize = 16 << 20;
-
-/// The searches decode one batch at a time, because its records may take 64 MiB.
-static DECODER: Semaphore = Semaphore::const_new(1);
 
 /// A record that a search has found.
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +48,7 @@ impl Session {
             let mut scan = Scan::new(router, range, rest.clone());
             while let Some((header, batch)) = scan.next().await? {
                 if header.gap.is_none() && header.max_timestamp_ms >= target_ms {
-                    let times = decode(batch, rest.start).await?;
+                    let times = decode(&self.shares.threads, batch, rest.start).await?;
                     if let Some(found) = times.iter().find(|it| it.timestamp_ms >= target_ms) {
                         return Ok(Some(*found));
                     }
@@ -88,7 +85,7 @@ impl Session {
         let Some((_, batch)) = best else {
             return Ok(None);
         };
-        let times = decode(batch, start).await?;
+        let times = decode(&self.shares.threads, batch, start).await?;
         Ok(times.into_iter().rev().max_by_key(|it| it.timestamp_ms))
     }
 }
@@ -132,10 +129,12 @@ async fn bisect(
 }
 
 /// Returns the timestamps of the records of `batch` from the offset `from` on.
-async fn decode(batch: Bytes, from: Offset) -> Result<Vec<TimedOffset>, WireError> {
-    let turn = DECODER.acquire().await.expect("nobody closes it");
-    let decoded = seam_work::blocking(move || -> Result<Vec<TimedOffset>, WireError> {
-        let _turn = turn;
+async fn decode(
+    threads: &Arc<Share>,
+    batch: Bytes,
+    from: Offset,
+) -> Result<Vec<TimedOffset>, WireError> {
+    let decoded = off_thread(threads, move || -> Result<Vec<TimedOffset>, WireError> {
         let all = records(&batch).map_err(|error| {
             let detail = format!("a stored batch at or after offset {from} is invalid: {error}");
             WireError::refused(ErrorCode::BadBatch, detail)
@@ -146,7 +145,9 @@ async fn decode(batch: Bytes, from: Offset) -> Result<Vec<TimedOffset>, WireErro
         });
         Ok(times.filter(|it| it.offset >= from).collect())
     });
-    decoded.await.map_err(unavailable)?
+    decoded
+        .await
+        .ok_or_else(|| unavailable("the router stops"))?
 }
 
 /// Reads the batches that hold some committed offsets, up to [`SCAN_BYTES`].

@@ -2,14 +2,23 @@
 //!
 //! The router decompresses every batch, because all consumers must be able to read the log.
 
+use super::off_thread;
 use crate::range::ActiveRange;
 use bytes::Bytes;
-use seam_wire::batch::{self, BatchError, BatchHeader, BatchLimits, Codec, ProducerStamp};
+use seam_transport::pool::Share;
+use seam_wire::batch::{
+    self, BATCH_HEADER_LEN, BatchError, BatchHeader, BatchLimits, Codec, ProducerStamp,
+};
+use std::sync::Arc;
 
-/// The largest compressed batch of a Kafka client that a network thread verifies.
+/// The largest compressed batch that a network thread verifies.
 const INLINE_BYTES: usize = 64 << 10;
-/// A network thread passes such a batch on if its records exceed this size.
-const INLINE_RECORD_BYTES: usize = 256 << 10;
+/// A network thread passes a batch on if it expands more often than this. So a client pays for that
+/// thread's time with the bytes that it sends.
+const INLINE_EXPANSION: usize = 16;
+/// The bounds of the size at which it does so.
+const MIN_INLINE_RECORD_BYTES: usize = 16 << 10;
+const MAX_INLINE_RECORD_BYTES: usize = 256 << 10;
 
 /// A batch that may enter the log.
 pub struct VerifiedBatch {
@@ -28,13 +37,20 @@ fn limits_of(range: &ActiveRange) -> BatchLimits {
 }
 
 /// Accepts only the compressions that release 0.1.0 reads, so it needs no format level.
-pub fn verify_native(range: &ActiveRange, payload: Bytes) -> Result<VerifiedBatch, BatchError> {
-    if let Ok(header) = BatchHeader::parse(&payload)
-        && !header.compression.is_native()
-    {
-        return Err(BatchError::NotNative(header.compression));
+pub async fn verify_native(
+    range: &ActiveRange,
+    threads: &Arc<Share>,
+    payload: Bytes,
+) -> Result<VerifiedBatch, BatchError> {
+    // The check reports an invalid header.
+    let codec = BatchHeader::parse(&payload).map_or(Codec::None, |header| header.compression);
+    if !codec.is_native() {
+        return Err(BatchError::NotNative(codec));
     }
-    let producer = batch::verify_with(&payload, &limits_of(range))?.producer;
+    let check: Check<BatchHeader> = |payload, limits| batch::verify_with(payload, limits);
+    let producer = run(check, codec, &payload, limits_of(range), threads)
+        .await?
+        .producer;
     Ok(VerifiedBatch { payload, producer })
 }
 
@@ -42,42 +58,81 @@ pub fn verify_native(range: &ActiveRange, payload: Bytes) -> Result<VerifiedBatc
 /// wrong max timestamp is corrected.
 pub async fn verify_kafka(
     range: &ActiveRange,
+    threads: &Arc<Share>,
     payload: Bytes,
 ) -> Result<VerifiedBatch, BatchError> {
     let mut limits = limits_of(range);
     limits.max_batch_bytes = limits.max_batch_bytes.min(limits.max_record_bytes);
     limits.max_record_bytes = usize::MAX;
     let header = BatchHeader::parse(&payload)?;
-    let inline = match header.compression {
-        Codec::None => Some(batch::verify_and_mend(payload.clone(), &limits)),
-        // Empty blocks make gzip slow, however small its input and its output are.
-        Codec::Gzip => None,
-        Codec::Snappy | Codec::Lz4 | Codec::Zstd => {
-            // One request may hold thousands of batches, and a router may have one thread.
-            tokio::task::yield_now().await;
-            verify_if_small(&payload, limits)
-        }
-    };
-    let payload = match inline {
-        Some(result) => result?,
-        None => {
-            let turn = range.router.decompress_turns.clone().acquire_owned().await;
-            let verified = seam_work::blocking(move || {
-                let _turn = turn;
-                batch::verify_and_mend(payload, &limits)
-            });
-            let cancelled = |_| BatchError::Decompress("the router stops".to_owned());
-            verified.await.map_err(cancelled)??
-        }
-    };
+    if header.compression != Codec::None {
+        // One request may hold thousands of batches, and a router may have one thread.
+        tokio::task::yield_now().await;
+    }
+    let check: Check<Bytes> = |payload, limits| batch::verify_and_mend(payload.clone(), limits);
+    let payload = run(check, header.compression, &payload, limits, threads).await?;
     let producer = header.producer;
     Ok(VerifiedBatch { payload, producer })
 }
 
-/// Returns `None`, after little work, if the batch or its records are large.
-fn verify_if_small(payload: &Bytes, mut limits: BatchLimits) -> Option<Result<Bytes, BatchError>> {
-    limits.max_batch_bytes = limits.max_batch_bytes.min(INLINE_BYTES);
-    limits.max_uncompressed_bytes = limits.max_uncompressed_bytes.min(INLINE_RECORD_BYTES);
-    let result = batch::verify_and_mend(payload.clone(), &limits);
-    (!matches!(result, Err(BatchError::TooLarge { .. }))).then_some(result)
+type Check<T> = fn(&Bytes, &BatchLimits) -> Result<T, BatchError>;
+
+/// Runs `check` on this thread if that is quick, and otherwise in a turn of the batch's principal.
+async fn run<T: Send + 'static>(
+    check: Check<T>,
+    codec: Codec,
+    payload: &Bytes,
+    limits: BatchLimits,
+    threads: &Arc<Share>,
+) -> Result<T, BatchError> {
+    if codec == Codec::None {
+        return check(payload, &limits);
+    }
+    if payload.len() <= INLINE_BYTES && codec.stops_early(&payload[BATCH_HEADER_LEN..]) {
+        let most = payload.len() * INLINE_EXPANSION;
+        let most = most.clamp(MIN_INLINE_RECORD_BYTES, MAX_INLINE_RECORD_BYTES);
+        let narrow = BatchLimits {
+            max_uncompressed_bytes: limits.max_uncompressed_bytes.min(most),
+            ..limits
+        };
+        let result = check(payload, &narrow);
+        if !matches!(result, Err(BatchError::TooLarge { .. })) {
+            return result;
+        }
+    }
+    let payload = payload.clone();
+    let result = off_thread(threads, move || check(&payload, &limits)).await;
+    result.ok_or_else(|| BatchError::Decompress("the router stops".to_owned()))?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+    use seam_transport::pool::Pool;
+    use seam_wire::batch::{BatchBuilder, Compression};
+
+    async fn verify_zeros(bytes: usize, threads: &Arc<Share>) {
+        let mut builder = BatchBuilder::new(Compression::Lz4, None);
+        builder
+            .push(1, None, Some(&vec![0; bytes]), &[])
+            .expect("it fits");
+        let payload = builder.build().expect("it has a record");
+        let check: Check<BatchHeader> = |payload, limits| batch::verify_with(payload, limits);
+        let verified = run(check, Codec::Lz4, &payload, BatchLimits::default(), threads);
+        verified.await.expect("it is valid");
+    }
+
+    #[tokio::test]
+    async fn only_a_batch_that_expands_much_waits_and_only_for_its_own_principal() {
+        let pool = Pool::new(1);
+        let (noisy, gentle) = (pool.share(&"noisy".into()), pool.share(&"gentle".into()));
+        let turn = noisy.force(1);
+        let mut bomb = std::pin::pin!(verify_zeros(100_000, &noisy));
+        assert!(bomb.as_mut().now_or_never().is_none() && noisy.has_waiters());
+        assert!(verify_zeros(1_000, &noisy).now_or_never().is_some());
+        verify_zeros(100_000, &gentle).await;
+        drop(turn);
+        bomb.await;
+    }
 }

@@ -11,4 +11,5 @@ mod producers;
 mod readers;
 mod requests;
 mod segd;
+mod shares;
 mod world;

@@ -200,12 +200,15 @@ impl World {
     }
 
     /// Returns the sum of a metric over its labels, or 0 if `/metrics` lacks it. `name` has neither
-    /// the prefix `router_` nor the suffix `_total`.
+    /// the prefix `router_` nor the suffix `_total`. Or it has suffix and labels.
     pub async fn metric(&self, name: &str) -> u64 {
         let value = |line: &str| {
             let (metric, value) = line.strip_prefix("router_")?.rsplit_once(' ')?;
-            let metric = metric.split('{').next()?.trim_end_matches("_total");
-            value.parse::<u64>().ok().filter(|_| metric == name)
+            let family = metric.split('{').next()?.trim_end_matches("_total");
+            value
+                .parse::<u64>()
+                .ok()
+                .filter(|_| family == name || metric == name)
         };
         self.get("/metrics").await.lines().filter_map(value).sum()
     }

@@ -4,6 +4,7 @@
 //! of topics and groups get a label of their own.
 
 mod histogram;
+mod pool;
 mod registry;
 mod server;
 mod tls;

@@ -16,6 +16,8 @@ use tonic::transport::Server;
 
 /// The most verified connections that may wait for tonic.
 const BACKLOG: usize = 64;
+/// The most calls that run on one connection. Further ones wait at their sender.
+const MAX_CALLS: u32 = 256;
 
 /// A bound listener that serves once `serve` is called.
 pub struct GrpcServer {
@@ -70,6 +72,7 @@ impl GrpcServer {
             .http2_keepalive_timeout(Some(Duration::from_millis(config.keep_alive_timeout_ms)))
             .initial_stream_window_size(config.stream_window_bytes)
             .initial_connection_window_size(config.connection_window_bytes)
+            .max_concurrent_streams(MAX_CALLS)
             .add_routes(routes)
             .serve_with_incoming_shutdown(ReceiverStream::new(accepted), async move {
                 shutdown.await;

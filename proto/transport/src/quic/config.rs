@@ -39,7 +39,7 @@ pub struct QuicConfig {
     /// The most bidirectional streams that a peer may have open. Further opens wait. Each range
     /// that the peer writes or reads needs one, and two during a roll.
     pub max_bidi_streams: u32,
-    /// The most unidirectional streams that a peer may have open.
+    /// The most unidirectional streams that a peer may have open. A router allows its clients two.
     pub max_uni_streams: u32,
     /// How often an idle connection is pinged. At most half of `idle_timeout_ms`.
     pub keep_alive_ms: u64,

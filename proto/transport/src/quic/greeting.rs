@@ -8,7 +8,7 @@ use super::{Acceptor, Connection, close, code};
 use crate::cluster::{KnownCluster, OtherCluster};
 use crate::handshake::HandshakeFailures;
 use crate::stream::{FrameReader, FrameWriter, StreamError};
-use seam_wire::frame::Frame;
+use seam_wire::frame::{Frame, MAX_CLIENT_MESSAGE_BYTES};
 use seam_wire::identity::{ClusterId, Hello};
 use seam_wire::traps::{self, Trap};
 use std::sync::Arc;
@@ -54,7 +54,9 @@ async fn send(connection: &Connection, cluster: Option<ClusterId>) -> Result<(),
 
 async fn receive(connection: &Connection) -> Result<Option<ClusterId>, GreetingError> {
     let stream = connection.accept_uni().await.map_err(StreamError::from)?;
-    let frame = FrameReader::new(stream).read::<Hello>().await?;
+    let mut reader = FrameReader::new(stream);
+    reader.peek(MAX_CLIENT_MESSAGE_BYTES, 0).await?;
+    let frame = reader.read::<Hello>().await?;
     let Hello::Cluster(theirs) = frame.ok_or(GreetingError::Unfinished)?.msg;
     Ok(theirs.filter(|_| !traps::active(Trap::StrangerServed)))
 }

@@ -52,6 +52,8 @@ pub mod code {
     pub const CANCELLED: VarInt = VarInt::from_u32(4);
     /// The peer belongs to another cluster.
     pub const OTHER_CLUSTER: VarInt = VarInt::from_u32(5);
+    /// The peer's principal has used up its share of the server's memory.
+    pub const OVERLOADED: VarInt = VarInt::from_u32(6);
 }
 
 /// Returns the principal of the peer that dialed an accepted connection.

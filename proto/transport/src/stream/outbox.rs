@@ -98,6 +98,10 @@ impl Outbox {
         Offered::Queued
     }
 
+    pub fn queued_bytes(&self) -> usize {
+        self.state.lock().bytes
+    }
+
     /// Takes the stream, writes until the queue is empty, and hands the stream back to the senders.
     /// Only the owner task calls this, and not after an error.
     pub async fn write_queued(&self) -> Result<(), StreamError> {

@@ -5,7 +5,7 @@ use super::StreamError;
 use crate::quic::{RecvStream, code};
 use bytes::{Bytes, BytesMut};
 use quinn::{ReadError, VarInt};
-use seam_wire::frame::{self, Frame, FrameHeader, HEADER_LEN, Message};
+use seam_wire::frame::{self, Frame, FrameError, FrameHeader, HEADER_LEN, Message};
 use std::io;
 use tokio::io::AsyncReadExt;
 
@@ -51,6 +51,38 @@ impl FrameReader {
             self.fail(error.clone());
         }
         result
+    }
+
+    /// Returns the header of the next frame, which `read` still returns whole. It allocates nothing
+    /// for the body, so call it first if the peer is not trusted. Fails as `read` does, and if the
+    /// message or the payload exceeds the given size. Cancel safe.
+    pub async fn peek(
+        &mut self,
+        max_message_bytes: usize,
+        max_payload_bytes: usize,
+    ) -> Result<Option<FrameHeader>, StreamError> {
+        if let Some(error) = &self.failed {
+            return Err(error.clone());
+        }
+        if self.header.is_none() {
+            let header = self.read_header().await;
+            self.header = header.inspect_err(|error| self.fail(error.clone()))?;
+        }
+        let Some((header, _)) = self.header else {
+            return Ok(None);
+        };
+        for (what, len, limit) in [
+            ("message", header.meta_len, max_message_bytes),
+            ("payload", header.payload_len, max_payload_bytes),
+        ] {
+            let (len, limit) = (u64::from(len), limit as u64);
+            if len > limit {
+                let error = StreamError::Frame(FrameError::TooLarge { what, len, limit });
+                self.fail(error.clone());
+                return Err(error);
+            }
+        }
+        Ok(Some(header))
     }
 
     /// Returns how many received bytes wait in the buffer. It grows while a large frame arrives.

@@ -103,6 +103,21 @@ impl<M: Message> FrameSender<M> {
         Ok(())
     }
 
+    /// Waits until fewer than `bytes` are queued. Fails if the stream closes first. Cancel safe.
+    pub async fn until_queue_below(&self, bytes: usize) -> Result<(), StreamError> {
+        loop {
+            let room = self.outbox.room.notified();
+            if self.outbox.queued_bytes() < bytes {
+                return Ok(());
+            }
+            tokio::select! {
+                biased;
+                error = self.closed() => return Err(error),
+                () = room => {}
+            }
+        }
+    }
+
     /// Returns true once the peer has stopped the stream or the connection is lost.
     pub fn is_closed(&self) -> bool {
         self.owner.is_closed()

@@ -64,6 +64,16 @@ impl Codec {
         matches!(self, Codec::None | Codec::Lz4)
     }
 
+    /// Returns true if a small `max_bytes` makes [`Self::decompress`] quick for a small `section`.
+    pub fn stops_early(self, section: &[u8]) -> bool {
+        match self {
+            Codec::None | Codec::Snappy | Codec::Zstd => true,
+            // Empty blocks make gzip slow, however small its input and its output are.
+            Codec::Gzip => false,
+            Codec::Lz4 => !lz4::has_large_blocks(section),
+        }
+    }
+
     /// Returns the uncompressed records of `section`, the part of a batch after its header.
     ///
     /// # Errors

@@ -51,6 +51,14 @@ pub(super) fn decompress(section: &[u8], max_bytes: usize) -> Result<Vec<u8>, Ba
     Ok(out)
 }
 
+/// Returns true if the frame allows blocks above 256 KiB. The decoder clears a buffer of that size,
+/// and decompresses a whole block before anybody sees its length.
+pub(super) fn has_large_blocks(section: &[u8]) -> bool {
+    section
+        .get(5)
+        .is_some_and(|descriptor| (descriptor >> 4) & 0b111 > 5)
+}
+
 /// Checks that `section` is exactly one complete LZ4 frame, because the decoder would accept a
 /// frame without its end mark. Returns an upper bound of the decompressed size.
 fn check_one_frame(section: &[u8]) -> Result<usize, &'static str> {

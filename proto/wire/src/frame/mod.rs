@@ -34,6 +34,9 @@ use header::{AT_CRC, check_lengths};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+/// The largest message that a router takes from a client, without header and payload.
+pub const MAX_CLIENT_MESSAGE_BYTES: usize = 1 << 10;
+
 /// A message that travels in frames: one enum per family.
 pub trait Message: Serialize + DeserializeOwned {
     const FAMILY: Family;

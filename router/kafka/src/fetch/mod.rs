@@ -22,6 +22,8 @@ use uuid::Uuid;
 const MAX_ANSWER_BYTES: usize = 16 << 20;
 /// The longest wait of a fetch. The shell does not see a client leave that has sent more requests.
 const MAX_WAIT_MS: i32 = 600_000;
+/// An estimate of the memory of one partition, with the longest name of a topic.
+const PARTITION_BYTES: usize = 512;
 
 /// A place in one partition, from which the shell reads ahead. Dropping it ends the read.
 pub trait Cursor {
@@ -148,6 +150,11 @@ impl<C: Cursor> Fetcher<C> {
             }
         }
         Ok(fetch)
+    }
+
+    /// Estimates the memory of the partitions that it knows, without their cursors.
+    pub fn memory_bytes(&self) -> usize {
+        self.partitions.len() * PARTITION_BYTES
     }
 
     /// Drops the cursors that no fetch has wanted for `idle_us`. The session stays. The shell must

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use kafka_core::fetch::{self, Fetch, Fetcher, Progress, Topic};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
+use seam_transport::pool::Held;
 use seam_wire::batch::for_kafka;
 use seam_wire::topic::validate_user_name;
 use seam_wire::{ErrorCode, Offset, WireError};
@@ -31,6 +32,8 @@ pub struct Fetches {
     fetcher: Arc<Mutex<Fetcher<KafkaCursor>>>,
     /// All cursors of the connection notify it.
     news: Arc<News>,
+    /// Covers the partitions of the last fetch.
+    held: Held,
     _closer: AbortOnDropHandle<()>,
 }
 
@@ -42,13 +45,14 @@ impl Fetches {
         Fetches {
             fetcher,
             news: Arc::default(),
+            held: session.shares().connections.force(0),
             _closer: AbortOnDropHandle::new(closer),
         }
     }
 
     /// Answers one fetch, and grows `part` before it copies the records.
     pub async fn serve(
-        &self,
+        &mut self,
         session: &Session,
         version: i16,
         request: FetchRequest,
@@ -67,6 +71,12 @@ impl Fetches {
             Ok(fetch) => fetch,
             Err(error) => return FetchResponse::default().with_error_code(error.code()),
         };
+        if !self.held.try_resize(fetcher.memory_bytes()) {
+            fetcher.fail(partition_error(&session.overloaded(), version));
+            let mut refused = std::mem::take(&mut *fetcher);
+            self.held.resize(0);
+            return refused.answer(clock.now(), &fetch).with_session_id(0);
+        }
         self.until_due(session, &fetcher, &fetch).await;
         part.grow_to(fetcher.ready_bytes(&fetch)).await;
         if session.stop().is_cancelled() {

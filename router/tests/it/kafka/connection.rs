@@ -92,14 +92,16 @@ async fn a_stalled_client_loses_the_memory_that_another_needs() {
     // The start of a Produce of 32 MiB.
     stalled.send_bytes(&[2, 0, 0, 0, 0, 0, 0, 9]).await;
     stalled.send_bytes(&vec![0; 70_000]).await;
-    world.await_metric("kafka_buffer_bytes", 32 << 20).await;
+    world
+        .await_metric("pool_used{pool=\"kafka\"}", 32 << 20)
+        .await;
     for (bytes, waits) in [(9, 0), (70_000, 1)] {
         let answer = sound.call(9, &request(1, batch(1, bytes, None))).await;
         assert_eq!(only(answer).error_code, 0);
-        assert_eq!(world.metric("kafka_waits_for_memory").await, waits);
+        assert_eq!(world.metric("pool_shortages").await, waits);
     }
     stalled.expect_closed().await;
-    world.await_metric("kafka_buffer_bytes", 0).await;
+    world.await_metric("pool_used{pool=\"kafka\"}", 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -23,6 +23,8 @@ const MAX_RECORD_ERRORS: usize = 10_000;
 /// A batch that times out gives up its room in the range, but stays in the queue to the primary.
 /// With a shorter timeout one client could overfill that queue, which then drops anybody's batches.
 const MIN_TIMEOUT_MS: u64 = 5_000;
+/// An estimate of the memory of a partition that a connection has written to.
+const PARTITION_BYTES: usize = 1 << 10;
 
 /// The partitions that one connection has written to.
 #[derive(Default)]
@@ -141,7 +143,9 @@ impl Producing {
         if known.len() == known.capacity() {
             known.retain(|_, partition| !partition.appender.is_topic_deleted());
         }
-        let partition = Partition::open(range, self.too_early);
+        let held = session.keep_open(PARTITION_BYTES);
+        let held = held.map_err(|cause| Failure::from(cause).error)?;
+        let partition = Partition::open(range, self.too_early, held);
         known.insert(key, partition.clone());
         Ok(partition)
     }

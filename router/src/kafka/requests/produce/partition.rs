@@ -5,6 +5,7 @@ use bytes::Bytes;
 use kafka_core::produce::{Failure, Resend};
 use kafka_protocol::ResponseError;
 use parking_lot::Mutex;
+use seam_transport::pool::Held;
 use seam_wire::Offset;
 use seam_wire::batch::ProducerStamp;
 use std::collections::BTreeMap;
@@ -27,6 +28,7 @@ pub struct Partition {
     pub appender: Appender,
     /// The range takes this lock under its own, so never call the range while holding it.
     state: Arc<Mutex<State>>,
+    _held: Held,
 }
 
 #[derive(Default)]
@@ -71,13 +73,17 @@ impl Drop for Sink {
 }
 
 impl Partition {
-    pub fn open(range: WritableRange<'_>, resend: Resend) -> Arc<Self> {
+    pub fn open(range: WritableRange<'_>, resend: Resend, _held: Held) -> Arc<Self> {
         let state = Arc::new(Mutex::new(State {
             resend,
             ..State::default()
         }));
         let appender = range.open(Box::new(Sink(state.clone())));
-        Arc::new(Partition { appender, state })
+        Arc::new(Partition {
+            appender,
+            state,
+            _held,
+        })
     }
 
     /// Verifies `batch`, whose header names `producer`, and hands it to the range.

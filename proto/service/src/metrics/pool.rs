@@ -1,0 +1,24 @@
+//! Shows the pools that principals share as metrics.
+
+use super::{Registry, raise_to};
+use seam_transport::pool::Pool;
+use std::sync::Arc;
+
+impl Registry {
+    /// Creates a pool of which one principal may hold `limit`, and shows it with the label `name`.
+    pub fn pool(&self, name: &str, limit: usize) -> Arc<Pool> {
+        let (pool, labels) = (Pool::new(limit), [("pool", name)]);
+        let help = "The most that one principal may hold of a pool";
+        self.gauge_with("pool_limit", help, &labels)
+            .set(limit as i64);
+        let used = self.gauge_with("pool_used", "What all principals hold of a pool", &labels);
+        let help = "Times that a principal had no room in a pool";
+        let shortages = self.counter_with("pool_shortages", help, &labels);
+        let shown = pool.clone();
+        self.on_scrape(move || {
+            used.set(shown.used() as i64);
+            raise_to(&shortages, shown.shortages());
+        });
+        pool
+    }
+}

@@ -1,0 +1,258 @@
+//! Divides a resource of a server among principals, so that none can use it up (ADR 69).
+//!
+//! A pool has twice its limit, and a principal takes more only while it holds less than is free.
+//! Alone it therefore reaches the limit, and the next one half of it. The last part that a
+//! principal takes may have any size, so small parts cannot starve a large one.
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, Weak};
+use tokio::sync::Notify;
+
+/// An amount of bytes or of places that all principals share.
+#[derive(Debug, Default)]
+pub struct Pool {
+    limit: usize,
+    used: AtomicUsize,
+    shortages: AtomicU64,
+    /// The number of calls that wait in [`Share::take`].
+    waiting: AtomicUsize,
+    freed: Notify,
+    shares: Mutex<BTreeMap<Arc<str>, Weak<Share>>>,
+}
+
+impl Pool {
+    /// Creates a pool of which one principal may hold `limit`.
+    pub fn new(limit: usize) -> Arc<Pool> {
+        Arc::new(Pool {
+            limit,
+            ..Pool::default()
+        })
+    }
+
+    /// Returns the share of the principal `user`. All its connections get the same one.
+    pub fn share(self: &Arc<Self>, user: &Arc<str>) -> Arc<Share> {
+        let mut shares = self.shares.lock();
+        if let Some(share) = shares.get(user).and_then(Weak::upgrade) {
+            return share;
+        }
+        let share = Arc::new(Share {
+            pool: self.clone(),
+            user: user.clone(),
+            held: AtomicUsize::new(0),
+            waiting: AtomicUsize::new(0),
+            line: tokio::sync::Mutex::new(()),
+        });
+        shares.insert(user.clone(), Arc::downgrade(&share));
+        share
+    }
+
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+
+    /// Returns what all principals hold together.
+    pub fn used(&self) -> usize {
+        self.used.load(SeqCst)
+    }
+
+    /// Returns how often a principal was refused or had to wait.
+    pub fn shortages(&self) -> u64 {
+        self.shortages.load(SeqCst)
+    }
+}
+
+/// One principal's access to a pool.
+#[derive(Debug)]
+pub struct Share {
+    pool: Arc<Pool>,
+    user: Arc<str>,
+    held: AtomicUsize,
+    /// The number of this principal's calls that wait in [`Share::take`].
+    waiting: AtomicUsize,
+    /// Keeps these calls in order. Only the first one watches the pool.
+    line: tokio::sync::Mutex<()>,
+}
+
+impl Share {
+    pub fn pool(&self) -> &Pool {
+        &self.pool
+    }
+
+    /// Returns what counts against the limit: all that this principal holds, and half of what the
+    /// others hold.
+    pub fn load(&self) -> usize {
+        self.held.load(SeqCst).midpoint(self.pool.used())
+    }
+
+    /// Returns how much more the principal may take.
+    pub fn room(&self) -> usize {
+        self.pool.limit.saturating_sub(self.load())
+    }
+
+    /// Returns true if a call of this principal waits for room.
+    pub fn has_waiters(&self) -> bool {
+        self.waiting.load(SeqCst) > 0
+    }
+
+    /// Takes `amount` even without room. Use it for memory that exists already.
+    pub fn force(self: &Arc<Self>, amount: usize) -> Held {
+        let share = self.clone();
+        let mut held = Held { share, amount: 0 };
+        held.resize(amount);
+        held
+    }
+
+    /// Takes `amount` if the principal has room, and none of its calls waits for some. Threads that
+    /// call at the same moment may each take the last room.
+    pub fn try_take(self: &Arc<Self>, amount: usize) -> Option<Held> {
+        self.admits().then(|| self.force(amount))
+    }
+
+    fn admits(&self) -> bool {
+        let admits = self.room() > 0 && !self.has_waiters();
+        if !admits {
+            self.pool.shortages.fetch_add(1, SeqCst);
+        }
+        admits
+    }
+
+    /// Waits for room, behind the principal's earlier calls, and takes `amount`. Cancel safe.
+    pub async fn take(self: &Arc<Self>, amount: usize) -> Held {
+        if let Some(held) = self.try_take(amount) {
+            return held;
+        }
+        let _counted = [&self.waiting, &self.pool.waiting].map(Counted::new);
+        let _first = self.line.lock().await;
+        loop {
+            // `freed` is created before the check, so that it misses no notification.
+            let freed = self.pool.freed.notified();
+            if self.room() > 0 {
+                return self.force(amount);
+            }
+            freed.await;
+        }
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        let mut shares = self.pool.shares.lock();
+        // A new connection of the principal may have replaced the entry.
+        if shares.get(&self.user).map(Weak::strong_count) == Some(0) {
+            shares.remove(&self.user);
+        }
+    }
+}
+
+/// Adds one to a counter until it is dropped.
+struct Counted<'a>(&'a AtomicUsize);
+
+impl<'a> Counted<'a> {
+    fn new(counter: &'a AtomicUsize) -> Self {
+        counter.fetch_add(1, SeqCst);
+        Counted(counter)
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, SeqCst);
+    }
+}
+
+/// A part of a pool. Dropping it gives the part back.
+#[derive(Debug)]
+#[must_use]
+pub struct Held {
+    share: Arc<Share>,
+    amount: usize,
+}
+
+impl Held {
+    pub fn amount(&self) -> usize {
+        self.amount
+    }
+
+    /// Changes the part to `amount`, even without room.
+    pub fn resize(&mut self, amount: usize) {
+        let before = std::mem::replace(&mut self.amount, amount);
+        if amount == before {
+            return;
+        }
+        // The sums wrap around too, so a decrease subtracts.
+        let (pool, change) = (&self.share.pool, amount.wrapping_sub(before));
+        self.share.held.fetch_add(change, SeqCst);
+        pool.used.fetch_add(change, SeqCst);
+        if amount < before && pool.waiting.load(SeqCst) > 0 {
+            pool.freed.notify_waiters();
+        }
+    }
+
+    /// Like [`Self::resize`], but returns false instead of growing without room.
+    #[must_use]
+    pub fn try_resize(&mut self, amount: usize) -> bool {
+        let fits = amount <= self.amount || self.share.admits();
+        if fits {
+            self.resize(amount);
+        }
+        fits
+    }
+
+    /// Returns the same bytes, which keep this part until their last slice is dropped.
+    pub fn attach_to(self, bytes: Bytes) -> Bytes {
+        Bytes::from_owner(HeldBytes { bytes, _held: self })
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.resize(0);
+    }
+}
+
+struct HeldBytes {
+    bytes: Bytes,
+    _held: Held,
+}
+
+impl AsRef<[u8]> for HeldBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+    use std::pin::pin;
+
+    #[test]
+    fn each_greedy_principal_leaves_as_much_as_it_takes() {
+        let pool = Pool::new(16);
+        let take_all = |user: &str| {
+            Vec::from_iter(std::iter::from_fn(|| pool.share(&user.into()).try_take(1)))
+        };
+        let taken = ["a", "b", "a", "c"].map(take_all);
+        assert_eq!(taken.each_ref().map(Vec::len), [16, 8, 0, 4]);
+        drop(taken);
+        assert_eq!((pool.used(), pool.shares.lock().len()), (0, 0));
+    }
+
+    #[test]
+    fn a_call_waits_only_behind_its_own_principal() {
+        let pool = Pool::new(1);
+        let (busy, other) = (pool.share(&"a".into()), pool.share(&"b".into()));
+        let slice = busy.force(1).attach_to(vec![0; 9].into()).slice(3..);
+        let mut waiting = pin!(busy.take(1));
+        assert!(waiting.as_mut().now_or_never().is_none());
+        assert!(other.take(1).now_or_never().is_some());
+        drop(slice);
+        assert!(busy.take(1).now_or_never().is_none());
+        assert!(waiting.now_or_never().is_some());
+        assert!(busy.try_take(1).is_some());
+    }
+}

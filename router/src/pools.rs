@@ -1,0 +1,55 @@
+//! Lists what the clients of a router share, and how much of it one principal may hold (ADR 69).
+
+use crate::config::RouterLimits;
+use seam_service::metrics::Registry;
+use seam_transport::pool::{Pool, Share};
+use std::sync::Arc;
+
+/// The most calls that a router has at metad for one principal.
+const ADMIN_CALLS: usize = 64;
+
+/// The router's pools, or one principal's shares of them.
+pub struct Pools<T = Pool> {
+    /// The bytes of connections, and of what clients keep open: streams, cursors and Kafka groups.
+    pub connections: Arc<T>,
+    /// The bytes of native frames, from their header until their range takes them.
+    pub frames: Arc<T>,
+    /// The bytes of large Kafka requests and answers.
+    pub kafka: Arc<T>,
+    /// The bytes of unanswered appends.
+    pub appends: Arc<T>,
+    /// The bytes of records that tails have read and clients have not taken.
+    pub reads: Arc<T>,
+    pub tails: Arc<T>,
+    pub admin_calls: Arc<T>,
+    /// The blocking threads that decompress.
+    pub threads: Arc<T>,
+}
+
+impl Pools {
+    pub fn new(limits: &RouterLimits, registry: &Registry) -> Self {
+        Pools {
+            connections: registry.pool("connections", limits.memory_bytes / 4),
+            frames: registry.pool("frames", limits.memory_bytes / 8),
+            kafka: registry.pool("kafka", limits.memory_bytes / 8),
+            appends: registry.pool("appends", limits.append_bytes()),
+            reads: registry.pool("reads", limits.memory_bytes / 2),
+            tails: registry.pool("tails", limits.tails),
+            admin_calls: registry.pool("admin_calls", ADMIN_CALLS),
+            threads: registry.pool("threads", limits.decompress_turns()),
+        }
+    }
+
+    pub fn shares_of(&self, user: &Arc<str>) -> Arc<Pools<Share>> {
+        Arc::new(Pools {
+            connections: self.connections.share(user),
+            frames: self.frames.share(user),
+            kafka: self.kafka.share(user),
+            appends: self.appends.share(user),
+            reads: self.reads.share(user),
+            tails: self.tails.share(user),
+            admin_calls: self.admin_calls.share(user),
+            threads: self.threads.share(user),
+        })
+    }
+}

@@ -1,0 +1,109 @@
+//! Tests that a hostile client takes no more than its principal's shares.
+
+use crate::client::{TestStream, batch};
+use crate::world::{TIMEOUT, World, tls, wait_for};
+use quinn::Connection;
+use seam_transport::Role;
+use seam_transport::quic::{self, QuicConfig};
+use seam_transport::stream::{FrameReader, FrameWriter};
+use seam_wire::ErrorCode;
+use seam_wire::frame::Frame;
+use seam_wire::msg::{TailFrom, ToRouter};
+
+async fn other_principal(world: &World) -> Connection {
+    let tls = tls(&world.ca, "other", Role::Client);
+    let endpoint = quic::client_endpoint(&tls, &QuicConfig::default()).unwrap();
+    let addr = world.server.local_addr().unwrap().to_string();
+    quic::connect(&endpoint, &addr, "router-1", TIMEOUT)
+        .await
+        .unwrap()
+}
+
+/// Sends only the start of an append, whose header claims `payload_bytes`.
+async fn claim(stream: TestStream, payload_bytes: u32) -> TestStream {
+    let mut head = Frame::new(ToRouter::Append { seq: 0 })
+        .encode()
+        .unwrap()
+        .head
+        .to_vec();
+    head[8..12].copy_from_slice(&payload_bytes.to_le_bytes());
+    let mut send = stream.writer.into_inner();
+    send.write_all(&head).await.unwrap();
+    TestStream {
+        writer: FrameWriter::new(send),
+        reader: stream.reader,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bare_headers_take_only_their_principals_memory() {
+    let world =
+        World::start(|limits| (limits.memory_bytes, limits.room_wait_ms) = (64 << 20, 50)).await;
+    let (send, recv) = world.client.open_bi().await.unwrap();
+    let (writer, reader) = (FrameWriter::new(send), FrameReader::new(recv));
+    let mut first = claim(TestStream { writer, reader }, 8 << 20).await;
+    assert_eq!(first.expect_error().await.code, ErrorCode::BadFrame);
+
+    let frames = "pool_used{pool=\"frames\"}";
+    let stalled = claim(world.producer().await, 8 << 20).await;
+    wait_for("the claim", async || world.metric(frames).await > 0).await;
+    let mut refused = claim(world.producer().await, 8 << 20).await;
+    assert_eq!(refused.expect_error().await.code, ErrorCode::Overloaded);
+
+    let open = ToRouter::ProduceOpen {
+        topic: "t".to_owned(),
+        topic_id: None,
+        range_index: 0,
+    };
+    let mut other = TestStream::open(&other_principal(&world).await, open).await;
+    other.next().await;
+    other.commit(0, batch(1, 100_000, None)).await;
+    world.producer().await.commit(0, batch(1, 9, None)).await;
+    drop(stalled);
+    world.await_metric(frames, 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_principal_with_all_its_tails_and_streams_keeps_no_other_out() {
+    let world = World::start(|limits| (limits.memory_bytes, limits.tails) = (4 << 20, 1)).await;
+    let mut open = vec![world.follower().await];
+    // The connection and 96 streams fill a quarter of the memory.
+    for _ in 1..96 {
+        open.push(world.producer().await);
+    }
+    let mut refused = world.open_produce("t", 0).await;
+    assert_eq!(refused.expect_error().await.code, ErrorCode::Overloaded);
+    let other = other_principal(&world).await;
+    TestStream::tail(&other, TailFrom::Earliest, true)
+        .await
+        .expect_start(0)
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bytes_that_nobody_reads_end_their_connection() {
+    let world = World::start(|limits| limits.memory_bytes = 4 << 20).await;
+    let mut unread = world.client.open_uni().await.unwrap();
+    let _ = unread.write_all(&vec![0; 2 << 20]).await;
+    let why = tokio::time::timeout(TIMEOUT, world.client.closed()).await;
+    assert!(why.unwrap().to_string().contains("used up its share"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tails_take_turns_with_their_principals_memory_and_miss_nothing() {
+    let world = World::start(|limits| limits.memory_bytes = 8 << 20).await;
+    world
+        .producer()
+        .await
+        .commit(0, batch(1, 900_000, None))
+        .await;
+    let narrow = QuicConfig::default().with_independent_streams(64 << 10);
+    let (connection, mut tails) = (world.dial(Role::Client, &narrow).await, Vec::new());
+    for _ in 0..7 {
+        let tail = TestStream::tail(&connection, TailFrom::Earliest, true).await;
+        tails.push(tail.expect_start(0).await);
+    }
+    let shortages = "pool_shortages_total{pool=\"reads\"}";
+    wait_for("a wait", async || world.metric(shortages).await > 0).await;
+    futures::future::join_all(tails.iter_mut().map(|tail| tail.expect_records(0..1))).await;
+}
