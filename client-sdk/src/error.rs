@@ -170,7 +170,8 @@ pub enum ConsumeError {
     /// The start offset is beyond the end of the range.
     #[error("range {range}: {detail}")]
     OffsetOutOfRange { range: u32, detail: String },
-    /// The routers and the client do not accept each other's certificates.
+    /// The client may not read the topic or use the group, or it and the routers do not accept each
+    /// other's certificates. The text names the remedy.
     #[error("not authorized: {0}")]
     NotAuthorized(String),
     /// The batch at `offset` arrived damaged on every attempt.

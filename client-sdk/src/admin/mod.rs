@@ -77,7 +77,11 @@ impl Admin {
     }
 
     /// Sends a request that changes the cluster. `what` describes the request in errors.
-    async fn change<R: Request>(&self, what: &str, change: R) -> Result<R::Answer, Error> {
+    pub(crate) async fn change<R: Request>(
+        &self,
+        what: &str,
+        change: R,
+    ) -> Result<R::Answer, Error> {
         let Some(meta) = self.meta() else {
             return forwarded::change(&self.client, what, change.into()).await;
         };

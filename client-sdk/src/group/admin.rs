@@ -80,14 +80,7 @@ impl Groups {
         let mut ranges = Vec::from_iter(0..subscription.ranges);
         ranges.retain(|range| only.is_empty() || only.contains(range));
         let offsets = self.resolve(topic, to.0, ranges).await?;
-        let needs = LogNeeds {
-            client: self.client.clone(),
-            log: topic_of(group),
-            consumed: topic.to_owned(),
-            expire_ms: None,
-            session_ms: 0,
-        };
-        needs.raise().await;
+        LogNeeds::copies(&self.client, group, topic).raise().await?;
         log.add_ranges(&subscription).await?;
         let reset = GroupEntry::Reset {
             ticket: rand::random(),

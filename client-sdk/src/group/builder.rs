@@ -10,12 +10,13 @@ use crate::error::{Error, require, require_in};
 use client_core::group::member::MemberSettings;
 use seam_group::log::{SNAPSHOT_BYTES, SNAPSHOT_RECORDS};
 use seam_group::state::MAX_LABEL_BYTES;
+use seam_wire::admin::MAX_SESSION_MS;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
 const SESSION_TIMEOUT: std::ops::RangeInclusive<Duration> =
-    Duration::from_millis(500)..=Duration::from_secs(600);
+    Duration::from_millis(500)..=Duration::from_millis(MAX_SESSION_MS);
 /// The length of the queue from a consumer to its task. Only cancelled calls leave requests in it.
 const QUEUED_REQUESTS: usize = 4;
 
@@ -115,7 +116,7 @@ impl GroupConsumerBuilder {
 
     /// Sets how long the group and its commits are kept without a running member: at least the
     /// session timeout, or `None` for ever. By default a new group gets 30 days, and an existing
-    /// one keeps its setting.
+    /// one keeps its setting. Setting it needs the permission Delete on the group.
     pub fn expire_after(mut self, unused: Option<Duration>) -> Self {
         self.expire_ms = Some(unused.map_or(0, |time| (micros(time) / 1_000).max(1)));
         self
@@ -175,13 +176,13 @@ impl GroupConsumerBuilder {
 
     /// Creates the group if it is missing, and starts to join it in the background. The consumer
     /// gets ranges as other members release them. Fails if a setting is invalid, the topic is
-    /// unknown, or the cluster or the group's log is unreachable.
+    /// unknown, the client may not read the group, or the cluster or the log is unreachable.
     pub async fn build(mut self) -> Result<GroupConsumer, Error> {
         self.validate()?;
         // With this interval the member leaves a dead router before its lease ends.
         let ping_ms = self.session_timeout.as_millis() as u64 / 10 * 3;
         self.consumer.ping_ms = Some(ping_ms);
-        let log_topic = log::topic(&self.group)?;
+        log::check_name(&self.group)?;
         let ConsumerBuilder { client, topic, .. } = &self.consumer;
         let reader = TopicReader::connect(&self.consumer, true).await?;
         let settings = MemberSettings {
@@ -198,7 +199,7 @@ impl GroupConsumerBuilder {
         };
         let needs = LogNeeds {
             client: thread::client_for(client, ping_ms)?,
-            log: log_topic,
+            group: self.group,
             consumed: topic.clone(),
             expire_ms: self.expire_ms,
             session_ms: self.session_timeout.as_millis() as u64,

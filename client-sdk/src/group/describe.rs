@@ -1,6 +1,7 @@
 //! Lists and describes consumer groups, those of Kafka clients too.
 
 use super::log::{self, GroupLog, LOGS_AT_ONCE};
+use super::upkeep::is_refusal;
 use super::{GroupInfo, GroupMember, GroupRange, GroupTopic, Groups};
 use crate::Offsets;
 use crate::error::{Error, GroupAdminError};
@@ -16,7 +17,7 @@ use tokio::time::timeout;
 type KafkaOwners = BTreeMap<u32, String>;
 
 impl Groups {
-    /// Returns the names of all groups, sorted.
+    /// Returns the names of the groups that the client may describe, sorted.
     ///
     /// Kafka clients can give a group a name that no topic may have, and only the group's log holds
     /// such a name. If that log cannot be read, the call logs a warning and leaves the group out.
@@ -44,7 +45,8 @@ impl Groups {
         None
     }
 
-    /// Returns a group's members, and its owner, committed offset and lag in each range.
+    /// Returns a group's members, and its owner, committed offset and lag in each range. Leaves out
+    /// the topics that the client may not describe.
     pub async fn describe(&self, group: &str) -> Result<GroupInfo, GroupAdminError> {
         let log = GroupLog::read(&self.client, group).await?;
         let state = log.state();
@@ -78,8 +80,10 @@ impl Groups {
         }
         for (topic, owners) in owners {
             let shares = state.topics().get(&topic);
-            let described = self.describe_topic(topic, shares, owners).await?;
-            info.topics.push(described);
+            let described = self.describe_topic(topic, shares, owners).await;
+            if !described.as_ref().is_err_and(is_refusal) {
+                info.topics.push(described?);
+            }
         }
         Ok(info)
     }

@@ -14,11 +14,10 @@ use tokio::time::{Instant, timeout_at};
 /// A call that concerns many groups reads this many logs at a time.
 pub const LOGS_AT_ONCE: usize = 32;
 
-/// Checks the name of a group that a member wants to join, and returns the name of its log.
-pub fn topic(group: &str) -> Result<String, Error> {
+/// Checks the name of a group that a member wants to join.
+pub fn check_name(group: &str) -> Result<(), Error> {
     let message = "a group needs a name of 1 to 117 of the characters a-z A-Z 0-9 . _ -";
-    require(is_plain_name(group), message)?;
-    Ok(topic_of(group))
+    require(is_plain_name(group), message)
 }
 
 pub fn subscription(topic: &str, FoundTopic { id, ranges, .. }: FoundTopic) -> Subscription {

@@ -99,7 +99,8 @@ impl MemberLoop {
             shared: Arc::new(shared),
             runner: Runner::new(member, client.inner.clock),
             log_reader: read.reader,
-            log_writer: log::writer(client, &needs.log, Duration::from_micros(deadline_us)).await?,
+            log_writer: log::writer(client, &needs.log(), Duration::from_micros(deadline_us))
+                .await?,
             // An operator's later change of the expiry stays.
             needs: LogNeeds {
                 expire_ms: None,
@@ -132,12 +133,16 @@ impl MemberLoop {
                 // The machine repeats a lost entry where that matters, or times its commit out.
                 Some(outcome) = self.appends.next() => if let Err(error) = outcome {
                     tracing::warn!(%group, %error, "an append to the group's log failed");
+                    if error.code == ErrorCode::NotAuthorized {
+                        self.refused(error.detail.to_string());
+                    }
                 },
                 () = self.runner.alarm.rings() => self.step(Input::Tick),
                 Some(count) = range_counts.next() => self.on_range_count(count),
                 () = &mut upkeep => {
                     upkeep.as_mut().reset(Instant::now() + UPKEEP_INTERVAL);
                     if self.ownership().ranges.contains_key(&0) {
+                        // A refusal also ends the streams, which report it.
                         tokio::spawn(self.needs.clone().raise());
                     }
                 }
@@ -233,6 +238,7 @@ impl MemberLoop {
             ConsumeError::OffsetOutOfRange { .. } | ConsumeError::Trimmed { .. } => {}
             ConsumeError::TopicDeleted { .. } => return self.fail(GroupError::Deleted { group }),
             ConsumeError::UnknownTopic { .. } => tokio::time::sleep(REOPEN_PAUSE).await,
+            ConsumeError::NotAuthorized(detail) => return self.refused(detail),
             _ => return self.fail_log(&error.to_string()),
         }
         tracing::warn!(%group, why = %error, "cannot continue in the group's log; joining again");
@@ -257,7 +263,7 @@ impl MemberLoop {
             return self.on_left(Err(CommitError::Unknown { waited_ms: 0 }));
         }
         let group = self.settings.group.clone();
-        match log::reader(&self.needs.client, &self.needs.log).await {
+        match log::reader(&self.needs.client, &self.needs.log()).await {
             Ok(new) if new.reader.source.found.id == self.shared.log => self.log_reader = new,
             Err(error) if error.code() != Some(ErrorCode::UnknownTopic) => {
                 return self.fail_log(&error.to_string());
@@ -341,6 +347,12 @@ impl MemberLoop {
         let group = self.settings.group.clone();
         let detail = format!("cannot read the group's log: {why}");
         self.fail(GroupError::Log { group, detail });
+    }
+
+    /// Stops the member, because the client may no longer use the group.
+    fn refused(&mut self, detail: String) {
+        self.stopped = true;
+        self.ownership().error = Some(ConsumeError::NotAuthorized(detail));
     }
 
     fn fail(&mut self, failure: GroupError) {

@@ -3,77 +3,154 @@
 
 use super::log::{self, GroupLog, LOGS_AT_ONCE};
 use crate::query::ATTEMPT_TIMEOUT;
-use crate::{AlterTopic, Client, Error, GroupAdminError, Groups, TopicInfo};
+use crate::{Client, Error, GroupAdminError, Groups, TopicInfo};
 use futures::future::join_all;
+use seam_group::ensure::change_for;
 use seam_group::entry::{GroupEntry, Subscription};
-use seam_group::log::{as_safe_as, config_like, group_of, is_hashed};
-use seam_wire::ErrorCode;
-use seam_wire::admin::request::ListTopics;
-use std::collections::BTreeSet;
+use seam_group::log::{as_safe_as, group_of, is_hashed, topic_of};
+use seam_wire::admin::request::{EnsureGroup, ListTopics};
+use seam_wire::admin::{AdminChange, GroupNeeds, LogModel};
+use seam_wire::{ErrorCode, TopicId};
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::timeout;
-
-const DEFAULT_EXPIRE_MS: u64 = 30 * 24 * 3_600_000;
 
 /// What a member asks of its group's log.
 #[derive(Clone)]
 pub struct LogNeeds {
     pub client: Client,
-    /// The names of the log and of the consumed topic.
-    pub log: String,
+    /// The names of the group and of the consumed topic.
+    pub group: String,
     pub consumed: String,
-    /// The log's `expire_ms`. `None` keeps it, or takes the default.
+    // `GroupNeeds` explains these two.
     pub expire_ms: Option<u64>,
-    /// The member's session timeout. With a shorter expiry, metad could delete the log under it.
     pub session_ms: u64,
 }
 
 impl LogNeeds {
+    /// Asks only for a log that is as safe as the topic `consumed`.
+    pub fn copies(client: &Client, group: &str, consumed: &str) -> Self {
+        LogNeeds {
+            client: client.clone(),
+            group: group.to_owned(),
+            consumed: consumed.to_owned(),
+            expire_ms: None,
+            session_ms: 0,
+        }
+    }
+
+    /// Returns the name of the log.
+    pub fn log(&self) -> String {
+        topic_of(&self.group)
+    }
+
     /// Creates the log if it is missing, and otherwise [raises](Self::raise) its settings.
     pub async fn ensure(&self) -> Result<(), Error> {
-        if log::find(&self.client, &self.log).await?.is_none() {
-            let admin = self.client.admin();
-            let model = admin.describe_topic(&self.consumed).await?.config;
-            let config = config_like(&model, self.expire_ms.unwrap_or(DEFAULT_EXPIRE_MS));
-            match admin.create_internal_topic(&self.log, config).await {
+        let is_missing = match log::find(&self.client, &self.log()).await {
+            // The next refusal names Read, which a member needs, and this one only Describe.
+            Err(error) if is_refusal(&error) => true,
+            found => found?.is_none(),
+        };
+        if is_missing {
+            match self.ask(true).await {
                 Err(error) if error.code() == Some(ErrorCode::AlreadyExists) => {}
-                created => return created.map(drop),
+                created => return created,
             }
         }
-        self.clone().raise().await;
-        Ok(())
+        self.clone().raise().await
     }
 
     /// Gives the log at least the replicas and the ack quorum of the consumed topic, and sets its
-    /// expiry. Logs a failure, because a member must be able to read while metad is down.
-    pub async fn raise(self) {
-        let why = match timeout(ATTEMPT_TIMEOUT, self.alter()).await {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) => error.to_string(),
+    /// expiry. Fails if the rules refuse that. Only logs any other failure, because a member must
+    /// be able to read while metad is down.
+    pub async fn raise(self) -> Result<(), Error> {
+        let why = match timeout(ATTEMPT_TIMEOUT, self.ask(false)).await {
+            Ok(Err(error)) if !is_refusal(&error) => error.to_string(),
+            Ok(outcome) => return outcome,
             Err(_) => "metad does not answer".to_owned(),
         };
-        tracing::warn!(log = %self.log, %why, "cannot check that the commits have enough copies");
+        let log = self.log();
+        tracing::warn!(%log, %why, "cannot check that the commits have enough copies");
+        Ok(())
     }
 
-    async fn alter(&self) -> Result<(), Error> {
-        let admin = self.client.admin();
-        let model = admin.describe_topic(&self.consumed).await?.config;
-        let old = admin.describe_topic(&self.log).await?.config;
-        let is_too_short = (1..self.session_ms).contains(&old.expire_ms);
-        let patch = AlterTopic {
-            expire_ms: self.expire_ms.or(is_too_short.then_some(self.session_ms)),
-            ..as_safe_as(&model, &old)
+    async fn ask(&self, may_create: bool) -> Result<(), Error> {
+        let needs = GroupNeeds {
+            group: self.group.clone(),
+            model: LogModel::Topic(self.consumed.clone()),
+            may_create,
+            expire_ms: self.expire_ms,
+            session_ms: self.session_ms,
         };
-        if patch.applied_to(&old) != old {
-            let what = format!("alter topic {:?}", self.log);
-            admin.alter_one_topic(&what, &self.log, patch).await?;
+        let (admin, what) = (
+            self.client.admin(),
+            format!("prepare group {:?}", self.group),
+        );
+        let request = EnsureGroup {
+            needs: needs.clone(),
+        };
+        match admin.change(&what, request).await {
+            Err(error) if error.to_string().contains("unknown variant `EnsureGroup`") => {
+                self.change_at_0_1(&what, &needs).await
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// Makes the change itself, because metad of release 0.1.0 cannot decode `EnsureGroup`.
+    async fn change_at_0_1(&self, what: &str, needs: &GroupNeeds) -> Result<(), Error> {
+        let (admin, mut configs) = (self.client.admin(), BTreeMap::new());
+        for name in [self.consumed.clone(), self.log()] {
+            let found = describe(&self.client, &name).await?;
+            configs.extend(found.map(|topic| (name, topic.config)));
+        }
+        let change = change_for(needs, |name| configs.get(name).cloned());
+        let change = change.map_err(Error::during(what))?;
+        if let Some(AdminChange::CreateTopic { name, config }) = change {
+            admin.create_internal_topic(&name, config).await?;
+        } else if let Some(AdminChange::AlterTopic { name, patch }) = change {
+            admin.alter_one_topic(what, &name, patch).await?;
         }
         Ok(())
     }
 }
 
+/// Whether a rule has refused the request. A retry may get past a router that distrusts the client.
+pub fn is_refusal(error: &Error) -> bool {
+    error.code() == Some(ErrorCode::NotAuthorized) && !error.is_retryable()
+}
+
+/// Returns `None` if metad's leader confirms that no topic has this name.
+async fn describe(client: &Client, name: &str) -> Result<Option<TopicInfo>, Error> {
+    match client.admin().describe_heads(name).await {
+        Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+/// Adds to `deleted` those of the `known` topics that metad confirms as gone. Its list is not
+/// enough, because that also lacks the topics that the client may not describe.
+async fn find_deleted(
+    client: &Client,
+    known: Vec<(String, TopicId)>,
+    deleted: &mut Vec<TopicId>,
+) -> Result<(), Error> {
+    let listed = client.admin().list_topics().await?;
+    let live = BTreeSet::from_iter(listed.iter().map(|topic| topic.id));
+    for (name, id) in known {
+        if live.contains(&id.0) {
+            continue;
+        }
+        match describe(client, &name).await {
+            Err(error) if is_refusal(&error) => {}
+            found => deleted.extend(found?.is_none_or(|it| it.id != id.0).then_some(id)),
+        }
+    }
+    Ok(())
+}
+
 impl Groups {
     /// Makes the logs of the groups that read `topic` as safe as that topic. A group without
-    /// a running member cannot do that itself.
+    /// a running member cannot do that itself. The client reaches only the groups that it may read.
     pub(crate) async fn raise_logs(&self, topic: &TopicInfo) -> Result<(), Error> {
         let name = &topic.name;
         let what = format!("give more copies to the groups of the altered topic {name:?}");
@@ -87,6 +164,9 @@ impl Groups {
                 match outcome {
                     // Somebody has deleted the group meanwhile.
                     Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {}
+                    Err(error) if is_refusal(&error) => {
+                        tracing::warn!(%error, "a group gets more copies only when a member runs");
+                    }
                     outcome => outcome?,
                 }
             }
@@ -108,6 +188,10 @@ impl Groups {
                 tracing::warn!(%name, "cannot read the group's topics; its log gets more copies");
             }
         }
+        if let Some(group) = group_of(name) {
+            let needs = LogNeeds::copies(&self.client, group, &topic.name);
+            return needs.ask(false).await;
+        }
         let (admin, patch) = (self.client.admin(), as_safe_as(&topic.config, &log.config));
         admin.alter_one_topic(what, &log.name, patch).await?;
         Ok(())
@@ -125,20 +209,23 @@ impl GroupLog<'_> {
         }
     }
 
-    /// Removes the deleted topics from the group. metad's list is newer than the group's state, so
-    /// a topic that it lacks is gone. Without a list, the next new topic brings another attempt.
+    /// Removes the deleted topics from the group. If metad does not answer, the next new topic
+    /// brings another attempt.
     pub async fn forget_deleted(&mut self) -> Result<(), GroupAdminError> {
-        let mut topics = Vec::from_iter(self.state().topics().values().map(|it| it.id));
-        if topics.is_empty() {
+        let known = Vec::from_iter(
+            self.state()
+                .topics()
+                .iter()
+                .map(|(name, it)| (name.clone(), it.id)),
+        );
+        if known.is_empty() {
             return Ok(());
         }
-        let Ok(Ok(listed)) = timeout(ATTEMPT_TIMEOUT, self.client.admin().list_topics()).await
-        else {
-            tracing::info!(group = %self.group, "metad lists no topics; deleted ones stay for now");
-            return Ok(());
-        };
-        let live = BTreeSet::from_iter(listed.iter().map(|topic| topic.id));
-        topics.retain(|id| !live.contains(&id.0));
+        let mut topics = Vec::new();
+        let search = find_deleted(self.client, known, &mut topics);
+        if !matches!(timeout(ATTEMPT_TIMEOUT, search).await, Ok(Ok(()))) {
+            tracing::info!(group = %self.group, "metad does not answer; deleted topics may stay");
+        }
         if topics.is_empty() {
             return Ok(());
         }

@@ -158,7 +158,7 @@ impl GroupEntry {
     }
 
     /// Whether release 0.1.0 would fold this entry into another state than later releases do.
-    fn needs_0_2(&self) -> bool {
+    pub(crate) fn needs_0_2(&self) -> bool {
         match self {
             GroupEntry::Kafka { .. } | GroupEntry::Grow { .. } => true,
             GroupEntry::Snapshot { group, .. } => group.round().is_some(),

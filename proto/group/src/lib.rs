@@ -6,6 +6,7 @@
 //! | [`entry`] | the entries of the log |
 //! | [`kafka`] | the rounds and commits of Kafka clients |
 //! | [`log`] | the name and the settings of the log's topic |
+//! | [`ensure`] | the change that gives a log what a member needs |
 //! | [`state`] | the folded state: members, generation, owners, committed offsets |
 //! | `assign` | the assignment of ranges to members |
 //! | [`replay`] | rebuilding the state from a log that retention may have trimmed |
@@ -14,6 +15,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod assign;
+pub mod ensure;
 pub mod entry;
 pub mod kafka;
 pub mod log;

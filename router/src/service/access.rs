@@ -8,7 +8,6 @@ use seam_wire::access::{Principal, Resource};
 use seam_wire::policy::{Operation, Policy, Verdict};
 use seam_wire::{ProducerId, RangeId, TopicId, WireError};
 use std::sync::Arc;
-use tokio::sync::watch;
 
 /// A listener's handle on the router.
 pub struct Service {
@@ -64,11 +63,6 @@ impl Session {
     pub async fn until_refused(&self, operation: Operation, resource: Resource<'_>) -> WireError {
         let check = || self.check(operation, resource);
         self.router.gate.until_fails(check).await
-    }
-
-    /// Returns a receiver that signals each change of the policy.
-    pub fn policy_changes(&self) -> watch::Receiver<()> {
-        self.router.gate.changes()
     }
 
     /// Draws one of the client's producer ids. Fails if the client may write to no topic.

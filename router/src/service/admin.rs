@@ -69,7 +69,14 @@ impl Session {
             return Err(WireError::retry(ErrorCode::Overloaded, detail));
         };
         let left = limit.saturating_sub(started.elapsed());
-        let answer = call(metad.on_behalf_of(&self.principal, left)).await;
+        let caller = if self.is_own() {
+            metad.within(left)
+        } else {
+            metad.on_behalf_of(&self.principal, left)
+        };
+        // metad knows the client's name, and not whether its password still holds.
+        self.check_login(&router.gate.policy())?;
+        let answer = call(caller).await;
         let mut message = answer.map_err(|error| explain(error, &router.name, metad))?;
         let unsent = self.shares.connections.force(message.body.len());
         message.body = unsent.attach_to(message.body);

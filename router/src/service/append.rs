@@ -7,6 +7,7 @@ use crate::range::{ActiveRange, AnswerSink};
 use crate::router::Router;
 use bytes::Bytes;
 use router_core::forwarder::{ClientAppend, ClientStream, Input, ProducerSeq};
+use seam_group::state::admit_batch;
 use seam_wire::batch::BatchError;
 use seam_wire::policy::Operation;
 use seam_wire::{Offset, RangeId, TraceContext, WireError};
@@ -101,6 +102,9 @@ impl Appender {
         let batch = verify::verify_native(&self.range, &self.grant.shares().threads, payload).await;
         let batch = batch.inspect_err(|error| self.count(error))?;
         self.authorize(&batch)?;
+        if self.grant.is_for_group() {
+            self.admit_entries(&batch)?;
+        }
         self.forward(seq, batch, None, trace).await;
         Ok(())
     }
@@ -115,6 +119,17 @@ impl Appender {
         let batch = batch.inspect_err(|error| self.count(error))?;
         self.authorize(&batch)?;
         Ok(batch)
+    }
+
+    /// Refuses a batch for a group's log that no member could have written.
+    fn admit_entries(&self, batch: &VerifiedBatch) -> Result<(), WireError> {
+        let router = &self.range.router;
+        let level = router
+            .metad
+            .get()
+            .map_or(0, |metad| *metad.format_level().borrow());
+        let admitted = admit_batch(&batch.payload, level);
+        admitted.inspect_err(|error| router.errors.bad_batch(error.code))
     }
 
     fn count(&self, error: &BatchError) {

@@ -7,6 +7,7 @@ use crate::pools::Pools;
 use seam_transport::pool::Share;
 use seam_wire::access::Resource;
 use seam_wire::policy::{Mode, Operation};
+use seam_wire::topic::is_internal;
 use seam_wire::{ErrorCode, ProducerId, RangeId, WireError};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -54,6 +55,11 @@ impl Grant {
         self.once_per_epoch(&self.checked_in, || {
             self.session.check(self.operation, resource)
         })
+    }
+
+    /// Whether the topic is the log of a consumer group.
+    pub fn is_for_group(&self) -> bool {
+        is_internal(&self.topic)
     }
 
     /// Waits until [`Self::check`] fails. Cancel safe.

@@ -10,6 +10,7 @@ mod moves;
 mod producers;
 mod readers;
 mod requests;
+mod rules;
 mod segd;
 mod shares;
 mod world;

@@ -89,6 +89,10 @@ impl Admin for MetadDouble {
                 }
                 rpc::AdminMessage::pack(&topic)
             }
+            // The double answers as release 0.1.0 does. The cluster tests meet the present one.
+            AdminRequest::EnsureGroup(_) => {
+                return Err(Status::invalid_argument("unknown variant `EnsureGroup`"));
+            }
             AdminRequest::ListTopics => {
                 rpc::AdminMessage::pack(&vec![self.topic("b".into()), self.topic("a".into())])
             }

@@ -9,10 +9,12 @@
 //!
 //! These rules are for native members. `kafka` has those for Kafka clients.
 
+mod admit;
 mod kafka;
 mod share;
 mod topics;
 
+pub use admit::admit_batch;
 pub use share::Share;
 
 use super::assign::{assign, assigned_count};

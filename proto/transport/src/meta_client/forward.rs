@@ -29,15 +29,21 @@ pub fn level_named_in(headers: &MetadataMap) -> u32 {
 
 impl MetaClient {
     /// Returns a clone whose admin and status calls name `client`, and end after `limit`.
+    pub fn on_behalf_of(&self, client: &Principal, limit: Duration) -> MetaClient {
+        let mut clone = self.within(limit);
+        clone.forwards_for = Some(client.clone());
+        clone
+    }
+
+    /// Returns a clone whose calls end after `limit`.
     ///
     /// The limit is at most this client's own, and at least that of one attempt: a shorter one
     /// would make all clones take a sound leader for failed.
-    pub fn on_behalf_of(&self, client: &Principal, limit: Duration) -> MetaClient {
+    pub fn within(&self, limit: Duration) -> MetaClient {
         let own_limit = Duration::from_millis(self.config.call_timeout_ms);
         let limit = limit.max(self.config.attempt_timeout()).min(own_limit);
         let mut clone = self.clone();
         clone.config.call_timeout_ms = limit.as_millis() as u64;
-        clone.forwards_for = Some(client.clone());
         clone
     }
 

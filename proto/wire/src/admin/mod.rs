@@ -2,9 +2,11 @@
 //!
 //! metad builds the answers, the SDK returns them unchanged, and `seam --json` prints them.
 
+mod group;
 pub mod request;
 mod status;
 
+pub use group::{GroupNeeds, LogModel, MAX_SESSION_MS};
 pub use status::{NodeStatus, SegmentStatus};
 
 use crate::health::{CheckFor, CopyHealth, NodeCopies, SegmentCopies};
@@ -46,6 +48,8 @@ pub enum AdminRequest {
     ListRouters,
     /// Lists or changes rules, users, quotas and the mode.
     Access(crate::policy::AccessRequest),
+    /// Creates a group's log, or raises its settings. A retry is safe.
+    EnsureGroup(GroupNeeds),
 }
 
 /// An operator's request that changes the cluster's state. `name` is the name of a topic.

@@ -4,7 +4,8 @@
 //! same type. Only [`AdminRequest`] goes on the wire, and its variants say what each request does.
 
 use super::{
-    AcceptedLoss, AdminChange, AdminRequest, NodeInfo, NodeOrphans, TopicInfo, TracedRoll,
+    AcceptedLoss, AdminChange, AdminRequest, GroupNeeds, NodeInfo, NodeOrphans, TopicInfo,
+    TracedRoll,
 };
 use crate::health::{CheckFor, ClusterHealth, NodeCheck};
 use crate::loss::{self, LossConsent};
@@ -67,6 +68,7 @@ requests! {
     RollTopic { name: String, range_index: Option<u32> } -> Vec<u64>
         = Self::Change(AdminChange::RollTopic { name, range_index });
     RollHistory { name: String, last: u32 } -> Vec<TracedRoll> = Self::RollHistory { name, last };
+    EnsureGroup { needs: GroupNeeds } -> () = Self::EnsureGroup(needs);
 
     ListNodes -> Vec<NodeInfo> = Self::ListNodes;
     ListOrphans -> Vec<NodeOrphans> = Self::ListOrphans;

@@ -32,6 +32,9 @@ const ADOPT_AFTER: Duration = Duration::from_secs(10);
 /// The shortest time between two warnings. Clients repeat a failed request at once.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
+/// A request with the session of its client.
+type Asked = (Session, Request);
+
 /// The groups that this router coordinates.
 pub struct Groups {
     /// The router's own session, because a group outlives each of its clients.
@@ -39,7 +42,7 @@ pub struct Groups {
     /// A new group's log gets as many copies as a topic with these settings.
     model: TopicConfig,
     /// The inbox of each group's task, by the group's name.
-    inboxes: Mutex<HashMap<String, mpsc::Sender<Request>>>,
+    inboxes: Mutex<HashMap<String, mpsc::Sender<Asked>>>,
     warned_at: Mutex<Option<Instant>>,
 }
 
@@ -74,7 +77,7 @@ impl Groups {
         let (operation, group) = (request.operation(), Resource::Group(name));
         require(session, operation, group).map_err(|refusal| refusal.0)?;
         let waits = matches!(request, Request::Join(..) | Request::Sync(..));
-        self.send(name, request)?;
+        self.send(session, name, request)?;
         let answer = tokio::select! {
             biased;
             error = session.until_refused(operation, group), if waits => {
@@ -107,7 +110,7 @@ impl Groups {
         !self.session.stop().is_cancelled() && self.session.brokers().coordinates(name)
     }
 
-    fn send(self: &Arc<Self>, name: &str, request: Request) -> Outcome<()> {
+    fn send(self: &Arc<Self>, client: &Session, name: &str, request: Request) -> Outcome<()> {
         if name.len() > MAX_NAME_BYTES || (name.is_empty() && matches!(request, Request::Join(..)))
         {
             return Err(ResponseError::InvalidGroupId);
@@ -128,12 +131,12 @@ impl Groups {
                 .spawn(self.clone().serve(name.to_owned(), inbox));
         }
         inboxes[name]
-            .try_send(request)
+            .try_send((client.clone(), request))
             .map_err(|_| ResponseError::CoordinatorLoadInProgress)
     }
 
     /// Runs the group's task, and again from the log if requests have arrived meanwhile.
-    async fn serve(self: Arc<Self>, name: String, mut inbox: mpsc::Receiver<Request>) {
+    async fn serve(self: Arc<Self>, name: String, mut inbox: mpsc::Receiver<Asked>) {
         loop {
             if let Err(error) = GroupTask::run(&self, &name, &mut inbox).await {
                 self.warn(&name, &error.to_string());

@@ -5,8 +5,8 @@
 
 use super::commits::{commit_outcome, commits_of};
 use super::request::{Reply, Request, answer};
-use super::{Groups, INBOX_REQUESTS};
-use crate::service::{GroupLog, GroupLogError};
+use super::{Asked, Groups, INBOX_REQUESTS};
+use crate::service::{GroupLog, GroupLogError, Session};
 use kafka_core::group::{
     Coordinator, Description, GroupState, JoinAnswer, Outcome, Output, Synced,
 };
@@ -53,7 +53,7 @@ impl<'a> GroupTask<'a> {
     pub async fn run(
         groups: &'a Groups,
         name: &'a str,
-        inbox: &mut mpsc::Receiver<Request>,
+        inbox: &mut mpsc::Receiver<Asked>,
     ) -> Result<(), TaskError> {
         let clock = Clock::new();
         let mut task = GroupTask {
@@ -107,14 +107,14 @@ impl<'a> GroupTask<'a> {
         (!log.state().kafka_members().is_empty()).then_some(due)
     }
 
-    async fn step(&mut self, requests: Vec<Request>) -> Result<(), TaskError> {
+    async fn step(&mut self, requests: Vec<Asked>) -> Result<(), TaskError> {
         let received_at = self.clock.now();
         match &mut self.log {
             None => {
                 let log = self.groups.session.open_group(self.name).await?;
                 self.start_from(log);
             }
-            Some(log) if requests.iter().any(Request::needs_latest) => log.refresh().await?,
+            Some(log) if requests.iter().any(|(_, it)| it.needs_latest()) => log.refresh().await?,
             Some(_) => {}
         }
         self.had_members |= self.coordinator.has_members();
@@ -122,17 +122,17 @@ impl<'a> GroupTask<'a> {
         if self.coordinator.has_members()
             || requests
                 .iter()
-                .any(|it| !matches!(it, Request::Describe(_)))
+                .any(|(_, it)| !matches!(it, Request::Describe(_)))
         {
             self.idle_at = received_at.after_ms(LINGER_MS);
         }
-        for request in requests {
+        for (client, request) in requests {
             if self.log.is_none() && request.creates_group() {
                 let Groups { session, model, .. } = self.groups;
-                let log = session.create_group(self.name, model).await?;
+                let log = session.create_group(&client, self.name, model).await?;
                 self.start_from(Some(log));
             }
-            self.take(request).await?;
+            self.take(&client, request).await?;
         }
         for member in self.coordinator.tick(received_at) {
             tracing::info!(group = self.name, ?member, "a Kafka member has timed out");
@@ -150,7 +150,7 @@ impl<'a> GroupTask<'a> {
         self.log.as_ref().map(GroupLog::state)
     }
 
-    async fn take(&mut self, request: Request) -> Result<(), TaskError> {
+    async fn take(&mut self, client: &Session, request: Request) -> Result<(), TaskError> {
         let now = self.clock.now();
         match request {
             Request::Join(join, reply) => {
@@ -189,7 +189,7 @@ impl<'a> GroupTask<'a> {
                 answer(reply, self.delete_commits(topics).await?)
             }
             Request::Describe(reply) => answer(reply, Ok(self.describe())),
-            Request::Delete(reply) => answer(reply, self.delete().await?),
+            Request::Delete(reply) => answer(reply, self.delete(client).await?),
         }
         Ok(())
     }
@@ -290,7 +290,7 @@ impl<'a> GroupTask<'a> {
             .map(|()| subscribed))
     }
 
-    async fn delete(&mut self) -> Result<Outcome<()>, TaskError> {
+    async fn delete(&mut self, client: &Session) -> Result<Outcome<()>, TaskError> {
         self.flush().await?;
         if self.coordinator.has_members() || self.has_native_members().await? {
             return Ok(Err(ResponseError::NonEmptyGroup));
@@ -298,7 +298,7 @@ impl<'a> GroupTask<'a> {
         let Some(log) = self.log.take() else {
             return Ok(Err(ResponseError::GroupIdNotFound));
         };
-        log.delete().await?;
+        log.delete(client).await?;
         self.start_from(None);
         Ok(Ok(()))
     }
@@ -309,7 +309,7 @@ impl<'a> GroupTask<'a> {
         if self.had_members
             && let Some(log) = self.log.filter(|it| is_unused(it.state()))
         {
-            log.delete().await?;
+            log.delete(&self.groups.session).await?;
         }
         Ok(())
     }

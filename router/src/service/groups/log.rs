@@ -177,15 +177,21 @@ impl GroupLog {
     }
 
     /// Deletes the log. Fails as `Superseded` if the log has entries that the caller has not seen,
-    /// because it judged the group without them.
-    pub async fn delete(mut self) -> Result<(), GroupLogError> {
+    /// because it judged the group without them. The caller has checked that `client` may.
+    pub async fn delete(mut self, client: &Session) -> Result<(), GroupLogError> {
         let seen = self.state().next();
         self.refresh().await?;
         if self.state().next() != seen {
             return Err(GroupLogError::Superseded);
         }
         let topic = topic_of(&self.name);
-        match self.session.delete_topic(&topic, STEP_LIMIT).await {
+        // metad cannot tell which group a hashed log belongs to, so it could refuse the client.
+        let author = if is_plain_name(&self.name) {
+            client
+        } else {
+            &self.session
+        };
+        match author.delete_topic(&topic, STEP_LIMIT).await {
             Err(error) if error.code != ErrorCode::UnknownTopic => Err(error.into()),
             Ok(()) | Err(_) => Ok(()),
         }

@@ -12,9 +12,10 @@ pub use log::GroupLog;
 use super::{RangeName, Session};
 use fold::FoldedLog;
 use seam_group::kafka::MAX_NAME_BYTES;
-use seam_group::log::{config_like, group_of, is_hashed, topic_of};
+use seam_group::log::{group_of, is_hashed, topic_of};
 use seam_wire::access::Resource;
-use seam_wire::admin::request::DescribeHeads;
+use seam_wire::admin::request::{DescribeHeads, EnsureGroup};
+use seam_wire::admin::{GroupNeeds, LogModel};
 use seam_wire::policy::Operation;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{ErrorCode, RangeId, TopicId, WireError};
@@ -23,8 +24,6 @@ use tokio::time::Instant;
 
 /// The time limit of each step: a call to metad, an append, or the wait for the next records.
 const STEP_LIMIT: Duration = Duration::from_secs(5);
-/// metad deletes a group's log when nobody has written to it for this long.
-const EXPIRE_MS: u64 = 7 * 24 * 3_600_000;
 
 /// Why a coordinator cannot go on with a log. It must drop its state and open the log again.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -66,9 +65,10 @@ impl Session {
     }
 
     /// Like [`Self::open_group`], but first creates a missing log, as safe as a topic with the
-    /// settings `model`.
+    /// settings `model`. metad permits and counts the log as that of `client`.
     pub async fn create_group(
         &self,
+        client: &Session,
         name: &str,
         model: &TopicConfig,
     ) -> Result<GroupLog, GroupLogError> {
@@ -76,9 +76,19 @@ impl Session {
             let detail = format!("a group's name may have at most {MAX_NAME_BYTES} bytes");
             return Err(WireError::refused(ErrorCode::InvalidArgument, detail).into());
         }
-        let (topic, config) = (topic_of(name), config_like(model, EXPIRE_MS));
+        let needs = GroupNeeds {
+            group: name.to_owned(),
+            model: LogModel::Kafka {
+                replicas: model.replicas,
+                ack_quorum: model.ack_quorum,
+            },
+            may_create: true,
+            expire_ms: None,
+            session_ms: 0,
+        };
+        let topic = topic_of(name);
         if self.find_log(&topic)?.is_none()
-            && let Err(error) = self.create_topic(&topic, config, STEP_LIMIT).await
+            && let Err(error) = client.call_metad(EnsureGroup { needs }, STEP_LIMIT).await
             && error.code != ErrorCode::AlreadyExists
         {
             return Err(error.into());

@@ -1,8 +1,9 @@
 //! Keeps a group's log as safe as the topics that it has commits in, free of deleted topics, and
 //! from expiring. Nothing here makes a commit wait for metad.
 
-use super::{EXPIRE_MS, STEP_LIMIT};
+use super::STEP_LIMIT;
 use crate::service::Session;
+use seam_group::ensure::KAFKA_EXPIRE_MS;
 use seam_group::entry::{GroupEntry, Subscription};
 use seam_group::kafka::{KafkaChange, TopicPlaces};
 use seam_group::log::as_safe_as;
@@ -99,8 +100,8 @@ impl Upkeep {
     pub fn alive_interval(&self) -> Duration {
         let chains = self.session.router.metadata.read();
         let set_ms = chains.topic_of(self.log).map(|log| log.config.expire_ms);
-        let shorter_ms = set_ms.filter(|ms| (1..EXPIRE_MS).contains(ms));
-        let interval_ms = shorter_ms.unwrap_or(EXPIRE_MS) / WRITES_PER_EXPIRY;
+        let shorter_ms = set_ms.filter(|ms| (1..KAFKA_EXPIRE_MS).contains(ms));
+        let interval_ms = shorter_ms.unwrap_or(KAFKA_EXPIRE_MS) / WRITES_PER_EXPIRY;
         Duration::from_millis(interval_ms).max(MIN_ALIVE_INTERVAL)
     }
 }

@@ -1,0 +1,140 @@
+//! Decides which records a native client may append to a group's log (ADR 71).
+//!
+//! Members stop at an entry that they cannot read, and routers fold these logs too. So a client may
+//! append only what the SDK could have written.
+
+use super::{Group, MAX_MEMBERS, MAX_RANGES};
+use crate::entry::{Action, GroupEntry};
+use seam_wire::batch::{self, BatchHeader, Codec};
+use seam_wire::codec::{LEVEL_OF_0_2, STORAGE_VERSION};
+use seam_wire::{ErrorCode, WireError};
+
+// The SDK's batches stay well below these two limits, which bound the work of decoding.
+const MAX_BATCH_BYTES: usize = 2 << 20;
+const MAX_BATCH_RECORDS: u32 = 16_384;
+/// No log is long enough to make a counter overflow that starts below this value.
+const MAX_COUNTER: u64 = 1 << 62;
+
+/// Checks each record of a client's batch, for a cluster at the format `level`. Fails with
+/// `BadBatch`, or with the error of a malformed batch.
+pub fn admit_batch(payload: &bytes::Bytes, level: u32) -> Result<(), WireError> {
+    let refusal = |why: &str| {
+        let detail = format!("this is the log of a consumer group, and {why}");
+        WireError::refused(ErrorCode::BadBatch, detail)
+    };
+    let header = BatchHeader::parse(payload)?;
+    if header.compression != Codec::None
+        || payload.len() > MAX_BATCH_BYTES
+        || header.record_count > MAX_BATCH_RECORDS
+    {
+        return Err(refusal("it takes only small batches without compression"));
+    }
+    for record in batch::records(payload)? {
+        admit_value(&record.value.unwrap_or_default(), level).map_err(refusal)?;
+    }
+    Ok(())
+}
+
+fn admit_value(value: &[u8], level: u32) -> Result<(), &'static str> {
+    let entry = GroupEntry::decode(value).map_err(|_| "the record is none of its entries")?;
+    if level < LEVEL_OF_0_2 && (entry.needs_0_2() || value.first() != Some(&STORAGE_VERSION)) {
+        return Err("the entry needs `seam cluster finish-upgrade` first");
+    }
+    let is_plausible = match &entry {
+        // The work of a rebalance grows with the square of a member's topics.
+        GroupEntry::Member {
+            act: Action::Join { topics, .. },
+            ..
+        } => topics.len() == 1,
+        GroupEntry::Snapshot { group, .. } => group.is_plausible(),
+        GroupEntry::Kafka { .. } => false,
+        GroupEntry::Member { .. }
+        | GroupEntry::Evict { .. }
+        | GroupEntry::Reset { .. }
+        | GroupEntry::Forget { .. }
+        | GroupEntry::Grow { .. } => true,
+    };
+    is_plausible
+        .then_some(())
+        .ok_or("no member writes such an entry")
+}
+
+impl Group {
+    /// Whether a native member could have this state, as far as a fold relies on that.
+    fn is_plausible(&self) -> bool {
+        let (records, bytes) = self.since_snapshot();
+        let mut topics = self.topics.values();
+        self.generation.max(records).max(bytes) < MAX_COUNTER
+            && self.kafka_members().is_empty()
+            && self.members.len() <= MAX_MEMBERS
+            && self.members.values().all(|it| it.topics.len() == 1)
+            && topics.all(|it| it.shares.len() <= MAX_RANGES as usize)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::entry::{MemberId, Subscription, Writer};
+    use crate::kafka::KafkaChange;
+    use seam_wire::{Offset, TopicId};
+
+    fn topic() -> Subscription {
+        Subscription {
+            topic: "t".into(),
+            id: TopicId(1),
+            ranges: 2,
+        }
+    }
+
+    fn join(topics: usize) -> GroupEntry {
+        let act = Action::Join {
+            label: String::new(),
+            is_instance: false,
+            session_timeout_ms: 1,
+            topics: vec![topic(); topics],
+        };
+        GroupEntry::Member {
+            member: MemberId {
+                session: 1,
+                rejoins: 0,
+            },
+            seq: 0,
+            act,
+        }
+    }
+
+    fn is_admitted(entry: &GroupEntry, level: u32) -> bool {
+        admit_value(&entry.encode(), level).is_ok()
+    }
+
+    #[test]
+    fn only_a_members_entry_of_the_clusters_level_is_admitted() {
+        assert!(admit_value(b"hello", 3).is_err() && admit_value(b"", 3).is_err());
+        assert!(is_admitted(&join(1), 2) && !is_admitted(&join(2), 3));
+        let grow = GroupEntry::Grow { topic: topic() };
+        assert!(is_admitted(&grow, 3) && !is_admitted(&grow, 2));
+        let (writer, change) = (
+            Writer {
+                id: 1,
+                read_until: Offset(0),
+            },
+            KafkaChange::Alive,
+        );
+        assert!(!is_admitted(&GroupEntry::Kafka { writer, change }, 3));
+    }
+
+    #[test]
+    fn a_snapshot_whose_fold_would_overflow_is_refused() {
+        let snapshot = |forge: fn(&mut Group)| {
+            let (at, mut group) = (Offset(1), Group::default());
+            group.fold(Offset(0), 1, Some(&join(1)));
+            forge(&mut group);
+            is_admitted(&GroupEntry::Snapshot { at, group }, 3)
+        };
+        assert!(snapshot(|_| ()));
+        assert!(!snapshot(|it| it.generation = u64::MAX));
+        assert!(!snapshot(|it| it.records_since_snapshot = u64::MAX));
+        assert!(!snapshot(|it| it.bytes_since_snapshot = u64::MAX));
+    }
+}
