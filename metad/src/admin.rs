@@ -109,7 +109,10 @@ impl AdminService {
             (DrainNode { .. }, Answer::Recorded) => answer_to::<request::DrainNode>(&()),
             (RemoveNode { .. }, Answer::Recorded) => answer_to::<request::RemoveNode>(&()),
             (RegisterRouter(_), Answer::Recorded) => answer_to::<request::RegisterRouter>(&()),
-            (RemoveRouter(_), Answer::Recorded) => answer_to::<request::RemoveRouter>(&()),
+            (RemoveRouter(name), Answer::Recorded) => {
+                self.engine.access.routers.forget(name);
+                answer_to::<request::RemoveRouter>(&())
+            }
             (CheckNode { .. }, Answer::Checked(check)) => answer_to::<request::CheckNode>(&check),
             (EndReservation { .. }, Answer::Recorded) => answer_to::<request::EndReservation>(&()),
             (AcceptLoss { .. }, Answer::LossAccepted { epoch, candidate }) => {
@@ -146,19 +149,18 @@ fn find_topic(guard: &EngineGuard<'_>, name: &str) -> Result<TopicView, Status> 
 }
 
 impl AdminService {
-    /// Carries out `request` if `caller` may make it.
+    /// Carries out `request` for a `caller` that may make it.
     async fn serve(&self, caller: &Caller, request: AdminRequest) -> Result<AdminMessage, Status> {
-        let (action, resource) = needed_for(&request);
-        caller.check(&self.engine, action, resource)?;
         Ok(match request {
             AdminRequest::Change(change) => self.change(caller, change).await?,
+            AdminRequest::Access(request) => self.serve_access(request).await?,
             AdminRequest::Members(request) => self.serve_members(request).await?,
             AdminRequest::FinishUpgrade => {
                 answer_to::<request::FinishUpgrade>(&self.finish_upgrade().await?)
             }
             AdminRequest::ListTopics => {
                 let guard = self.lock_current().await?;
-                let topics = topic_infos(&guard, self.listed_segments).into_iter();
+                let topics = topic_infos(&guard, caller, self.listed_segments).into_iter();
                 answer_to::<request::ListTopics>(&topics.map(|it| caller.readable(it)).collect())
             }
             AdminRequest::DescribeTopic(name) => {
@@ -223,10 +225,14 @@ impl Admin for AdminService {
             .get_ref()
             .unpack_at_most(seam_grpc::MAX_REQUEST_BYTES)
             .or_else(|status| {
-                caller.check(&self.engine, Action::Describe, Resource::Cluster)?;
+                caller.check(&self.engine, Action::Administer, Resource::Cluster)?;
                 Err(bad_request(&self.engine, status.message()))
             })?;
-        let audit = AuditLine::begin(&caller, &request);
+        let audit = {
+            let need = needed_for(&request, caller.principal.role);
+            caller.require(&self.engine, &need)?;
+            AuditLine::begin(&caller, &request, &need)
+        };
         let answer = self.serve(&caller, request).await;
         if let Some(audit) = audit {
             audit.end(answer.as_ref().err());
@@ -241,12 +247,13 @@ impl Admin for AdminService {
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
         let caller = Caller::of(&self.engine, &request)?;
-        caller.check(&self.engine, Action::AskStatus, Resource::Cluster)?;
+        caller.check_status(&self.engine)?;
         let log = self.engine.log().status();
         let leader = self.engine.log().leadership().borrow().leader.clone();
-        let (version, counters) = {
+        let (version, counters, mode) = {
             let guard = self.engine.lock();
-            (guard.meta().version(), guard.meta().counters())
+            let meta = guard.meta();
+            (meta.version(), meta.counters(), meta.policy().mode())
         };
         let time = self.engine.node_clocks.cluster_time();
         let mut response = Response::new(StatusResponse {
@@ -269,6 +276,8 @@ impl Admin for AdminService {
             releases: self.engine.releases.list(&self.name),
             unreached_nodes: self.engine.node_clocks.unreached(),
             cluster_unix_ms: if time.agreed { time.unix_ms } else { 0 },
+            admins: self.engine.access.config.sorted_admins(),
+            access_mode: mode.to_string(),
             joining: matches!(&self.log, Log::Raft(log) if !log.votes()),
         });
         name_leader(&self.engine, response.metadata_mut());

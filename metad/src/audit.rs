@@ -1,37 +1,49 @@
-//! Logs each admin request that asks for a change, with its sender and its outcome.
+//! Logs each permitted admin request that asks for a change, with its sender and its outcome.
+//!
+//! [`seam_service::audit`] logs the requests that are not permitted.
 
-use crate::access::{Caller, needed_for};
+use crate::access::{Caller, Need};
+use seam_service::audit::shorten;
 use seam_wire::access::Action;
 use seam_wire::admin::AdminRequest;
-use std::fmt;
-use std::io::{Cursor, Write};
+use seam_wire::policy::{AccessRequest, MAX_CHANGES, Operation};
 use tonic::Status;
 
-/// The log shows this much of a request and of an error, because the caller chooses their sizes.
-const MAX_TEXT_BYTES: usize = 1024;
-
-/// One line of the log, with the target `audit`. Dropping it writes the line: a caller that hangs
-/// up cancels its call, but metad may still commit the change.
+/// A line for each change of a request, with the target `audit`. Dropping this writes them: a
+/// caller that hangs up cancels its call, but metad may still commit the change.
 pub struct AuditLine {
     caller: Caller,
-    request: String,
+    changes: Vec<String>,
     /// `None` until the caller has an answer.
     outcome: Option<String>,
 }
 
 impl AuditLine {
-    /// Starts the line about `request`. Returns `None` if the request only reads.
-    pub fn begin(caller: &Caller, request: &AdminRequest) -> Option<AuditLine> {
-        let (action, _) = needed_for(request);
-        let only_reads = matches!(action, Action::Describe | Action::DescribeHeads);
-        (!only_reads).then(|| AuditLine {
+    /// Starts the lines about `request`, which has this `need`. Returns `None` if it only reads.
+    pub fn begin(caller: &Caller, request: &AdminRequest, need: &Need<'_>) -> Option<AuditLine> {
+        let only_reads = match need {
+            Need::Role(action, _) => *action == Action::DescribeHeads,
+            Need::Rules(all) => all.iter().all(|(it, _)| *it == Operation::Describe),
+            Need::Operate | Need::ChangePolicy | Need::SetMode => false,
+        };
+        if only_reads || matches!(request, AdminRequest::Access(AccessRequest::Report(_))) {
+            return None;
+        }
+        let changes = if let AdminRequest::Access(AccessRequest::Change(changes)) = request
+            && changes.len() <= MAX_CHANGES
+        {
+            Vec::from_iter(changes.iter().map(|it| shorten(format_args!("{it:?}"))))
+        } else {
+            vec![shorten(format_args!("{request:?}"))]
+        };
+        Some(AuditLine {
             caller: caller.clone(),
-            request: shorten(format_args!("{request:?}")),
+            changes,
             outcome: None,
         })
     }
 
-    /// Writes the line. `error` is what the caller is told if the request failed.
+    /// Writes the lines. `error` is what the caller is told if the request failed.
     pub fn end(mut self, error: Option<&Status>) {
         self.outcome = Some(match error {
             None => "ok".to_owned(),
@@ -42,23 +54,17 @@ impl AuditLine {
 
 impl Drop for AuditLine {
     fn drop(&mut self) {
-        let outcome = self.outcome.as_deref();
-        tracing::info!(
-            target: "audit",
-            principal = %self.caller.principal,
-            via = self.caller.via.as_ref().map(|router| &*router.name),
-            addr = %self.caller.addr,
-            request = %self.request,
-            outcome = outcome.unwrap_or("unknown: the call ended before the answer"),
-            "a caller asked for a change"
-        );
+        let (source, outcome) = (self.caller.source(), self.outcome.as_deref());
+        for change in &self.changes {
+            tracing::info!(
+                target: "audit",
+                principal = source.principal,
+                addr = %self.caller.addr,
+                router = source.router,
+                request = %change,
+                outcome = outcome.unwrap_or("unknown: the call ended before the answer"),
+                "a caller asked for a change"
+            );
+        }
     }
-}
-
-/// Formats the first [`MAX_TEXT_BYTES`] of `text`, and marks a cut with `...`.
-fn shorten(text: fmt::Arguments<'_>) -> String {
-    let mut buffer = Cursor::new([0; MAX_TEXT_BYTES]);
-    let mark = buffer.write_fmt(text).map_or("...", |()| "");
-    let written = &buffer.get_ref()[..buffer.position() as usize];
-    String::from_utf8_lossy(written).into_owned() + mark
 }

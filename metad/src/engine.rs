@@ -1,6 +1,7 @@
 //! Keeps the replicated state and the planner under one lock. Applying a command, publishing it to
 //! watchers and carrying out the planner's reaction are one step, with no queue between them.
 
+use crate::access::Access;
 use crate::clocks::NodeClocks;
 use crate::entry::LogEntry;
 use crate::hub::Hub;
@@ -20,6 +21,8 @@ use seam_transport::clock::{Clock, unix_ms};
 use seam_transport::cluster::KnownCluster;
 use seam_transport::runner::Runner;
 use seam_wire::Tick;
+use seam_wire::codec::LEVEL_OF_0_2;
+use seam_wire::policy::Mode;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -35,6 +38,7 @@ pub struct Engine {
     /// The nodes' wall clocks, which give the cluster's time.
     pub node_clocks: NodeClocks,
     pub releases: Releases,
+    pub access: Access,
     /// The cluster of the state, for readers that must not wait for the engine's lock.
     pub cluster: KnownCluster,
     /// The interval at which the planner expects each node's heartbeats. Sessions tell the nodes.
@@ -90,6 +94,7 @@ impl Engine {
         hub: Hub,
         registry: &Registry,
         release: Release,
+        access: Access,
     ) -> Arc<Engine> {
         let clock = Clock::new();
         Arc::new(Engine {
@@ -105,6 +110,7 @@ impl Engine {
             metrics: MetadMetrics::new(registry),
             node_clocks: NodeClocks::default(),
             releases: Releases::new(release),
+            access,
             leads: watch::Sender::new(false),
             proposer: rand::random(),
             clock,
@@ -160,16 +166,38 @@ impl Engine {
     }
 
     /// Commits the random tag of a new term, and waits until the state contains it and all earlier
-    /// commands. A new cluster first gets the newest format level.
+    /// commands. A new cluster first gets the newest format level, and the mode `enforce`.
+    /// Without an admin for it, this stops the member and never returns.
     pub async fn begin_term(&self) -> Result<(), ProposeError> {
         self.log().barrier().await?;
         let is_new = self.lock().meta().history_point().is_none();
+        let has_admin = !self.access.config.admins.is_empty();
+        if is_new && !has_admin && !self.access.may_stay_off {
+            self.access.lacks_admin.notify_one();
+            return std::future::pending().await;
+        }
         let newest = self.releases.newest_level();
         if is_new && newest.number > self.releases.level.borrow().number {
             self.commit(Command::RaiseLevel(newest)).await?;
         }
+        if is_new && has_admin {
+            self.start_policy(Mode::Enforce).await?;
+        }
         let tag = rand::random();
         self.commit(Command::BeginTerm { tag }).await
+    }
+
+    /// Commits the first rules and `mode`, if the mode is `off` and the format level allows them.
+    pub async fn start_policy(&self, mode: Mode) -> Result<(), ProposeError> {
+        let level = self.releases.level.borrow().number;
+        if level < LEVEL_OF_0_2 || self.lock().meta().policy().mode() != Mode::Off {
+            return Ok(());
+        }
+        let changes = self.access.config.first_changes(mode);
+        self.commit(Command::ChangePolicy(changes)).await?;
+        let rules = &self.access.config.first_rules;
+        tracing::info!(target: "audit", %mode, ?rules, "the cluster has got its first rules");
+        Ok(())
     }
 
     /// Commits a command that does not come from the planner, and waits until it is applied.

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use seam_wire::access::Role;
 use seam_wire::codec;
 use seam_wire::meta::{MetaItem, MetaUpdate};
 use std::collections::VecDeque;
@@ -27,8 +28,8 @@ pub struct Hub {
 struct Ring {
     /// The version just before the oldest buffered update, or the newest if none is buffered.
     base: u64,
-    /// Encoded [`MetaUpdate`]s, oldest first.
-    updates: VecDeque<Bytes>,
+    /// Encoded [`MetaUpdate`]s, oldest first, each with whether it changes the policy.
+    updates: VecDeque<(Bytes, bool)>,
     /// Total size of `updates`.
     bytes: usize,
 }
@@ -79,13 +80,14 @@ impl Hub {
         if items.len() > MAX_UPDATE_ITEMS {
             return self.reset(version);
         }
+        let is_policy = items.iter().any(|item| matches!(item, MetaItem::Policy(_)));
         let update = encode_update(version, false, items);
         let mut ring = self.ring.lock();
         debug_assert_eq!(ring.base + ring.updates.len() as u64 + 1, version);
         ring.bytes += update.len();
-        ring.updates.push_back(update);
+        ring.updates.push_back((update, is_policy));
         while ring.updates.len() > self.max_updates || ring.bytes > self.max_bytes {
-            ring.bytes -= ring.updates.pop_front().map_or(0, |oldest| oldest.len());
+            ring.bytes -= ring.updates.pop_front().map_or(0, |oldest| oldest.0.len());
             ring.base += 1;
         }
         drop(ring);
@@ -102,8 +104,9 @@ impl Hub {
         self.version.send_replace(version);
     }
 
-    /// Returns the next updates after `version`, or why there are none. Does not wait.
-    pub fn after(&self, version: u64) -> HubRead {
+    /// Returns the next updates after `version`, or why there are none. Does not wait. A change of
+    /// the policy holds nothing else, and is an empty update for each `role` but a router.
+    pub fn after(&self, version: u64, role: Role) -> HubRead {
         let ring = self.ring.lock();
         let buffered = ring.updates.len() as u64;
         match version.checked_sub(ring.base) {
@@ -111,8 +114,14 @@ impl Hub {
             Some(seen) if seen > buffered => HubRead::NotYet,
             Some(seen) if seen == buffered => HubRead::UpToDate,
             Some(seen) => {
-                let unseen = ring.updates.range(seen as usize..);
-                HubRead::Updates(unseen.take(MAX_UPDATES_PER_READ).cloned().collect())
+                let unseen = ring.updates.range(seen as usize..).zip(version + 1..);
+                let unseen = unseen.map(|((update, is_policy), version)| {
+                    if *is_policy && role != Role::Router {
+                        return encode_update(version, false, Vec::new());
+                    }
+                    update.clone()
+                });
+                HubRead::Updates(unseen.take(MAX_UPDATES_PER_READ).collect())
             }
         }
     }
@@ -140,15 +149,15 @@ mod tests {
     #[test]
     fn a_watcher_gets_the_next_updates_or_learns_that_they_were_evicted() {
         let hub = Hub::new(3, usize::MAX);
-        assert_eq!(hub.after(0), HubRead::UpToDate);
+        assert_eq!(hub.after(0, Role::Segd), HubRead::UpToDate);
         for version in 1..=5 {
             hub.publish(version, Vec::new());
         }
-        assert_eq!(versions(hub.after(2)), [3, 4, 5]);
-        assert_eq!(versions(hub.after(4)), [5]);
-        assert_eq!(hub.after(5), HubRead::UpToDate);
-        assert_eq!(hub.after(1), HubRead::TooOld);
-        assert_eq!(hub.after(6), HubRead::NotYet);
+        assert_eq!(versions(hub.after(2, Role::Segd)), [3, 4, 5]);
+        assert_eq!(versions(hub.after(4, Role::Segd)), [5]);
+        assert_eq!(hub.after(5, Role::Segd), HubRead::UpToDate);
+        assert_eq!(hub.after(1, Role::Segd), HubRead::TooOld);
+        assert_eq!(hub.after(6, Role::Segd), HubRead::NotYet);
     }
 
     #[test]
@@ -158,8 +167,8 @@ mod tests {
         for version in 1..=9 {
             hub.publish(version, Vec::new());
         }
-        assert_eq!(versions(hub.after(7)), [8, 9]);
-        assert_eq!(hub.after(6), HubRead::TooOld);
+        assert_eq!(versions(hub.after(7, Role::Segd)), [8, 9]);
+        assert_eq!(hub.after(6, Role::Segd), HubRead::TooOld);
     }
 
     #[test]
@@ -170,7 +179,7 @@ mod tests {
             vec![MetaItem::Ids { next_segment }; MAX_UPDATE_ITEMS + 1],
         );
         assert_eq!(
-            (hub.after(0), hub.after(1)),
+            (hub.after(0, Role::Segd), hub.after(1, Role::Segd)),
             (HubRead::TooOld, HubRead::UpToDate)
         );
     }
@@ -180,9 +189,9 @@ mod tests {
         let hub = Hub::new(8, usize::MAX);
         hub.publish(1, Vec::new());
         hub.reset(10);
-        assert_eq!(hub.after(1), HubRead::TooOld);
-        assert_eq!(hub.after(10), HubRead::UpToDate);
+        assert_eq!(hub.after(1, Role::Segd), HubRead::TooOld);
+        assert_eq!(hub.after(10, Role::Segd), HubRead::UpToDate);
         hub.publish(11, Vec::new());
-        assert_eq!(versions(hub.after(10)), [11]);
+        assert_eq!(versions(hub.after(10, Role::Segd)), [11]);
     }
 }

@@ -210,7 +210,12 @@ impl Metadata for NodesService {
         }
         history::check_watcher(&self.engine, seen).await?;
         releases::check_caller(&self.engine, release.as_ref())?;
-        let updates = watching::watch(self.engine.clone(), after_version, self.watch_idle);
+        let updates = watching::watch(
+            self.engine.clone(),
+            principal.role,
+            after_version,
+            self.watch_idle,
+        );
         let updates = releases::track(self.engine.clone(), principal, release, updates);
         let updates = crate::members::announce_changes(self.engine.clone(), updates).boxed();
         let mut response = Response::new(updates);

@@ -11,11 +11,12 @@ use metad_core::{Command, FormatLevel};
 use metad_log::raft::CHECK_FILES_EVERY;
 use parking_lot::Mutex;
 use seam_grpc::admin_client::AdminClient;
-use seam_grpc::{ProcessRelease, Release, StatusRequest, WatchUpdate};
+use seam_grpc::{ProcessRelease, Release, StatusRequest, StatusResponse, WatchUpdate};
 use seam_transport::meta_client::{RETRY_KEY, WRONG_RELEASE_KEY};
 use seam_wire::access::Principal;
 use seam_wire::members::MemberAddr;
 use seam_wire::meta::NodeState;
+use seam_wire::policy::Mode;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -167,6 +168,7 @@ pub async fn keep_folder_marked(engine: Arc<Engine>, dir: PathBuf) {
 impl AdminService {
     /// Raises the level to the newest that any process knows, and returns it. Refuses while a
     /// member or a live node has not told its release, or a process does not know that level.
+    /// Also refuses while a member names no admin, because the mode becomes `warn` if it is `off`.
     pub async fn finish_upgrade(&self) -> Result<u32, Status> {
         let live_nodes = {
             let guard = self.lock_current().await?;
@@ -181,7 +183,12 @@ impl AdminService {
         let lists = futures::future::join_all(others.map(|member| ask(self, member))).await;
         let releases = &self.engine.releases;
         let mut processes = releases.list(&self.name);
-        processes.extend(lists.into_iter().flatten().flatten());
+        let lacks_admin = self.engine.access.config.admins.is_empty();
+        let mut without_admin = Vec::from_iter(lacks_admin.then(|| self.name.clone()));
+        for status in lists.into_iter().flatten() {
+            processes.extend(status.releases);
+            without_admin.extend(status.admins.is_empty().then_some(status.name));
+        }
 
         let required = members
             .into_iter()
@@ -193,21 +200,32 @@ impl AdminService {
             // A process may only be between two watches.
             return Err(marked(Status::failed_precondition(why), RETRY_KEY));
         }
+        if !without_admin.is_empty() {
+            without_admin.sort();
+            return Err(Status::failed_precondition(format!(
+                "access.admins is empty on {}: list the common name of your client certificate in \
+                 metad.toml, such as admins = [\"ops\"] under [access], and restart one member at \
+                 a time; then run `seam cluster finish-upgrade` again",
+                without_admin.join(", ")
+            )));
+        }
         let raised = self
             .engine
             .commit(Command::RaiseLevel(releases.newest_level()))
             .await;
         raised.map_err(|why| read_failed(&self.engine, &why))?;
+        let started = self.engine.start_policy(Mode::Warn).await;
+        started.map_err(|why| read_failed(&self.engine, &why))?;
         Ok(releases.own.newest_level)
     }
 }
 
-/// Returns the processes that `member` knows, or `None` if it does not answer.
-async fn ask(service: &AdminService, member: &MemberAddr) -> Option<Vec<ProcessRelease>> {
+/// Returns the status of `member`, or `None` if it does not answer.
+async fn ask(service: &AdminService, member: &MemberAddr) -> Option<StatusResponse> {
     let mut client = AdminClient::new((service.dialer)(member).ok()?);
     let request = service.engine.cluster.request(StatusRequest {});
     let answer = tokio::time::timeout(SURVEY_TIMEOUT, client.status(request)).await;
-    Some(answer.ok()?.ok()?.into_inner().releases)
+    Some(answer.ok()?.ok()?.into_inner())
 }
 
 /// Says what the operator must do until the `required` names are among the `processes`, and these

@@ -1,5 +1,6 @@
 //! Starts, runs and stops one member.
 
+use crate::access::Access;
 use crate::admin::AdminService;
 use crate::backups::BackupsService;
 use crate::config::MetadConfig;
@@ -48,6 +49,11 @@ pub enum StartError {
     Etcd(#[from] metad_etcd::StartError),
     #[error("[etcd] needs a metad built with the feature `etcd`; rebuild it, or remove [etcd]")]
     BuiltWithoutEtcd,
+    #[error(
+        "a new cluster needs an admin: list the common name of a client certificate in each \
+         member's metad.toml, such as admins = [\"ops\"] under [access]"
+    )]
+    NoAdmin,
     #[error("the password file {path}: {source}")]
     Password { path: PathBuf, source: io::Error },
     /// The data directory cannot be used, or belongs to another kind of log or another etcd prefix.
@@ -102,23 +108,28 @@ impl Metad {
     /// Like [`Metad::start`], for tests: the member claims to run `release`.
     pub async fn start_as(config: MetadConfig, release: Release) -> Result<Metad, StartError> {
         let open_log = async |state, tls| Log::start(&config, state, &tls).await;
-        Metad::start_with(&config, release, open_log).await
+        Metad::start_with(&config, release, Access::default(), open_log).await
     }
 
     /// Like [`Metad::start`], for the simulator: the member uses the log that `join` returns for
-    /// its state machine.
+    /// its state machine. Without an admin, it founds a cluster that has no rules.
     pub async fn start_on(
         config: MetadConfig,
 
         join: impl FnOnce(Box<dyn StateMachine>) -> Arc<dyn MetaLog>,
     ) -> Result<Metad, StartError> {
         let open_log = async |state, _| Ok(Log::External(join(state)));
-        Metad::start_with(&config, Release::this(), open_log).await
+        let access = Access {
+            may_stay_off: true,
+            ..Access::default()
+        };
+        Metad::start_with(&config, Release::this(), access, open_log).await
     }
 
     async fn start_with(
         config: &MetadConfig,
         release: Release,
+        mut access: Access,
         open_log: impl AsyncFnOnce(Box<dyn StateMachine>, TlsMaterial) -> Result<Log, StartError>,
     ) -> Result<Metad, StartError> {
         let tls = TlsMaterial::load(&config.tls)?;
@@ -129,7 +140,8 @@ impl Metad {
         let limits = &config.limits;
         let hub = Hub::new(limits.watch_updates, limits.memory_bytes / 128);
         let registry = Registry::new("seam_metad");
-        let engine = Engine::new(config.planner_timing(), hub, &registry, release);
+        access.config = config.access.clone();
+        let engine = Engine::new(config.planner_timing(), hub, &registry, release, access);
         let log = open_log(Box::new(Applier(engine.clone())), tls.clone()).await?;
         engine.attach(log.meta());
         let mut tasks = JoinSet::new();
@@ -150,7 +162,7 @@ impl Metad {
         let (stop_serving, stopped) = oneshot::channel::<()>();
         let serving = tokio::spawn(server.serve(routes, async move { drop(stopped.await) }));
         tasks.spawn(leadership::follow_leadership(engine.clone()));
-        tasks.spawn(engine.clone().run_timer());
+        tasks.spawn(run_timers(engine.clone()));
         tasks.spawn(crate::releases::keep_folder_marked(
             engine.clone(),
             config.data_dir.clone(),
@@ -228,7 +240,7 @@ impl Metad {
                 self.stop().await;
                 return Ok(());
             }
-            why = wait_for_failure(self.engine.log().clone()) => StartError::Failed(why),
+            why = wait_for_failure(self.engine.clone()) => why,
             ended = &mut self.serving => match ended {
                 Ok(Ok(())) => StartError::Failed("the gRPC server ended".to_owned()),
                 Ok(Err(why)) => why.into(),
@@ -307,12 +319,23 @@ fn routes(
         .add_service(admin)
 }
 
-/// Waits until the log has failed permanently, and returns the reason.
-async fn wait_for_failure(log: Arc<dyn MetaLog>) -> String {
+/// Runs the timers of the planner and of the audit. Never returns.
+async fn run_timers(engine: Arc<Engine>) {
+    futures::future::join(engine.clone().run_timer(), engine.access.audit.run()).await;
+}
+
+/// Waits until the member cannot go on, and returns the reason.
+async fn wait_for_failure(engine: Arc<Engine>) -> StartError {
     loop {
-        if let Some(why) = log.status().failed {
-            return why;
+        if let Some(why) = engine.log().status().failed {
+            return StartError::Failed(why);
         }
-        tokio::time::sleep(HEALTH_EVERY).await;
+        let lacks_admin = engine.access.lacks_admin.notified();
+        if tokio::time::timeout(HEALTH_EVERY, lacks_admin)
+            .await
+            .is_ok()
+        {
+            return StartError::NoAdmin;
+        }
     }
 }

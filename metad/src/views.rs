@@ -1,5 +1,6 @@
 //! Builds the admin service's descriptions of topics and nodes from the leader's state.
 
+use crate::access::Caller;
 use crate::engine::EngineGuard;
 use metad_core::NodeReport;
 use seam_wire::SegmentId;
@@ -7,10 +8,11 @@ use seam_wire::admin::{NodeInfo, NodeStatus, RangeInfo, RecoveryInfo, SegmentInf
 use seam_wire::health::{ClusterHealth, NodeCopies};
 use seam_wire::meta::{NodeState, TopicView};
 
-/// Describes all topics, in name order. If they have more than `listed` sealed segments, each range
-/// shows only its newest ones, an equal share of `listed`.
-pub fn topic_infos(view: &EngineGuard<'_>, listed: usize) -> Vec<TopicInfo> {
-    let topics = Vec::from_iter(view.meta().topics());
+/// Describes the topics that `caller` may see, in name order. If they have more than `listed`
+/// sealed segments, each range shows only its newest ones, an equal share of `listed`.
+pub fn topic_infos(view: &EngineGuard<'_>, caller: &Caller, listed: usize) -> Vec<TopicInfo> {
+    let is_seen = |topic: &TopicView| caller.sees(view.meta().policy(), &topic.name);
+    let topics = Vec::from_iter(view.meta().topics().filter(is_seen));
     let limit = chain_limit(view, &topics, listed);
     Vec::from_iter(topics.into_iter().map(|topic| describe(view, topic, limit)))
 }

@@ -7,6 +7,7 @@ use crate::metrics::GaugeGuard;
 use bytes::Bytes;
 use futures::Stream;
 use seam_grpc::WatchUpdate;
+use seam_wire::access::Role;
 use seam_wire::meta::MetaItem;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +23,8 @@ pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The server's side of one watch stream.
 struct Watcher {
     engine: Arc<Engine>,
+    /// Only a router gets the policy.
+    role: Role,
     /// Counts this stream in the `watchers` gauge.
     _open: GaugeGuard,
     /// The hub's newest version.
@@ -42,11 +45,13 @@ struct Watcher {
 /// falls too far behind, or stays ahead of this member for [`CATCH_UP_TIMEOUT`].
 pub fn watch(
     engine: Arc<Engine>,
+    role: Role,
     after_version: u64,
     idle: Duration,
 ) -> impl Stream<Item = Result<WatchUpdate, Status>> + Send + 'static {
     let mut watcher = Watcher {
         engine: engine.clone(),
+        role,
         _open: GaugeGuard::new(&engine.metrics.watchers),
         changes: engine.hub.changes(),
         version: after_version,
@@ -54,10 +59,13 @@ pub fn watch(
         idle,
         behind_since: None,
     };
-    if after_version == 0 || engine.hub.after(after_version) == HubRead::TooOld {
+    if after_version == 0 || engine.hub.after(after_version, role) == HubRead::TooOld {
         let meta = engine.state();
         watcher.version = meta.version();
-        watcher.unsent = Box::new(snapshot_parts(watcher.version, meta.into_items()));
+        let policy = (role == Role::Router).then(|| meta.policy().as_changes());
+        let policy = policy.into_iter().flatten().map(MetaItem::Policy);
+        let items = meta.into_items().chain(policy);
+        watcher.unsent = Box::new(snapshot_parts(watcher.version, items));
         engine.metrics.watch_snapshots.inc();
     }
     futures::stream::try_unfold(watcher, |mut watcher| async move {
@@ -78,7 +86,7 @@ impl Watcher {
             if let Some(update) = self.unsent.next() {
                 return Ok(update);
             }
-            match self.engine.hub.after(self.version) {
+            match self.engine.hub.after(self.version, self.role) {
                 HubRead::Updates(updates) => {
                     self.behind_since = None;
                     self.version += updates.len() as u64;
@@ -152,6 +160,7 @@ mod tests {
             hub,
             &Registry::new("test"),
             Default::default(),
+            Default::default(),
         )
     }
 
@@ -167,8 +176,18 @@ mod tests {
     #[tokio::test]
     async fn a_slow_watcher_is_dropped_without_affecting_a_quick_one() {
         let engine = engine();
-        let mut quick = Box::pin(watch(engine.clone(), 0, Duration::from_secs(60)));
-        let mut slow = Box::pin(watch(engine.clone(), 0, Duration::from_secs(60)));
+        let mut quick = Box::pin(watch(
+            engine.clone(),
+            Role::Segd,
+            0,
+            Duration::from_secs(60),
+        ));
+        let mut slow = Box::pin(watch(
+            engine.clone(),
+            Role::Segd,
+            0,
+            Duration::from_secs(60),
+        ));
         assert_eq!(update(&mut quick).await.unwrap(), 0);
         assert_eq!(update(&mut slow).await.unwrap(), 0);
         assert_eq!(engine.metrics.watchers.get(), 2);
@@ -189,7 +208,12 @@ mod tests {
     #[tokio::test]
     async fn a_watcher_ahead_of_this_member_waits_for_it() {
         let engine = engine();
-        let mut ahead = Box::pin(watch(engine.clone(), 2, Duration::from_secs(60)));
+        let mut ahead = Box::pin(watch(
+            engine.clone(),
+            Role::Segd,
+            2,
+            Duration::from_secs(60),
+        ));
         let publish = async {
             for version in 1..=3 {
                 engine.hub.publish(version, Vec::new());

@@ -258,6 +258,8 @@ pub enum Command {
         gates: Vec<(SegmentId, GateStats)>,
         commits_us: Vec<(SegmentId, u64)>,
     },
+    /// Makes all of these changes, or none if they exceed a limit. It needs format level 3.
+    ChangePolicy(Vec<seam_wire::policy::PolicyChange>),
 }
 
 impl Command {
@@ -271,7 +273,7 @@ impl Command {
             | KeepOrphan { .. }
             | RecordShortened { .. }
             | AcknowledgeLosses => None,
-            RegisterRouter(_) | RemoveRouter { .. } => None,
+            RegisterRouter(_) | RemoveRouter { .. } | ChangePolicy(_) => None,
             RegisterNode(_) | SetNodeState { .. } => None,
             CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
             AddRanges { .. } | RaiseStarts(_) => None,

@@ -50,6 +50,8 @@ pub enum Refusal {
     NodeInUse(NodeId),
     #[error("the router cannot register: {0}")]
     BadRouter(&'static str),
+    #[error("{0}")]
+    BadPolicy(seam_wire::policy::InvalidPolicy),
     #[error("{0} was reserved meanwhile: ask again")]
     ReservedMeanwhile(NodeId),
     /// `left` counts the nodes that would be neither dead nor leaving.

@@ -46,6 +46,7 @@ impl Settings for MetadConfig {
         mistakes.positive("limits.watchers", self.limits.watchers as u64);
         mistakes.positive("limits.watch_idle_ms", self.limits.watch_idle_ms);
         mistakes.positive("repair.queued_fills", self.repair.queued_fills as u64);
+        self.access.check(mistakes);
         check_members(self, mistakes);
         check_timing(&self.timing, mistakes);
         if let Some(etcd) = &self.etcd {

@@ -1,8 +1,10 @@
 //! The settings of one member, as read from `metad.toml`.
 
+mod access;
 mod check;
 mod etcd;
 
+pub use access::AccessConfig;
 pub use etcd::EtcdConfig;
 
 use metad_core::{PlannerTiming, RepairSettings};
@@ -45,6 +47,9 @@ pub struct MetadConfig {
     /// If present, the metadata log is stored in this etcd cluster instead of the embedded Raft
     /// log.
     pub etcd: Option<EtcdConfig>,
+    /// The admins, and the first rules.
+    #[serde(default)]
+    pub access: AccessConfig,
     /// Timeouts and intervals.
     #[serde(default)]
     pub timing: TimingConfig,

@@ -110,6 +110,11 @@ async fn new_lineage(
             newest.version
         );
     }
+    println!(
+        "Warning: this version has its own rules, users and quotas, and the mode `{}`. Whatever \
+         was revoked later works again: check `seam acl list` and `seam user list`.",
+        meta.policy().mode()
+    );
     let number = newest
         .lineage
         .number

@@ -5,12 +5,14 @@
 //! | `start`, [`descriptors`] | the threads, signals and limits of a process |
 //! | [`settings`] | reads a settings file and `--set`, derives defaults, and lists all mistakes |
 //! | [`metrics`] | `/metrics`, `/healthz`, `/readyz` and `/status` |
+//! | [`audit`] | logs logins and refusals, and counts their repeats |
 //! | [`ready`] | tells systemd that a process is ready, and asks whether another is |
 //! | [`alloc`], [`memory_limit`] | the allocator, and whether a process uses too much memory |
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod alloc;
+pub mod audit;
 mod cgroup;
 pub mod descriptors;
 pub mod memory_limit;

@@ -16,6 +16,7 @@ mod lineage;
 pub(crate) mod losses;
 mod nodes;
 mod page;
+mod policy;
 mod prepare;
 mod read;
 mod recent_rolls;
@@ -103,6 +104,8 @@ pub struct Meta {
     removed_unchosen: u64,
     #[serde(default, skip_serializing_if = "routers::Routers::is_unused")]
     routers: routers::Routers,
+    #[serde(default, skip_serializing_if = "policy::PolicyRecord::is_unused")]
+    policy: policy::PolicyRecord,
     /// The views that the current command has changed. Empty except during [`Meta::apply`].
     #[serde(skip)]
     changed: ChangedViews,
@@ -134,6 +137,7 @@ struct ChangedViews {
     /// A term has begun.
     term: bool,
     routers: bool,
+    policy: Vec<seam_wire::policy::PolicyChange>,
     node: Option<NodeId>,
     /// The final view of a node that was removed.
     forgotten_node: Option<NodeView>,
@@ -177,6 +181,7 @@ impl Meta {
             removed_chosen: 0,
             removed_unchosen: 0,
             routers: Default::default(),
+            policy: Default::default(),
             changed: ChangedViews::default(),
         }
     }
@@ -214,6 +219,7 @@ impl Meta {
         if changed.routers {
             items.push(MetaItem::Routers(self.routers().to_vec()));
         }
+        items.extend(changed.policy.into_iter().map(MetaItem::Policy));
         let outcome = result.unwrap_or_else(|why| Outcome::Refused { why });
         Applied { outcome, items }
     }
@@ -223,6 +229,7 @@ impl Meta {
         match command {
             BeginTerm { tag } => self.begin_term(*tag),
             RaiseLevel(level) => self.raise_level(level),
+            ChangePolicy(changes) => self.change_policy(changes),
             RecordJournals { ends } => self.record_journals(ends),
             KeepOrphan { segment, node } => self.keep_orphan(*segment, *node),
             RecordShortened {

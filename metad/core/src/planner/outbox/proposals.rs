@@ -44,6 +44,7 @@ pub(in crate::planner) enum Subject {
     AcknowledgeLosses,
     AdvanceUptime,
     RaiseLevel,
+    ChangePolicy,
     /// The confirmation that this node has deleted its replica of this segment.
     ConfirmReclaimed(SegmentId, NodeId),
     RequestRoll(SegmentId),
@@ -83,6 +84,7 @@ impl Subject {
             Depart { node, .. } => Subject::Depart(*node),
             AdvanceUptime { .. } => Subject::AdvanceUptime,
             RaiseLevel(_) => Subject::RaiseLevel,
+            ChangePolicy(_) => Subject::ChangePolicy,
             ConfirmReclaimed { segment, node } => Subject::ConfirmReclaimed(*segment, *node),
             RequestRoll { segment, .. } => Subject::RequestRoll(*segment),
             GateOpened { segment, .. } => Subject::GateOpened(*segment),

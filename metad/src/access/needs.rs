@@ -1,0 +1,93 @@
+//! Names what the sender of each admin request needs. A request without a row does not compile.
+
+use seam_wire::access::Resource::{self, Cluster, ProcessName, Topic};
+use seam_wire::access::{Action, Role};
+use seam_wire::admin::{AdminChange, AdminRequest};
+use seam_wire::members::MembersRequest;
+use seam_wire::policy::Operation::{self, Alter, AlterConfigs, Create, Delete, Describe};
+use seam_wire::policy::{AccessRequest, PolicyChange};
+
+/// What a caller needs. An admin that dials metad has all of these but `Role`.
+pub enum Need<'a> {
+    /// A service's certificate.
+    Role(Action, Resource<'a>),
+    /// Rules for all of these. Every client passes an empty list.
+    Rules(Vec<(Operation, Resource<'a>)>),
+    /// An admin. Before `enforce`, each client that dials metad passes, as in release 0.1.0.
+    Operate,
+    /// Alter on the cluster in `enforce`, and an admin before: a tenant could else plant rules.
+    ChangePolicy,
+    /// An admin, in every mode.
+    SetMode,
+}
+
+impl<'a> Need<'a> {
+    pub fn rule(operation: Operation, resource: Resource<'a>) -> Self {
+        Need::Rules(vec![(operation, resource)])
+    }
+}
+
+/// Returns what a caller with this `role` needs for `request`.
+pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
+    match request {
+        AdminRequest::Change(change) => needed_for_change(change),
+        AdminRequest::Access(request) => needed_for_access(request),
+        AdminRequest::Members(MembersRequest::Add(_) | MembersRequest::Remove(_))
+        | AdminRequest::FinishUpgrade => Need::Operate,
+        // The answer lists only what the caller may describe.
+        AdminRequest::ListTopics => Need::Rules(Vec::new()),
+        AdminRequest::Members(MembersRequest::List)
+        | AdminRequest::ListNodes
+        | AdminRequest::ListRouters
+        | AdminRequest::ListOrphans
+        | AdminRequest::CheckZone(_)
+        | AdminRequest::Health => Need::rule(Describe, Cluster),
+        AdminRequest::DescribeHeads(name) if role != Role::Client => {
+            Need::Role(Action::DescribeHeads, Topic(name))
+        }
+        AdminRequest::DescribeTopic(name)
+        | AdminRequest::DescribeHeads(name)
+        | AdminRequest::SealedLoss { name, .. }
+        | AdminRequest::RollHistory { name, .. } => Need::rule(Describe, Topic(name)),
+    }
+}
+
+fn needed_for_change(change: &AdminChange) -> Need<'_> {
+    match change {
+        AdminChange::CreateTopic { name, .. } => Need::rule(Create, Topic(name)),
+        AdminChange::AlterTopic { name, .. } => Need::rule(AlterConfigs, Topic(name)),
+        AdminChange::AddRanges { name, .. } | AdminChange::RollTopic { name, .. } => {
+            Need::rule(Alter, Topic(name))
+        }
+        AdminChange::DeleteTopic { name } | AdminChange::RaiseStarts { name, .. } => {
+            Need::rule(Delete, Topic(name))
+        }
+        AdminChange::CheckNode { reserve: false, .. } => Need::rule(Describe, Cluster),
+        AdminChange::RegisterRouter(router) => {
+            Need::Role(Action::ActAsRouter, ProcessName(&router.name))
+        }
+        AdminChange::CheckNode { reserve: true, .. }
+        | AdminChange::DrainNode { .. }
+        | AdminChange::RemoveNode { .. }
+        | AdminChange::RemoveRouter(_)
+        | AdminChange::EndReservation { .. }
+        | AdminChange::AcceptLoss { .. }
+        | AdminChange::AcceptSealedLoss { .. }
+        | AdminChange::AcknowledgeLosses => Need::Operate,
+    }
+}
+
+fn needed_for_access(request: &AccessRequest) -> Need<'_> {
+    let sets_mode = |change: &PolicyChange| matches!(change, PolicyChange::SetMode(_));
+    match request {
+        AccessRequest::Change(changes) if changes.iter().any(sets_mode) => Need::SetMode,
+        AccessRequest::Change(_) => Need::ChangePolicy,
+        AccessRequest::ListRules(_)
+        | AccessRequest::ListUsers
+        | AccessRequest::ListQuotas
+        | AccessRequest::Describe => Need::rule(Describe, Cluster),
+        AccessRequest::Report(report) => {
+            Need::Role(Action::ActAsRouter, ProcessName(&report.router))
+        }
+    }
+}
