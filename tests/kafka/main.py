@@ -9,6 +9,7 @@ import traceback
 from functools import partial
 from pathlib import Path
 
+import access
 import apache
 import exchange
 import faults
@@ -46,6 +47,8 @@ def judged(judge, needs, variant):
 
 TRIALS = {"file": listener.file, "tls": listener.tls, "transactions": listener.transactions}
 TRIALS["mistakes"] = listener.mistakes
+TRIALS |= {f"login-{name}": partial(access.logins, it) for name, it in access.VISITS.items()}
+TRIALS |= {"revocation": access.revocation, "acls": access.acls}
 for variant in ["", "-rolling", "-killed"]:
     TRIALS |= {name + variant: partial(judged, *it, variant) for name, it in JUDGES.items()}
 for client in ["librdkafka", "java"]:

@@ -5,11 +5,14 @@ use bytes::Bytes;
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
 use seam_transport::TlsMaterial;
+use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
@@ -30,13 +33,28 @@ impl World {
 
     /// Connects with TLS. The router judges the client's certificate after this returns.
     pub async fn kafka_tls(&self, tls: &TlsMaterial) -> KafkaClient {
+        self.kafka_with(tls.grpc_client()).await
+    }
+
+    /// Connects with TLS, and shows no certificate.
+    pub async fn kafka_stranger(&self) -> KafkaClient {
+        let mut roots = RootCertStore::empty();
+        let ca = CertificateDer::from_pem_file(self.ca.ca_cert()).unwrap();
+        roots.add(ca).unwrap();
+        let config = ClientConfig::builder_with_provider(seam_transport::provider())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        self.kafka_with(Arc::new(config)).await
+    }
+
+    async fn kafka_with(&self, config: Arc<ClientConfig>) -> KafkaClient {
         let (name, tcp) = (
             ServerName::try_from("localhost").unwrap(),
             self.kafka_tcp().await,
         );
-        let stream = TlsConnector::from(tls.grpc_client())
-            .connect(name, tcp)
-            .await;
+        let stream = TlsConnector::from(config).connect(name, tcp).await;
         KafkaClient::new(Box::new(stream.unwrap()))
     }
 

@@ -11,7 +11,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 /// Returns a fetch that waits for the first record longer than any test runs.
-fn long_fetch() -> FetchRequest {
+pub fn long_fetch() -> FetchRequest {
     let topic = FetchTopic::default()
         .with_topic(StrBytes::from_static_str("t").into())
         .with_partitions(vec![FetchPartition::default().with_partition_max_bytes(1)]);

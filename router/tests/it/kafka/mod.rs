@@ -5,4 +5,6 @@ mod client;
 mod configs;
 mod connection;
 mod fetch;
+mod login;
+mod permissions;
 mod produce;

@@ -1,0 +1,244 @@
+//! Tests what each request needs, and that a waiting fetch and an open partition end with a rule.
+
+use super::client::KafkaClient;
+use super::connection::long_fetch;
+use super::produce::{only, request};
+use crate::client::batch;
+use crate::world::World;
+use kafka_core::apis::APIS;
+use kafka_protocol::messages::{self as kafka, ApiKey, BrokerId, GroupId, TopicName};
+use kafka_protocol::protocol::{Request, StrBytes};
+use seam_wire::ProducerId;
+use seam_wire::batch::{BatchBuilder, Compression};
+use seam_wire::meta::MetaItem;
+use seam_wire::policy::PolicyChange::{AddRule, RemoveRule, SetMode};
+use seam_wire::policy::{Mode, PolicyChange, Rule};
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+
+// Kafka's errors for a forbidden resource of each type.
+const TOPIC: i16 = 29;
+const GROUP: i16 = 30;
+const CLUSTER: i16 = 31;
+
+/// An anonymous client of a router in the mode `enforce`.
+struct Probe {
+    world: World,
+    client: KafkaClient,
+    /// The keys of the requests that were refused.
+    refused: BTreeSet<i16>,
+}
+
+impl Probe {
+    async fn start() -> Probe {
+        let world = World::start_with(|it| it.kafka.as_mut().unwrap().auto_create = true).await;
+        world
+            .publish(MetaItem::Policy(SetMode(Mode::Enforce)))
+            .await;
+        let (client, refused) = (world.kafka().await, BTreeSet::new());
+        Probe {
+            world,
+            client,
+            refused,
+        }
+    }
+
+    async fn edit(&self, change: fn(Rule) -> PolicyChange, effect: &str, what: &str) {
+        let rule = format!("{effect} User:ANONYMOUS {what}").parse().unwrap();
+        self.world.publish(MetaItem::Policy(change(rule))).await;
+    }
+
+    /// Returns the error codes at any depth of the answer, without 0.
+    async fn errors<R: Request<Response: Debug>>(&mut self, version: i16, request: &R) -> Vec<i16> {
+        let answer = format!("{:?}", self.client.call(version, request).await);
+        let fields = answer.split("error_code: ").skip(1);
+        let codes = fields.map(|rest| rest.split([',', ' ']).next().unwrap().parse::<i16>());
+        codes
+            .map(Result::unwrap)
+            .filter(|code| *code != 0)
+            .collect()
+    }
+
+    /// Expects a refusal without rules, and with rules that allow all but `operation`.
+    async fn needs<R: Request<Response: Debug>>(
+        &mut self,
+        operation: &str,
+        error: i16,
+        version: i16,
+        request: &R,
+    ) {
+        let resource = match error {
+            TOPIC => "topic:*",
+            GROUP => "group:*",
+            _ => "cluster",
+        };
+        let (all, one) = (format!("all {resource}"), format!("{operation} {resource}"));
+        let changes: [fn(Rule) -> PolicyChange; 2] = [AddRule, RemoveRule];
+        for change in changes {
+            self.edit(change, "allow", &all).await;
+            self.edit(change, "deny", &one).await;
+            assert_eq!(self.errors(version, request).await, [error], "{}", R::KEY);
+        }
+        self.refused.insert(R::KEY);
+    }
+}
+
+/// Adds a default item to `list`, and returns it.
+fn add<T: Default>(list: &mut Vec<T>) -> &mut T {
+    list.push(T::default());
+    list.last_mut().unwrap()
+}
+
+fn topic(name: &'static str) -> TopicName {
+    TopicName(StrBytes::from_static_str(name))
+}
+
+fn metadata(name: &'static str) -> kafka::MetadataRequest {
+    let mut request = kafka::MetadataRequest::default().with_allow_auto_topic_creation(true);
+    add(request.topics.insert(Vec::new())).name = Some(topic(name));
+    request
+}
+
+fn commit(name: &'static str) -> kafka::OffsetCommitRequest {
+    let mut request = kafka::OffsetCommitRequest::default();
+    add(&mut request.topics).name = topic(name);
+    add(&mut request.topics[0].partitions);
+    request
+}
+
+async fn probe_topic(probe: &mut Probe, name: &'static str) {
+    let mut produce = request(-1, batch(1, 9, None));
+    produce.topic_data[0].name = topic(name);
+    probe.needs("write", TOPIC, 9, &produce).await;
+    // The claim to be a replica gives nothing.
+    let mut fetch = long_fetch().with_replica_id(BrokerId(1));
+    fetch.topics[0].topic = topic(name);
+    probe.needs("read", TOPIC, 12, &fetch).await;
+    let mut offsets = kafka::ListOffsetsRequest::default();
+    add(&mut offsets.topics).name = topic(name);
+    add(&mut offsets.topics[0].partitions);
+    probe.needs("describe", TOPIC, 7, &offsets).await;
+    probe.needs("describe", TOPIC, 12, &metadata(name)).await;
+
+    let mut create = kafka::CreateTopicsRequest::default().with_validate_only(true);
+    add(&mut create.topics).name = topic(name);
+    probe.needs("create", TOPIC, 7, &create).await;
+    let delete = kafka::DeleteTopicsRequest::default().with_topic_names(vec![topic(name)]);
+    probe.needs("delete", TOPIC, 5, &delete).await;
+    let mut grow = kafka::CreatePartitionsRequest::default();
+    add(&mut grow.topics).name = topic(name);
+    probe.needs("alter", TOPIC, 3, &grow).await;
+    let mut trim = kafka::DeleteRecordsRequest::default();
+    add(&mut trim.topics).name = topic(name);
+    add(&mut trim.topics[0].partitions);
+    probe.needs("delete", TOPIC, 2, &trim).await;
+
+    let mut show = kafka::DescribeConfigsRequest::default();
+    add(&mut show.resources).resource_type = 2;
+    show.resources[0].resource_name = topic(name).0;
+    probe.needs("describe-configs", TOPIC, 4, &show).await;
+    let mut alter = kafka::IncrementalAlterConfigsRequest::default();
+    add(&mut alter.resources).resource_type = 2;
+    alter.resources[0].resource_name = topic(name).0;
+    probe.needs("alter-configs", TOPIC, 1, &alter).await;
+
+    probe.edit(AddRule, "allow", "read group:*").await;
+    probe.needs("read", TOPIC, 8, &commit(name)).await;
+    probe.edit(RemoveRule, "allow", "read group:*").await;
+}
+
+/// These requests name the group "".
+async fn probe_group(probe: &mut Probe) {
+    let (find, names) = (
+        kafka::FindCoordinatorRequest::default(),
+        vec![GroupId::default()],
+    );
+    probe.needs("describe", GROUP, 3, &find).await;
+    let join = kafka::JoinGroupRequest::default();
+    probe.needs("read", GROUP, 9, &join).await;
+    let sync = kafka::SyncGroupRequest::default();
+    probe.needs("read", GROUP, 5, &sync).await;
+    let heartbeat = kafka::HeartbeatRequest::default();
+    probe.needs("read", GROUP, 4, &heartbeat).await;
+    let leave = kafka::LeaveGroupRequest::default();
+    probe.needs("read", GROUP, 5, &leave).await;
+    probe.needs("read", GROUP, 8, &commit("t")).await;
+    let commits = kafka::OffsetFetchRequest::default();
+    probe.needs("describe", GROUP, 7, &commits).await;
+    let forget = kafka::OffsetDeleteRequest::default();
+    probe.needs("delete", GROUP, 0, &forget).await;
+    let describe = kafka::DescribeGroupsRequest::default().with_groups(names.clone());
+    probe.needs("describe", GROUP, 5, &describe).await;
+    let delete = kafka::DeleteGroupsRequest::default().with_groups_names(names);
+    probe.needs("delete", GROUP, 2, &delete).await;
+}
+
+async fn probe_cluster(probe: &mut Probe) {
+    let init = kafka::InitProducerIdRequest::default().with_transactional_id(None);
+    probe.needs("idempotent-write", CLUSTER, 4, &init).await;
+    let mut broker = kafka::DescribeConfigsRequest::default();
+    add(&mut broker.resources).resource_type = 4;
+    probe.needs("describe-configs", CLUSTER, 4, &broker).await;
+    let list = kafka::DescribeAclsRequest::default();
+    probe.needs("describe", CLUSTER, 3, &list).await;
+    let create = kafka::CreateAclsRequest::default().with_creations(vec![Default::default()]);
+    probe.needs("alter", CLUSTER, 3, &create).await;
+    let delete = kafka::DeleteAclsRequest::default().with_filters(vec![Default::default()]);
+    probe.needs("alter", CLUSTER, 3, &delete).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_request_needs_its_rule_whether_or_not_the_topic_exists() {
+    let mut probe = Probe::start().await;
+    probe_topic(&mut probe, "t").await;
+    probe_topic(&mut probe, "missing").await;
+    probe_group(&mut probe).await;
+    probe_cluster(&mut probe).await;
+    let free = APIS.iter().map(|api| api.key);
+    let free = Vec::from_iter(free.filter(|key| !probe.refused.contains(&(*key as i16))));
+    let expected = [
+        ApiKey::ListGroups,
+        ApiKey::SaslHandshake,
+        ApiKey::ApiVersions,
+        ApiKey::SaslAuthenticate,
+        ApiKey::DescribeCluster,
+    ];
+    assert_eq!(free, expected, "a new request needs its row in this test");
+
+    let all = kafka::MetadataRequest::default().with_topics(None);
+    assert!(probe.client.call(12, &all).await.topics.is_empty());
+    probe.edit(AddRule, "allow", "write topic:*").await;
+    assert_eq!(probe.client.call(12, &all).await.topics.len(), 1);
+    assert_eq!(probe.errors(12, &metadata("new")).await, [TOPIC]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idempotent_producer_needs_only_write_and_stops_without_it() {
+    let mut probe = Probe::start().await;
+    probe.edit(AddRule, "allow", "write topic:t").await;
+    let init = kafka::InitProducerIdRequest::default().with_transactional_id(None);
+    let own = probe.client.call(4, &init).await.producer_id.0 as u64;
+    let stamped = |id, sequence| {
+        let mut builder = BatchBuilder::new(Compression::None, Some((ProducerId(id), 0, sequence)));
+        builder.push(1, None, None, &[]).unwrap();
+        request(-1, builder.build().unwrap())
+    };
+    assert!(probe.errors(9, &stamped(own, 0)).await.is_empty());
+    assert_eq!(probe.errors(9, &stamped(own ^ (1 << 60), 0)).await, [TOPIC]);
+    probe.edit(RemoveRule, "allow", "write topic:t").await;
+    let refusal = only(probe.client.call(9, &stamped(own, 1)).await);
+    assert_eq!((refusal.error_code, refusal.log_start_offset), (TOPIC, -1));
+    assert!(refusal.error_message.unwrap().contains("seam acl"));
+    assert_eq!(probe.world.node.end(1), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiting_fetch_ends_with_its_rule() {
+    let mut probe = Probe::start().await;
+    probe.edit(AddRule, "allow", "read topic:t").await;
+    probe.client.send(12, &long_fetch()).await;
+    probe.world.await_metric("tails", 1).await;
+    probe.edit(RemoveRule, "allow", "read topic:t").await;
+    let answer = probe.client.receive::<kafka::FetchRequest>(12).await;
+    assert_eq!(answer.responses[0].partitions[0].error_code, TOPIC);
+}
