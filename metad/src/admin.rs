@@ -180,6 +180,12 @@ impl AdminService {
                 let guard = self.lock_current().await?;
                 answer_to::<request::ListRouters>(&guard.meta().routers().to_vec())
             }
+            AdminRequest::ClusterTime => {
+                // Only the leader has the nodes' clocks.
+                drop(self.lock_current().await?);
+                let time = self.engine.node_clocks.cluster_time();
+                answer_to::<request::ClusterTime>(&time.agreed.then_some(time.unix_ms))
+            }
             AdminRequest::Health => {
                 answer_to::<request::Health>(&cluster_health(&self.lock_current().await?))
             }

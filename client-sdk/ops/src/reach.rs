@@ -4,7 +4,7 @@
 use crate::activity;
 use crate::error::{OpsError, Result};
 use seam_wire::units::{UnitError, parse_duration};
-use seamlog::{Client, ClientConfig, Peer};
+use seamlog::{Client, ClientConfig, ErrorCode, Peer};
 use std::time::Duration;
 use tokio::{task::JoinSet, time::sleep};
 
@@ -20,6 +20,19 @@ pub fn parse_wait(text: &str) -> Result<Duration, UnitError> {
         "forever" => Ok(FOREVER),
         time => Ok(parse_duration(time)?.min(FOREVER)),
     }
+}
+
+/// Gets any answer from metad. Each member of any release tells its status, but that needs a rule.
+/// An application that knows only routers asks for the time, so that metad logs no refusal.
+async fn ask_metad(client: &Client) -> Result<(), seamlog::Error> {
+    let admin = client.admin();
+    if !client.config().metad.is_empty() {
+        match admin.status().await {
+            Err(error) if error.code() == Some(ErrorCode::NotAuthorized) => {}
+            answer => return answer.map(drop),
+        }
+    }
+    admin.cluster_time().await.map(drop)
 }
 
 /// The kind of service that a command needs.
@@ -42,7 +55,7 @@ impl Tier {
         loop {
             let answer = match self {
                 Tier::Router => client.connect_router().await,
-                Tier::Metad => client.admin().status().await.map(drop),
+                Tier::Metad => ask_metad(client).await,
             };
             match answer {
                 Err(error) if error.is_retryable() => failed(format!(" ({error})")),

@@ -12,6 +12,12 @@ impl Admin {
         self.read("list members", request::ListMembers).await
     }
 
+    /// Returns the cluster's time in Unix milliseconds, or `None` while fewer than three nodes have
+    /// told theirs. Unlike [`Admin::status`], it needs no rule. Fails at a leader of release 0.1.0.
+    pub async fn cluster_time(&self) -> Result<Option<u64>, Error> {
+        self.read("ask for the time", request::ClusterTime).await
+    }
+
     /// Allows the metad with the certificate `name` to join from `addr` (`host:port`). It gets its
     /// vote once it runs and has caught up; this call does not wait for that. Fails if the log is
     /// in etcd, or if a different member has the name or the address.

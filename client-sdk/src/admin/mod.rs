@@ -145,7 +145,7 @@ impl Admin {
         let what = format!("alter topic {name:?}");
         // metad of release 0.1.0 would ignore these two settings, and report success.
         if (patch.max_record_bytes.is_some() || patch.cleanup.is_some())
-            && self.status().await?.format_level < LEVEL_OF_0_2
+            && self.is_below_level_of_0_2().await?
         {
             let why = "max-record-bytes and cleanup need `seam cluster finish-upgrade` first";
             return Err(Error::during(what)(WireError::refused(
@@ -158,6 +158,14 @@ impl Admin {
             self.client.groups().raise_logs(&topic).await?;
         }
         Ok(topic)
+    }
+
+    async fn is_below_level_of_0_2(&self) -> Result<bool, Error> {
+        match self.status().await {
+            // Only a cluster at that level has rules that could refuse the status.
+            Err(error) if error.code() == Some(ErrorCode::NotAuthorized) => Ok(false),
+            status => Ok(status?.format_level < LEVEL_OF_0_2),
+        }
     }
 
     /// Like [`Self::alter_topic`], but leaves the groups alone. `what` names the request in errors.

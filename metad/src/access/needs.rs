@@ -36,6 +36,7 @@ pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
         | AdminRequest::FinishUpgrade => Need::Operate,
         // The answer lists only what the caller may describe.
         AdminRequest::ListTopics => Need::Rules(Vec::new()),
+        AdminRequest::ClusterTime => Need::Rules(Vec::new()),
         AdminRequest::Members(MembersRequest::List)
         | AdminRequest::ListNodes
         | AdminRequest::ListRouters

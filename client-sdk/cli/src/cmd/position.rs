@@ -30,7 +30,10 @@ impl Position {
         };
         let ask = async {
             let admin = client.admin();
-            // After this call the client knows the leader, which alone has the nodes' clocks.
+            if let Ok(time) = admin.cluster_time().await {
+                return i64::try_from(time?).ok();
+            }
+            // Release 0.1.0 has the time in its leader's status, and this call finds the leader.
             admin.list_members().await.ok()?;
             i64::try_from(admin.status().await.ok()?.cluster_unix_ms)
                 .ok()

@@ -50,6 +50,8 @@ pub enum AdminRequest {
     Access(crate::policy::AccessRequest),
     /// Creates a group's log, or raises its settings. A retry is safe.
     EnsureGroup(GroupNeeds),
+    /// Asks for the cluster's time in Unix milliseconds. It needs no rule.
+    ClusterTime,
 }
 
 /// An operator's request that changes the cluster's state. `name` is the name of a topic.

@@ -93,6 +93,7 @@ requests! {
     DescribeAccess -> AccessInfo = Self::Access(AccessRequest::Describe);
     ReportAccess { report: RouterReport } -> () = Self::Access(AccessRequest::Report(report));
 
+    ClusterTime -> Option<u64> = Self::ClusterTime;
     Health -> ClusterHealth = Self::Health;
     SealedLoss { name: String, range_index: u32 } -> loss::SealedLoss
         = Self::SealedLoss { name, range_index };

@@ -16,6 +16,12 @@ fn an_issued_client_does_what_it_was_given_and_a_refusal_names_the_rest() {
     cluster.feed(&format!("{SHOP} produce orders"), "one\n");
     let as_member = "--config billing/client.toml consume orders --group billing";
     assert_eq!(cluster.seam(as_member), "one\n");
+    assert_eq!(
+        cluster
+            .json("acl list --topic wages --principal User:CN=shop")
+            .to_string(),
+        "[]"
+    );
     let listed = cluster.seam(&format!("{SHOP} topic list"));
     assert!(
         listed.contains("orders") && !listed.contains("wages"),

@@ -57,7 +57,9 @@ fn assert_all_run(cluster: &Cluster, programs: &Path) -> String {
 fn assert_rules_come_last(cluster: &Cluster) {
     assert_eq!(cluster.json("access status")["mode"], "warn");
     assert_contains(&cluster.seam("status"), &["access enforce"]);
+    cluster.seam("acl remove --principal User:CN=client --all");
     until("a router's report", || {
+        cluster.seam("consume notes");
         cluster.seam("access status").contains("User:CN=client")
     });
     cluster.refuses("access enforce", &["User:CN=client"]);
