@@ -47,7 +47,11 @@ impl AdminService {
     }
 
     /// Hands a change to the planner and waits for the outcome.
-    async fn change(&self, caller: &Caller, change: AdminChange) -> Result<AdminMessage, Status> {
+    pub async fn change(
+        &self,
+        caller: &Caller,
+        change: AdminChange,
+    ) -> Result<AdminMessage, Status> {
         // These may be answered without a commit, which a deposed leader must not do.
         if let AdminChange::CheckNode { .. }
         | AdminChange::EndReservation { .. }
@@ -155,6 +159,10 @@ impl AdminService {
             AdminRequest::Change(change) => self.change(caller, change).await?,
             AdminRequest::Access(request) => self.serve_access(request).await?,
             AdminRequest::Members(request) => self.serve_members(request).await?,
+            AdminRequest::EnsureGroup(needs) => {
+                self.ensure_group(caller, needs).await?;
+                answer_to::<request::EnsureGroup>(&())
+            }
             AdminRequest::FinishUpgrade => {
                 answer_to::<request::FinishUpgrade>(&self.finish_upgrade().await?)
             }

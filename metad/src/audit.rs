@@ -5,7 +5,7 @@
 use crate::access::{Caller, Need};
 use seam_service::audit::shorten;
 use seam_wire::access::Action;
-use seam_wire::admin::AdminRequest;
+use seam_wire::admin::{AdminChange, AdminRequest};
 use seam_wire::policy::{AccessRequest, MAX_CHANGES, Operation};
 use tonic::Status;
 
@@ -26,7 +26,13 @@ impl AuditLine {
             Need::Rules(all) => all.iter().all(|(it, _)| *it == Operation::Describe),
             Need::Operate | Need::ChangePolicy | Need::SetMode => false,
         };
-        if only_reads || matches!(request, AdminRequest::Access(AccessRequest::Report(_))) {
+        // These come at intervals. `EnsureGroup` gets a line if it leads to a change.
+        let is_routine = matches!(
+            request,
+            AdminRequest::Access(AccessRequest::Report(_) | AccessRequest::Version)
+                | AdminRequest::EnsureGroup(_)
+        );
+        if only_reads || is_routine {
             return None;
         }
         let changes = if let AdminRequest::Access(AccessRequest::Change(changes)) = request
@@ -41,6 +47,16 @@ impl AuditLine {
             changes,
             outcome: None,
         })
+    }
+
+    /// Starts the line about a change that metad has chosen for the caller.
+    pub fn of_change(caller: &Caller, change: &AdminChange) -> AuditLine {
+        let changes = vec![shorten(format_args!("{change:?}"))];
+        AuditLine {
+            caller: caller.clone(),
+            changes,
+            outcome: None,
+        }
     }
 
     /// Writes the lines. `error` is what the caller is told if the request failed.

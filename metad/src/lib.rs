@@ -20,6 +20,7 @@ mod copy_metrics;
 mod engine;
 mod entry;
 mod found_again;
+mod groups;
 mod history;
 mod hub;
 mod intake;

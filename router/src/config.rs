@@ -49,6 +49,19 @@ pub struct RouterConfig {
     pub limits: RouterLimits,
     /// The listener for Kafka clients, which opens at format level 3. If unset, there is none.
     pub kafka: Option<KafkaConfig>,
+    /// How the router uses the cluster's rules.
+    #[serde(default)]
+    pub access: RouterAccess,
+}
+
+/// A router's table `[access]`.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, default)]
+pub struct RouterAccess {
+    /// The router closes its clients while metad's leader has not confirmed its rules for this
+    /// long: 1,000 to 86,400,000. With 0 it goes on with its last rules.
+    pub max_age_ms: u64,
 }
 
 impl RouterConfig {
@@ -244,6 +257,13 @@ impl Settings for RouterConfig {
         mistakes.grpc(&self.grpc);
         if let Some(kafka) = &self.kafka {
             kafka.check(&self.tls, mistakes);
+        }
+        if self.access.max_age_ms > 0 {
+            mistakes.within(
+                "access.max_age_ms",
+                self.access.max_age_ms,
+                1_000..=86_400_000,
+            );
         }
         let limits = &self.limits;
         let (batch, window) = (limits.max_batch_bytes, limits.tail_window_bytes);

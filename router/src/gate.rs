@@ -8,13 +8,14 @@ use seam_service::audit::Audit;
 use seam_wire::WireError;
 use seam_wire::meta::MetaUpdate;
 use seam_wire::policy::Policy;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::watch;
 
 #[derive(Default)]
 pub struct Gate {
     policy: RwLock<Policy>,
     epoch: AtomicU64,
+    is_outdated: AtomicBool,
     changes: watch::Sender<()>,
     pub audit: Audit,
 }
@@ -31,7 +32,23 @@ impl Gate {
             let detail = "this router has no metadata from metad yet; try again shortly";
             return Err(unavailable(detail));
         }
+        self.check_age()?;
         Ok(self.policy())
+    }
+
+    /// Fails with `Unavailable` while the policy may be older than `access.max_age_ms`.
+    pub fn check_age(&self) -> Result<(), WireError> {
+        if self.is_outdated.load(Ordering::Relaxed) {
+            let detail = "this router's rules are older than access.max_age_ms; check metad";
+            return Err(unavailable(detail));
+        }
+        Ok(())
+    }
+
+    /// Sets what [`Self::check_age`] says, and has all streams check again.
+    pub fn set_outdated(&self, is_outdated: bool) {
+        self.is_outdated.store(is_outdated, Ordering::Relaxed);
+        self.announce();
     }
 
     /// Returns a number that rises after each change, and is 0 before the first update. Read it
@@ -68,4 +85,19 @@ impl Gate {
             changes.changed().await.expect("the gate keeps the sender");
         }
     }
+}
+
+#[test]
+fn a_router_serves_nobody_before_its_first_update_or_with_outdated_rules() {
+    let gate = Gate::default();
+    assert!(gate.current_policy().is_err());
+    gate.follow(&MetaUpdate {
+        version: 1,
+        reset: false,
+        items: Vec::new(),
+    });
+    assert!(gate.current_policy().is_ok());
+    let before = gate.epoch();
+    gate.set_outdated(true);
+    assert!(gate.current_policy().is_err() && gate.epoch() > before);
 }

@@ -17,6 +17,7 @@ mod native;
 mod nodes;
 mod own_log;
 mod pings;
+mod policy_age;
 mod pools;
 mod program;
 mod range;
@@ -31,7 +32,7 @@ mod topic_metrics;
 mod traces;
 mod upstream;
 
-pub use config::{RouterConfig, RouterLimits};
+pub use config::{RouterAccess, RouterConfig, RouterLimits};
 pub use kafka::{KafkaAuth, KafkaConfig, KafkaTls};
 pub use program::main;
 pub use server::Server;

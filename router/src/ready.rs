@@ -8,11 +8,13 @@ use std::sync::atomic::Ordering;
 
 impl Router {
     /// A router is ready from when it has first reached all live nodes until it stops. Otherwise
-    /// one lost node would take all routers out of their load balancer.
+    /// one lost node would take all routers out of their load balancer. It is not ready while its
+    /// rules are too old.
     pub fn readiness(&self) -> Readiness {
         if self.stop.is_cancelled() {
             return Err("this router is stopping".to_owned());
         }
+        self.gate.check_age().map_err(|error| error.detail)?;
         if self.was_ready.load(Ordering::Relaxed) {
             return Ok(());
         }

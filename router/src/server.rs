@@ -47,11 +47,16 @@ impl Server {
         let tls = TlsMaterial::load(&config.tls)?;
         let metad = MetaClient::new(&config.metad, &tls, &config.grpc, Default::default())?;
         let updates = metad.watch(0, &config.name);
+        let max_age = Duration::from_millis(config.access.max_age_ms);
         let mut server = Server::assemble(config, tls, metad.cluster().clone(), updates).await?;
         let pings = crate::pings::run(server.router.clone(), metad.clone());
         server.tasks.spawn(pings);
         if let Some(list) = server.router.brokers.clone() {
             server.tasks.spawn(list.keep_registered(metad.clone()));
+        }
+        if !max_age.is_zero() {
+            let aging = crate::policy_age::run(server.router.clone(), metad.clone(), max_age);
+            server.tasks.spawn(aging);
         }
         server.router.metad.get_or_init(|| metad);
         Ok(server)

@@ -1,11 +1,12 @@
 //! Names what the sender of each admin request needs. A request without a row does not compile.
 
-use seam_wire::access::Resource::{self, Cluster, ProcessName, Topic};
+use seam_wire::access::Resource::{self, Cluster, Group, ProcessName, Topic};
 use seam_wire::access::{Action, Role};
-use seam_wire::admin::{AdminChange, AdminRequest};
+use seam_wire::admin::{AdminChange, AdminRequest, GroupNeeds, LogModel};
 use seam_wire::members::MembersRequest;
-use seam_wire::policy::Operation::{self, Alter, AlterConfigs, Create, Delete, Describe};
+use seam_wire::policy::Operation::{self, Alter, AlterConfigs, Create, Delete, Describe, Read};
 use seam_wire::policy::{AccessRequest, PolicyChange};
+use seam_wire::topic::is_internal;
 
 /// What a caller needs. An admin that dials metad has all of these but `Role`.
 pub enum Need<'a> {
@@ -30,6 +31,11 @@ impl<'a> Need<'a> {
 /// Returns what a caller with this `role` needs for `request`.
 pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
     match request {
+        // A Kafka coordinator looks after its group's log also when no client asks.
+        AdminRequest::Change(
+            AdminChange::AlterTopic { name, .. } | AdminChange::DeleteTopic { name },
+        ) if role == Role::Router && is_internal(name) => Need::Role(Action::ActAsRouter, Cluster),
+        AdminRequest::EnsureGroup(needs) => needed_for_group(needs),
         AdminRequest::Change(change) => needed_for_change(change),
         AdminRequest::Access(request) => needed_for_access(request),
         AdminRequest::Members(MembersRequest::Add(_) | MembersRequest::Remove(_))
@@ -51,6 +57,17 @@ pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
         | AdminRequest::SealedLoss { name, .. }
         | AdminRequest::RollHistory { name, .. } => Need::rule(Describe, Topic(name)),
     }
+}
+
+fn needed_for_group(needs: &GroupNeeds) -> Need<'_> {
+    let group = Group(&needs.group);
+    let mut all = vec![(Read, group)];
+    if let LogModel::Topic(name) = &needs.model {
+        all.push((Describe, Topic(name)));
+    }
+    // An expiry has metad delete the group.
+    all.extend(needs.expire_ms.map(|_| (Delete, group)));
+    Need::Rules(all)
 }
 
 fn needed_for_change(change: &AdminChange) -> Need<'_> {
@@ -87,6 +104,7 @@ fn needed_for_access(request: &AccessRequest) -> Need<'_> {
         | AccessRequest::ListUsers
         | AccessRequest::ListQuotas
         | AccessRequest::Describe => Need::rule(Describe, Cluster),
+        AccessRequest::Version => Need::Role(Action::ActAsRouter, Cluster),
         AccessRequest::Report(report) => {
             Need::Role(Action::ActAsRouter, ProcessName(&report.router))
         }

@@ -39,6 +39,10 @@ impl AdminService {
                     would_refuse: access.audit.would_refuse(),
                 })
             }
+            AccessRequest::Version => {
+                let guard = self.lock_current().await?;
+                answer_to::<request::PolicyVersion>(&guard.meta().policy_version())
+            }
             AccessRequest::Report(report) => {
                 if !*self.engine.leads.borrow() {
                     return Err(not_leader(&self.engine));

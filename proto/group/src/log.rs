@@ -2,13 +2,11 @@
 
 use seam_wire::Offset;
 use seam_wire::mix::Fnv;
-use seam_wire::topic::{AlterTopic, TopicConfig, validate_name};
+use seam_wire::topic::{AlterTopic, HASHED_PREFIX, TopicConfig, validate_name};
 use std::ops::Range;
 
 /// The log of a group with a [plain name](is_plain_name) has this prefix before that name.
 pub const TOPIC_PREFIX: &str = seam_wire::topic::GROUP_PREFIX;
-/// The log of any other group has this prefix before a hash of the name.
-const HASHED_PREFIX: &str = "seam.kgroup.";
 /// The longest plain name. Another value would give existing groups another log.
 const MAX_PLAIN_NAME_BYTES: usize = 117;
 

@@ -98,6 +98,8 @@ async fn serve_connection(
     };
     tokio::select! {
         biased;
+        // This code sends the client to another router.
+        why = session.until_closed() => quic::close(connection, code::SHUTDOWN, &why.detail),
         () = intake.watch_unread(session, connection, config.connection_window_bytes) => {}
         () = greeter.serve_client(connection, serve_streams) => {}
     }

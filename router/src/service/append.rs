@@ -2,9 +2,9 @@
 
 use super::grant::Grant;
 use super::verify::{self, VerifiedBatch};
-use super::{RangeName, Session};
+use super::{RangeName, Session, off_thread};
 use crate::range::{ActiveRange, AnswerSink};
-use crate::router::Router;
+use crate::router::{Router, unavailable};
 use bytes::Bytes;
 use router_core::forwarder::{ClientAppend, ClientStream, Input, ProducerSeq};
 use seam_group::state::admit_batch;
@@ -15,6 +15,8 @@ use std::sync::Arc;
 
 /// An estimate of the memory that an unanswered append takes besides its batch.
 const APPEND_BYTES: usize = 256;
+/// The largest batch for a group's log that a network thread decodes.
+const INLINE_ENTRY_BYTES: usize = 16 << 10;
 
 impl Session {
     /// Finds a range to append to. Fails if the client may not write to the topic, or the range is
@@ -103,7 +105,7 @@ impl Appender {
         let batch = batch.inspect_err(|error| self.count(error))?;
         self.authorize(&batch)?;
         if self.grant.is_for_group() {
-            self.admit_entries(&batch)?;
+            self.admit_entries(batch.payload.clone()).await?;
         }
         self.forward(seq, batch, None, trace).await;
         Ok(())
@@ -122,13 +124,19 @@ impl Appender {
     }
 
     /// Refuses a batch for a group's log that no member could have written.
-    fn admit_entries(&self, batch: &VerifiedBatch) -> Result<(), WireError> {
+    async fn admit_entries(&self, payload: Bytes) -> Result<(), WireError> {
         let router = &self.range.router;
         let level = router
             .metad
             .get()
             .map_or(0, |metad| *metad.format_level().borrow());
-        let admitted = admit_batch(&batch.payload, level);
+        let admitted = if payload.len() <= INLINE_ENTRY_BYTES {
+            admit_batch(&payload, level)
+        } else {
+            let admit = move || admit_batch(&payload, level);
+            let done = Box::pin(off_thread(&self.grant.shares().threads, admit)).await;
+            done.ok_or_else(|| unavailable("the router stops"))?
+        };
         admitted.inspect_err(|error| router.errors.bad_batch(error.code))
     }
 

@@ -88,8 +88,10 @@ impl Session {
         gate.until_fails(|| self.check_login(&gate.policy())).await
     }
 
-    /// Fails if the client's user was deleted, or has another password now.
+    /// Fails if the client's user was deleted, or has another password now. Also fails while the
+    /// router cannot know that, because its rules are too old.
     pub(super) fn check_login(&self, policy: &Policy) -> Result<(), WireError> {
+        self.router.gate.check_age()?;
         let user = self.login.as_ref().and_then(|login| login.user.as_ref());
         if user.is_none_or(|user| policy.user(&user.name) == Some(user)) {
             return Ok(());

@@ -60,6 +60,7 @@ impl World {
             quic: Default::default(),
             grpc: Default::default(),
             limits: Default::default(),
+            access: Default::default(),
             kafka: Some(KafkaConfig {
                 listen: "127.0.0.1:0".parse().unwrap(),
                 advertise: None,

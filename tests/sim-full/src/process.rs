@@ -17,6 +17,13 @@ const JOURNAL_FILE_BYTES: u64 = 1 << 20;
 /// Makes segd sync its files and release journal entries many times in a run of a few seconds.
 const FREQUENT_SYNCS: &str = "sync_age_ms = 200\nsync_pause_ms = 20\nsync_bytes = 32768\n";
 
+/// Makes the cluster start in the mode `enforce`, with its one client as the admin.
+const ACCESS: &str = r#"
+[access]
+admins = ["client"]
+first_rules = ["allow User:CN=client all topic:*", "allow User:CN=client all group:*"]
+"#;
+
 /// One process, numbered from 1 within its tier. Each runs on its own simulated host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Process {
@@ -113,7 +120,7 @@ impl Process {
         };
         match self {
             Process::Metad(id) => format!(
-                "id = {id}\ndata_dir = {dir:?}\n{common}[tls]\n{tls}{}",
+                "id = {id}\ndata_dir = {dir:?}\n{common}[tls]\n{tls}{}{ACCESS}",
                 metad("members")
             ),
             Process::Segd(id) => format!(

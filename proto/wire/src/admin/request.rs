@@ -91,6 +91,7 @@ requests! {
     ListUsers -> Vec<String> = Self::Access(AccessRequest::ListUsers);
     ListQuotas -> Vec<(String, Quota)> = Self::Access(AccessRequest::ListQuotas);
     DescribeAccess -> AccessInfo = Self::Access(AccessRequest::Describe);
+    PolicyVersion -> u64 = Self::Access(AccessRequest::Version);
     ReportAccess { report: RouterReport } -> () = Self::Access(AccessRequest::Report(report));
 
     ClusterTime -> Option<u64> = Self::ClusterTime;

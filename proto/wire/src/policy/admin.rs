@@ -19,6 +19,8 @@ pub enum AccessRequest {
     Describe,
     /// Only a router may send this.
     Report(RouterReport),
+    /// Asks for the newest [version](super::Policy::version). Only a router may send this.
+    Version,
 }
 
 /// The answer to a change of the policy.

@@ -6,7 +6,7 @@ use super::{
     Rule, check_principal,
 };
 use crate::access::{Principal, Resource};
-use crate::topic::{GROUP_PREFIX, is_internal};
+use crate::topic::{GROUP_PREFIX, HASHED_PREFIX, is_internal};
 use crate::{ErrorCode, WireError};
 use std::fmt;
 use std::sync::Arc;
@@ -96,6 +96,12 @@ fn quoted(word: &str) -> String {
 /// An operation on one resource, in the terms of rules.
 type Question<'a> = (Operation, ResourceType, &'a str);
 
+/// Returns the group whose log is `topic`. A log that is named by a hash may belong to any group.
+fn group_of(topic: &str) -> Option<&str> {
+    let any = topic.starts_with(HASHED_PREFIX).then_some(ANY_NAME);
+    topic.strip_prefix(GROUP_PREFIX).or(any)
+}
+
 /// Turns the use of a group's log into the use of that group.
 fn question(operation: Operation, resource: Resource<'_>) -> Question<'_> {
     use Operation::{Delete, Describe, Read, Write};
@@ -104,7 +110,7 @@ fn question(operation: Operation, resource: Resource<'_>) -> Question<'_> {
             (operation, ResourceType::Cluster, CLUSTER_NAME)
         }
         Resource::Group(name) => (operation, ResourceType::Group, name),
-        Resource::Topic(name) => match (name.strip_prefix(GROUP_PREFIX), operation) {
+        Resource::Topic(name) => match (group_of(name), operation) {
             (Some(group), Write) => (Read, ResourceType::Group, group),
             (Some(group), Read | Describe) => (Describe, ResourceType::Group, group),
             (Some(group), Delete) => (Delete, ResourceType::Group, group),
@@ -170,6 +176,11 @@ impl Policy {
         for principal in [user, EVERYBODY] {
             self.rules.find(principal, kind, name, &mut found);
         }
+        if (kind, name) == (ResourceType::Group, ANY_NAME) && !found.is_empty() {
+            // The question is about all groups, so each rule that denies one counts.
+            let own = self.rules.of(user).chain(self.rules.of(EVERYBODY));
+            found.extend(own.filter(|it| (it.resource_type, it.effect) == (kind, Effect::Deny)));
+        }
         found.retain(|rule| rule.effect.covers(rule.operation, operation));
         if let Some(rule) = found.iter().find(|rule| rule.effect == Effect::Deny) {
             return Err(Some(Box::new(rule.clone())));
@@ -200,5 +211,23 @@ impl Policy {
             Mode::Warn => Verdict::WouldRefuse(refusal),
             Mode::Enforce => Verdict::Refused(refusal),
         }
+    }
+}
+
+#[test]
+fn a_hashed_log_needs_a_rule_for_all_groups_and_none_against_any() {
+    let mut policy = Policy::default();
+    policy.apply(&super::PolicyChange::SetMode(Mode::Enforce));
+    let (who, log) = (Principal::user("a"), Resource::Topic("seam.kgroup.00"));
+    for (rule, is_allowed) in [
+        ("allow User:a all group:seam*", false),
+        ("allow User:a all group:*", true),
+        ("deny User:* all group:pay-*", false),
+    ] {
+        policy.apply(&super::PolicyChange::AddRule(rule.parse().expect("valid")));
+        assert_eq!(
+            policy.decide(&who, Operation::Read, log).allows(),
+            is_allowed
+        );
     }
 }

@@ -248,6 +248,8 @@ impl TopicConfig {
 pub const INTERNAL_PREFIX: &str = "seam.";
 /// The name prefix of the logs of groups with plain names.
 pub const GROUP_PREFIX: &str = "seam.group.";
+/// The log of any other group has this prefix before a hash of the name.
+pub const HASHED_PREFIX: &str = "seam.kgroup.";
 
 /// Returns whether `name` begins with [`INTERNAL_PREFIX`].
 pub fn is_internal(name: &str) -> bool {

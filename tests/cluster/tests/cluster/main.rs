@@ -50,6 +50,7 @@ mod shell;
 mod soft_mark;
 mod starts;
 mod strangers;
+mod tenants;
 mod time;
 mod traces;
 mod upgrade;

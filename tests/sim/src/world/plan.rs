@@ -191,6 +191,9 @@ pub struct Plan {
     /// one by one, and deletes the older half of each range's records.
     #[serde(default)]
     pub reshape_every_us: Option<u64>,
+    /// Whether metad has an admin and rules. Plans that were saved before rules existed have none.
+    #[serde(default)]
+    pub has_rules: bool,
     /// Whether metad moves copies to even out the disks.
     #[serde(default)]
     pub rebalance: bool,
@@ -251,6 +254,7 @@ impl Plan {
             candidates: Rng::new(seed, 8).pick(&[1, 2, 4, 4]),
             faults: Vec::new(),
             episodes: Vec::new(),
+            has_rules: true,
             rebalance: false,
             upgrade_at_us: None,
             reshape_every_us: None,

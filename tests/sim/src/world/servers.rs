@@ -194,7 +194,7 @@ async fn run_metad(n: u8) {
     let (who, plan) = (Proc::Metad(n), plan());
     let members = (1..).zip(peers(Proc::Metad, plan.sizes.metads));
     let members = members.map(|(id, it)| json!({ "id": id, "name": it.name, "addr": it.addr }));
-    let settings = json!({
+    let mut settings = json!({
         "id": n + 1,
         "data_dir": host::data_dir(who),
         "members": Vec::from_iter(members),
@@ -224,6 +224,12 @@ async fn run_metad(n: u8) {
             "rebalance_ms": if plan.rebalance { 1_500 } else { 0 },
         },
     });
+    if plan.has_rules {
+        settings["access"] = json!({
+            "admins": [format!("{:?}", Proc::Client(0))],
+            "first_rules": ["allow User:* write topic:*", "allow User:* read topic:*"],
+        });
+    }
     let clock = seam_transport::clock::Clock::new();
     world(|world| world.oracle.health.clocks.insert(n, clock));
     let metad = metad::Metad::start_on(config(who, settings), |state| log().join(n, state));

@@ -1,0 +1,58 @@
+//! Closes the gate while the router's policy may be older than `access.max_age_ms` (ADR 71).
+//!
+//! Only metad's leader can confirm the policy. A member that is cut off together with the router
+//! would keep the watch alive.
+
+use crate::gate::Gate;
+use crate::router::Router;
+use seam_transport::meta_client::MetaClient;
+use seam_wire::admin::request::PolicyVersion;
+use seam_wire::policy::Mode;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// The longest pause between two questions to the leader.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+/// Never returns.
+pub async fn run(router: Arc<Router>, metad: MetaClient, max_age: Duration) {
+    let (gate, metad) = (&router.gate, &metad);
+    let is_current = move || async move {
+        // There are no rules yet, and the leader may run a release that cannot answer.
+        if gate.policy().mode() == Mode::Off {
+            return true;
+        }
+        let newest = metad.admin(PolicyVersion).await;
+        newest.is_ok_and(|newest| gate.policy().version() >= newest)
+    };
+    enforce(gate, max_age, is_current).await;
+}
+
+async fn enforce<F: Future<Output = bool>>(
+    gate: &Gate,
+    max_age: Duration,
+    is_current: impl Fn() -> F,
+) {
+    let mut confirmed_at = Instant::now();
+    loop {
+        let mut confirmation = std::pin::pin!(async {
+            loop {
+                sleep(MAX_PAUSE.min(max_age / 4)).await;
+                let asked_at = Instant::now();
+                if is_current().await && asked_at.elapsed() < max_age {
+                    return asked_at;
+                }
+            }
+        });
+        if let Ok(at) = timeout_at(confirmed_at + max_age, &mut confirmation).await {
+            confirmed_at = at;
+            continue;
+        }
+        tracing::warn!("metad has not confirmed the rules for access.max_age_ms; closing clients");
+        gate.set_outdated(true);
+        confirmed_at = confirmation.await;
+        tracing::info!("metad has confirmed the rules; serving clients again");
+        gate.set_outdated(false);
+    }
+}

@@ -1,0 +1,48 @@
+//! What tenants' groups may do under rules, and what a router does with rules that grow old.
+
+use crate::rig::{Background, Cluster, SMALL, array, soon, until};
+use seamlog::{Client, ClientConfig, ConsumeError, ErrorCode};
+use std::time::Duration;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_erases_no_hidden_commits_sets_no_expiry_and_ends_with_its_rule() {
+    let cluster = Cluster::up(SMALL);
+    for name in ["wages", "orders"] {
+        cluster.seam(&format!("topic create {name}"));
+        cluster.feed(&format!("produce {name}"), "one\n");
+        cluster.seam(&format!(
+            "access issue {name} --consume {name} --group both"
+        ));
+        let consume = format!("--config {name}/client.toml consume {name} --group both");
+        assert_eq!(cluster.seam(&consume), "one\n");
+    }
+    let topics = |line| array(&cluster.json(line)["topics"]).len();
+    assert_eq!(topics("group describe both"), 2);
+    assert_eq!(topics("--config orders/client.toml group describe both"), 1);
+
+    let config = ClientConfig::load(cluster.scratch().join("orders/client.toml"));
+    let client = Client::connect(config.expect("it was issued")).expect("valid settings");
+    let member = || client.consumer("orders").group("both");
+    let expiring = member().expire_after(Some(Duration::from_secs(60)));
+    let refused = expiring.build().await.err().and_then(|error| error.code());
+    assert_eq!(refused, Some(ErrorCode::NotAuthorized));
+
+    let mut member = member().build().await.expect("it may join");
+    cluster.seam("acl remove --principal User:CN=orders --operation read --group both");
+    let end = soon("the member's end", member.next()).await;
+    assert!(matches!(end, Some(Err(ConsumeError::NotAuthorized(_)))));
+}
+
+#[test]
+fn a_router_serves_nobody_while_its_rules_are_older_than_its_limit() {
+    let cluster = Cluster::up(SMALL);
+    cluster.seam("topic create orders");
+    cluster.seam("dev set router.access.max_age_ms=2000");
+    let tails = || cluster.metric("router", "tails", "");
+    let _reader = Background::start(&mut cluster.command("consume orders -f"));
+    until("the tail", || tails() > 0.0);
+    cluster.pause("metad");
+    until("the tail's end", || tails() < 1.0);
+    cluster.resume("metad");
+    until("the tail's return", || tails() > 0.0);
+}
