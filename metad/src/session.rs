@@ -127,6 +127,5 @@ fn full_disks(engine: &Engine) -> Vec<FullDisk> {
         .planner()
         .full_disks(guard.now, guard.meta())
         .into_iter();
-    full.map(|(NodeId(node_id), largest)| FullDisk { node_id, largest })
-        .collect()
+    full.map(|NodeId(node_id)| FullDisk { node_id }).collect()
 }

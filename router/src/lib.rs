@@ -5,6 +5,7 @@
 //! for Seamlog's own frames, and `kafka` for Kafka's. From `service` an append passes `range` and
 //! `upstream`, and a tail passes `feeds` and `relay`. `server` assembles the parts.
 
+mod access_report;
 mod brokers;
 mod config;
 mod ends;

@@ -50,7 +50,9 @@ impl Server {
         let max_age = Duration::from_millis(config.access.max_age_ms);
         let mut server = Server::assemble(config, tls, metad.cluster().clone(), updates).await?;
         let pings = crate::pings::run(server.router.clone(), metad.clone());
+        let reports = crate::access_report::run(server.router.clone(), metad.clone());
         server.tasks.spawn(pings);
+        server.tasks.spawn(reports);
         if let Some(list) = server.router.brokers.clone() {
             server.tasks.spawn(list.keep_registered(metad.clone()));
         }

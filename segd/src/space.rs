@@ -83,9 +83,7 @@ pub async fn watch(
         let room = DiskRoom {
             is_full: report.disk.level == SpaceLevel::Full,
             is_exhausted: is_out && !journal.has_spare,
-            full_nodes: listed
-                .map(|disk| (NodeId(disk.node_id), disk.largest))
-                .collect(),
+            full_nodes: listed.map(|disk| NodeId(disk.node_id)).collect(),
         };
         if room != told {
             told = room.clone();

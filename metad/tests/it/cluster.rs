@@ -2,7 +2,7 @@
 //! directories. Tests address members by their index `at`, from 0 to 2.
 
 use metad::Metad;
-use metad::config::{LimitsConfig, MemberConfig, MetadConfig, TimingConfig};
+use metad::config::{AccessConfig, LimitsConfig, MemberConfig, MetadConfig, TimingConfig};
 use seam_transport::grpc::{GrpcConfig, channel};
 use seam_transport::meta_client::{MetaClient, MetaClientConfig, MetaMember};
 use seam_transport::pki::DevCa;
@@ -30,6 +30,8 @@ pub struct Cluster {
     /// For a pair of members `(from, to)`: the relay through which `from` must dial `to`. Other
     /// pairs connect directly. Applies to members that start from now on.
     pub detours: BTreeMap<(usize, usize), SocketAddr>,
+    /// The admins and first rules of members that start from now on.
+    pub access: AccessConfig,
     /// The limits for members that start from now on.
     pub limits: LimitsConfig,
     /// The `node_suspect_ms` of members that start from now on. Initially 20 seconds.
@@ -73,6 +75,13 @@ impl Cluster {
             ca,
             addrs,
             detours: BTreeMap::new(),
+            access: AccessConfig {
+                admins: ["client", "admin", "intern"].map(String::from).to_vec(),
+                first_rules: vec![
+                    "allow User:CN=billing describe cluster".into(),
+                    "allow User:CN=billing delete topic:bills".into(),
+                ],
+            },
             limits,
             suspect_ms: 20_000,
             ready_timeout_ms: TimingConfig::default().ready_timeout_ms,
@@ -122,6 +131,7 @@ impl Cluster {
             tls: self.ca.paths(&name),
             members: members.collect(),
             etcd: None,
+            access: self.access.clone(),
             repair: self.repair,
             timing: if slow {
                 clocks

@@ -7,6 +7,7 @@ mod copies;
 mod memory;
 mod million;
 mod nodes;
+mod policy;
 mod process;
 mod roles;
 mod rolls;

@@ -66,6 +66,8 @@ fn write_config(cluster: &Cluster, at: usize) -> PathBuf {
         config.tls.cert,
         config.tls.key
     );
+    let (admins, rules) = (&config.access.admins, &config.access.first_rules);
+    text += &format!("[access]\nadmins = {admins:?}\nfirst_rules = {rules:?}\n");
     for member in &config.members {
         text += &format!(
             "[[members]]\nid = {}\nname = {:?}\naddr = {:?}\n",
@@ -190,24 +192,27 @@ async fn the_log_names_who_asked_for_each_change() {
 
     list_nodes(&intern).await;
     router.admin(delete("clicks")).await.unwrap_err();
-    router.admin(delete(&long_name)).await.unwrap_err();
+    intern.admin(delete(&long_name)).await.unwrap_err();
     intern.admin(delete("clicks")).await.unwrap();
     intern.admin(DrainNode { node, drain }).await.unwrap();
     intern.admin(RemoveMember { name }).await.unwrap();
-    let billing = seam_transport::Principal {
-        name: "billing".into(),
-        names: ["billing".into()].into(),
-        role: Role::Client,
-    };
+    let billing = seam_transport::Principal::client("billing");
     let forwarding = router.on_behalf_of(&billing, std::time::Duration::MAX);
+    forwarding.admin(delete("clicks")).await.unwrap_err();
     forwarding.admin(delete("bills")).await.unwrap_err();
 
     // A member writes the line before it answers.
     let log = std::fs::read_to_string(&path).unwrap();
     for words in [
-        ["router-1", "DeleteTopic", "clicks", "PermissionDenied"],
-        ["router-1", "long\\nlong", "...", "PermissionDenied"],
-        ["billing (client)", "via=\"router-1\"", "bills", "NotFound"],
+        ["router-1", "Administer", "role client", "refused"],
+        ["User:CN=billing", "delete", "topic:clicks", "refused"],
+        ["intern", "DeleteTopic", "long\\nlong", "..."],
+        [
+            "User:CN=billing",
+            "router=\"router-1\"",
+            "bills",
+            "NotFound",
+        ],
         ["intern", "DeleteTopic", "clicks", "outcome=\"ok\""],
         ["intern", "DrainNode", "drain: true", "outcome=\"ok\""],
         ["intern", "Remove", "metad-9", "outcome=\"ok\""],

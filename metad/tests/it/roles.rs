@@ -40,11 +40,7 @@ async fn a_caller_may_act_only_in_its_own_role_and_name() {
     assert_denied(router.status(rpc::StatusRequest {}).await);
 
     // Only a router may name a client, and not to operate the cluster.
-    let billing = seam_transport::Principal {
-        name: "billing".into(),
-        names: ["billing".into()].into(),
-        role: Role::Client,
-    };
+    let billing = seam_transport::Principal::client("billing");
     for other in [&segd, &client] {
         let posing = other.on_behalf_of(&billing, TIMEOUT);
         assert_denied(posing.admin(request::ListTopics).await);

@@ -26,6 +26,11 @@ pub fn sample<T: DeserializeOwned>() -> T {
     sample::all(&[]).swap_remove(0).1
 }
 
+/// Makes up values of `T` in which each variant of each enum occurs.
+pub fn samples<T: DeserializeOwned>() -> Vec<T> {
+    Vec::from_iter(sample::all::<T>(&[]).into_iter().map(|(_, value)| value))
+}
+
 /// Collects the bytes for one golden file.
 #[must_use = "call `check`"]
 pub struct Golden {

@@ -71,8 +71,8 @@ impl Planner {
         self.nodes.largest_topics(cx, id)
     }
 
-    /// Returns the reachable nodes whose disk is full, each with a remark on its largest topics.
-    pub fn full_disks(&self, now: Tick, meta: &Meta) -> Vec<(NodeId, String)> {
+    /// Returns the reachable nodes whose disk is full.
+    pub fn full_disks(&self, now: Tick, meta: &Meta) -> Vec<NodeId> {
         let cx = self.context(now, meta);
         self.nodes.full_disks(cx)
     }

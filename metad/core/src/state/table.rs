@@ -174,7 +174,7 @@ mod tests {
     #[test]
     fn golden_snapshot() {
         Golden::new("snapshot")
-            .with_empty(&["segments", "history"])
+            .with_empty(&["segments", "history", "changes"])
             .stored::<crate::RollRecord>("RollRecord")
             .stored::<crate::Meta>("Meta")
             .stored::<SegmentRecord>("SegmentRecord")

@@ -51,9 +51,7 @@ fn with_all_disks_full_nothing_moves_and_no_topic_is_created_but_recoveries_run(
         panic!("the topic was created");
     };
     assert!(
-        error
-            .detail
-            .starts_with("disk full on segd-1 (largest topics: t 7"),
+        error.detail.starts_with("disk full on segd-1, and too few"),
         "{error}"
     );
     rig.restart(primary);

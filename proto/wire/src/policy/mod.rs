@@ -255,3 +255,6 @@ impl Policy {
         changes
     }
 }
+
+#[cfg(test)]
+mod tests;

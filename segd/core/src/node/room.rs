@@ -7,7 +7,7 @@ use super::context::Context;
 use super::{Node, Outbox};
 use seam_wire::meta::SegmentSpec;
 use seam_wire::{Epoch, ErrorCode, NodeId, WireError};
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 /// Which disks are full.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,16 +16,16 @@ pub struct DiskRoom {
     pub is_full: bool,
     /// It does not take those either, because the journal is down to its last file.
     pub is_exhausted: bool,
-    /// The nodes that metad's leader lists as full, each with a remark on its largest topics.
-    pub full_nodes: BTreeMap<NodeId, String>,
+    /// The nodes that metad's leader lists as full.
+    pub full_nodes: BTreeSet<NodeId>,
 }
 
 impl Node {
     /// Stores `room`, and sends followers that have room again what they dropped.
     pub(super) fn on_disk_room(&mut self, room: DiskRoom, out: &mut Outbox) {
         let before = std::mem::replace(&mut self.metadata.room, room);
-        for peer in before.full_nodes.into_keys() {
-            if !self.metadata.room.full_nodes.contains_key(&peer) {
+        for peer in before.full_nodes {
+            if !self.metadata.room.full_nodes.contains(&peer) {
                 self.visit_writers(out, |writer, cx| writer.resend_to(peer, cx));
             }
         }
@@ -38,19 +38,14 @@ impl Context<'_> {
         let room = &self.metadata.room;
         let full = spec.replicas.iter().filter(|node| match **node == self.me {
             true => room.is_full,
-            false => room.full_nodes.contains_key(node),
+            false => room.full_nodes.contains(node),
         });
         if !room.is_full && spec.replicas.len() - full.clone().count() >= spec.ack_quorum.into() {
             return None;
         }
-        let names = Vec::from_iter(full.clone().map(NodeId::to_string)).join(", ");
-        let largest = full
-            .filter_map(|node| room.full_nodes.get(node))
-            .map(String::as_str)
-            .next()
-            .unwrap_or_default();
+        let names = Vec::from_iter(full.map(NodeId::to_string)).join(", ");
         let detail = format!(
-            "disk full on {names}{largest}; free space there, delete a topic or add a node: see \
+            "disk full on {names}; free space there, delete a topic or add a node: see \
              `seam status`"
         );
         Some(WireError::retry(ErrorCode::DiskFull, detail))

@@ -8,10 +8,7 @@ fn fill(rig: &mut Rig, nodes: &[u32]) -> Effects {
     rig.input(Input::DiskRoom(DiskRoom {
         is_full: nodes.contains(&ME.0),
         is_exhausted: false,
-        full_nodes: nodes
-            .iter()
-            .map(|id| (NodeId(*id), " (big)".into()))
-            .collect(),
+        full_nodes: nodes.iter().map(|id| NodeId(*id)).collect(),
     }))
 }
 
@@ -27,7 +24,7 @@ fn a_primary_takes_appends_while_it_and_an_ack_quorum_have_room() {
         for seq in [1, 2] {
             let replies = format!("{:?}", rig.append(seq, 100).replies());
             assert!(
-                replies.contains(&format!("disk full on {names} (big)")),
+                replies.contains(&format!("disk full on {names};")),
                 "{replies}"
             );
         }

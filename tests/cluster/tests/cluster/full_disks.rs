@@ -34,7 +34,9 @@ async fn without_a_free_byte_a_cluster_says_so_restarts_deletes_and_then_goes_on
         cluster.seam("status").matches("(disk full)").count() == 4
     });
     let refused = String::from_utf8(cluster.run("produce keep", "lost\n").stderr).expect("text");
-    assert_contains(&refused, &["disk full on segd-", "largest topics: big"]);
+    assert_contains(&refused, &["disk full on segd-"]);
+    assert!(!refused.contains("big"), "{refused}");
+    assert_contains(&cluster.seam("status"), &["largest topics: big"]);
     cluster.refuses("topic create new", &["disk full on metad-1"]);
     assert!(!cluster.seam("status").contains("accept-loss"));
 

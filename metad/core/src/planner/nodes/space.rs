@@ -6,7 +6,7 @@ use super::Nodes;
 use crate::placement::is_tight;
 use crate::planner::{Context, Outbox};
 use crate::state::records::SegmentRecord;
-use seam_wire::space::{SpaceLevel, TopicBytes, largest_text};
+use seam_wire::space::{SpaceLevel, TopicBytes};
 use seam_wire::topic::TopicConfig;
 use seam_wire::{ErrorCode, NodeId, WireError};
 
@@ -39,13 +39,12 @@ impl Nodes {
         largest.filter_map(named).collect()
     }
 
-    /// Returns the reachable nodes whose disk is full, each with a remark on its largest topics.
-    pub fn full_disks(&self, cx: Context<'_>) -> Vec<(NodeId, String)> {
+    /// Returns the reachable nodes whose disk is full.
+    pub fn full_disks(&self, cx: Context<'_>) -> Vec<NodeId> {
         let is_full = |id: &&NodeId| {
             self.space_level(cx, **id) == SpaceLevel::Full && self.is_reachable(cx, **id)
         };
-        let describe = |id: &NodeId| (*id, largest_text(&self.largest_topics(cx, *id)));
-        cx.meta.nodes.keys().filter(is_full).map(describe).collect()
+        cx.meta.nodes.keys().filter(is_full).copied().collect()
     }
 
     /// Like [`Self::space_level`], but a node that does not work has no room to offer.
@@ -68,10 +67,9 @@ impl Nodes {
         if full.is_empty() || cx.meta.nodes.keys().filter(has_room).count() >= config.quorum().ack {
             return Ok(());
         }
-        let (node, largest) = &full[0];
-        let detail = format!(
-            "disk full on {node}{largest}, and too few other nodes have room: see `seam status`"
-        );
+        let node = full[0];
+        let detail =
+            format!("disk full on {node}, and too few other nodes have room: see `seam status`");
         Err(WireError::refused(ErrorCode::DiskFull, detail))
     }
 

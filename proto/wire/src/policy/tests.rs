@@ -1,0 +1,189 @@
+//! Tests the policy's decisions, and compares its index with a plain scan.
+
+use super::Operation::*;
+use super::*;
+use crate::access::Principal;
+use crate::access::Resource::{self, Cluster, Group, Topic};
+use proptest::prelude::*;
+use proptest::sample::select;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+fn add(text: &str) -> PolicyChange {
+    let rule: Rule = text.parse().expect(text);
+    assert_eq!(rule.to_string(), text);
+    PolicyChange::AddRule(rule)
+}
+
+fn enforcing(rules: &[&str]) -> Policy {
+    let mut policy = Policy::default();
+    policy.apply(&PolicyChange::SetMode(Mode::Enforce));
+    for rule in rules {
+        policy.apply(&add(rule));
+    }
+    policy
+}
+
+/// Returns what `User:CN=a` may do to `resource`.
+fn allowed(rules: &[&str], resource: Resource<'_>) -> Vec<Operation> {
+    let (policy, client) = (enforcing(rules), Principal::client("a"));
+    let mut all = <Operation as strum::VariantArray>::VARIANTS.to_vec();
+    all.retain(|it| policy.decide(&client, *it, resource).allows());
+    all
+}
+
+#[test]
+fn an_allowed_operation_implies_only_describing_and_a_denied_one_nothing() {
+    let on_topic = |rules: &[&str]| allowed(rules, Topic("t"));
+    let (read, write) = ("allow User:CN=a read topic:t", "allow User:* write topic:*");
+    assert!(on_topic(&[]).is_empty());
+    assert_eq!(on_topic(&[read, write]), [Read, Write, Describe]);
+    assert_eq!(on_topic(&[read, "deny User:* read topic:t*"]), [Describe]);
+    assert_eq!(
+        on_topic(&["allow User:CN=a alter-configs topic:t"]),
+        [DescribeConfigs, AlterConfigs]
+    );
+    let cluster = "allow User:CN=a all cluster";
+    assert_eq!(on_topic(&[cluster]), [Create]);
+    assert!(on_topic(&[cluster, read, "deny User:CN=a all topic:t"]).is_empty());
+}
+
+#[test]
+fn only_a_groups_rules_open_its_log() {
+    let log = Topic("seam.group.g");
+    let others = ["topic:*", "topic:s*", "cluster"].map(|it| format!("allow User:* all {it}"));
+    assert!(allowed(&others.each_ref().map(String::as_str), log).is_empty());
+    assert_eq!(
+        allowed(&["allow User:* describe group:g"], log),
+        [Read, Describe]
+    );
+    assert_eq!(
+        allowed(&["allow User:* all group:*"], log),
+        [Read, Write, Delete, Describe]
+    );
+}
+
+#[test]
+fn no_user_passes_for_a_certificate_and_a_nameless_certificate_gets_nothing() {
+    let policy = enforcing(&["allow User:CN=a all cluster", "allow User:* all topic:*"]);
+    assert!(
+        !policy
+            .decide(&Principal::user("a"), Alter, Cluster)
+            .allows()
+    );
+    assert!(
+        !policy
+            .decide(&Principal::client(""), Read, Topic("t"))
+            .allows()
+    );
+    for name in ["CN=a", "*", "ANONYMOUS", ""] {
+        assert!(check_user_name(name).is_err(), "{name}");
+    }
+}
+
+#[test]
+fn a_producer_id_needs_write_on_some_topic() {
+    let may = |rules: &[&str]| {
+        enforcing(rules)
+            .decide_any_write(&Principal::user("a"))
+            .allows()
+    };
+    let write = "allow User:a write topic:to*";
+    assert!(may(&[write, "deny User:a write topic:to"]));
+    assert!(!may(&[write, "deny User:* all topic:t*"]));
+    assert!(!may(&[
+        "allow User:a read topic:*",
+        "allow User:ab all topic:*"
+    ]));
+}
+
+#[test]
+fn a_refusal_names_a_command_that_is_safe_to_paste() {
+    let verdict = enforcing(&[]).decide(&Principal::client("a"), Read, Group("$(x)\n"));
+    assert_eq!(
+        verdict.into_result().expect_err("no rule").to_string(),
+        "User:CN=a may not read the group '$(x)?'; an admin can allow it with `seam acl add \
+         --principal User:CN=a --operation read --group '$(x)?'`"
+    );
+}
+
+#[test]
+fn a_snapshot_replaces_all_earlier_rules() {
+    let mut policy = enforcing(&["allow User:a read topic:old"]);
+    let new = enforcing(&["allow User:a read topic:new"]);
+    let items = new.as_changes().into_iter().map(MetaItem::Policy).collect();
+    let (version, reset) = (7, true);
+    assert!(policy.follow(&MetaUpdate {
+        version,
+        reset,
+        items
+    }));
+    assert_eq!(policy, Policy { version, ..new });
+}
+
+#[test]
+fn a_decision_among_the_most_rules_takes_microseconds() {
+    let (mut policy, client) = (
+        enforcing(&["allow User:a read topic:f*"]),
+        Principal::user("a"),
+    );
+    for number in 1..MAX_RULES {
+        let rule = Rule::allow("User:a", Write, ResourceType::Topic, &format!("f{number}*"));
+        policy.apply(&PolicyChange::AddRule(rule));
+    }
+    assert!(
+        policy
+            .check_room(&[add("allow User:b all cluster")])
+            .is_err()
+    );
+    let time = |_| {
+        let started = Instant::now();
+        assert!(policy.decide(&client, Read, Topic("f98765x")).allows());
+        started.elapsed()
+    };
+    // The quickest of many tries does not depend on the machine's load.
+    let quickest = (0..200).map(time).min().expect("there are tries");
+    let limit_us = if cfg!(debug_assertions) { 300 } else { 10 };
+    assert!(quickest < Duration::from_micros(limit_us), "{quickest:?}");
+}
+
+const NAMES: &[&str] = &[
+    "f", "fo", "foo", "fooa", "foobar", "fooc", "fä", "fö", "g", "*",
+];
+
+fn any_rule() -> impl Strategy<Value = Rule> {
+    let principal = select(vec!["User:a", "User:ab", EVERYBODY]);
+    let effect = select(vec![Effect::Allow, Effect::Allow, Effect::Deny]);
+    let pattern = select(vec![Pattern::Literal, Pattern::Prefixed]);
+    (principal, effect, pattern, select(NAMES)).prop_map(|(principal, effect, pattern, name)| {
+        Rule {
+            effect,
+            pattern,
+            ..Rule::allow(principal, Read, ResourceType::Group, name)
+        }
+    })
+}
+
+proptest! {
+    #[test]
+    fn the_index_agrees_with_a_scan(rules in prop::collection::vec(any_rule(), 1..12)) {
+        let (mut policy, mut plain) = (enforcing(&[]), BTreeSet::new());
+        // Each occurrence of a rule adds or removes it, so two passes leave none.
+        for rule in rules.iter().chain(&rules) {
+            if plain.remove(rule) {
+                assert!(policy.apply(&PolicyChange::RemoveRule(rule.clone())));
+            } else {
+                plain.insert(rule.clone());
+                assert!(policy.apply(&PolicyChange::AddRule(rule.clone())));
+            }
+            assert_eq!(BTreeSet::from_iter(policy.rules()), plain);
+            for name in NAMES {
+                let own = plain.iter().filter(|it| it.principal != "User:ab" && it.covers(name));
+                let expected = own.map(|it| it.effect).max() == Some(Effect::Allow);
+                let verdict = policy.decide(&Principal::user("a"), Read, Group(name));
+                assert_eq!(verdict.allows(), expected, "{name}");
+            }
+        }
+        assert_eq!(policy, enforcing(&[]));
+    }
+}
