@@ -52,7 +52,10 @@ async fn a_client_has_its_rules_and_no_more() {
     // Through a router, an admin is a client without rules.
     for client in [&tenant, &forwarded(&cluster, "admin")] {
         for request in seam_golden::samples::<AdminRequest>() {
-            if !matches!(request, AdminRequest::ListTopics) {
+            if !matches!(
+                request,
+                AdminRequest::ListTopics | AdminRequest::ClusterTime
+            ) {
                 denied(client.admin_encoded(request).await);
             }
         }
