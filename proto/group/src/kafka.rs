@@ -59,6 +59,20 @@ pub struct KafkaMember {
     pub assignment: Bytes,
 }
 
+impl KafkaMember {
+    /// Estimates the memory of the member, without its assignment.
+    pub fn memory_bytes(&self) -> usize {
+        const FIXED_BYTES: usize = 128;
+        let texts = [&self.id, &self.client_id, &self.client_host];
+        let texts = texts.into_iter().chain(&self.instance).map(String::len);
+        let offers = self
+            .protocols
+            .iter()
+            .map(|(name, metadata)| name.len() + metadata.len());
+        FIXED_BYTES + texts.chain(offers).sum::<usize>()
+    }
+}
+
 /// The commits in one topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicPlaces {

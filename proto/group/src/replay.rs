@@ -130,6 +130,13 @@ impl Replay {
             Err(GroupEntryError::Foreign) => None,
             Err(error) => return Err(ReplayError::Unreadable { offset: at, error }),
         };
+        // A hostile client can write under ever new ids, and never write a snapshot.
+        if let Some(group) = &self.group
+            && self.written_ms.len() > 8 * crate::state::MAX_MEMBERS
+        {
+            self.written_ms
+                .retain(|id, _| group.members().contains_key(id));
+        }
         match (&entry, &self.group) {
             (Some(GroupEntry::Member { member, .. }), _) => {
                 self.written_ms.insert(*member, record.timestamp_ms);

@@ -81,10 +81,14 @@ impl Share {
         &self.pool
     }
 
+    pub fn held(&self) -> usize {
+        self.held.load(SeqCst)
+    }
+
     /// Returns what counts against the limit: all that this principal holds, and half of what the
     /// others hold.
     pub fn load(&self) -> usize {
-        self.held.load(SeqCst).midpoint(self.pool.used())
+        self.held().midpoint(self.pool.used())
     }
 
     /// Returns how much more the principal may take.

@@ -30,7 +30,7 @@ pub async fn serve(
     metrics: &KafkaMetrics,
 ) -> End {
     let session = cx.session.clone();
-    let _held = match cx.session.keep_open(SMALL_BYTES) {
+    let _held = match cx.session.keep_connection(SMALL_BYTES) {
         Ok(held) => held,
         Err(error) => return End::cut("full", error.detail),
     };

@@ -69,9 +69,12 @@ async fn serve_connection(
     greeter: &Greeter,
     config: &QuicConfig,
 ) {
-    let _held = match session.keep_open(CONNECTION_BYTES) {
+    let _held = match session.keep_connection(CONNECTION_BYTES) {
         Ok(held) => held,
-        Err(error) => return quic::close(connection, code::OVERLOADED, &error.detail),
+        Err(error) => {
+            session.count_error(error.code);
+            return quic::close(connection, code::OVERLOADED, &error.detail);
+        }
     };
     let mut streams = quic::IncomingStreams::new(connection.clone(), config.max_bidi_streams);
     let (is_0_1, intake) = (!quic::both_greet(connection), Arc::<Intake>::default());

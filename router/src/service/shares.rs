@@ -18,6 +18,16 @@ impl Session {
         held.ok_or_else(|| self.overloaded())
     }
 
+    /// Like [`Self::keep_open`], for a new connection. It leaves the last eighth of the share to
+    /// the open ones, so that they go on working.
+    pub fn keep_connection(&self, bytes: usize) -> Result<Held, WireError> {
+        let share = &self.shares.connections;
+        if share.held() / 7 > share.room() {
+            return Err(self.overloaded());
+        }
+        self.keep_open(bytes)
+    }
+
     /// Returns the error for a principal without room. Logs the first one.
     pub fn overloaded(&self) -> WireError {
         let (user, router) = (&self.principal.user, &self.router);

@@ -75,6 +75,14 @@ impl Group {
         Some((offset, topic.metadata_of(range)))
     }
 
+    /// Estimates the memory of the topics, the commits and the last round.
+    pub fn memory_bytes(&self) -> usize {
+        let texts = self.topics.values().flat_map(|it| it.metadata.values());
+        let members = self.kafka_members().iter();
+        let members = members.map(|it| it.memory_bytes() + it.assignment.len());
+        2 * self.topic_bytes() + texts.map(String::len).chain(members).sum::<usize>()
+    }
+
     /// Whether any range has a committed offset.
     pub fn has_commits(&self) -> bool {
         self.topics.values().any(TopicShares::has_commits)

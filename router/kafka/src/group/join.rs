@@ -14,8 +14,6 @@ const MAX_PROTOCOLS: usize = 32;
 pub(super) const MAX_PROMISED_IDS: usize = 4096;
 /// A member id begins with at most this many characters of the instance id or the client id.
 const ID_PREFIX_CHARS: usize = 200;
-/// What a member counts against the group's size, besides its texts and its metadata.
-const MEMBER_BYTES: usize = 128;
 /// The first versions of JoinGroup that know `MemberIdRequired` and `skip_assignment`.
 const ID_REQUIRED_VERSION: i16 = 4;
 const SKIP_ASSIGNMENT_VERSION: i16 = 9;
@@ -62,16 +60,6 @@ impl Join {
     }
 }
 
-fn bytes_of(member: &KafkaMember) -> usize {
-    let texts = [&member.id, &member.client_id, &member.client_host];
-    let texts = texts.into_iter().chain(&member.instance).map(String::len);
-    let offers = member
-        .protocols
-        .iter()
-        .map(|(name, metadata)| name.len() + metadata.len());
-    MEMBER_BYTES + texts.chain(offers).sum::<usize>()
-}
-
 impl<J, S> Coordinator<J, S> {
     /// Takes a join. Its answer comes in an output, at the latest after the rebalance timeout.
     pub fn join(&mut self, now: Tick, mut join: Join, waiter: J) {
@@ -108,6 +96,15 @@ impl<J, S> Coordinator<J, S> {
         }
     }
 
+    /// Estimates the memory of the members and of the promised ids.
+    pub fn memory_bytes(&self) -> usize {
+        let members = self.members.values().map(|it| &it.stored);
+        let sizes = members
+            .chain(&self.last_stored.members)
+            .map(|it| it.memory_bytes() + it.assignment.len());
+        sizes.sum::<usize>() + self.promised.len() * ID_PREFIX_CHARS * size_of::<char>()
+    }
+
     fn admit(&mut self, join: &Join) -> Outcome<Joiner> {
         join.check()?;
         let joiner = self.recognize(&join.member)?;
@@ -121,8 +118,8 @@ impl<J, S> Coordinator<J, S> {
         if !shares_one || (self.has_members() && join.protocol_type != self.protocol_type) {
             return Err(ResponseError::InconsistentGroupProtocol);
         }
-        let taken: usize = others.iter().map(|it| bytes_of(&it.stored)).sum();
-        if taken + bytes_of(&join.member) > MAX_ROUND_BYTES {
+        let taken: usize = others.iter().map(|it| it.stored.memory_bytes()).sum();
+        if taken + join.member.memory_bytes() > MAX_ROUND_BYTES {
             return Err(ResponseError::GroupMaxSizeReached);
         }
         Ok(joiner)

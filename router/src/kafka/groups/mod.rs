@@ -13,12 +13,13 @@ use kafka_protocol::error::ResponseError;
 use parking_lot::Mutex;
 use request::Reply;
 use seam_group::kafka::MAX_NAME_BYTES;
+use seam_transport::pool::Held;
 use seam_wire::access::Resource;
 use seam_wire::topic::TopicConfig;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
-use task::GroupTask;
+use task::{GroupTask, task_bytes};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
@@ -32,8 +33,8 @@ const ADOPT_AFTER: Duration = Duration::from_secs(10);
 /// The shortest time between two warnings. Clients repeat a failed request at once.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A request with the session of its client.
-type Asked = (Session, Request);
+/// A request with the session of its client, and the memory that it holds until its task has it.
+type Asked = (Session, Request, Held);
 
 /// The groups that this router coordinates.
 pub struct Groups {
@@ -119,7 +120,15 @@ impl Groups {
             return Err(ResponseError::NotCoordinator);
         }
         let mut inboxes = self.inboxes.lock();
-        if !inboxes.contains_key(name) {
+        let is_new = !inboxes.contains_key(name);
+        let bytes = request.memory_bytes() + if is_new { task_bytes(name) } else { 0 };
+        // A heartbeat takes nothing, so a principal without room keeps its members.
+        let held = match bytes {
+            0 => Ok(client.shares().connections.force(0)),
+            _ => client.keep_open(bytes),
+        };
+        let held = held.map_err(|_| ResponseError::CoordinatorLoadInProgress)?;
+        if is_new {
             if inboxes.len() >= MAX_TASKS {
                 self.warn(name, "this router coordinates too many groups; add routers");
                 return Err(ResponseError::CoordinatorNotAvailable);
@@ -131,7 +140,7 @@ impl Groups {
                 .spawn(self.clone().serve(name.to_owned(), inbox));
         }
         inboxes[name]
-            .try_send((client.clone(), request))
+            .try_send((client.clone(), request, held))
             .map_err(|_| ResponseError::CoordinatorLoadInProgress)
     }
 

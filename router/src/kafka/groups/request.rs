@@ -50,6 +50,30 @@ impl Request {
         }
     }
 
+    /// Estimates the memory that the request can add to its group.
+    pub(super) fn memory_bytes(&self) -> usize {
+        const ITEM_BYTES: usize = 64;
+        match self {
+            Request::Join(join, _) => join.member.memory_bytes(),
+            Request::Sync(sync, _) => {
+                let assignments = sync.assignments.iter();
+                assignments
+                    .map(|(id, bytes)| ITEM_BYTES + id.len() + bytes.len())
+                    .sum()
+            }
+            Request::Commit { topics, .. } => {
+                let places = topics.iter().flat_map(|it| &it.places);
+                places.map(|it| ITEM_BYTES + it.metadata.len()).sum()
+            }
+            Request::Heartbeat { .. }
+            | Request::Leave(..)
+            | Request::FetchCommits(_)
+            | Request::DeleteCommits(..)
+            | Request::Describe(_)
+            | Request::Delete(_) => 0,
+        }
+    }
+
     /// Whether a group without members would take this request and store something for it.
     pub(super) fn creates_group(&self) -> bool {
         matches!(self, Request::Join(join, _) if join.member.id.is_empty() && join.check().is_ok())

@@ -14,12 +14,19 @@ use kafka_protocol::error::ResponseError;
 use seam_group::kafka::{CONSUMER_PROTOCOL, KafkaChange, KafkaMember, Round, TopicPlaces};
 use seam_group::state::{FoldOutcome, Group};
 use seam_transport::clock::Clock;
+use seam_transport::pool::Held;
 use seam_wire::Tick;
+use seam_wire::policy::Operation;
 use std::collections::BTreeSet;
 use tokio::sync::mpsc;
 
 /// How long the task keeps a group without members open after its last use.
 const LINGER_MS: u64 = 60_000;
+
+/// Estimates the memory of an empty group's task, with its log's streams and its copies of `name`.
+pub fn task_bytes(name: &str) -> usize {
+    (48 << 10) + 4 * name.len()
+}
 
 /// Why a task ends early.
 #[derive(Debug, thiserror::Error)]
@@ -46,6 +53,9 @@ pub struct GroupTask<'a> {
     /// When the task ends, if the group has no members then.
     idle_at: Tick,
     had_members: bool,
+    /// The group's memory. It counts against the principal that last acted as a member, or else
+    /// against the first that asked.
+    held: Option<Held>,
 }
 
 impl<'a> GroupTask<'a> {
@@ -66,6 +76,7 @@ impl<'a> GroupTask<'a> {
             written_at: None,
             idle_at: Tick(0),
             had_members: false,
+            held: None,
         };
         let mut brokers = groups.session.watch_brokers();
         let mut requests = Vec::new();
@@ -114,7 +125,9 @@ impl<'a> GroupTask<'a> {
                 let log = self.groups.session.open_group(self.name).await?;
                 self.start_from(log);
             }
-            Some(log) if requests.iter().any(|(_, it)| it.needs_latest()) => log.refresh().await?,
+            Some(log) if requests.iter().any(|(_, it, _)| it.needs_latest()) => {
+                log.refresh().await?
+            }
             Some(_) => {}
         }
         self.had_members |= self.coordinator.has_members();
@@ -122,11 +135,15 @@ impl<'a> GroupTask<'a> {
         if self.coordinator.has_members()
             || requests
                 .iter()
-                .any(|(_, it)| !matches!(it, Request::Describe(_)))
+                .any(|(_, it, _)| !matches!(it, Request::Describe(_)))
         {
             self.idle_at = received_at.after_ms(LINGER_MS);
         }
-        for (client, request) in requests {
+        let mut taken = Vec::new();
+        for (client, request, held) in requests {
+            if self.held.is_none() || request.operation() == Operation::Read {
+                taken.extend(self.held.replace(held));
+            }
             if self.log.is_none() && request.creates_group() {
                 let Groups { session, model, .. } = self.groups;
                 let log = session.create_group(&client, self.name, model).await?;
@@ -137,7 +154,13 @@ impl<'a> GroupTask<'a> {
         for member in self.coordinator.tick(received_at) {
             tracing::info!(group = self.name, ?member, "a Kafka member has timed out");
         }
-        self.flush().await
+        self.flush().await?;
+        let logged = self.state().map_or(0, Group::memory_bytes);
+        if let Some(held) = &mut self.held {
+            held.resize(task_bytes(self.name) + logged + self.coordinator.memory_bytes());
+        }
+        drop(taken);
+        Ok(())
     }
 
     fn start_from(&mut self, log: Option<GroupLog>) {

@@ -1,0 +1,26 @@
+//! Gives the decoder of admin requests arbitrary bytes, and checks what it decodes as metad does.
+#![no_main]
+
+use seam_wire::admin::{AdminChange, AdminRequest};
+use seam_wire::codec;
+use seam_wire::policy::{AccessRequest, Policy};
+use seam_wire::topic::{TopicConfig, validate_name};
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    match codec::load(input).or_else(|_| codec::load_compressed(input)) {
+        Ok(AdminRequest::Change(AdminChange::CreateTopic { name, config })) => {
+            let _ = (validate_name(&name), config.validate());
+        }
+        Ok(AdminRequest::Change(AdminChange::AlterTopic { patch, .. })) => {
+            let _ = patch.applied_to(&TopicConfig::default()).validate();
+        }
+        Ok(AdminRequest::Access(AccessRequest::Change(changes))) => {
+            let mut policy = Policy::default();
+            for change in changes.iter().filter(|it| it.check().is_ok()) {
+                policy.apply(change);
+            }
+            assert_eq!(policy.rules().count(), policy.rule_count());
+        }
+        Ok(_) | Err(_) => {}
+    }
+});

@@ -1,0 +1,32 @@
+//! Folds arbitrary records that a router would admit to a group's log, and reads arbitrary bytes as
+//! a Kafka consumer's subscription.
+#![no_main]
+
+use seam_group::entry::GroupEntry;
+use seam_group::kafka::subscribed_topics;
+use seam_group::state::{Group, admit_batch};
+use seam_wire::batch::{BatchBuilder, Compression};
+use seam_wire::codec::NEWEST_LEVEL;
+
+/// MessagePack has no type with this number.
+const SEPARATOR: u8 = 0xc1;
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    let _ = subscribed_topics(input);
+    let mut state = Group::default();
+    for value in input.split(|byte| *byte == SEPARATOR) {
+        let mut batch = BatchBuilder::new(Compression::None, None);
+        batch.push(0, None, Some(value), &[]).expect("it is small");
+        if admit_batch(&batch.build().expect("it has a record"), NEWEST_LEVEL).is_err() {
+            continue;
+        }
+        let entry = GroupEntry::decode(value).expect("it was admitted");
+        // A reader may start from any snapshot whose offset is in the log.
+        if let GroupEntry::Snapshot { group, .. } = &entry
+            && group.next().0 < 1 << 62
+        {
+            state = group.clone();
+        }
+        state.fold(state.next(), value.len(), Some(&entry));
+    }
+});
