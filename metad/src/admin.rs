@@ -6,6 +6,7 @@
 use crate::access::{Caller, needed_for};
 use crate::audit::AuditLine;
 use crate::engine::{Engine, EngineGuard};
+use crate::intake::shortened;
 use crate::log::Log;
 use crate::status::{bad_request, name_leader, not_leader, read_failed, rejection};
 use crate::views::{cluster_health, node_infos, topic_info, topic_infos};
@@ -244,10 +245,10 @@ impl Admin for AdminService {
             })?;
         let audit = {
             let need = needed_for(&request, caller.principal.role);
-            caller.require(&self.engine, &need)?;
+            caller.require(&self.engine, &need).map_err(shortened)?;
             AuditLine::begin(&caller, &request, &need)
         };
-        let answer = self.serve(&caller, request).await;
+        let answer = self.serve(&caller, request).await.map_err(shortened);
         if let Some(audit) = audit {
             audit.end(answer.as_ref().err());
         }

@@ -97,6 +97,23 @@ async fn receive(
     Ok((Request::from_parts(head, Body::from(bytes)), held))
 }
 
+/// Cuts the middle out of a long error, which may quote any text of a request. An error travels in
+/// a header, and a huge one would break the connection that a router's clients share.
+pub fn shortened(status: Status) -> Status {
+    const END_BYTES: usize = 2_000;
+    let text = status.message();
+    if text.len() <= 2 * END_BYTES {
+        return status;
+    }
+    let start = &text[..text.floor_char_boundary(END_BYTES)];
+    let end = &text[text.ceil_char_boundary(text.len() - END_BYTES)..];
+    Status::with_metadata(
+        status.code(),
+        format!("{start}...{end}"),
+        status.metadata().clone(),
+    )
+}
+
 /// An answer whose bytes count against `share` until the client has taken them.
 struct Answer {
     body: Body,

@@ -33,9 +33,16 @@ async fn a_client_gets_no_watch_and_no_large_request_decoded() {
     let named = |bytes| AdminMessage::pack(&AdminRequest::DescribeTopic("x".repeat(bytes)));
     let body = vec![0; 1 << 20].into();
     let mut admin = AdminClient::new(channel);
-    for message in [named(2 << 20), named(5_000), AdminMessage { body }] {
+    for message in [named(2 << 20), AdminMessage { body }] {
         let status = admin.call(message).await.unwrap_err();
         assert_eq!(status.code(), Code::InvalidArgument, "{status}");
-        assert!(status.message().len() < 500, "{status}");
     }
+    let name = "x".repeat(100_000);
+    let client = cluster.client("client", Role::Client);
+    let error = client
+        .admin(request::DeleteTopic { name })
+        .await
+        .unwrap_err();
+    let text = error.to_string();
+    assert!(text.contains("xxx") && text.len() < 5_000, "{text}");
 }

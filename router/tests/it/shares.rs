@@ -2,6 +2,9 @@
 
 use crate::client::{TestStream, batch};
 use crate::world::{TIMEOUT, World, tls, wait_for};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::{FetchRequest, HeartbeatRequest};
 use quinn::Connection;
 use seam_transport::Role;
 use seam_transport::quic::{self, QuicConfig};
@@ -106,4 +109,26 @@ async fn tails_take_turns_with_their_principals_memory_and_miss_nothing() {
     let shortages = "pool_shortages_total{pool=\"reads\"}";
     wait_for("a wait", async || world.metric(shortages).await > 0).await;
     futures::future::join_all(tails.iter_mut().map(|tail| tail.expect_records(0..1))).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn kafka_partitions_and_groups_count_against_their_principal() {
+    let world = World::start(|limits| limits.memory_bytes = 4 << 20).await;
+    let (mut greedy, mut late) = (world.kafka().await, world.kafka().await);
+    let fetch = |count: i32| {
+        let partitions = (0..count).map(|at| FetchPartition::default().with_partition(at));
+        let topic = FetchTopic::default().with_partitions(partitions.collect());
+        FetchRequest::default()
+            .with_session_epoch(0)
+            .with_topics(vec![topic])
+    };
+    assert_ne!(late.call(12, &fetch(1)).await.session_id, 0);
+    assert_ne!(greedy.call(12, &fetch(2_100)).await.session_id, 0);
+    assert_eq!(late.call(12, &fetch(2)).await.session_id, 0);
+    let answer = late.call(4, &HeartbeatRequest::default()).await;
+    assert_eq!(
+        answer.error_code,
+        ResponseError::CoordinatorLoadInProgress.code()
+    );
+    world.producer().await.commit(0, batch(1, 9, None)).await;
 }
