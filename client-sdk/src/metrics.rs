@@ -64,5 +64,7 @@ counters! {
         /// How often a consumer left a router that sent nothing although records were waiting.
         /// A value above 0 points to a faulty router, and the log has each case.
         tails_stuck,
+        /// The time for which the client's quota has held streams back, summed, in milliseconds.
+        throttled_ms,
     }
 }

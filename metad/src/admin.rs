@@ -15,6 +15,7 @@ use metad_log::raft::Dialer;
 use seam_grpc::admin_server::Admin;
 use seam_grpc::{AdminMessage, StatusRequest, StatusResponse};
 use seam_service::memory_limit::MemoryLimit;
+use seam_service::throttle::Throttles;
 use seam_wire::access::{Action, Resource};
 use seam_wire::admin::{AcceptedLoss, AdminChange, AdminRequest, TopicInfo, request};
 use seam_wire::members::MemberAddr;
@@ -36,6 +37,8 @@ pub struct AdminService {
     pub members: Vec<MemberAddr>,
     /// Connects to another member.
     pub dialer: Dialer,
+    /// Spaces the changes of each tenant.
+    pub changes: Throttles,
 }
 
 impl AdminService {
@@ -53,6 +56,7 @@ impl AdminService {
         caller: &Caller,
         change: AdminChange,
     ) -> Result<AdminMessage, Status> {
+        let tenant = self.wait_for_quota(caller, &change).await?;
         // These may be answered without a commit, which a deposed leader must not do.
         if let AdminChange::CheckNode { .. }
         | AdminChange::EndReservation { .. }
@@ -75,7 +79,11 @@ impl AdminService {
             return Err(rejection(&self.engine, Answer::Failed(error)));
         }
         let request = change.clone();
-        let answer = self.engine.ask(|reply| Input::Admin { request, reply });
+        let answer = self.engine.ask(|reply| Input::Admin {
+            request,
+            tenant,
+            reply,
+        });
         self.encode_outcome(caller, &change, answer.await)
     }
 

@@ -30,6 +30,7 @@ mod members;
 mod metrics;
 mod nodes;
 mod program;
+mod quota;
 mod releases;
 mod server;
 mod session;

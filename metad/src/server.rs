@@ -298,6 +298,7 @@ fn routes(
         watch_idle: Duration::from_millis(config.limits.watch_idle_ms),
     };
     let admin = AdminService {
+        changes: seam_service::throttle::Throttles::new(crate::quota::BURST_US),
         memory,
         listed_segments: config.limits.listed_segments,
         engine: engine.clone(),

@@ -2,6 +2,7 @@
 //!
 //! It decides nothing. `service` asks the policy, and records the outcome in the audit.
 
+use crate::quotas::Quotas;
 use crate::router::unavailable;
 use parking_lot::{RwLock, RwLockReadGuard};
 use seam_service::audit::Audit;
@@ -18,6 +19,7 @@ pub struct Gate {
     is_outdated: AtomicBool,
     changes: watch::Sender<()>,
     pub audit: Audit,
+    pub quotas: Quotas,
 }
 
 impl Gate {
@@ -66,6 +68,7 @@ impl Gate {
     pub fn follow(&self, update: &MetaUpdate) {
         let has_changed = self.policy.write().follow(update);
         if has_changed || self.epoch() == 0 {
+            self.quotas.follow(&self.policy());
             self.announce();
         }
     }

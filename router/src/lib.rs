@@ -21,6 +21,7 @@ mod pings;
 mod policy_age;
 mod pools;
 mod program;
+mod quotas;
 mod range;
 mod ranges;
 mod ready;

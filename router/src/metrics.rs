@@ -57,6 +57,8 @@ seam_service::metric_struct! {
         pub segd_dial_failures: Counter,
         /// Appends that waited for room in their range.
         pub waits_for_room: Counter,
+        /// Appends and reads that waited for their principal's quota.
+        pub waits_for_quota: Counter,
         /// Appends refused because their range had no earlier batch of their producer.
         pub unknown_producers: Counter,
         /// Append streams that segd stopped without giving a reason.

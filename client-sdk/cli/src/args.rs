@@ -1,8 +1,8 @@
 //! The top level of the command line: the subcommands and their help.
 
 use crate::cmd::{
-    access, cluster, completion, consume, group, metad, nodes, observe, produce, range, ready,
-    roll, routers, status, topic,
+    access, cluster, completion, consume, group, metad, nodes, observe, produce, quota, range,
+    ready, roll, routers, status, topic,
 };
 use crate::dev;
 use crate::global::Global;
@@ -55,6 +55,9 @@ pub enum CliCommand {
     /// Accept a loss of records so that a stuck range can continue.
     #[command(subcommand)]
     Range(range::RangeCommand),
+    /// List, set or remove the quotas of principals.
+    #[command(subcommand)]
+    Quota(quota::QuotaCommand),
     /// List the segd nodes; check, drain or remove one.
     Nodes(nodes::Nodes),
     /// List the routers that serve Kafka clients, or remove one.

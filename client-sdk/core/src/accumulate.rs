@@ -22,6 +22,11 @@ const INITIAL_BATCH_BYTES: usize = 128 << 10;
 const EAGER_BATCHES: usize = 2;
 /// The longest such wait. On a longer round trip, more batches are therefore under way.
 const GATHER_US: u64 = 5_000;
+/// Under a quota, a batch closes at this fraction of a second's bytes. Other clients' appends wait
+/// behind a whole batch, so many small ones disturb them less than a few large ones.
+const QUOTA_DIVISOR: u64 = 100;
+/// No quota closes a batch below this size.
+const MIN_QUOTA_BATCH_BYTES: u64 = 16 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchSettings {
@@ -76,6 +81,8 @@ pub struct Accumulator<T> {
     /// Whether a router has announced its batch size limit. Until then `INITIAL_BATCH_BYTES`
     /// applies.
     router_limit_known: bool,
+    /// The size at which the client's quota closes a batch. A single record may exceed it.
+    quota_batch_bytes: usize,
     /// The batches, oldest first. Only the last one can be open.
     batches: VecDeque<ClosedBatch<T>>,
     /// When the last batch got its first record. `None` if no batch is open.
@@ -90,6 +97,7 @@ impl<T> Accumulator<T> {
             settings,
             max_record_bytes: MAX_RECORD_BYTES,
             router_limit_known: false,
+            quota_batch_bytes: usize::MAX,
             batches: VecDeque::new(),
             open_since: None,
             next_order: 0,
@@ -140,6 +148,7 @@ impl<T> Accumulator<T> {
             // Incompressible data grows by a header for each block and by the LZ4 frame.
             Compression::Lz4 => max.saturating_sub(max / 1024 + 256),
         };
+        max = max.min(self.quota_batch_bytes);
         if !self.router_limit_known {
             max = max.min(INITIAL_BATCH_BYTES);
         }
@@ -191,6 +200,19 @@ impl<T> Accumulator<T> {
         self.next_order - self.batches.len() as u64
     }
 
+    /// Fits the size of further batches to the client's quota. `None` means that it has none.
+    pub fn set_quota(&mut self, bytes_per_s: Option<u64>) {
+        let bytes = (bytes_per_s.unwrap_or(u64::MAX) / QUOTA_DIVISOR).max(MIN_QUOTA_BATCH_BYTES);
+        self.quota_batch_bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+    }
+
+    /// Postpones the deadline of every batch by the time that the range has waited for its quota.
+    pub fn postpone(&mut self, waited_us: u64) {
+        for batch in &mut self.batches {
+            batch.deadline = batch.deadline.after_us(waited_us);
+        }
+    }
+
     /// Applies the size limit that a router announced, and ends the cap of `INITIAL_BATCH_BYTES`.
     /// Never raises the configured limit, or one that was announced earlier.
     pub fn limit_batch_bytes(&mut self, max_batch_bytes: usize) {
@@ -225,6 +247,21 @@ mod tests {
 
     fn at(ms: u64) -> Tick {
         Tick(ms * MS)
+    }
+
+    #[test]
+    fn a_quota_closes_batches_early_but_neither_refuses_nor_expires_a_record() {
+        let mut acc = Accumulator::new(BatchSettings {
+            max_batch_bytes: 1 << 20,
+            ..settings(0)
+        });
+        acc.set_quota(Some(1 << 20));
+        acc.push(at(0), &value(&[0; 20_000]), 'a').unwrap();
+        assert!(!acc.has_room_for(1));
+        acc.set_quota(None);
+        assert!(acc.has_room_for(1));
+        acc.postpone(500 * MS);
+        assert_eq!(acc.next_deadline(), Some(at(16_500)));
     }
 
     #[test]

@@ -74,6 +74,8 @@ pub enum TailInput {
     Damaged { detail: String },
     /// The answer to `AskEnd`: the committed end, or `None` if the query failed.
     EndKnown { end: Option<Offset> },
+    /// The router has records, and the client's quota holds them back.
+    Throttled,
     /// The timer fired.
     Tick,
 }
@@ -177,7 +179,8 @@ impl Machine for Tail {
         match input {
             _ if self.phase == TailPhase::Stopped => {}
             TailInput::Opened { .. } if self.phase != TailPhase::Opening => {}
-            TailInput::Batch { .. } | TailInput::Ended { .. } if !self.is_open() => {}
+            TailInput::Batch { .. } | TailInput::Ended { .. } | TailInput::Throttled
+                if !self.is_open() => {}
             TailInput::Opened { start: found }
             | TailInput::Batch { base: found, .. }
             | TailInput::Ended { end: found }
@@ -204,6 +207,10 @@ impl Machine for Tail {
                 self.strike(now, TailFailure::Damaged { at, detail }, out);
             }
             TailInput::EndKnown { end } => self.on_end_known(now, end),
+            TailInput::Throttled => {
+                self.failing_since = None;
+                self.wait_for_batch(now, self.settings.silence_us);
+            }
             TailInput::Tick if self.next_deadline().is_none_or(|due| now < due) => {}
             TailInput::Tick => self.on_deadline(now, out),
         }

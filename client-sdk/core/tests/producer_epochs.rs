@@ -239,3 +239,16 @@ fn acks_behind_an_unanswered_batch_make_no_room() {
     rig.ack(0);
     assert_eq!(rig.machine.room(), 8);
 }
+
+#[test]
+fn waiting_for_a_quota_ends_neither_the_stream_nor_a_batch() {
+    let mut rig = Rig::with_in_flight(1);
+    let waited_us = 1_000_000;
+    for second in 1..=100 {
+        rig.input(Tick(second * waited_us), Input::Tick);
+        rig.input(Tick(second * waited_us), Input::Throttled { waited_us });
+    }
+    assert_eq!((rig.machine.stalls_total, rig.done.len()), (0, 0));
+    rig.input(DEADLINE.after_us(100 * waited_us), Input::Tick);
+    assert!(rig.done[0].1.is_err(), "all other time still counts");
+}

@@ -425,3 +425,18 @@ fn a_tail_that_has_been_open_does_not_believe_an_earlier_end() {
     let elsewhere = true;
     assert_eq!(out.pop(), Some(TailEffect::Open { from, elsewhere }));
 }
+
+#[test]
+fn a_throttled_tail_does_not_take_its_router_for_stuck() {
+    let mut tail = Tail::new(TailFrom::Earliest, TailSettings::default());
+    for input in [TailInput::Start, TailInput::Opened { start: Offset(0) }] {
+        tail.step(Tick(0), input, &(), &mut Vec::new());
+    }
+    let mut effects = Vec::new();
+    for second in 1..=100 {
+        for input in [TailInput::Tick, TailInput::Throttled] {
+            tail.step(Tick(second * 1_000_000), input, &(), &mut effects);
+        }
+    }
+    assert!(effects.is_empty(), "{effects:?}");
+}

@@ -5,6 +5,7 @@ mod access;
 mod copies;
 mod forwarded;
 mod members;
+mod quotas;
 mod ranges;
 mod routers;
 

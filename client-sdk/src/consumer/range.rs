@@ -180,6 +180,10 @@ impl RangeReader {
                     Ok(batches) => self.batches = batches,
                     Err(why) => return self.damaged(&*why),
                 },
+                FromRouter::Throttled { waited_ms, .. } => {
+                    self.source.counters.throttled_ms.add(waited_ms.into());
+                    return TailInput::Throttled;
+                }
                 FromRouter::TailEnd { end } => return TailInput::Ended { end },
                 FromRouter::Error { error } => return TailInput::Refused { error },
                 other => return self.broken(&format!("unexpected message {other:?}")),

@@ -127,7 +127,7 @@ impl ProducerBuilder {
 
     /// Sets the longest time from accepting a record to its outcome, retries included: above the
     /// linger time and at most ten years, default 30 s. Before that, `send` may wait equally long
-    /// for room in the buffer.
+    /// for room in the buffer. Time that a range waits for the client's quota does not count.
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
         self

@@ -26,6 +26,7 @@ use failures::Failures;
 use futures::StreamExt;
 use inbox::RangeInbox;
 use inboxes::Inboxes;
+use parking_lot::Mutex;
 use producer_loop::ProducerLoop;
 use seam_wire::batch::{BatchError, MAX_RECORD_BYTES, MAX_VALUE_BYTES};
 use seam_wire::topic::{MAX_RANGES, is_internal};
@@ -33,7 +34,7 @@ use seam_wire::{ErrorCode, ProducerId, TopicId, WireError};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::task::JoinHandle;
 
@@ -83,6 +84,8 @@ struct ProducerShared {
     /// The index of the range whose open batch takes the records without a key. It moves on when
     /// that range has no open batch with room. Unused if the settings fix the range.
     keyless_range: AtomicUsize,
+    /// When a router last said that the client's quota holds a range back.
+    throttled_at: Mutex<Option<tokio::time::Instant>>,
 }
 
 impl ProducerShared {
@@ -117,6 +120,25 @@ impl ProducerShared {
         let mut counts = query::range_counts(Arc::clone(&routers), topic, self.topic_id);
         while let Some(total) = counts.next().await {
             self.start_ranges(total, &routers);
+        }
+    }
+
+    fn was_throttled_within(&self, time: Duration) -> bool {
+        self.throttled_at
+            .lock()
+            .is_some_and(|at| at.elapsed() < time)
+    }
+
+    /// Waits for `permits` of the buffer. Gives up after a whole deadline without throttling.
+    async fn wait_for_room(&self, permits: u32) -> Option<SemaphorePermit<'_>> {
+        let deadline = self.settings.deadline;
+        let mut waiting = std::pin::pin!(self.buffer.acquire_many(permits));
+        loop {
+            match tokio::time::timeout(deadline, &mut waiting).await {
+                Ok(room) => return room.ok(),
+                Err(_) if self.was_throttled_within(deadline) => {}
+                Err(_) => return None,
+            }
         }
     }
 
@@ -175,6 +197,7 @@ impl Producer {
             }),
             max_record_bytes: found.max_record_bytes,
             buffer: Semaphore::new(settings.max_buffer_bytes),
+            throttled_at: Mutex::new(None),
             keyless_range: AtomicUsize::new(0),
             settings,
         });
@@ -216,9 +239,7 @@ impl Producer {
     async fn queue(&self, range: Option<usize>, record: Record) -> Result<SendHandle, SendError> {
         let mut room = self.try_reserve(&record);
         if room.is_none() {
-            let waiting = self.shared.buffer.acquire_many(self.permits(&record));
-            let waited = tokio::time::timeout(self.shared.settings.deadline, waiting).await;
-            room = waited.ok().and_then(Result::ok);
+            room = self.shared.wait_for_room(self.permits(&record)).await;
         }
         let (sender, outcome) = oneshot::channel();
         self.push(range, room, record, OutcomeReceiver::Handle(sender))?;
@@ -286,9 +307,11 @@ impl Producer {
 
     /// Returns the latest failure that the producer has met in a range since that range's last ack.
     /// It tells people why records wait, in metad's words if metad knows why the range has stalled.
-    /// `None` if there is none.
+    /// Without a failure it names a quota that holds records back, or returns `None`.
     pub fn trouble(&self) -> Option<String> {
-        self.shared.inboxes.iter().find_map(|inbox| inbox.trouble())
+        let failure = self.shared.inboxes.iter().find_map(|inbox| inbox.trouble());
+        let is_throttled = self.shared.was_throttled_within(Duration::from_secs(1));
+        failure.or(is_throttled.then(|| "this client's quota holds them back".to_owned()))
     }
 
     /// Returns how many permits of the buffer `record` takes.

@@ -236,6 +236,7 @@ impl ProducerLoop {
             spans: ProduceSpans::default(),
         });
         let mut queue = self.shared.inboxes[self.range as usize].queue.lock();
+        queue.records.set_quota(None);
         queue.records.limit_batch_bytes(max_batch_bytes as usize);
         Ok(())
     }
@@ -326,11 +327,28 @@ impl ProducerLoop {
                 open.spans.on_answer(seq, frame.trace);
                 self.step(Input::Failed { stream, seq, error });
             }
+            FromRouter::Throttled {
+                waited_ms,
+                bytes_per_s,
+            } => self.on_throttled(waited_ms.into(), bytes_per_s),
             FromRouter::Error { error } => {
                 self.stream = None;
                 self.step(Input::Refused { stream, error });
             }
             other => self.on_broken(&format!("unexpected message {other:?}")),
+        }
+    }
+
+    fn on_throttled(&mut self, waited_ms: u64, bytes_per_s: Option<u64>) {
+        let waited_us = waited_ms * 1_000;
+        let mut queue = self.shared.inboxes[self.range as usize].queue.lock();
+        queue.records.set_quota(bytes_per_s);
+        queue.records.postpone(waited_us);
+        drop(queue);
+        self.shared.counters().throttled_ms.add(waited_ms);
+        if waited_ms > 0 {
+            *self.shared.throttled_at.lock() = Some(tokio::time::Instant::now());
+            self.step(Input::Throttled { waited_us });
         }
     }
 

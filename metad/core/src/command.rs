@@ -158,6 +158,9 @@ pub enum Command {
         name: String,
         config: TopicConfig,
         placements: Vec<Vec<NodeId>>,
+        /// The principal whose quota the topic counts against. It needs format level 3.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        owner: Option<String>,
     },
     /// Replaces the settings `expected` with `config`. Retention and the number of copies change
     /// immediately; all else applies to segments prepared later. The number of ranges cannot

@@ -105,6 +105,7 @@ fn state(sealed: u64) -> Meta {
                 ..TopicConfig::default()
             },
             placements: vec![NODES.into(); RANGES as usize],
+            owner: None,
         },
     );
     (1..=RANGES).for_each(|id| mark_ready(&mut meta, SegmentId(id)));

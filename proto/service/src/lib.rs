@@ -8,6 +8,7 @@
 //! | [`audit`] | logs logins and refusals, and counts their repeats |
 //! | [`ready`] | tells systemd that a process is ready, and asks whether another is |
 //! | [`alloc`], [`memory_limit`] | the allocator, and whether a process uses too much memory |
+//! | [`throttle`] | makes a principal wait for the rates of its quota |
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -20,5 +21,6 @@ pub mod metrics;
 pub mod ready;
 pub mod settings;
 mod start;
+pub mod throttle;
 
 pub use start::{STOP_LIMIT, init, runtime, start_again};

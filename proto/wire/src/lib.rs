@@ -10,6 +10,7 @@ pub mod admin;
 mod backoff;
 pub mod backup;
 pub mod batch;
+pub mod bucket;
 mod choice;
 pub mod codec;
 pub mod copies;

@@ -95,6 +95,12 @@ pub enum FromRouter {
     TopicFound { id: TopicId, ranges: u32 },
     /// Answers `Admin` and `MetadStatus`. Payload: the answer, encoded as an admin answer of metad.
     AdminAnswer,
+    /// The client's quota has held this produce stream or tail back for another `waited_ms`, and
+    /// allows `bytes_per_s` (`None`: any rate). Release 0.1.0 does not know this message.
+    Throttled {
+        waited_ms: u32,
+        bytes_per_s: Option<u64>,
+    },
 }
 
 /// A message from a router to a segd node, about the frame's segment.

@@ -200,10 +200,10 @@ fn every_form_that_kafka_clients_write_is_read_within_its_limit() {
 fn mending_corrects_the_max_timestamp_and_excuses_nothing_else() {
     let mut limits = BatchLimits::default();
     let mut unset = tampered(35, &[0xff; 8]);
-    let mended = verify_and_mend(unset.clone().into(), &limits).unwrap();
+    let mended = verify_and_mend(unset.clone().into(), &limits, &mut 0).unwrap();
     assert_eq!(mended, three(Compression::None));
     unset[35] = 0;
-    let damaged = verify_and_mend(unset.into(), &limits);
+    let damaged = verify_and_mend(unset.into(), &limits, &mut 0);
     assert!(matches!(damaged, Err(Crc { .. })));
 
     let mut builder = BatchBuilder::default();
@@ -213,7 +213,7 @@ fn mending_corrects_the_max_timestamp_and_excuses_nothing_else() {
     // The header of `around` has the max timestamp of other records.
     let keyless = around(&builder.build().unwrap()[BATCH_HEADER_LEN..], 3, 0);
     limits.needs_keys = true;
-    let refused = verify_and_mend(keyless.into(), &limits);
+    let refused = verify_and_mend(keyless.into(), &limits, &mut 0);
     assert_eq!(refused, Err(MissingKeys(vec![0, 2])));
 }
 

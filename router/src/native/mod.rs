@@ -8,6 +8,7 @@ mod intake;
 mod peers;
 mod produce;
 mod tail;
+mod throttled;
 
 pub use peers::dial_peers;
 
@@ -134,7 +135,7 @@ async fn serve_stream(
             range_index,
         }) => match session.writable(RangeName::new(topic, topic_id, range_index)) {
             Ok(range) => {
-                produce::serve(session, intake, range, writer.into_inner(), reader).await;
+                produce::serve(session, intake, is_0_1, range, writer.into_inner(), reader).await;
                 return None;
             }
             Err(error) => Err(error),

@@ -1,6 +1,7 @@
 //! Reads the appends of a client's produce stream, and turns their answers into frames.
 
 use super::intake::Intake;
+use super::throttled;
 use crate::service::{Answer, AnswerSink, Appender, Session, SinkError, WritableRange};
 use seam_transport::quic::{SendStream, code};
 use seam_transport::stream::{FrameReader, FrameSender, TrySendError, spawn_writer};
@@ -47,6 +48,7 @@ impl AnswerSink for StreamSink {
 pub async fn serve(
     session: &Session,
     intake: &Intake,
+    is_0_1: bool,
     target: WritableRange<'_>,
     send: SendStream,
     mut reader: FrameReader,
@@ -71,6 +73,7 @@ pub async fn serve(
         biased;
         end = too_slow.run_until_cancelled(reading) => (end, None),
         error = appender.until_revoked() => (Some(Ok(())), Some(error)),
+        never = throttled::tell_producer(appender.meter(), is_0_1, &replies) => match never {},
     };
     match end {
         Some(Ok(())) => {

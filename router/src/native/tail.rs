@@ -1,11 +1,18 @@
 //! Writes a tail's records to the client's stream.
 
-use crate::service::{FeedItem, Records, Session, Tail};
+use super::throttled;
+use crate::service::{FeedItem, Notice, Records, Session, Tail};
 use seam_transport::stream::FrameWriter;
 use seam_transport::telemetry::OpenSpan;
 use seam_wire::frame::Frame;
 use seam_wire::msg::FromRouter;
 use seam_wire::{ErrorCode, RangeId, WireError, batch};
+use std::pin::pin;
+use std::time::Duration;
+
+/// A tail ends if its client has no room for a notice for this long, because the principal's other
+/// tails wait behind it meanwhile. The client then opens a new one.
+const NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Writes `TailOpened` and the records to `client`. Returns the `TailEnd` or the error for the
 /// caller to send, or `None` if the client has left.
@@ -18,20 +25,29 @@ pub async fn serve(
     let (range, start) = (tail.range(), tail.offset());
     let opened = Frame::new(FromRouter::TailOpened { range, start });
     client.write(&opened.range(range)).await.ok()?;
-    let mut grown = std::pin::pin!(session.until_topic_has_grown(range));
-    let mut revoked = std::pin::pin!(tail.until_revoked());
+    let mut grown = pin!(session.until_topic_has_grown(range));
+    let mut revoked = pin!(tail.until_revoked());
+    let meter = tail.meter();
+    let mut noticed = pin!(meter.notice_after(Notice::default()));
     loop {
-        let item = tokio::select! {
-            biased;
-            // Neither such a client nor its group would read the added ranges (ADR 61).
-            () = &mut grown, if is_0_1 => {
-                let detail = "the topic has gained ranges, which a client of seamlog 0.1.0 could \
-                              miss; update this client";
-                return Some(Err(WireError::refused(ErrorCode::InvalidArgument, detail)));
+        let item = {
+            let offset = tail.offset();
+            // The call outlasts the notices, or it would lose its turn.
+            let mut next = pin!(tail.next());
+            loop {
+                let notice = tokio::select! {
+                    biased;
+                    () = &mut grown, if is_0_1 => return Some(Err(grown_for_0_1())),
+                    item = &mut next => break item,
+                    error = &mut revoked => return Some(Err(error)),
+                    _ = client.stopped() => return None,
+                    notice = &mut noticed => notice,
+                };
+                noticed.set(meter.notice_after(notice));
+                let frame = throttled::for_tail(notice, is_0_1, offset).range(range);
+                let written = tokio::time::timeout(NOTICE_TIMEOUT, client.write(&frame));
+                Box::pin(written).await.ok()?.ok()?;
             }
-            item = tail.next() => item,
-            error = &mut revoked => return Some(Err(error)),
-            _ = client.stopped() => return None,
         };
         let records = match item {
             FeedItem::Records(records) => records,
@@ -51,6 +67,14 @@ pub async fn serve(
             return None;
         }
     }
+}
+
+/// Returns the error for a topic with added ranges, which neither a client of release 0.1.0 nor its
+/// group would read (ADR 61).
+fn grown_for_0_1() -> WireError {
+    let detail = "the topic has gained ranges, which a client of seamlog 0.1.0 could miss; update \
+                  this client";
+    WireError::refused(ErrorCode::InvalidArgument, detail)
 }
 
 /// Returns the error for a batch whose compression release 0.1.0 would report as damage.

@@ -2,7 +2,7 @@
 
 use super::grant::Grant;
 use super::verify::{self, VerifiedBatch};
-use super::{RangeName, Session, off_thread};
+use super::{Meter, RangeName, Session, off_thread};
 use crate::range::{ActiveRange, AnswerSink};
 use crate::router::{Router, unavailable};
 use bytes::Bytes;
@@ -18,12 +18,21 @@ const APPEND_BYTES: usize = 256;
 /// The largest batch for a group's log that a network thread decodes.
 const INLINE_ENTRY_BYTES: usize = 16 << 10;
 
+/// A smaller batch counts as this many bytes against a quota: its cost does not shrink with it.
+const MIN_CHARGED_BYTES: usize = 1 << 10;
+
 impl Session {
     /// Finds a range to append to. Fails if the client may not write to the topic, or the range is
     /// unknown.
     pub fn writable(&self, name: RangeName) -> Result<WritableRange<'_>, WireError> {
         let (router, (id, grant)) = (&self.router, self.grant(Operation::Write, name)?);
-        Ok(WritableRange { router, id, grant })
+        let meter = self.write_meter(&grant);
+        Ok(WritableRange {
+            router,
+            id,
+            grant,
+            meter,
+        })
     }
 }
 
@@ -32,6 +41,7 @@ pub struct WritableRange<'a> {
     router: &'a Arc<Router>,
     id: RangeId,
     grant: Grant,
+    meter: Meter,
 }
 
 impl WritableRange<'_> {
@@ -47,6 +57,7 @@ impl WritableRange<'_> {
             range,
             client,
             grant: self.grant,
+            meter: self.meter,
         }
     }
 }
@@ -57,6 +68,7 @@ pub struct Appender {
     range: Arc<ActiveRange>,
     client: ClientStream,
     grant: Grant,
+    meter: Meter,
 }
 
 impl Appender {
@@ -67,6 +79,10 @@ impl Appender {
     /// Returns the first offset that the range keeps, or `None` if it has no segment.
     pub fn log_start(&self) -> Option<Offset> {
         self.range.router.metadata.read().earliest(self.range.id)
+    }
+
+    pub fn meter(&self) -> &Meter {
+        &self.meter
     }
 
     pub fn is_topic_deleted(&self) -> bool {
@@ -91,7 +107,7 @@ impl Appender {
             .map_or(Ok(()), |(id, ..)| self.grant.check_producer(id))
     }
 
-    /// Verifies the native batch in `payload`, and then calls [`Self::forward`].
+    /// Waits for the quota, verifies the native batch in `payload`, and calls [`Self::forward`].
     ///
     /// # Errors
     /// Refuses an invalid or forbidden batch. The sink gets no answer for it; later appends go on.
@@ -101,7 +117,10 @@ impl Appender {
         payload: Bytes,
         trace: Option<TraceContext>,
     ) -> Result<(), WireError> {
-        let batch = verify::verify_native(&self.range, &self.grant.shares().threads, payload).await;
+        let turn = self.meter.turn(payload.len().max(MIN_CHARGED_BYTES)).await;
+        let (threads, throttle) = (&self.grant.shares().threads, &self.meter.throttle);
+        let batch = verify::verify_native(&self.range, threads, throttle, payload).await;
+        drop(turn);
         let batch = batch.inspect_err(|error| self.count(error))?;
         self.authorize(&batch)?;
         if self.grant.is_for_group() {
@@ -111,13 +130,16 @@ impl Appender {
         Ok(())
     }
 
-    /// Verifies a Kafka client's batch for this range. It may have any compression, so the caller
-    /// must have seen format level 3. A forbidden batch fails with a `WireError`.
+    /// Waits for the quota, and verifies a Kafka client's batch. It may have any compression, so
+    /// the caller must have seen format level 3. A forbidden batch fails with a `WireError`.
     pub async fn verify_kafka<E>(&self, payload: Bytes) -> Result<VerifiedBatch, E>
     where
         E: From<BatchError> + From<WireError>,
     {
-        let batch = verify::verify_kafka(&self.range, &self.grant.shares().threads, payload).await;
+        let turn = self.meter.turn(payload.len().max(MIN_CHARGED_BYTES)).await;
+        let (threads, throttle) = (&self.grant.shares().threads, &self.meter.throttle);
+        let batch = verify::verify_kafka(&self.range, threads, throttle, payload).await;
+        drop(turn);
         let batch = batch.inspect_err(|error| self.count(error))?;
         self.authorize(&batch)?;
         Ok(batch)

@@ -2,7 +2,7 @@
 
 use super::bounds::{TailBounds, explain};
 use super::grant::Grant;
-use super::{RangeName, Session, offsets};
+use super::{Meter, RangeName, Session, offsets};
 use crate::feeds::{FeedItem, FeedReader, Position, Records};
 use crate::relay::SLOW_CLIENT;
 use crate::router::Router;
@@ -44,6 +44,7 @@ impl Session {
         router.metrics.tails.inc();
         Ok(Tail {
             router,
+            meter: Arc::new(self.read_meter(&grant)),
             grant: Arc::new(grant),
             metrics: router.topics.of(router.metadata.read().topic_name(range)),
             position: Position { range, next, until },
@@ -69,6 +70,7 @@ impl Session {
 pub struct Tail<'a> {
     router: &'a Arc<Router>,
     grant: Arc<Grant>,
+    meter: Arc<Meter>,
     metrics: Arc<TopicMetrics>,
     position: Position,
     /// `None` while the tail belongs to no feed. It joins one when the client wants more.
@@ -85,6 +87,10 @@ pub struct Tail<'a> {
 impl Tail<'_> {
     pub fn range(&self) -> RangeId {
         self.position.range
+    }
+
+    pub fn meter(&self) -> Arc<Meter> {
+        self.meter.clone()
     }
 
     /// Returns the first offset that the tail has yet to deliver.
@@ -113,6 +119,10 @@ impl Tail<'_> {
                     let Some(records) = self.hold(records).await else {
                         continue;
                     };
+                    if self.meter.throttle.rate().is_some() {
+                        // The wait is boxed, or every tail would have its size.
+                        Box::pin(self.wait_for_quota(records.payload.len())).await;
+                    }
                     if let Err(error) = self.grant.check() {
                         return FeedItem::End(Err(error));
                     }
@@ -153,6 +163,22 @@ impl Tail<'_> {
             payload: held.attach_to(records.payload.clone()),
             roll_trace: records.roll_trace,
         }))
+    }
+
+    /// Waits until the principal may read `bytes`. Drops what was read ahead if memory gets short.
+    /// A cancelled call drops it too, so the tail then reads the waiting records again.
+    async fn wait_for_quota(&mut self, bytes: usize) {
+        let mut turn = std::pin::pin!(self.meter.turn(bytes));
+        let feed = self.feed.take();
+        tokio::select! {
+            biased;
+            _ = &mut turn => self.feed = feed,
+            _ = self.router.memory.shortage() => {
+                self.router.metrics.tail_buffers_dropped.inc();
+                drop(feed);
+                drop(turn.await);
+            }
+        }
     }
 
     /// Moves the tail's end from that of the sealed segments to the committed end. Cancel safe.

@@ -5,6 +5,7 @@
 use super::off_thread;
 use crate::range::ActiveRange;
 use bytes::Bytes;
+use seam_service::throttle::Throttle;
 use seam_transport::pool::Share;
 use seam_wire::batch::{
     self, BATCH_HEADER_LEN, BatchError, BatchHeader, BatchLimits, Codec, ProducerStamp,
@@ -40,6 +41,7 @@ fn limits_of(range: &ActiveRange) -> BatchLimits {
 pub async fn verify_native(
     range: &ActiveRange,
     threads: &Arc<Share>,
+    throttle: &Arc<Throttle>,
     payload: Bytes,
 ) -> Result<VerifiedBatch, BatchError> {
     // The check reports an invalid header.
@@ -47,8 +49,9 @@ pub async fn verify_native(
     if !codec.is_native() {
         return Err(BatchError::NotNative(codec));
     }
-    let check: Check<BatchHeader> = |payload, limits| batch::verify_with(payload, limits);
-    let producer = run(check, codec, &payload, limits_of(range), threads)
+    let check: Check<BatchHeader> =
+        |payload, limits, size| batch::verify_measured(payload, limits, size);
+    let producer = run(check, codec, &payload, limits_of(range), threads, throttle)
         .await?
         .producer;
     Ok(VerifiedBatch { payload, producer })
@@ -59,6 +62,7 @@ pub async fn verify_native(
 pub async fn verify_kafka(
     range: &ActiveRange,
     threads: &Arc<Share>,
+    throttle: &Arc<Throttle>,
     payload: Bytes,
 ) -> Result<VerifiedBatch, BatchError> {
     let mut limits = limits_of(range);
@@ -69,25 +73,37 @@ pub async fn verify_kafka(
         // One request may hold thousands of batches, and a router may have one thread.
         tokio::task::yield_now().await;
     }
-    let check: Check<Bytes> = |payload, limits| batch::verify_and_mend(payload.clone(), limits);
-    let payload = run(check, header.compression, &payload, limits, threads).await?;
+    let check: Check<Bytes> =
+        |payload, limits, size| batch::verify_and_mend(payload.clone(), limits, size);
+    let payload = run(
+        check,
+        header.compression,
+        &payload,
+        limits,
+        threads,
+        throttle,
+    )
+    .await?;
     let producer = header.producer;
     Ok(VerifiedBatch { payload, producer })
 }
 
-type Check<T> = fn(&Bytes, &BatchLimits) -> Result<T, BatchError>;
+type Check<T> = fn(&Bytes, &BatchLimits, &mut usize) -> Result<T, BatchError>;
 
 /// Runs `check` on this thread if that is quick, and otherwise in a turn of the batch's principal.
+/// Charges `throttle` for the bytes that decompression adds, even if the caller leaves meanwhile.
 async fn run<T: Send + 'static>(
     check: Check<T>,
     codec: Codec,
     payload: &Bytes,
     limits: BatchLimits,
     threads: &Arc<Share>,
+    throttle: &Arc<Throttle>,
 ) -> Result<T, BatchError> {
     if codec == Codec::None {
-        return check(payload, &limits);
+        return check(payload, &limits, &mut 0);
     }
+    let mut unpacked_bytes = 0usize;
     if payload.len() <= INLINE_BYTES && codec.stops_early(&payload[BATCH_HEADER_LEN..]) {
         let most = payload.len() * INLINE_EXPANSION;
         let most = most.clamp(MIN_INLINE_RECORD_BYTES, MAX_INLINE_RECORD_BYTES);
@@ -95,13 +111,19 @@ async fn run<T: Send + 'static>(
             max_uncompressed_bytes: limits.max_uncompressed_bytes.min(most),
             ..limits
         };
-        let result = check(payload, &narrow);
+        let result = check(payload, &narrow, &mut unpacked_bytes);
         if !matches!(result, Err(BatchError::TooLarge { .. })) {
+            throttle.charge(unpacked_bytes.saturating_sub(payload.len()) as u64);
             return result;
         }
     }
-    let payload = payload.clone();
-    let result = off_thread(threads, move || check(&payload, &limits)).await;
+    let (payload, throttle) = (payload.clone(), throttle.clone());
+    let result = off_thread(threads, move || {
+        let result = check(&payload, &limits, &mut unpacked_bytes);
+        throttle.charge(unpacked_bytes.saturating_sub(payload.len()) as u64);
+        result
+    })
+    .await;
     result.ok_or_else(|| BatchError::Decompress("the router stops".to_owned()))?
 }
 
@@ -118,8 +140,17 @@ mod tests {
             .push(1, None, Some(&vec![0; bytes]), &[])
             .expect("it fits");
         let payload = builder.build().expect("it has a record");
-        let check: Check<BatchHeader> = |payload, limits| batch::verify_with(payload, limits);
-        let verified = run(check, Codec::Lz4, &payload, BatchLimits::default(), threads);
+        let check: Check<BatchHeader> =
+            |payload, limits, size| batch::verify_measured(payload, limits, size);
+        let unlimited = seam_service::throttle::Throttles::new(0).of(&"any".into(), None);
+        let verified = run(
+            check,
+            Codec::Lz4,
+            &payload,
+            BatchLimits::default(),
+            threads,
+            &unlimited,
+        );
         verified.await.expect("it is valid");
     }
 

@@ -8,6 +8,7 @@ mod growth;
 mod kafka;
 mod moves;
 mod producers;
+mod quotas;
 mod readers;
 mod requests;
 mod rules;

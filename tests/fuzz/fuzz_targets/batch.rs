@@ -16,7 +16,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         bytes[8..12].copy_from_slice(&length.to_be_bytes());
         bytes[17..21].copy_from_slice(&crc.to_be_bytes());
     }
-    if let Ok(stored) = batch::verify_and_mend(bytes.into(), &limits) {
+    if let Ok(stored) = batch::verify_and_mend(bytes.into(), &limits, &mut 0) {
         batch::records(&stored).expect("a native consumer reads it");
         batch::for_kafka(&[stored]).expect("a Kafka consumer gets it");
     }

@@ -88,6 +88,7 @@ impl Metad {
             name: "t".into(),
             config: layout.spec(ROOT).config,
             placements: vec![layout.spec(ROOT).replicas],
+            owner: None,
         };
         must(&mut meta, create);
         must(&mut meta, ready(layout, ROOT));

@@ -13,6 +13,7 @@ pub mod nodes;
 pub mod observe;
 mod position;
 pub mod produce;
+pub mod quota;
 pub mod range;
 pub mod ready;
 mod record_json;

@@ -37,6 +37,16 @@ impl<T> RangeProducer<T> {
         }
     }
 
+    /// Restarts the stall timer, and postpones the deadline of every batch.
+    pub(super) fn on_throttled(&mut self, now: Tick, waited_us: u64) {
+        if let Link::Open(open) = &mut self.link {
+            open.silent_since = now;
+        }
+        for batch in &mut self.queue {
+            batch.deadline = batch.deadline.after_us(waited_us);
+        }
+    }
+
     fn on_error(&mut self, now: Tick, index: usize, error: WireError, out: &mut Vec<Effect<T>>) {
         let gives_up = error.code == ErrorCode::DiskFull && self.note_disk_full(now);
         let mut older = self.queue.iter().take(index);

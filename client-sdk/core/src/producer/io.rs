@@ -88,6 +88,8 @@ pub enum Input<T> {
         seq: u64,
         error: WireError,
     },
+    /// The client's quota has held the open stream back. That time counts against no deadline.
+    Throttled { waited_us: u64 },
     /// The timer fired.
     Tick,
 }

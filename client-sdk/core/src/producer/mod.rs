@@ -3,7 +3,7 @@
 //! segd writes each (producer id, epoch, sequence) once, and only after the sequence before it. The
 //! producer builds these rules on that:
 //!
-//! 1. Every batch gets exactly one outcome, by its deadline.
+//! 1. Every batch gets exactly one outcome, by its deadline. Waiting for a quota postpones that.
 //! 2. Within an epoch, batches get consecutive sequences and are first sent in that order.
 //! 3. At most `max_in_flight` batches lie between the oldest without an outcome and the newest.
 //!    segd remembers that many, so it recognizes every retry.
@@ -102,6 +102,7 @@ impl<T> Machine for RangeProducer<T> {
             Input::Failed { stream, seq, error } => {
                 self.on_answer(now, stream, seq, Err(error), out)
             }
+            Input::Throttled { waited_us } => self.on_throttled(now, waited_us),
             Input::Tick => {
                 self.expire(now, out);
                 if self.link_deadline().is_some_and(|due| due <= now) {

@@ -19,8 +19,14 @@ use std::collections::BTreeMap;
 
 impl Planner {
     /// Proposes the commands for `request`, or answers immediately if it is invalid or needs none.
-    pub(super) fn on_admin(&mut self, cx: Context<'_>, request: AdminChange, reply: ReplyId) {
-        if let Err(error) = self.try_admin(cx, request, reply) {
+    pub(super) fn on_admin(
+        &mut self,
+        cx: Context<'_>,
+        request: AdminChange,
+        tenant: Option<String>,
+        reply: ReplyId,
+    ) {
+        if let Err(error) = self.try_admin(cx, request, tenant, reply) {
             self.out.reply(reply, Answer::Failed(error));
         }
     }
@@ -48,6 +54,7 @@ impl Planner {
         &mut self,
         cx: Context<'_>,
         request: AdminChange,
+        tenant: Option<String>,
         reply: ReplyId,
     ) -> Result<(), WireError> {
         let command = match request {
@@ -61,6 +68,7 @@ impl Planner {
                 if cx.meta.topic_named(&name).is_some() {
                     return Err(WireError::from(&Refusal::TopicExists { name }));
                 }
+                self.check_ranges_quota(cx.meta, tenant.as_deref(), config.ranges)?;
                 self.nodes.check_room_for_topic(cx, &config)?;
                 Command::CreateTopic {
                     id: self.unused_topic_id(cx.meta),
@@ -70,6 +78,7 @@ impl Planner {
                         .map_err(unavailable)?,
                     name,
                     config,
+                    owner: tenant,
                 }
             }
             AdminChange::AlterTopic { name, patch } => {
@@ -201,6 +210,7 @@ impl Planner {
             let why = format!("topic {name:?} has {expected} ranges, and cannot lose any");
             return Err(invalid(why));
         };
+        self.check_ranges_quota(cx.meta, cx.meta.owner_of(topic.id), added.ranges)?;
         self.nodes.check_room_for_topic(cx, &added)?;
         let placements = self.nodes.place_topic(cx, &self.out, &added);
         Ok(Command::AddRanges {
@@ -208,6 +218,43 @@ impl Planner {
             expected,
             placements: placements.map_err(unavailable)?,
         })
+    }
+
+    /// Fails if `added` more ranges take `owner` above its quota. Proposed ranges count too.
+    fn check_ranges_quota(
+        &self,
+        meta: &Meta,
+        owner: Option<&str>,
+        added: u32,
+    ) -> Result<(), WireError> {
+        let limit = owner.and_then(|owner| meta.policy().limits_of(owner).ranges);
+        let (Some(user), Some(limit), 1..) = (owner, limit, added) else {
+            return Ok(());
+        };
+        let mut owned = meta.ranges_owned_by(user);
+        for command in self.out.proposed_commands() {
+            if let Command::CreateTopic {
+                owner, placements, ..
+            } = command
+                && owner.as_deref() == Some(user)
+            {
+                owned += placements.len();
+            } else if let Command::AddRanges {
+                topic, placements, ..
+            } = command
+                && meta.owner_of(*topic) == Some(user)
+            {
+                owned += placements.len();
+            }
+        }
+        let total = owned as u64 + u64::from(added);
+        if total <= limit {
+            return Ok(());
+        }
+        Err(invalid(format!(
+            "the topics and groups of {user} would have {total} ranges, and its quota is {limit}: \
+             delete some, or ask an admin to run `seam quota set '{user}' --ranges {total}`"
+        )))
     }
 
     /// Returns an id above those of all topics, including topics that are only proposed.

@@ -83,6 +83,8 @@ pub enum Input {
     /// An operator asks for a change.
     Admin {
         request: AdminChange,
+        /// The principal whose quota a new topic counts against. `None` below format level 3.
+        tenant: Option<String>,
         reply: ReplyId,
     },
     /// The shell applied the next command of the log to `Meta`. The leader's planner must get every

@@ -119,7 +119,11 @@ impl Machine for Planner {
                 reply,
             } => self.on_report(cx, (node, incarnation), report, reply),
             Input::GiveUpJournal(node, reply) => self.on_give_up_journal(cx, node, reply),
-            Input::Admin { request, reply } => self.on_admin(cx, request, reply),
+            Input::Admin {
+                request,
+                tenant,
+                reply,
+            } => self.on_admin(cx, request, tenant, reply),
             Input::Applied {
                 token,
                 command,
@@ -220,6 +224,7 @@ impl Planner {
         self.next_sweep = cx.now.after_ms(cx.timing.sweep_ms);
         self.commit_uptime(cx);
         self.rolls.expire_turns(cx);
+        self.rolls.expire_quota_waits(cx);
         self.rolls.expire_renewals(cx);
         self.nodes.commit_journal_ends(cx, &mut self.out);
         let (ranges, ends_round) = self.out.schedule.start_sweep(cx.meta);

@@ -251,7 +251,8 @@ impl Meta {
                 name,
                 config,
                 placements,
-            } => self.create_topic(*id, name, config, placements),
+                owner,
+            } => self.create_topic(*id, name, config, placements, owner.as_deref()),
             AlterTopic {
                 topic,
                 expected,

@@ -31,6 +31,18 @@ impl Meta {
         &self.topics[&segment.topic].configs[segment.config_index as usize]
     }
 
+    /// Returns the principal whose quota the topic counts against, if any.
+    pub(crate) fn owner_of(&self, topic: TopicId) -> Option<&str> {
+        self.topics.get(&topic)?.owner.as_deref()
+    }
+
+    /// Returns the number of ranges in the topics of `owner` that are not deleted.
+    pub(crate) fn ranges_owned_by(&self, owner: &str) -> usize {
+        let topics = self.names.values().map(|id| &self.topics[id]);
+        let owned = topics.filter(|topic| topic.owner.as_deref() == Some(owner));
+        owned.map(|topic| topic.ranges.len()).sum()
+    }
+
     /// Creates a topic, its ranges, and a first candidate for each range on the replicas in
     /// `placements`. The name and `id` must be unused, and all replicas alive. A repetition
     /// succeeds without effect.
@@ -40,6 +52,7 @@ impl Meta {
         name: &str,
         config: &TopicConfig,
         placements: &[Vec<NodeId>],
+        owner: Option<&str>,
     ) -> CommandResult {
         if let Some(&holder) = self.names.get(name) {
             if holder == id && self.topics[&id].configs.first() == Some(config) {
@@ -68,6 +81,7 @@ impl Meta {
             configs: vec![config.clone()],
             ranges: Vec::with_capacity(count),
             deleted: false,
+            owner: owner.map(str::to_owned),
         };
         self.next_topic = self.next_topic.max(id.0 + 1);
         self.names.insert(name.to_owned(), id);

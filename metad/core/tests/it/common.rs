@@ -56,6 +56,7 @@ pub fn create(id: u64, name: &str, config: &TopicConfig, placements: &[&[u32]]) 
         name: name.to_owned(),
         config: config.clone(),
         placements,
+        owner: None,
     }
 }
 

@@ -11,6 +11,7 @@ mod liveness;
 mod many;
 mod one_of_three;
 mod planner;
+mod quotas;
 mod recovery;
 mod registration;
 mod replay;

@@ -89,6 +89,7 @@ fn command(meta: &Meta, d: Dice) -> Command {
                 name: format!("t{}", d[5] % 4),
                 config,
                 placements,
+                owner: None,
             }
         }
         3 => {

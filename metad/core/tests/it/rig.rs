@@ -176,8 +176,18 @@ impl Rig {
 
     /// Sends an admin request without committing its proposals.
     pub fn admin(&mut self, request: AdminChange) -> ReplyId {
+        self.admin_as(None, request)
+    }
+
+    /// Like [`Rig::admin`], for a principal that has a quota.
+    pub fn admin_as(&mut self, tenant: Option<&str>, request: AdminChange) -> ReplyId {
+        let tenant = tenant.map(str::to_owned);
         let reply = self.reply();
-        self.input(Input::Admin { request, reply });
+        self.input(Input::Admin {
+            request,
+            tenant,
+            reply,
+        });
         reply
     }
 

@@ -63,6 +63,8 @@ pub use header::{BATCH_HEADER_LEN, BatchHeader, ProducerStamp, is_sequence_after
 pub use limits::{
     BatchLimits, MAX_BATCH_BYTES, MAX_RECORD_BYTES, MAX_UNCOMPRESSED_BYTES, MAX_VALUE_BYTES,
 };
-pub use reader::{DecodedRecord, records, verify, verify_and_mend, verify_crc, verify_with};
+pub use reader::{
+    DecodedRecord, records, verify, verify_and_mend, verify_crc, verify_measured, verify_with,
+};
 pub use split::{headers, split};
 pub use stamp::{stamp_base_offset, stamp_producer, stamped};

@@ -43,15 +43,29 @@ pub fn verify(batch: &[u8], max_uncompressed: usize) -> Result<BatchHeader, Batc
 /// Checks that `batch` is exactly one valid batch within `limits`: its header, its checksum and
 /// every record. Rejects gap entries.
 pub fn verify_with(batch: &[u8], limits: &BatchLimits) -> Result<BatchHeader, BatchError> {
-    let (header, section) = unpack(batch, limits)?;
+    verify_measured(batch, limits, &mut 0)
+}
+
+/// Like [`verify_with`], and sets `unpacked_bytes` to the size of the decompressed records, also
+/// of invalid ones. If decompression fails, it sets the limit, which the decoder may have reached.
+pub fn verify_measured(
+    batch: &[u8],
+    limits: &BatchLimits,
+    unpacked_bytes: &mut usize,
+) -> Result<BatchHeader, BatchError> {
+    let (header, section) = unpack(batch, limits, unpacked_bytes)?;
     walk(&section, &header, limits, |_, _| ())?;
     Ok(header)
 }
 
-/// Like [`verify_with`], but corrects a wrong max timestamp, which some Kafka clients leave unset.
-/// Returns the batch to store.
-pub fn verify_and_mend(batch: Bytes, limits: &BatchLimits) -> Result<Bytes, BatchError> {
-    match verify_with(&batch, limits) {
+/// Like [`verify_measured`], but corrects a wrong max timestamp, which some Kafka clients leave
+/// unset. Returns the batch to store.
+pub fn verify_and_mend(
+    batch: Bytes,
+    limits: &BatchLimits,
+    unpacked_bytes: &mut usize,
+) -> Result<Bytes, BatchError> {
+    match verify_measured(&batch, limits, unpacked_bytes) {
         Ok(_) => Ok(batch),
         Err(BatchError::MaxTimestamp { largest, .. }) => Ok(with_max_timestamp(batch, largest)),
         Err(error) => Err(error),
@@ -67,7 +81,7 @@ pub fn records(batch: &Bytes) -> Result<Vec<DecodedRecord>, BatchError> {
         max_record_bytes: usize::MAX,
         ..BatchLimits::default()
     };
-    let (header, section) = unpack(batch, &limits)?;
+    let (header, section) = unpack(batch, &limits, &mut 0)?;
     let section = match section {
         Cow::Borrowed(plain) => batch.slice_ref(plain),
         Cow::Owned(mut opened) => {
@@ -106,6 +120,7 @@ fn check_crc(header: &BatchHeader, batch: &[u8]) -> Result<(), BatchError> {
 fn unpack<'b>(
     batch: &'b [u8],
     limits: &BatchLimits,
+    unpacked_bytes: &mut usize,
 ) -> Result<(BatchHeader, Cow<'b, [u8]>), BatchError> {
     check_limit("bytes of the batch", batch.len(), limits.max_batch_bytes)?;
     let header = BatchHeader::parse(batch)?.with_records()?;
@@ -118,9 +133,11 @@ fn unpack<'b>(
     let count = header.record_count as usize;
     check_limit("records of the batch", count, limits.max_records)?;
     let section = &batch[BATCH_HEADER_LEN..];
+    *unpacked_bytes = limits.max_uncompressed_bytes;
     let section = header
         .compression
         .decompress(section, limits.max_uncompressed_bytes)?;
+    *unpacked_bytes = section.len();
     Ok((header, section))
 }
 

@@ -160,6 +160,15 @@ impl Policy {
         self.own_quota(user).or(self.own_quota(EVERYBODY))
     }
 
+    /// Like [`Self::quota_of`], over the built-in limits. These apply only in the mode `enforce`,
+    /// so that an upgrade takes nothing from anybody.
+    pub fn limits_of(&self, user: &str) -> Quota {
+        match self.mode() {
+            Mode::Off | Mode::Warn => self.quota_of(user),
+            Mode::Enforce => self.quota_of(user).or(Quota::BUILT_IN),
+        }
+    }
+
     fn own_quota(&self, principal: &str) -> Quota {
         self.quotas.get(principal).copied().unwrap_or_default()
     }

@@ -19,6 +19,15 @@ pub struct Quota {
 }
 
 impl Quota {
+    /// The limits that apply where no quota sets one.
+    pub const BUILT_IN: Quota = Quota {
+        producer_byte_rate: None,
+        consumer_byte_rate: None,
+        ranges: Some(1_000),
+        changes_per_s: Some(10),
+        rolls_per_s: Some(10),
+    };
+
     /// Takes each limit that is not set from `default`.
     pub fn or(self, default: Quota) -> Quota {
         Quota {

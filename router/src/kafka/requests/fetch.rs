@@ -1,7 +1,7 @@
 //! `Fetch`: the shell around a connection's [`Fetcher`]. It opens the cursors, and waits on them.
 
 use crate::kafka::budget::Part;
-use crate::service::{Cursor, News, RangeName, Session};
+use crate::service::{Cursor, Meter, News, RangeName, Session};
 use bytes::Bytes;
 use kafka_core::fetch::{self, Fetch, Fetcher, Progress, Topic};
 use kafka_protocol::ResponseError;
@@ -34,6 +34,7 @@ pub struct Fetches {
     news: Arc<News>,
     /// Covers the partitions of the last fetch.
     held: Held,
+    meter: Meter,
     _closer: AbortOnDropHandle<()>,
 }
 
@@ -46,6 +47,7 @@ impl Fetches {
             fetcher,
             news: Arc::default(),
             held: session.shares().connections.force(0),
+            meter: session.fetch_meter(),
             _closer: AbortOnDropHandle::new(closer),
         }
     }
@@ -82,7 +84,8 @@ impl Fetches {
         if session.stop().is_cancelled() {
             fetcher.fail(ResponseError::NotLeaderOrFollower);
         }
-        fetcher.answer(clock.now(), &fetch)
+        let answer = fetcher.answer(clock.now(), &fetch);
+        answer.with_throttle_time_ms(self.meter.pause_ms().into())
     }
 
     /// Waits until `fetch` is due or the router stops.

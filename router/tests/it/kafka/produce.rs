@@ -121,3 +121,18 @@ async fn a_tiny_timeout_does_not_evade_the_limit_of_a_range() {
     assert_eq!(only(other.call(VERSION, &produce).await).error_code, 19);
     assert_eq!(world.node.end(1), 1);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_producer_over_its_quota_is_told_to_pause_and_waits_if_it_does_not() {
+    let world = World::start(|_| {}).await;
+    crate::quotas::set_rates(&world, Some(1), None).await;
+    let (mut client, produce) = (world.kafka().await, request(-1, batch(1, 9, None)));
+    let first: ProduceResponse = client.call(VERSION, &produce).await;
+    assert_eq!(first.throttle_time_ms, 10_000);
+    let (second, ()) = tokio::join!(client.call(VERSION, &produce), async {
+        world.await_metric("waits_for_quota", 1).await;
+        assert_eq!(world.node.end(1), 1);
+        crate::quotas::set_rates(&world, None, None).await;
+    });
+    assert_eq!((only(first).base_offset, only(second).base_offset), (0, 1));
+}

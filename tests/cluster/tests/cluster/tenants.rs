@@ -1,4 +1,4 @@
-//! What tenants' groups may do under rules, and what a router does with rules that grow old.
+//! What tenants may do under rules and quotas, and what a router does with rules that grow old.
 
 use crate::rig::{Background, Cluster, SMALL, array, soon, until};
 use seamlog::{Client, ClientConfig, ConsumeError, ErrorCode};
@@ -45,4 +45,42 @@ fn a_router_serves_nobody_while_its_rules_are_older_than_its_limit() {
     until("the tail's end", || tails() < 1.0);
     cluster.resume("metad");
     until("the tail's return", || tails() > 0.0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_quota_delays_records_past_their_deadline_and_fails_neither_them_nor_a_group() {
+    let cluster = Cluster::up(SMALL);
+    cluster.seam("topic create orders");
+    cluster.seam("access issue shop --produce orders --consume orders --group shop");
+    cluster.seam("quota set User:CN=shop --producer-byte-rate 1 --ranges 0");
+    let config = ClientConfig::load(cluster.scratch().join("shop/client.toml"));
+    let client = Client::connect(config.expect("it was issued")).expect("valid settings");
+    let builder = client.producer("orders").deadline(Duration::from_secs(5));
+    let producer = builder.build().await.expect("it may write");
+    let send = || producer.submit(seamlog::Record::new(b"one".to_vec()));
+    send().await.expect("the first batch passes");
+    let waiting = send();
+
+    let consume = "--config shop/client.toml consume orders --group shop";
+    cluster.refuses(consume, &["seam quota set", "--ranges 1"]);
+    cluster.seam("quota set User:CN=shop --ranges 1");
+    assert_eq!(cluster.seam(consume), "one\n");
+    until("a long wait", || client.metrics().throttled_ms > 6_000);
+    cluster.seam("quota remove User:CN=shop");
+    soon("the ack", waiting).await.expect("it has only waited");
+}
+
+#[test]
+fn the_changes_of_a_tenant_wait_for_its_quota() {
+    let cluster = Cluster::up(SMALL);
+    cluster.seam("topic create orders");
+    cluster.seam("access issue shop --produce orders");
+    cluster.seam("acl add --principal User:CN=shop --operation all --topic orders");
+    cluster.seam("quota set User:CN=shop --changes-per-s 1");
+    let began = std::time::Instant::now();
+    for size in 1..=16 {
+        let alter = format!("topic alter orders --segment-bytes {size}MiB");
+        cluster.seam(&format!("--config shop/client.toml {alter}"));
+    }
+    assert!(began.elapsed() > Duration::from_secs(4));
 }

@@ -90,5 +90,6 @@ pub fn create_topic(nodes: &[NodeId]) -> Command {
         name: "t".into(),
         config: topic_config(nodes.len() as u8),
         placements: vec![nodes.to_vec()],
+        owner: None,
     }
 }

@@ -76,6 +76,13 @@ impl Rolls {
             self.ask_to_release_one(cx, nodes, out, &waiting);
             return Provision::Blocked("too many candidates; one is being released".to_owned());
         }
+        if attempt == 1
+            && let Some(until) = self.quota_wait(cx, id)
+        {
+            self.end_turn(id);
+            out.schedule.wake_at(until, prior.range);
+            return Provision::Queued;
+        }
         // After a failure, the next sweep or change of a node tries again.
         let replicas = match nodes.place_candidate(
             cx,

@@ -3,6 +3,7 @@
 
 mod candidates;
 mod progress;
+mod quota;
 mod renewal;
 mod timings;
 mod turns;
@@ -27,6 +28,8 @@ pub(super) struct Rolls {
     timings: timings::Timings,
     /// The rolls that are being prepared, and those that wait for that.
     turns: turns::Turns,
+    /// The rolls that count against a quota, by the principal that created their topic.
+    by_owner: BTreeMap<String, quota::OwnerRolls>,
     /// For each range that replaced a segment for a lost replica in the last `reroll_ms`: the next
     /// free segment id then, and the time. Meanwhile only segments below that id are replaced for a
     /// loss that may recur.

@@ -39,6 +39,8 @@ pub struct Producing {
 /// A request whose batches are forwarded or refused.
 pub struct Produced {
     topics: Vec<(TopicName, Vec<SentBatch>)>,
+    /// How long the client should pause for its quota.
+    pause_ms: u16,
 }
 
 struct SentBatch {
@@ -61,6 +63,7 @@ impl Producing {
     /// Verifies and forwards every batch. Waits for room in the ranges, but for no ack.
     pub async fn send(&mut self, session: &Session, request: ProduceRequest) -> Produced {
         let acks = admit(session, &request);
+        let mut pause_ms = 0;
         let mut record_errors_left = MAX_RECORD_ERRORS;
         let mut topics = Vec::with_capacity(request.topic_data.len());
         for topic in request.topic_data {
@@ -85,12 +88,15 @@ impl Producing {
                     records.shrink_to_fit();
                     record_errors_left -= records.len();
                 }
+                if let Some(partition) = &sent.partition {
+                    pause_ms = partition.appender.meter().pause_ms();
+                }
                 batches.push(sent);
                 tokio::task::coop::consume_budget().await;
             }
             topics.push((topic.name, batches));
         }
-        Produced { topics }
+        Produced { topics, pause_ms }
     }
 
     async fn send_batch(
@@ -186,7 +192,9 @@ impl Produced {
             }
             topics.push(topic);
         }
-        ProduceResponse::default().with_responses(topics)
+        ProduceResponse::default()
+            .with_responses(topics)
+            .with_throttle_time_ms(self.pause_ms.into())
     }
 }
 

@@ -1,0 +1,89 @@
+//! Tests the limits on the ranges and the rolls of one principal.
+
+use crate::common::*;
+use crate::rig::*;
+use metad_core::{Answer, Command, PlannerTiming, ReplyId};
+use seam_wire::NodeId;
+use seam_wire::admin::AdminChange;
+use seam_wire::policy::{EVERYBODY, PolicyChange, Quota};
+
+/// Returns a cluster in which each principal may have 20 ranges and one roll a second.
+fn limited() -> Rig {
+    let mut rig = Rig::with_timing(4, PlannerTiming::default());
+    let quota = Quota {
+        ranges: Some(20),
+        rolls_per_s: Some(1),
+        ..Quota::default()
+    };
+    let principal = EVERYBODY.to_owned();
+    crate::topics::finish_upgrade(&mut rig);
+    rig.commit(
+        None,
+        Command::ChangePolicy(vec![PolicyChange::SetQuota { principal, quota }]),
+    );
+    rig
+}
+
+fn create(rig: &mut Rig, tenant: &str, name: &str, ranges: u32) -> ReplyId {
+    let (name, config) = (name.to_owned(), config_with(|it| it.ranges = ranges));
+    rig.admin_as(Some(tenant), AdminChange::CreateTopic { name, config })
+}
+
+fn is_over_quota(answer: Answer) -> bool {
+    matches!(answer, Answer::Failed(error) if error.detail.contains("seam quota set 'User:a'"))
+}
+
+#[test]
+fn ranges_count_against_their_creator_from_the_proposal_to_the_deletion() {
+    let mut rig = limited();
+    create(&mut rig, "User:a", "first", 15);
+    let racing = create(&mut rig, "User:a", "second", 6);
+    let other = create(&mut rig, "User:b", "other", 20);
+    rig.settle();
+    assert!(is_over_quota(rig.answer(racing)));
+    assert!(matches!(rig.answer(other), Answer::Topic(_)));
+
+    let name = || "first".to_owned();
+    let grow = |total| AdminChange::AddRanges {
+        name: name(),
+        total,
+    };
+    assert!(is_over_quota(rig.call(grow(21))));
+    assert!(matches!(rig.call(grow(20)), Answer::Topic(_)));
+    rig.call(AdminChange::DeleteTopic { name: name() });
+    let again = create(&mut rig, "User:a", "second", 20);
+    rig.settle();
+    assert!(matches!(rig.answer(again), Answer::Topic(_)));
+}
+
+/// Returns a cluster in which the heads 1 to 20 of one principal have asked to roll, and then the
+/// head 21 of another.
+fn with_a_backlog() -> Rig {
+    let mut rig = limited();
+    create(&mut rig, "User:a", "busy", 20);
+    create(&mut rig, "User:b", "calm", 1);
+    rig.run_until(1000, |rig| rig.meta.counters().used == 21);
+    for head in 1..=21 {
+        assert!(rig.is_handled(rig.primary(head), soft_mark_report(head, 1)));
+    }
+    rig
+}
+
+#[test]
+fn rolls_above_a_quota_wait_and_let_those_of_others_pass() {
+    let mut rig = with_a_backlog();
+    rig.run_until(500, |rig| rig.ready_successor(21).is_some());
+    rig.advance(5_000);
+    assert!(rig.ready_successor(14).is_some() && rig.ready_successor(17).is_none());
+    rig.run_until(6_000, |rig| {
+        (1..=20).all(|head| rig.ready_successor(head).is_some())
+    });
+}
+
+#[test]
+fn a_drain_waits_for_no_quota() {
+    let mut rig = with_a_backlog();
+    let node = NodeId(rig.primary(20));
+    rig.call(AdminChange::DrainNode { node, drain: true });
+    rig.run_until(3_000, |rig| rig.ready_successor(20).is_some());
+}

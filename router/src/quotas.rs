@@ -1,0 +1,59 @@
+//! The byte rates of all principals at this router (ADR 73). Each router counts by itself.
+
+use seam_service::throttle::{Throttle, Throttles};
+use seam_wire::policy::Policy;
+use std::sync::Arc;
+
+/// After a pause, the bytes of this time may pass at once. Other clients wait behind such a burst.
+const BURST_US: u64 = 100_000;
+/// What a principal with a `producer_byte_rate` may write to the logs of groups.
+const GROUP_WRITE_BYTES_PER_S: u64 = 1 << 20;
+/// The same for reads. Each member reads what all members write.
+const GROUP_READ_BYTES_PER_S: u64 = 8 << 20;
+
+/// What a throttle counts. The logs of groups have their own, so that no heartbeat waits behind
+/// records.
+#[derive(Clone, Copy)]
+pub enum Traffic {
+    Write,
+    Read,
+    GroupWrite,
+    GroupRead,
+}
+
+impl Traffic {
+    const ALL: [Traffic; 4] = [Self::Write, Self::Read, Self::GroupWrite, Self::GroupRead];
+
+    fn rate(self, policy: &Policy, user: &str) -> Option<u64> {
+        let quota = policy.limits_of(user);
+        match self {
+            Traffic::Write => quota.producer_byte_rate,
+            Traffic::Read => quota.consumer_byte_rate,
+            Traffic::GroupWrite => quota.producer_byte_rate.and(Some(GROUP_WRITE_BYTES_PER_S)),
+            Traffic::GroupRead => quota.consumer_byte_rate.and(Some(GROUP_READ_BYTES_PER_S)),
+        }
+    }
+}
+
+/// The throttles for each kind of [`Traffic`].
+pub struct Quotas([Throttles; Traffic::ALL.len()]);
+
+impl Default for Quotas {
+    fn default() -> Self {
+        Quotas(Traffic::ALL.map(|_| Throttles::new(BURST_US)))
+    }
+}
+
+impl Quotas {
+    /// Returns the throttle that all such streams of `user` share.
+    pub fn throttle(&self, policy: &Policy, user: &Arc<str>, traffic: Traffic) -> Arc<Throttle> {
+        self.0[traffic as usize].of(user, traffic.rate(policy, user))
+    }
+
+    /// Gives open streams the rates of a changed policy, so that no batch needs a look-up.
+    pub fn follow(&self, policy: &Policy) {
+        for traffic in Traffic::ALL {
+            self.0[traffic as usize].set_rates(|user| traffic.rate(policy, user));
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Tests byte rates. The test's native client does not greet, so it gets the notices of 0.1.0.
+
+use crate::client::{TestStream, batch};
+use crate::world::World;
+use seam_wire::batch::{BatchBuilder, Compression};
+use seam_wire::meta::MetaItem;
+use seam_wire::msg::FromRouter;
+use seam_wire::policy::{EVERYBODY, PolicyChange, Quota};
+
+pub async fn set_rates(world: &World, write: Option<u64>, read: Option<u64>) {
+    let quota = Quota {
+        producer_byte_rate: write,
+        consumer_byte_rate: read,
+        ..Quota::default()
+    };
+    let principal = EVERYBODY.to_owned();
+    let change = PolicyChange::SetQuota { principal, quota };
+    world.publish(MetaItem::Policy(change)).await;
+}
+
+/// Reads the next message, and returns `None` if it is a notice.
+async fn news(stream: &mut TestStream) -> Option<FromRouter> {
+    let frame = stream.next().await;
+    match frame.msg {
+        FromRouter::AppendError { seq: u64::MAX, .. } => None,
+        FromRouter::Records { .. } if frame.payload.is_empty() => None,
+        other => Some(other),
+    }
+}
+
+async fn after_notices(stream: &mut TestStream) -> FromRouter {
+    loop {
+        if let Some(msg) = news(stream).await {
+            return msg;
+        }
+    }
+}
+
+async fn expect_wait(stream: &mut TestStream) {
+    for _ in 0..4 {
+        assert_eq!(news(stream).await, None);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_bomb_counts_in_full_and_delays_the_principals_other_streams() {
+    let world = World::start(|_| {}).await;
+    crate::batches::configure(&world, 1_000, Default::default()).await;
+    let (mut first, mut second) = (world.producer().await, world.producer().await);
+    set_rates(&world, Some(20_000), None).await;
+    let mut bomb = BatchBuilder::new(Compression::Lz4, None);
+    bomb.push(1, None, Some(&vec![0; 1_000_000]), &[]).unwrap();
+    first.append(0, bomb.build().unwrap()).await;
+    let answer = after_notices(&mut first).await;
+    assert!(matches!(answer, FromRouter::AppendError { seq: 0, .. }));
+
+    second.append(0, batch(1, 9, None)).await;
+    expect_wait(&mut second).await;
+    set_rates(&world, None, None).await;
+    let answer = after_notices(&mut second).await;
+    assert!(matches!(answer, FromRouter::AppendAck { seq: 0, .. }));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tail_over_its_rate_waits_and_misses_nothing() {
+    let world = World::start(|_| {}).await;
+    set_rates(&world, None, Some(1)).await;
+    let (mut tail, mut producer) = (world.follower().await, world.producer().await);
+    let until = |next| FromRouter::Records {
+        next: seam_wire::Offset(next),
+    };
+    producer.commit(0, batch(1, 1_000, None)).await;
+    assert_eq!(after_notices(&mut tail).await, until(1));
+    producer.commit(1, batch(1, 1_000, None)).await;
+    expect_wait(&mut tail).await;
+    set_rates(&world, None, None).await;
+    assert_eq!(after_notices(&mut tail).await, until(2));
+}
