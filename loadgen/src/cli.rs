@@ -1,7 +1,7 @@
 //! The command line, and the arguments that several commands share. Each command's own arguments
 //! are in its module. The doc comments of the arguments are the help texts.
 
-use crate::commands::{bench, demo, reads, repair, replay, roll, soak, verify};
+use crate::commands::{bench, demo, reads, repair, replay, roll, soak, tenants, verify};
 use crate::drive::topic::OpenLoop;
 use crate::{clock::RunClock, cluster::ProducerArgs, report::contract::RunConfig};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -33,6 +33,8 @@ pub enum Cli {
     Repair(repair::RepairArgs),
     /// Measure what many tails cost, how fast old records are read, and whether writers notice.
     Reads(reads::ReadsArgs),
+    /// Measure what a noisy tenant, strangers and many rules cost a gentle writer.
+    Tenants(tenants::TenantsArgs),
     /// Write a file to a topic, read it back, and compare it byte for byte.
     Replay(replay::ReplayArgs),
     /// Check that every acked record is kept, once and in order, optionally under faults.

@@ -15,6 +15,7 @@ pub mod environment;
 pub mod errors;
 pub mod html;
 pub mod measure;
+pub mod neighbour;
 pub mod old_readers;
 pub mod program;
 pub mod progress;

@@ -2,7 +2,7 @@
 //! cleans up, and writes the report.
 
 use crate::cli::{Cli, ClusterArgs};
-use crate::commands::{CommandError, bench, demo, reads, repair, replay, roll, soak};
+use crate::commands::{CommandError, bench, demo, reads, repair, replay, roll, soak, tenants};
 use crate::report::contract::{Environment, RunReport};
 use crate::report::{self, demo_screen, demo_verdict::Verdict, ratio, roll_table, verify_table};
 use crate::verify::{self, FaultTarget, faults::open_lab};
@@ -130,6 +130,13 @@ async fn dispatch(cli: Cli) -> Result<u8> {
             let (cluster, machine) = Connection::open(&args.cluster).await?;
             let work = reads::run(&cluster.target, args, cluster.lab()?, machine);
             (&args.cluster, cluster.run(work, ratio::render).await?)
+        }
+        Cli::Tenants(args) => {
+            let (cluster, machine) = Connection::open(&args.cluster).await?;
+            let work = tenants::run(&cluster.target, args, cluster.lab()?, machine);
+            let report = cluster.run(work, ratio::render).await;
+            let cleaned = tenants::clean_up(&cluster.target.client.admin()).await;
+            (&args.cluster, report.and_then(|it| cleaned.map(|()| it))?)
         }
         Cli::Replay(args) => {
             let (mut cluster, machine) = Connection::open(&args.cluster).await?;

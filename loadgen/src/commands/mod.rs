@@ -7,6 +7,7 @@ pub mod repair;
 pub mod replay;
 pub mod roll;
 pub mod soak;
+pub mod tenants;
 pub mod verify;
 
 use crate::{rtt::RttError, target::TargetError};
