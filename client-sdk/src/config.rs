@@ -114,10 +114,10 @@ impl ClientConfig {
     /// ```
     /// # seamlog::example::run(async |client, _| {
     /// # let ClientConfig { routers, metad, tls, .. } = client.config().clone();
-    /// # let (addr, TlsPaths { ca, cert, key }) = (routers[0].addr.clone(), tls);
+    /// # let (addr, TlsPaths { ca, cert, key, .. }) = (routers[0].addr.clone(), tls);
     /// use seamlog::{Client, ClientConfig, Peer, QuicConfig, TlsPaths};
     /// let any_router = Peer { name: "router".into(), addr };
-    /// let mut config = ClientConfig::new(vec![any_router], metad, TlsPaths { ca, cert, key });
+    /// let mut config = ClientConfig::new(vec![any_router], metad, TlsPaths::new(ca, cert, key));
     /// config.quic = QuicConfig { keep_alive_ms: 200, ..config.quic };
     /// let client = Client::connect(config)?;
     /// client.connect_router().await?;
@@ -145,6 +145,7 @@ impl ClientConfig {
         let base = path.parent().unwrap_or(Path::new(""));
         let tls = &mut config.tls;
         let mut files = vec![&mut tls.ca, &mut tls.cert, &mut tls.key];
+        files.extend(tls.crl.iter_mut().chain(&mut tls.client_ca));
         if let Some(dev) = &mut config.dev {
             files.extend(dev.dir.iter_mut().chain(&mut dev.metad_rtt_file));
         }

@@ -7,7 +7,7 @@ use crate::RouterConfig;
 use crate::router::{Router, unavailable};
 use parking_lot::Mutex;
 use seam_transport::quic;
-use seam_transport::quic::{Connection, Endpoint, SendStream};
+use seam_transport::quic::{Connection, Dialer, SendStream};
 use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
 use seam_wire::frame::Frame;
 use seam_wire::meta::NodeView;
@@ -26,7 +26,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// One connection to each segd node, all from one QUIC endpoint.
 pub struct NodeConnections {
-    endpoint: Endpoint,
+    dialer: Dialer,
     links: Mutex<BTreeMap<NodeId, NodeLink>>,
     /// How long a request waits for its node to be connected.
     connect_wait: Duration,
@@ -63,10 +63,10 @@ pub struct LinkStatus {
 }
 
 impl NodeConnections {
-    /// Creates a set without connections. `update` dials the nodes from `endpoint`.
-    pub fn new(endpoint: Endpoint, config: &RouterConfig) -> Self {
+    /// Creates a set without connections. `update` dials the nodes with `dialer`.
+    pub fn new(dialer: Dialer, config: &RouterConfig) -> Self {
         NodeConnections {
-            endpoint,
+            dialer,
             links: Mutex::default(),
             connect_wait: Duration::from_millis(config.limits.node_wait_ms),
             open_timeout: config.quic.open_timeout(),
@@ -128,7 +128,9 @@ impl NodeConnections {
     /// Closes all connections and the endpoint.
     pub fn close(&self) {
         self.links.lock().clear();
-        self.endpoint.close(quic::code::SHUTDOWN, b"router stops");
+        self.dialer
+            .endpoint
+            .close(quic::code::SHUTDOWN, b"router stops");
     }
 
     /// Starts to dial the live or draining nodes that are new, restarted or moved. Drops the link
@@ -141,7 +143,7 @@ impl NodeConnections {
         for node in chains.live_nodes() {
             if links.get(&node.id).map(|link| process(&link.node)) != Some(process(node)) {
                 let (sender, connection) = watch::channel(None);
-                let dialer = dial(self.endpoint.clone(), node.clone(), sender, router.clone());
+                let dialer = dial(self.dialer.clone(), node.clone(), sender, router.clone());
                 let link = NodeLink {
                     node: node.clone(),
                     connection,
@@ -155,7 +157,7 @@ impl NodeConnections {
 
 /// Keeps a connection to a node in `current`, until the task is aborted.
 async fn dial(
-    endpoint: Endpoint,
+    dialer: Dialer,
     NodeView { name, addr, .. }: NodeView,
     current: watch::Sender<Option<Connection>>,
     router: Arc<Router>,
@@ -164,8 +166,8 @@ async fn dial(
     loop {
         router.metrics.segd_dials.inc();
         backoff = (backoff * 2).min(BACKOFF_MAX);
-        match quic::connect_in(&router.cluster, &endpoint, &addr, &name, DIAL_TIMEOUT).await {
-            Ok(connection) => {
+        match dialer.connect(&addr, &name, DIAL_TIMEOUT).await {
+            Ok((connection, _guard)) => {
                 tracing::debug!(node = %name, %addr, "connected");
                 current.send_replace(Some(connection.clone()));
                 let since = tokio::time::Instant::now();

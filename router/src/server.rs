@@ -14,10 +14,11 @@ use crate::topic_metrics::TopicLabels;
 use seam_service::memory_limit::MemoryLimit;
 use seam_service::metrics::{MetricsServer, Registry, serve_health};
 use seam_service::ready::Readiness;
+use seam_transport::Role;
 use seam_transport::clock::Clock;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
-use seam_transport::quic::{self, Acceptor, Greeter};
+use seam_transport::quic::{self, Acceptor, Dialer, Greeter, QuicConfig};
 use seam_transport::tls::{CertWatch, TlsMaterial};
 use seam_wire::meta::MetaUpdate;
 use serde_json::json;
@@ -121,6 +122,14 @@ impl Server {
             ..quic.clone()
         };
         let endpoint = quic::endpoint(config.listen, &tls, &listening)?;
+        let dialer = |role: Role, config: &QuicConfig| {
+            quic::client_endpoint(&tls, config).map(|endpoint| Dialer {
+                cluster: cluster.clone(),
+                endpoint,
+                tls: tls.clone(),
+                role,
+            })
+        };
         let tail_quic = quic.with_independent_streams(limits.tail_window_bytes);
         let reaction = "this router reads nothing ahead for slow readers";
         let stop = CancellationToken::new();
@@ -139,8 +148,8 @@ impl Server {
             metad: Default::default(),
             brokers,
             ranges: Default::default(),
-            nodes: NodeConnections::new(quic::client_endpoint(&tls, quic)?, &config),
-            tail_nodes: NodeConnections::new(quic::client_endpoint(&tls, &tail_quic)?, &config),
+            nodes: NodeConnections::new(dialer(Role::Segd, quic)?, &config),
+            tail_nodes: NodeConnections::new(dialer(Role::Segd, &tail_quic)?, &config),
             feeds: Default::default(),
             ends: Default::default(),
             metrics: RouterMetrics::new(&registry),
@@ -154,7 +163,7 @@ impl Server {
             was_ready: Default::default(),
             streams: Default::default(),
         });
-        let acceptor = Acceptor::new(endpoint.clone(), quic.handshake_timeout());
+        let acceptor = Acceptor::guarded(endpoint.clone(), &tls, quic.handshake_timeout());
         registry.show_handshakes(acceptor.failures());
         registry.show_udp();
         registry.show_certificates(CertWatch::start(&tls, &config.tls));
@@ -174,8 +183,7 @@ impl Server {
             audited.gate.audit.run().await;
         });
         if let Some(list) = router.brokers.clone() {
-            let endpoint = quic::client_endpoint(&tls, quic)?;
-            tasks.spawn(dial_peers(list, endpoint, router.cluster.clone()));
+            tasks.spawn(dial_peers(list, dialer(Role::Router, quic)?));
         }
         if let Some(listener) = kafka_listener {
             tasks.spawn(listener.run(Service::new(router.clone())));

@@ -5,8 +5,7 @@
 //! `PeerUp` when a connection is back.
 
 use crate::node_loop::{Inbox, NodeEvent};
-use seam_transport::cluster::KnownCluster;
-use seam_transport::quic::{self, Connection, Endpoint, connect_in};
+use seam_transport::quic::{self, Connection, Dialer};
 use seam_transport::stream::{FrameSender, WriterLimits, spawn_writer_with};
 use seam_wire::frame::Frame;
 use seam_wire::meta::NodeView;
@@ -41,8 +40,7 @@ struct PeerLink {
 
 /// The outgoing connections to all other nodes. Owned by the node loop.
 pub struct PeerLinks {
-    cluster: KnownCluster,
-    endpoint: Endpoint,
+    nodes: Dialer,
     handshake_timeout: Duration,
     /// Where the dialers send [`NodeEvent::Link`].
     inbox: Inbox,
@@ -50,15 +48,9 @@ pub struct PeerLinks {
 }
 
 impl PeerLinks {
-    pub fn new(
-        cluster: KnownCluster,
-        endpoint: Endpoint,
-        handshake_timeout: Duration,
-        inbox: Inbox,
-    ) -> Self {
+    pub fn new(nodes: Dialer, handshake_timeout: Duration, inbox: Inbox) -> Self {
         PeerLinks {
-            cluster,
-            endpoint,
+            nodes,
             handshake_timeout,
             inbox,
             links: BTreeMap::new(),
@@ -77,9 +69,8 @@ impl PeerLinks {
                 connection.close(quic::code::SHUTDOWN, b"the peer restarted or moved");
             }
         }
-        let (endpoint, inbox) = (self.endpoint.clone(), self.inbox.clone());
-        let (cluster, timeout) = (self.cluster.clone(), self.handshake_timeout);
-        let dialer = keep_connected(peer.clone(), cluster, endpoint, timeout, inbox);
+        let (nodes, inbox) = (self.nodes.clone(), self.inbox.clone());
+        let dialer = keep_connected(peer.clone(), nodes, self.handshake_timeout, inbox);
         let link = PeerLink {
             peer: peer.clone(),
             connection: None,
@@ -132,13 +123,7 @@ impl PeerLink {
 
 /// Dials `peer` again and again, and reports each connection and its loss, until the node loop
 /// stops.
-async fn keep_connected(
-    peer: NodeView,
-    cluster: KnownCluster,
-    endpoint: Endpoint,
-    timeout: Duration,
-    inbox: Inbox,
-) {
+async fn keep_connected(peer: NodeView, nodes: Dialer, timeout: Duration, inbox: Inbox) {
     let (node, mut warned) = (peer.id, None);
     let report = |connection| {
         inbox
@@ -147,8 +132,8 @@ async fn keep_connected(
             .is_ok()
     };
     loop {
-        match connect_in(&cluster, &endpoint, &peer.addr, &peer.name, timeout).await {
-            Ok(connection) => {
+        match nodes.connect(&peer.addr, &peer.name, timeout).await {
+            Ok((connection, _guard)) => {
                 warned = None;
                 if !report(Some(connection.clone())) {
                     return;

@@ -20,9 +20,10 @@ use anyhow::Context;
 use seam_service::memory_limit::MemoryLimit;
 use seam_service::metrics::{MetricsServer, Registry, serve_health};
 use seam_service::ready::Readiness;
+use seam_transport::Role;
 use seam_transport::clock::Clock;
 use seam_transport::meta_client::MetaClient;
-use seam_transport::quic::{self, Acceptor, Greeter};
+use seam_transport::quic::{self, Acceptor, Dialer, Greeter};
 use seam_transport::runner::Runner;
 use seam_transport::tls::{CertWatch, TlsMaterial};
 use seam_wire::{NodeId, SegmentId};
@@ -134,15 +135,13 @@ impl Server {
             registry.clone(),
         );
         let handshake_timeout = config.quic.handshake_timeout();
-        let fills = Fills::new(
-            &config,
-            &cluster,
-            &endpoint,
-            &store,
-            &inbox,
-            &counters,
-            &background,
-        );
+        let nodes = Dialer {
+            cluster: cluster.clone(),
+            endpoint: endpoint.clone(),
+            tls: tls.clone(),
+            role: Role::Segd,
+        };
+        let fills = Fills::new(&config, &nodes, &store, &inbox, &counters, &background);
         let metad = Arc::new(MetadLink {
             fills: Arc::clone(&fills),
             client,
@@ -159,12 +158,7 @@ impl Server {
             inbox: inbox.clone(),
             network: network_events,
             internal: internal_events,
-            links: PeerLinks::new(
-                cluster.clone(),
-                endpoint.clone(),
-                handshake_timeout,
-                inbox.clone(),
-            ),
+            links: PeerLinks::new(nodes, handshake_timeout, inbox.clone()),
             metad: Arc::clone(&metad),
             counters: Arc::clone(&counters),
             health,
@@ -200,7 +194,7 @@ impl Server {
             limits: config.limits,
             next_stream: Arc::new(AtomicU64::new(1)),
         };
-        let acceptor = Acceptor::new(endpoint.clone(), handshake_timeout);
+        let acceptor = Acceptor::guarded(endpoint.clone(), &tls, handshake_timeout);
         registry.show_handshakes(acceptor.failures());
         registry.show_udp();
         let greeter = Greeter::new(cluster, &acceptor, handshake_timeout);

@@ -10,7 +10,7 @@
 use crate::archive::Files;
 use crate::error::{HostsError, Result, require};
 use crate::files::{self, SECRET, written};
-use crate::folder::{CA_KEY, is_empty};
+use crate::folder::{CA_KEY, ISSUED, is_empty};
 use crate::settings::set;
 use seam_transport::{Role, pki::Authority};
 use serde::Serialize;
@@ -81,7 +81,7 @@ impl Application<'_> {
         Ok(Credentials {
             dir: self.dir.to_owned(),
             files,
-            copy: Some((home.join(format!("issued/{name}.{now}.crt")), issued.cert)),
+            copy: Some((home.join(format!("{ISSUED}/{name}.{now}.crt")), issued.cert)),
         })
     }
 

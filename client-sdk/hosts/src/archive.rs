@@ -57,7 +57,8 @@ fn is_expected(path: &str) -> bool {
         .and_then(|file| file.split_once('.'))
     {
         Some((name, "crt" | "key")) => name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-'),
-        _ => path == HOST || path == WRITTEN || Tier::ALL.iter().any(|tier| tier.file() == path),
+        Some(_) => path == crate::folder::CRL,
+        None => path == HOST || path == WRITTEN || Tier::ALL.iter().any(|tier| tier.file() == path),
     }
 }
 

@@ -6,7 +6,8 @@
 //! tls/NAME.crt, tls/NAME.key   for each server, and for admin, client-1 and monitor
 //! NAME.toml                    the settings of each server, and of admin, client and monitor
 //! NAME.tar                     what one host, or one of these clients, needs
-//! issued/                      copies of the certificates of further applications
+//! issued/                      copies of the certificates of applications, and of replaced ones
+//! tls/revoked.crl              the revoked certificates, once there is one
 //! ```
 //!
 //! Compose and the chart depend on these names. A refused call changes no file.
@@ -23,7 +24,9 @@ use std::time::UNIX_EPOCH;
 
 pub use seam_transport::pki::LEAF_DAYS;
 
-const PLAN: &str = "hosts.toml";
+pub(crate) const CRL: &str = "tls/revoked.crl";
+pub(crate) const ISSUED: &str = "issued";
+pub(crate) const PLAN: &str = "hosts.toml";
 pub(crate) const CA_KEY: &str = "ca.key";
 /// The name of the admin's settings file.
 pub const ADMIN_SETTINGS: &str = "admin.toml";
@@ -111,7 +114,7 @@ fn open(dir: &Path) -> Result<(File, Plan)> {
     Ok((files::lock(dir)?, load(dir)?))
 }
 
-fn load(dir: &Path) -> Result<Plan> {
+pub(crate) fn load(dir: &Path) -> Result<Plan> {
     let path = dir.join(PLAN);
     let plan: Plan = load_toml(&path)?;
     plan.check()
@@ -127,7 +130,7 @@ fn save(dir: &Path, plan: &Plan) -> Result<()> {
 
 /// Returns all settings, certificates and keys, and writes nothing. A process keeps the
 /// certificate that it has, unless `renews` chooses its name.
-fn derive(dir: &Path, plan: &Plan, renews: impl Fn(&str) -> bool) -> Result<Files> {
+pub(crate) fn derive(dir: &Path, plan: &Plan, renews: impl Fn(&str) -> bool) -> Result<Files> {
     let trusted = files::read(&dir.join(CA))?;
     let authority = Authority::from_pem(&trusted, &files::read(&dir.join(CA_KEY))?);
     let authority = authority.map_err(|why| {
@@ -138,6 +141,7 @@ fn derive(dir: &Path, plan: &Plan, renews: impl Fn(&str) -> bool) -> Result<File
     })?;
     let mut derived = Files::new();
     derived.insert(CA.to_owned(), trusted);
+    derived.extend(files::read_if_present(&dir.join(CRL))?.map(|list| (CRL.to_owned(), list)));
     let mut holders = Vec::new();
     for client in &clients::ALL {
         derived.insert(
@@ -170,8 +174,19 @@ fn derive(dir: &Path, plan: &Plan, renews: impl Fn(&str) -> bool) -> Result<File
 }
 
 /// Writes the result of [`derive()`], and the archives.
-fn write(dir: &Path, plan: &Plan, derived: &Files) -> Result<()> {
+pub(crate) fn write(dir: &Path, plan: &Plan, derived: &Files) -> Result<()> {
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
     for (path, text) in derived {
+        // A replaced certificate stays valid, and only its copy lets the operator revoke it.
+        if let Some(name) = path
+            .strip_prefix("tls/")
+            .and_then(|file| file.strip_suffix(".crt"))
+            && let Some(old) = files::read_if_present(&dir.join(path))?.filter(|old| old != text)
+        {
+            written(dir, fs::create_dir_all(dir.join(ISSUED)))?;
+            let copy = dir.join(format!("{ISSUED}/{name}.{now}.crt"));
+            files::replace(&copy, old.as_bytes(), PUBLIC)?;
+        }
         let mode = if path.ends_with(".key") {
             SECRET
         } else {
@@ -180,10 +195,11 @@ fn write(dir: &Path, plan: &Plan, derived: &Files) -> Result<()> {
         files::replace(&dir.join(path), text.as_bytes(), mode)?;
     }
     let file = |path: &str| (path.to_owned(), derived[path].clone());
-    let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+    let crl = derived.contains_key(CRL).then(|| file(CRL));
     for host in &plan.hosts {
         let mut own = Files::from([file(CA), (archive::HOST.to_owned(), host.name.clone())]);
         own.insert(archive::WRITTEN.to_owned(), now.to_string());
+        own.extend(crl.clone());
         for process in host.processes() {
             let name = process.name();
             own.insert(
@@ -196,6 +212,7 @@ fn write(dir: &Path, plan: &Plan, derived: &Files) -> Result<()> {
     }
     for client in &clients::ALL {
         let mut own = Files::from([file(CA), file(&format!("{}.toml", client.stem))]);
+        own.extend(crl.clone());
         own.extend(credentials(client.name).map(|path| file(&path)));
         write_archive(&dir.join(format!("{}.tar", client.stem)), &own)?;
     }

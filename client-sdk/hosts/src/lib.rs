@@ -14,6 +14,7 @@ mod files;
 pub mod folder;
 pub mod join;
 mod plan;
+pub mod revoke;
 mod settings;
 mod tier;
 mod unit;

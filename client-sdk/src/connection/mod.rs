@@ -36,6 +36,7 @@ pub(crate) struct DialNumber(usize);
 /// A connection to one router. A background task closes it when pings go unanswered.
 pub(crate) struct RouterConnection {
     quic: Connection,
+    _guard: quic::Guard,
     /// The router's name.
     pub name: String,
     dial: DialNumber,
@@ -230,8 +231,13 @@ impl RouterConnector {
             let (cluster, tls, config) = (&self.cluster, &self.tls, &self.config.quic);
             let dialing = quic::connect_from_new_sockets(cluster, tls, config, &addr, &name, limit);
             let error = match dialing.await {
-                Ok(quic) => {
-                    let router = Arc::new(RouterConnection { quic, name, dial });
+                Ok((quic, guard)) => {
+                    let router = Arc::new(RouterConnection {
+                        quic,
+                        _guard: guard,
+                        name,
+                        dial,
+                    });
                     let patience = match self.config.routers.len() {
                         1 => ONLY_ROUTER_PATIENCE,
                         _ => SILENCE_PATIENCE,
@@ -243,7 +249,9 @@ impl RouterConnector {
                 Err(error) => error,
             };
             tracing::debug!(router = %name, %error, "cannot reach a router");
-            if matches!(&error, ConnectError::Handshake { source, .. } if is_auth_failure(source)) {
+            if matches!(&error, ConnectError::Handshake { source, .. } if is_auth_failure(source))
+                || matches!(error, ConnectError::Distrusted { .. })
+            {
                 self.auth_failures.lock().insert(self.router_index(dial));
             }
             failures.push(format!("{name}: {error}"));

@@ -76,6 +76,10 @@ projected:
   defaultMode: 0440
   sources:
     - configMap: { name: seamlog }
+    - configMap:
+        name: seamlog-revoked
+        optional: true
+        items: [{ key: revoked.crl, path: revoked.crl }]
     {{- if $tls.existingSecret }}
     - secret:
         name: {{ quote $tls.existingSecret }}

@@ -4,13 +4,14 @@
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fmt::Display;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 const LOG_EVERY: Duration = Duration::from_secs(60);
-/// The most addresses in `last_logged`. The map is cleared when it is full.
-const MAX_PEERS: usize = 1024;
+/// The most addresses that are logged in a minute. A stranger can forge any number of them.
+const MAX_PEERS: usize = 256;
 
 /// The failed handshakes of one listener.
 #[derive(Debug, Default)]
@@ -46,16 +47,38 @@ impl HandshakeFailures {
             return false;
         }
         if last.len() >= MAX_PEERS {
-            last.clear();
+            last.retain(|_, at| now - *at < LOG_EVERY);
+        }
+        if last.len() >= MAX_PEERS {
+            return false;
         }
         last.insert(peer, now);
         true
     }
 }
 
+/// Logs that this process closes a connection whose lease has ended, once per address and minute.
+pub fn log_distrust(peer: SocketAddr, why: &crate::tls::Distrust) {
+    static LOGGED: LazyLock<HandshakeFailures> = LazyLock::new(HandshakeFailures::default);
+    if LOGGED.should_log(peer.ip(), Instant::now()) {
+        tracing::warn!(%peer, %why, "closing a connection whose certificate is no longer valid");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn forged_addresses_do_not_fill_the_log() {
+        let (failures, now) = (HandshakeFailures::default(), Instant::now());
+        let forged = (0..1000_u32).map(|bits| IpAddr::from(bits.to_be_bytes()));
+        assert_eq!(
+            forged.filter(|ip| failures.should_log(*ip, now)).count(),
+            MAX_PEERS
+        );
+        assert!(failures.should_log(IpAddr::from([9_u8; 4]), now + LOG_EVERY));
+    }
 
     #[test]
     fn should_log_once_per_peer_and_minute() {

@@ -1,14 +1,14 @@
 //! Reads a peer's name and role from its verified certificate.
 //!
 //! The certificate carries both as DNS subject alternative names, such as `segd-3` and `segd`. The
-//! services trust nothing else about who sent a request.
+//! common name identifies a client in rules. The services trust nothing else about a sender.
 
 use rustls_pki_types::CertificateDer;
 use seam_wire::access::{Principal, Role};
 use std::fmt;
 use std::sync::Arc;
 use thiserror::Error;
-use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
+use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Name};
 
 /// Why a certificate does not identify its holder.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -23,7 +23,7 @@ pub enum IdentityError {
          router, client must be among them"
     )]
     Role { names: Vec<String>, found: usize },
-    #[error("the certificate has no printable common name and no DNS name; issue it with one")]
+    #[error("the certificate needs exactly one printable common name; issue it again")]
     Nameless,
 }
 
@@ -55,6 +55,8 @@ pub fn principal_of(cert: &CertificateDer<'_>) -> Result<Principal, IdentityErro
         name: own[0].into(),
         names: own.into_iter().map(Arc::from).collect(),
         role,
+        // A certificate of release 0.1.0 needs no common name.
+        user: Principal::user_of_certificate(&holder_name(cert).unwrap_or_default()),
     })
 }
 
@@ -68,28 +70,24 @@ pub fn principal_of_chain(
     principal_of(leaf)
 }
 
-/// Like [`principal_of_chain`], under a CA that is not the cluster's. A certificate without a role
-/// belongs to a client, whose name is the common name, or else the first DNS name.
-pub fn foreign_principal_of_chain(
-    chain: Option<&[CertificateDer<'_>]>,
-) -> Result<Principal, IdentityError> {
-    let leaf = chain
-        .and_then(<[_]>::first)
-        .ok_or(IdentityError::NoCertificate)?;
-    let by_role = principal_of(leaf);
-    let Err(IdentityError::Role { found: 0, names }) = &by_role else {
-        return by_role;
-    };
-    let (_, parsed) = X509Certificate::from_der(leaf)
-        .map_err(|error| IdentityError::Unreadable(error.to_string()))?;
-    let common = parsed.subject().iter_common_name().next();
-    let common = common.and_then(|name| name.as_str().ok());
+/// Like [`principal_of`], under `tls.client_ca`. The holder is a client, whatever its DNS names.
+pub fn client_of(cert: &CertificateDer<'_>) -> Result<Principal, IdentityError> {
+    let name = holder_name(cert).ok_or(IdentityError::Nameless)?;
+    Ok(Principal::client(&name))
+}
+
+fn holder_name(cert: &CertificateDer<'_>) -> Option<String> {
+    let (_, parsed) = X509Certificate::from_der(cert).ok()?;
+    common_name(parsed.subject()).map(String::from)
+}
+
+/// Returns the common name if there is exactly one. Of two, a CA may have checked only the other.
+pub(crate) fn common_name<'a>(name: &'a X509Name<'_>) -> Option<&'a str> {
+    let mut all = name.iter_common_name();
+    let first = all.next()?.as_str().ok()?;
     // The services log the name, so a line break in it could forge a line.
-    common
-        .or(names.first().map(String::as_str))
-        .filter(|name| !name.is_empty() && !name.contains(char::is_control))
-        .map(Principal::client)
-        .ok_or(IdentityError::Nameless)
+    let is_printable = !first.is_empty() && !first.contains(char::is_control);
+    (is_printable && all.next().is_none()).then_some(first)
 }
 
 fn dns_names(cert: &CertificateDer<'_>) -> Result<Vec<String>, IdentityError> {
@@ -122,6 +120,28 @@ mod tests {
             .self_signed(&KeyPair::generate().unwrap())
             .unwrap();
         principal_of(cert.der())
+    }
+
+    #[test]
+    fn only_a_single_printable_common_name_identifies_a_client() {
+        use rcgen::DnType;
+        let user = |common: &[&str]| {
+            let mut params = CertificateParams::new(["client", "dns"].map(String::from)).unwrap();
+            params.distinguished_name = rcgen::DistinguishedName::new();
+            let kinds = [DnType::CommonName, DnType::CustomDnType(vec![2, 5, 4, 3])];
+            for (kind, name) in kinds.into_iter().zip(common) {
+                params.distinguished_name.push(kind, *name);
+            }
+            let cert = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+            principal_of(cert.der())
+                .unwrap()
+                .common_name()
+                .map(String::from)
+        };
+        assert_eq!(user(&["billing"]).as_deref(), Some("billing"));
+        assert_eq!(user(&[]), None);
+        assert_eq!(user(&["admin", "billing"]), None);
+        assert_eq!(user(&["a\nb"]), None);
     }
 
     #[test]

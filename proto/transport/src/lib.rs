@@ -5,6 +5,7 @@
 //! | `quic`, `stream` | QUIC connections, and frames over their streams |
 //! | `grpc`, `meta_client` | gRPC over mutual TLS, and the client of metad |
 //! | `tls`, `identity`, `crypto`, `handshake` | certificates, and who a peer is |
+//! | `places` | the limit on peers that have not proved who they are |
 //! | `cluster` | the cluster to which a process belongs |
 //! | `pki` | a certificate authority for development and tests |
 //! | `scram` | the verifiers of passwords |
@@ -33,6 +34,7 @@ pub mod meta_client;
 pub mod net;
 #[cfg(feature = "pki")]
 pub mod pki;
+pub mod places;
 pub mod pool;
 pub mod quic;
 pub mod runner;

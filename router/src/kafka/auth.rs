@@ -4,7 +4,7 @@ use super::KafkaConfig;
 use super::end::End;
 use super::frames::{self, Reader, Writer};
 use seam_service::metrics::Registry;
-use seam_transport::identity::{foreign_principal_of_chain, principal_of_chain};
+use seam_transport::tls::{ClientCert, Lease};
 use seam_transport::{CertWatch, Principal, TlsError, TlsMaterial, TlsPaths};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -33,35 +33,51 @@ pub fn acceptor(
         None if config.uses_tls() => router.clone(),
         None => return Ok(None),
     };
-    Ok(Some(TlsAcceptor::from(tls.tcp_server(config.is_mutual())?)))
+    let wanted = if config.takes_passwords() {
+        ClientCert::Optional
+    } else if config.is_mutual() {
+        ClientCert::Required
+    } else {
+        ClientCert::Unasked
+    };
+    Ok(Some(TlsAcceptor::from(tls.tcp_server(wanted)?)))
 }
 
-/// Returns who has opened `tcp`, and the two directions of the connection. The principal is
-/// `None` if the client must still log in with a password.
-pub async fn identify(
-    config: &KafkaConfig,
+/// Returns the lease of the certificate that the client has shown, if any, and the two directions
+/// of the connection.
+pub async fn open(
+    router: &TlsMaterial,
     acceptor: Option<&TlsAcceptor>,
     tcp: TcpStream,
-) -> Result<(Option<Principal>, (Reader, Writer)), End> {
+) -> Result<(Option<Lease>, (Reader, Writer)), End> {
     tcp.set_nodelay(true)?;
     let Some(acceptor) = acceptor else {
-        return Ok((Some(Principal::anonymous()), frames::split(tcp)));
+        return Ok((None, frames::split(tcp)));
     };
     let stream = timeout(HANDSHAKE_LIMIT, Box::pin(handshake(acceptor, tcp))).await;
     let stream = stream.map_err(|_| End::cut("tls", "the handshake timed out"))??;
     let chain = stream.get_ref().1.peer_certificates();
-    if chain.is_none() && config.takes_passwords() {
-        return Ok((None, frames::split(stream)));
-    }
-    let principal = if !config.is_mutual() {
-        Ok(Principal::anonymous())
-    } else if config.has_own_ca() {
-        foreign_principal_of_chain(chain)
+    let lease = chain.map(|chain| router.lease(chain)).transpose();
+    let lease = lease.map_err(|why| End::cut("tls", why))?;
+    Ok((lease, frames::split(stream)))
+}
+
+/// Returns who the client is, or `None` if it must still log in with a password.
+pub fn identify(config: &KafkaConfig, lease: Option<&Lease>) -> Option<Principal> {
+    if config.is_mutual() {
+        lease.map(Lease::principal)
     } else {
-        principal_of_chain(chain)
+        Some(Principal::anonymous())
+    }
+}
+
+/// Waits until the client's certificate is no longer valid, or for ever if it has shown none.
+pub async fn until_distrusted(lease: Option<Lease>) -> End {
+    let Some(lease) = lease else {
+        return std::future::pending().await;
     };
-    let principal = principal.map_err(|why| End::cut("tls", why))?;
-    Ok((Some(principal), frames::split(stream)))
+    let why = lease.ended().await;
+    End::cut("revoked", format!("{}: {why}", lease.principal().user))
 }
 
 async fn handshake(acceptor: &TlsAcceptor, tcp: TcpStream) -> Result<TlsStream<TcpStream>, End> {

@@ -54,9 +54,6 @@ pub struct KafkaTls {
     pub cert: PathBuf,
     /// The PEM file with that certificate's private key.
     pub key: PathBuf,
-    /// The PEM file with the CAs whose certificates `"mtls"` admits, under their common names. If
-    /// unset, a client needs the role `client` under `tls.ca`.
-    pub ca: Option<PathBuf>,
 }
 
 fn default_auto_create() -> bool {
@@ -86,15 +83,14 @@ impl KafkaConfig {
         self.is_mutual() || self.tls.is_some()
     }
 
-    pub(super) fn has_own_ca(&self) -> bool {
-        self.tls.as_ref().is_some_and(|tls| tls.ca.is_some())
-    }
-
     /// Returns the files of `[kafka.tls]`, if it is set. `router` is the section `[tls]`.
     pub(super) fn own_files(&self, router: &TlsPaths) -> Option<TlsPaths> {
-        let KafkaTls { cert, key, ca } = self.tls.clone()?;
-        let ca = ca.unwrap_or_else(|| router.ca.clone());
-        Some(TlsPaths { ca, cert, key })
+        let KafkaTls { cert, key } = self.tls.clone()?;
+        Some(TlsPaths {
+            cert,
+            key,
+            ..router.clone()
+        })
     }
 
     /// Adds all that is wrong with this section. `router` is the section `[tls]`.
@@ -107,17 +103,12 @@ impl KafkaConfig {
             "other machines can reach kafka.listen; write auth = \"sasl\" or \"mtls\", or \
              auth = \"none\" to let all of them in as User:ANONYMOUS",
         );
-        mistakes.require(
-            "kafka.auth",
-            self.is_mutual() || !self.has_own_ca(),
-            "nobody is checked against kafka.tls.ca; write auth = \"mtls\", or remove that key",
-        );
         if let Err(why) = default_topic(self).validate() {
             mistakes.add("kafka.replicas", why);
         }
         // The check of `[tls]` reports it if the cluster's CA is missing.
         if let Some(files) = self.own_files(router)
-            && (self.has_own_ca() || files.ca.exists())
+            && files.ca.exists()
             && let Err(why) = TlsMaterial::load_foreign(&files)
         {
             mistakes.add("kafka.tls", why);

@@ -3,6 +3,7 @@
 //! As in Kafka, a request starts when the one before it has its answer. Only a Produce does not
 //! wait for the acks of earlier ones, so that their batches share a sync.
 
+use super::auth::until_distrusted;
 use super::budget::{Budget, Part, SMALL_BYTES};
 use super::end::End;
 use super::frames::{Reader, Writer};
@@ -12,6 +13,7 @@ use futures::future::BoxFuture;
 use kafka_core::guard::Head;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
+use seam_transport::tls::Lease;
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -25,6 +27,7 @@ const IDLE_LIMIT: Duration = Duration::from_secs(600);
 /// Serves requests until the connection must end, and returns why.
 pub async fn serve(
     cx: Context,
+    lease: Option<Lease>,
     reader: &mut Reader,
     writer: &Writer,
     metrics: &KafkaMetrics,
@@ -48,6 +51,7 @@ pub async fn serve(
     let end = tokio::select! {
         biased;
         why = session.until_closed() => End::cut("revoked", why.detail),
+        end = until_distrusted(lease) => end,
         end = connection.serve_all() => end,
     };
     // The batches of earlier requests still get their acks.

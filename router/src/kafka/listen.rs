@@ -14,6 +14,8 @@ use super::{KafkaConfig, auth, connection, login};
 use crate::service::{Service, Session};
 use anyhow::Context as _;
 use seam_service::metrics::Registry;
+use seam_transport::places::{Place, Places};
+use seam_transport::tls::Lease;
 use seam_transport::{TlsMaterial, TlsPaths};
 use std::io;
 use std::net::SocketAddr;
@@ -26,14 +28,16 @@ use tokio_rustls::TlsAcceptor;
 const BACKLOG: u32 = 4096;
 /// The pause after the kernel has refused to listen or to accept.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The router takes one connection for this much of `limits.memory_bytes`.
-const CONNECTION_BYTES: usize = 2 * SMALL_BYTES;
+/// The listener has one place for this much of `limits.memory_bytes`, and at most [`BACKLOG`]. A
+/// client keeps its place until it has logged in.
+const PLACE_BYTES: usize = 4 * SMALL_BYTES;
 
 /// A port that is bound, and does not listen yet.
 pub struct Listener {
     socket: TcpSocket,
     config: KafkaConfig,
     acceptor: Option<TlsAcceptor>,
+    tls: TlsMaterial,
     registry: Registry,
 }
 
@@ -44,6 +48,9 @@ struct Shared {
     own: Session,
     config: Arc<KafkaConfig>,
     acceptor: Option<TlsAcceptor>,
+    /// The router's own certificates, whose CAs and CRLs judge the clients.
+    tls: TlsMaterial,
+    places: Places,
     groups: Arc<Groups>,
     metrics: KafkaMetrics,
 }
@@ -66,6 +73,7 @@ impl Listener {
             socket,
             config: config.clone(),
             acceptor: auth::acceptor(config, tls, tls_files, registry)?,
+            tls: tls.clone(),
             registry: registry.clone(),
         })
     }
@@ -80,10 +88,13 @@ impl Listener {
         service.note_kafka_listens();
         tracing::info!(%listen, %advertise, "serving Kafka clients");
         tokio::spawn(warn_if_unresolved(advertise));
+        let places = (own.limits().memory_bytes / PLACE_BYTES).min(BACKLOG as usize);
         let shared = Arc::new(Shared {
             groups: Groups::start(own.clone(), default_topic(&self.config)),
             config: Arc::new(self.config),
             acceptor: self.acceptor,
+            tls: self.tls,
+            places: Places::for_sockets(places),
             service,
             own,
             metrics,
@@ -138,16 +149,11 @@ async fn warn_if_unresolved(advertise: String) {
 
 impl Shared {
     fn spawn(self: &Arc<Self>, tcp: TcpStream, peer: SocketAddr) {
-        let most = self.own.limits().memory_bytes / CONNECTION_BYTES;
-        if self.metrics.connections.get() >= most as i64 {
-            let detail = format!("this router has {most} connections; raise limits.memory_bytes");
-            self.metrics.note_end(peer.ip(), End::cut("full", detail));
-            return;
-        }
+        let place = self.places.enter(peer.ip());
         self.metrics.connections.inc();
         let shared = self.clone();
         self.own.tasks().spawn(async move {
-            if let Err(end) = shared.serve(tcp, peer).await {
+            if let Err(end) = shared.serve(tcp, peer, place).await {
                 shared.metrics.note_end(peer.ip(), end);
             }
             shared.metrics.connections.dec();
@@ -159,16 +165,16 @@ impl Shared {
         &self,
         tcp: TcpStream,
         peer: SocketAddr,
-    ) -> Result<(Session, Reader, Writer), End> {
-        let identify = auth::identify(&self.config, self.acceptor.as_ref(), tcp);
-        let (principal, (mut reader, writer)) = identify.await?;
-        let session = match principal {
+    ) -> Result<(Session, Option<Lease>, Reader, Writer), End> {
+        let (lease, (mut reader, writer)) =
+            auth::open(&self.tls, self.acceptor.as_ref(), tcp).await?;
+        let session = match auth::identify(&self.config, lease.as_ref()) {
             // The service counts and logs a refusal.
             Some(principal) => self.service.admit(principal, peer).map_err(|_| End::Quiet),
             None => login::log_in(&self.service, peer, &mut reader, &writer).await,
         };
         match session {
-            Ok(session) => Ok((session, reader, writer)),
+            Ok(session) => Ok((session, lease, reader, writer)),
             Err(end) => {
                 frames::close(reader, writer).await;
                 Err(end)
@@ -177,9 +183,16 @@ impl Shared {
     }
 
     /// Serves one connection to its end. Fails if the client does not get in.
-    async fn serve(&self, tcp: TcpStream, peer: SocketAddr) -> Result<(), End> {
-        let entered = self.own.stop().run_until_cancelled(self.enter(tcp, peer));
-        let (session, mut reader, writer) = entered.await.ok_or(End::Quiet)??;
+    async fn serve(&self, tcp: TcpStream, peer: SocketAddr, place: Place) -> Result<(), End> {
+        let entering = place.hold(Box::pin(self.enter(tcp, peer)));
+        let entered = self
+            .own
+            .stop()
+            .run_until_cancelled(entering)
+            .await
+            .ok_or(End::Quiet)?;
+        let (session, lease, mut reader, writer) =
+            entered.map_err(|why| End::cut("full", why))??;
         let cx = Context {
             session,
             config: self.config.clone(),
@@ -188,9 +201,11 @@ impl Shared {
             version: 0,
             client_id: String::new(),
         };
-        let end = connection::serve(cx, &mut reader, &writer, &self.metrics).await;
+        let end = connection::serve(cx, lease, &mut reader, &writer, &self.metrics).await;
         self.metrics.note_end(peer.ip(), end);
-        frames::close(reader, writer).await;
+        // A closing connection has left its principal's share, so a place bounds it.
+        let place = self.places.enter(peer.ip());
+        let _ = place.hold(frames::close(reader, writer)).await;
         Ok(())
     }
 }

@@ -4,8 +4,7 @@
 //! starts is therefore seen at once, and one that stops says so by closing its connections.
 
 use crate::service::BrokerList;
-use seam_transport::cluster::KnownCluster;
-use seam_transport::quic::{self, Connection, Endpoint, code};
+use seam_transport::quic::{self, Connection, Dialer, code};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
 use seam_wire::frame::Frame;
 use seam_wire::routers::{RouterHeartbeat, RouterView};
@@ -24,8 +23,8 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause after a failed dial. A router that returns does not wait for it, because it dials too.
 const DIAL_PAUSE: Duration = Duration::from_secs(1);
 
-/// Keeps a connection from `endpoint` to each other registered router, until the task is aborted.
-pub async fn dial_peers(list: Arc<BrokerList>, endpoint: Endpoint, cluster: KnownCluster) {
+/// Keeps a connection to each other registered router, until the task is aborted.
+pub async fn dial_peers(list: Arc<BrokerList>, routers: Dialer) {
     list.until_registered().await;
     let (mut registry, mut dialers) = (list.registry(), BTreeMap::new());
     loop {
@@ -35,7 +34,7 @@ pub async fn dial_peers(list: Arc<BrokerList>, endpoint: Endpoint, cluster: Know
         for peer in peers {
             let key = (peer.id, peer.addr.clone());
             let dialer = earlier.remove(&key).unwrap_or_else(|| {
-                let dialing = dial(list.clone(), endpoint.clone(), cluster.clone(), peer);
+                let dialing = dial(list.clone(), routers.clone(), peer);
                 AbortOnDropHandle::new(tokio::spawn(dialing))
             });
             dialers.insert(key, dialer);
@@ -45,11 +44,11 @@ pub async fn dial_peers(list: Arc<BrokerList>, endpoint: Endpoint, cluster: Know
     }
 }
 
-async fn dial(list: Arc<BrokerList>, endpoint: Endpoint, cluster: KnownCluster, peer: RouterView) {
+async fn dial(list: Arc<BrokerList>, routers: Dialer, peer: RouterView) {
     let mut has_warned = false;
     loop {
-        match quic::connect_in(&cluster, &endpoint, &peer.addr, &peer.name, DIAL_TIMEOUT).await {
-            Ok(connection) => {
+        match routers.connect(&peer.addr, &peer.name, DIAL_TIMEOUT).await {
+            Ok((connection, _guard)) => {
                 has_warned = false;
                 serve(&list, &connection).await;
                 sleep(HEARTBEAT_INTERVAL).await;

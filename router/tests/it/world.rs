@@ -73,12 +73,9 @@ impl World {
         tune(&mut config);
         let (updates, watch) = mpsc::unbounded_channel();
         let watch = tokio_stream::wrappers::UnboundedReceiverStream::new(watch);
-        let server = Server::start_with(
-            config,
-            tls(&ca, "router-1", Role::Router),
-            Default::default(),
-            watch,
-        );
+        ca.issue("router-1", Role::Router).unwrap();
+        let own = TlsMaterial::load(&config.tls).unwrap();
+        let server = Server::start_with(config, own, Default::default(), watch);
         let server = server.await.unwrap();
         let world = World {
             client: dial(&server, &ca, Role::Client, &QuicConfig::default()).await,

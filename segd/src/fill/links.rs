@@ -5,8 +5,7 @@
 
 use anyhow::Context;
 use parking_lot::Mutex;
-use seam_transport::cluster::KnownCluster;
-use seam_transport::quic::{self, Connection, Endpoint};
+use seam_transport::quic::{Connection, Dialer, Guard};
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::fetch::{Fetch, Fetched};
 use seam_wire::frame::Frame;
@@ -21,24 +20,26 @@ const SILENT_TIMEOUTS: u32 = 10;
 
 enum SourceLink {
     /// A connection to this run of the source's process. It may have closed since.
-    Connected(Incarnation, Connection),
+    Connected {
+        incarnation: Incarnation,
+        connection: Connection,
+        _guard: Guard,
+    },
     /// The last request failed at this time.
     Failed(Instant),
 }
 
 pub struct SourceLinks {
-    cluster: KnownCluster,
-    endpoint: Endpoint,
+    nodes: Dialer,
     /// The limit for one request, dialing included.
     timeout: Duration,
     links: Mutex<BTreeMap<NodeId, SourceLink>>,
 }
 
 impl SourceLinks {
-    pub fn new(cluster: KnownCluster, endpoint: Endpoint, timeout: Duration) -> Self {
+    pub fn new(nodes: Dialer, timeout: Duration) -> Self {
         SourceLinks {
-            cluster,
-            endpoint,
+            nodes,
             timeout,
             links: Mutex::default(),
         }
@@ -80,22 +81,25 @@ impl SourceLinks {
     }
 
     async fn connection(&self, node: &NodeView) -> anyhow::Result<Connection> {
-        if let Some(SourceLink::Connected(incarnation, connection)) =
-            self.links.lock().get(&node.id)
+        if let Some(SourceLink::Connected {
+            incarnation,
+            connection,
+            ..
+        }) = self.links.lock().get(&node.id)
             && *incarnation == node.incarnation
             && connection.close_reason().is_none()
         {
             return Ok(connection.clone());
         }
-        let connection = quic::connect_in(
-            &self.cluster,
-            &self.endpoint,
-            &node.addr,
-            &node.name,
-            self.timeout,
-        )
-        .await?;
-        let link = SourceLink::Connected(node.incarnation, connection.clone());
+        let (connection, guard) = self
+            .nodes
+            .connect(&node.addr, &node.name, self.timeout)
+            .await?;
+        let link = SourceLink::Connected {
+            incarnation: node.incarnation,
+            connection: connection.clone(),
+            _guard: guard,
+        };
         self.links.lock().insert(node.id, link);
         Ok(connection)
     }

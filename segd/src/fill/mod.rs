@@ -22,8 +22,7 @@ use links::SourceLinks;
 use pace::Pacer;
 use parking_lot::Mutex;
 use seam_transport::clock::Clock;
-use seam_transport::cluster::KnownCluster;
-use seam_transport::quic::Endpoint;
+use seam_transport::quic::Dialer;
 use seam_wire::copies::{Fill, Inventory};
 use seam_wire::{NodeId, SegmentId};
 use segd_core::fill::FillQueue;
@@ -68,8 +67,7 @@ const WARNING_PAUSE_US: u64 = 10_000_000;
 impl Fills {
     pub fn new(
         config: &crate::SegdConfig,
-        cluster: &KnownCluster,
-        endpoint: &Endpoint,
+        nodes: &Dialer,
         store: &Arc<Store>,
         inbox: &Inbox,
         counters: &Arc<NodeMetrics>,
@@ -89,7 +87,7 @@ impl Fills {
             unverified: Mutex::default(),
             verify_ordered: Notify::new(),
             is_admitted: AtomicBool::new(false),
-            links: SourceLinks::new(cluster.clone(), endpoint.clone(), timeout),
+            links: SourceLinks::new(nodes.clone(), timeout),
             background: background.clone(),
             filling: Pacer::new(limits.repair_ceiling(), clock),
             serving: Pacer::new(limits.repair_ceiling(), clock),

@@ -179,11 +179,11 @@ impl Pki {
 
     fn paths(&self, name: &str) -> TlsPaths {
         let file = |name: &str| self.dir.join(name);
-        TlsPaths {
-            ca: file("ca.crt"),
-            cert: file(&format!("{name}.crt")),
-            key: file(&format!("{name}.key")),
-        }
+        TlsPaths::new(
+            file("ca.crt"),
+            file(&format!("{name}.crt")),
+            file(&format!("{name}.key")),
+        )
     }
 
     /// Returns the settings of a client that knows all routers and metad members.

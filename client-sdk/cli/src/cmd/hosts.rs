@@ -3,7 +3,7 @@
 use crate::output::{Out, warn};
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use seam_hosts::{Host, Plan, Tier, folder, join};
+use seam_hosts::{Host, Plan, Tier, folder, join, revoke};
 use serde_json::json;
 use std::io::{IsTerminal, stdin};
 use std::path::{Path, PathBuf};
@@ -31,6 +31,23 @@ Examples:
     /// Write all archives again, with new certificates and with your changes to hosts.toml.
     #[command(after_help = "Example:\n  seam cluster renew")]
     Renew(Folder),
+    /// Revoke certificates of the cluster's CA. A server ends their connections when it gets the
+    /// new list.
+    #[command(after_help = "\
+Examples:
+  seam cluster revoke billing                    all certificates of billing
+  seam cluster revoke stolen.crt                 only this one
+  seam cluster revoke billing --dir .seam/pki    on a local cluster")]
+    Revoke(Revoke),
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct Revoke {
+    /// The name of a holder, or the path of a PEM certificate.
+    #[arg(value_name = "NAME|FILE")]
+    which: String,
+    #[command(flatten)]
+    folder: Folder,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -99,6 +116,7 @@ impl HostsCommand {
             HostsCommand::Init(init) => init.run(out),
             HostsCommand::Join(join) => join.run(out),
             HostsCommand::AddHost(add) => add.run(out),
+            HostsCommand::Revoke(revoke) => revoke.run(out),
             HostsCommand::Renew(Folder { dir }) => {
                 let plan = folder::renew(&dir)?;
                 warn(&plan.warnings());
@@ -166,6 +184,29 @@ impl AddHost {
             next.push("Clients use the router once they have the new client.toml.".to_owned());
         }
         print(dir, &plan.hosts, &next.join("\n"), out)
+    }
+}
+
+impl Revoke {
+    fn run(self, out: &mut Out) -> Result<()> {
+        let dir = &self.folder.dir;
+        let done = revoke::run(dir, &self.which)?;
+        let shown =
+            |paths: &[PathBuf]| Vec::from_iter(paths.iter().map(|it| it.display().to_string()));
+        let (revoked, skipped) = (shown(&done.certificates), shown(&done.skipped));
+        let foreign = |file: &String| format!("{file} is from another CA, and is not revoked");
+        warn(&Vec::from_iter(skipped.iter().map(foreign)));
+        let mut lines = Vec::from_iter(revoked.iter().map(|file| format!("revoked {file}")));
+        if let Some(name) = &done.reissued {
+            lines.push(format!("{name} has a new key. Install its archive first."));
+        }
+        let crl = done.crl.display().to_string();
+        lines.push(match &done.plan {
+            Some(plan) => format!("Give the servers the list:\n{}", joins(dir, &plan.hosts)),
+            None => format!("Each server that reads {crl} now ends these connections."),
+        });
+        let value = json!({ "revoked": revoked, "crl": crl, "reissued": done.reissued });
+        out.json_or_line(&value, lines.join("\n"))
     }
 }
 

@@ -10,7 +10,7 @@ use axum::routing::get;
 use hyper::server::conn::http1;
 use hyper_util::{rt::TokioIo, service::TowerToHyperService};
 use seam_transport::net::{HAS_SOCKETS, TcpListener};
-use std::collections::VecDeque;
+use seam_transport::places::Places;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,9 +18,10 @@ use std::time::Duration;
 use tokio::task::{JoinHandle, JoinSet};
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-/// A further connection closes the oldest. Anybody may connect, and must not take the descriptors
-/// that the service needs for its files.
+/// Anybody may connect, and must not take the descriptors that the service needs for its files.
 const MAX_CONNECTIONS: usize = 32;
+/// The most bytes of a request's head.
+const MAX_REQUEST_BYTES: usize = 64 << 10;
 /// The pause after a failed accept, which usually means that the process has no descriptor left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -102,21 +103,17 @@ fn page_of(verdict: Result<String, String>) -> (StatusCode, String) {
 }
 
 async fn accept_loop(listener: TcpListener, routes: Router) {
-    let (mut tasks, mut open) = (JoinSet::new(), VecDeque::new());
+    let (mut tasks, places) = (JoinSet::new(), Places::new(MAX_CONNECTIONS));
     loop {
-        let Ok((tcp, _)) = listener.accept().await else {
+        let Ok((tcp, peer)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_PAUSE).await;
             continue;
         };
         let service = TowerToHyperService::new(routes.clone());
-        let serving = http1::Builder::new().serve_connection(TokioIo::new(tcp), service);
-        open.push_back(tasks.spawn(serving));
-        open.retain(|task| !task.is_finished());
-        if open.len() > MAX_CONNECTIONS
-            && let Some(oldest) = open.pop_front()
-        {
-            oldest.abort();
-        }
+        let serving = http1::Builder::new()
+            .max_buf_size(MAX_REQUEST_BYTES)
+            .serve_connection(TokioIo::new(tcp), service);
+        tasks.spawn(places.enter(peer.ip()).hold(serving));
         while tasks.try_join_next().is_some() {}
     }
 }

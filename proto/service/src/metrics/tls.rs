@@ -11,8 +11,12 @@ crate::metric_struct! {
         tls_reloads: Counter,
         /// Changes of the certificate files that were refused as invalid.
         tls_reload_failures: Counter,
+        /// Open connections that their dialers have moved to new certificates.
+        tls_renewals: Counter,
         /// Seconds until this process's certificate or one of its intermediates expires.
         tls_certificate_expires_in_seconds: Gauge,
+        /// 1 while a certificate revocation list is past the time of its next update.
+        tls_crl_outdated: Gauge,
     }
 }
 
@@ -28,6 +32,10 @@ impl Registry {
         self.on_scrape(move || {
             raise_to(&metrics.tls_reloads, watch.reloads());
             raise_to(&metrics.tls_reload_failures, watch.failures());
+            raise_to(&metrics.tls_renewals, watch.renewals());
+            metrics
+                .tls_crl_outdated
+                .set(i64::from(watch.is_crl_outdated()));
             if let Some(left) = watch.seconds_left() {
                 metrics.tls_certificate_expires_in_seconds.set(left);
             }

@@ -8,16 +8,17 @@ use std::path::Path;
 use toml::{Table, Value};
 
 /// The keys of all services that hold a path.
-const KEYS: [&str; 11] = [
+const KEYS: [&str; 12] = [
     "data_dir",
     "tls.ca",
     "tls.cert",
     "tls.key",
+    "tls.crl",
+    "tls.client_ca",
     "etcd.ca",
     "etcd.cert",
     "etcd.key",
     "etcd.password_file",
-    "kafka.tls.ca",
     "kafka.tls.cert",
     "kafka.tls.key",
 ];

@@ -10,6 +10,8 @@ mod accept;
 mod client;
 mod config;
 mod error;
+#[cfg(not(feature = "sim"))]
+mod guarded;
 #[cfg(feature = "sim")]
 mod memory;
 mod peer;

@@ -81,6 +81,18 @@ impl Endpoint {
 pub struct Incoming(Arc<Link>);
 
 impl Incoming {
+    /// Returns true, because no simulated host forges its address.
+    pub fn remote_address_validated(&self) -> bool {
+        true
+    }
+
+    /// Fails, as quinn's does for an address that has answered a retry.
+    pub fn retry(self) -> Result<(), Incoming> {
+        Err(self)
+    }
+
+    pub fn ignore(self) {}
+
     pub fn remote_address(&self) -> SocketAddr {
         ([10, 0, 0, self.0.hosts[0] as u8], 0).into()
     }

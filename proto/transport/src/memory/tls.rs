@@ -1,11 +1,11 @@
 //! Replaces the `tls` module in the simulator: a process has a principal, but no keys or files.
 
-#[expect(dead_code, reason = "only the settings and the error type are used")]
-#[path = "../tls/load.rs"]
-mod load;
+#[path = "../tls/settings.rs"]
+mod settings;
 
 use crate::{Principal, Role};
-pub use load::{TlsError, TlsPaths};
+use rustls_pki_types::CertificateDer;
+pub use settings::{ClientCert, DEFAULT_CRL, Distrust, TlsError, TlsPaths};
 
 #[derive(Clone)]
 pub struct TlsMaterial(Principal);
@@ -31,7 +31,10 @@ impl TlsMaterial {
     }
 
     /// Fails, because a simulated process has no key.
-    pub fn tcp_server(&self, _: bool) -> Result<std::sync::Arc<rustls::ServerConfig>, TlsError> {
+    pub fn tcp_server(
+        &self,
+        _: ClientCert,
+    ) -> Result<std::sync::Arc<rustls::ServerConfig>, TlsError> {
         Err(rustls::Error::General("the simulator has no TLS".to_owned()).into())
     }
 
@@ -42,6 +45,28 @@ impl TlsMaterial {
 
     pub fn principal(&self) -> Principal {
         self.0.clone()
+    }
+
+    pub fn chain(&self) -> Vec<CertificateDer<'static>> {
+        Vec::new()
+    }
+
+    /// Fails, because a simulated peer has no certificate.
+    pub fn lease(&self, _: &[CertificateDer<'static>]) -> Result<Lease, Distrust> {
+        Err(crate::IdentityError::NoCertificate.into())
+    }
+}
+
+/// A simulated peer's right to its connection, which never ends.
+pub struct Lease(pub(crate) Principal);
+
+impl Lease {
+    pub fn principal(&self) -> Principal {
+        self.0.clone()
+    }
+
+    pub async fn ended(&self) -> Distrust {
+        std::future::pending().await
     }
 }
 
@@ -59,6 +84,14 @@ impl CertWatch {
 
     pub fn failures(&self) -> u64 {
         0
+    }
+
+    pub fn renewals(&self) -> u64 {
+        0
+    }
+
+    pub fn is_crl_outdated(&self) -> bool {
+        false
     }
 
     pub fn seconds_left(&self) -> Option<i64> {

@@ -1,16 +1,18 @@
 //! Accepts QUIC connections. Handshakes run concurrently, and only verified peers come out.
 
-use super::{code, peer_principal};
+use super::{code, guard, peer_principal};
 use crate::Principal;
 use crate::handshake::HandshakeFailures;
+use crate::places::Places;
 use crate::quic::{Connection, Endpoint, Incoming};
+use crate::tls::{Distrust, TlsMaterial};
 use quinn::{ConnectionError, TransportErrorCode};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// The most concurrent handshakes. Further ones wait in the endpoint, up to its own limit.
+/// The most concurrent handshakes.
 const MAX_HANDSHAKES: usize = 256;
 /// The most verified connections that may wait for `accept`.
 const BACKLOG: usize = 64;
@@ -31,11 +33,29 @@ pub struct Acceptor {
 }
 
 impl Acceptor {
-    /// Starts to accept. A handshake fails if it takes longer than `timeout`.
+    /// Starts to accept on an endpoint that was made from `tls`. A handshake fails if it takes
+    /// longer than `timeout`. Each connection stays open until somebody closes it, or the peer's
+    /// certificate is no longer valid.
+    pub fn guarded(endpoint: Endpoint, tls: &TlsMaterial, timeout: Duration) -> Acceptor {
+        Acceptor::start(endpoint, Some(tls.clone()), timeout)
+    }
+
+    /// Like `guarded`, for tests and benchmarks. It checks a certificate only in the handshake, and
+    /// the endpoint must have no `tls.client_ca`.
     pub fn new(endpoint: Endpoint, timeout: Duration) -> Acceptor {
+        Acceptor::start(endpoint, None, timeout)
+    }
+
+    fn start(endpoint: Endpoint, tls: Option<TlsMaterial>, timeout: Duration) -> Acceptor {
         let (sender, accepted) = mpsc::channel(BACKLOG);
         let failures = Arc::new(HandshakeFailures::default());
-        let task = tokio::spawn(accept_loop(endpoint, sender, failures.clone(), timeout));
+        let task = tokio::spawn(accept_loop(
+            endpoint,
+            tls,
+            sender,
+            failures.clone(),
+            timeout,
+        ));
         Acceptor {
             accepted,
             failures,
@@ -62,25 +82,41 @@ impl Drop for Acceptor {
 
 async fn accept_loop(
     endpoint: Endpoint,
+    tls: Option<TlsMaterial>,
     sender: mpsc::Sender<Accepted>,
     failures: Arc<HandshakeFailures>,
     handshake_timeout: Duration,
 ) {
-    let slots = Arc::new(Semaphore::new(MAX_HANDSHAKES));
+    let places = Places::new(MAX_HANDSHAKES);
     loop {
-        let slot = slots.clone().acquire_owned().await;
+        // During a flood, `accept` is always ready and would never yield.
+        tokio::task::coop::consume_budget().await;
         let Some(incoming) = endpoint.accept().await else {
             return;
         };
-        let (sender, failures) = (sender.clone(), Arc::clone(&failures));
+        let peer = incoming.remote_address().ip();
+        if places.is_half_full() && !incoming.remote_address_validated() {
+            // Only a dialer that really has this address can answer. The endpoint keeps no state.
+            let _ = incoming.retry();
+            continue;
+        }
+        if places.should_wait(peer, tokio::time::Instant::now()) {
+            incoming.ignore(); // The dialer repeats its packet.
+            continue;
+        }
+        let (place, failures) = (places.enter(peer), Arc::clone(&failures));
+        let opening = handshake(incoming, tls.clone(), sender.clone());
         tokio::spawn(async move {
-            let peer = incoming.remote_address().ip();
-            match handshake(incoming, handshake_timeout).await {
-                Ok(accepted) => drop(sender.send(accepted).await),
-                Err(error) if error.downcast_ref().is_some_and(is_abandoned) => {}
-                Err(error) => failures.record("quic", peer, &error),
+            match place
+                .hold(tokio::time::timeout(handshake_timeout, opening))
+                .await
+            {
+                Ok(Ok(Ok(()))) => {}
+                Ok(Ok(Err(error))) if error.downcast_ref().is_some_and(is_abandoned) => {}
+                Ok(Ok(Err(error))) => failures.record("quic", peer, &error),
+                Ok(Err(_)) => failures.record("quic", peer, &"the handshake timed out"),
+                Err(ousted) => failures.record("quic", peer, &ousted),
             }
-            drop(slot);
         });
     }
 }
@@ -92,17 +128,33 @@ fn is_abandoned(error: &ConnectionError) -> bool {
     matches!(error, ConnectionError::ConnectionClosed(close) if close.error_code == dropped)
 }
 
+/// Sends the connection to `sender` once its peer is verified, unless it is a renewal.
 async fn handshake(
     incoming: Incoming,
-    timeout: Duration,
-) -> Result<Accepted, Box<dyn std::error::Error + Send + Sync>> {
-    let Ok(connection) = tokio::time::timeout(timeout, incoming).await else {
-        return Err("the handshake timed out".into());
+    tls: Option<TlsMaterial>,
+    sender: mpsc::Sender<Accepted>,
+) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    let connection = incoming.await?;
+    let refuse = |why: &Distrust| super::close(&connection, code::NOT_AUTHORIZED, &why.to_string());
+    let lease = match &tls {
+        Some(tls) => guard::admit(&connection, tls).await.inspect_err(refuse)?,
+        None => None,
     };
-    let connection = connection?;
-    let refuse = |error: &_| super::close(&connection, code::NOT_AUTHORIZED, &format!("{error}"));
-    Ok(Accepted {
-        principal: peer_principal(&connection).inspect_err(refuse)?,
-        connection,
-    })
+    let principal = match &lease {
+        Some(lease) => lease.principal(),
+        None if guard::is_renewal(&connection) => return Ok(()),
+        None => peer_principal(&connection)
+            .map_err(Distrust::from)
+            .inspect_err(refuse)?,
+    };
+    let accepted = Accepted {
+        connection: connection.clone(),
+        principal,
+    };
+    if sender.send(accepted).await.is_ok()
+        && let Some(lease) = lease
+    {
+        guard::accepted(connection, lease);
+    }
+    Ok(())
 }

@@ -2,11 +2,13 @@
 //! While it waits, it looks the host up again each second, because the peer may have moved.
 
 use super::greeting::{GreetingError, greet};
+use super::guard::{self, Guard};
+use crate::Role;
 use crate::cluster::KnownCluster;
 use crate::net::race;
 use crate::quic::{Connection, Endpoint, EndpointError, QuicConfig, client_endpoint, code};
 use crate::stream::StreamError;
-use crate::tls::TlsMaterial;
+use crate::tls::{Distrust, TlsMaterial};
 use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
 use quinn::{ConnectError as StartError, ConnectionError};
@@ -47,6 +49,8 @@ pub enum ConnectError {
         server_name: String,
         source: ConnectionError,
     },
+    #[error("cannot trust {addr:?}: {source}; check which process has this address")]
+    Distrusted { addr: String, source: Box<Distrust> },
     #[error("cannot greet {addr:?}: {source}; check which process has this address")]
     Greeting { addr: String, source: GreetingError },
 }
@@ -68,7 +72,34 @@ fn refuses_our_cluster(error: &ConnectionError) -> bool {
     matches!(error, ConnectionError::ApplicationClosed(it) if it.error_code == code::OTHER_CLUSTER)
 }
 
+/// Makes the lasting connections to the processes of one role.
+#[derive(Clone)]
+pub struct Dialer {
+    pub cluster: KnownCluster,
+    /// It must come from `tls.with_greetings()`.
+    pub endpoint: Endpoint,
+    pub tls: TlsMaterial,
+    pub role: Role,
+}
+
+impl Dialer {
+    /// Like [`connect_in`], and also fails unless the peer has the role. While the guard lives, the
+    /// connection follows renewals, and closes when the peer's certificate is no longer valid.
+    pub async fn connect(
+        &self,
+        addr: &str,
+        server_name: &str,
+        timeout: Duration,
+    ) -> Result<(Connection, Guard), ConnectError> {
+        let (cluster, trust) = (Some(&self.cluster), Some((&self.tls, self.role)));
+        let (connection, guard) =
+            dial(cluster, trust, &self.endpoint, addr, server_name, timeout).await?;
+        Ok((connection, guard.expect("a dial for a role has a guard")))
+    }
+}
+
 /// Connects to `addr` (`host:port`), whose certificate must carry `server_name` as name or role.
+/// Only the handshake checks the certificate, so a lasting connection needs a [`Dialer`].
 ///
 /// In TLS 1.3 the server checks our certificate after our side of the handshake is complete. If it
 /// rejects us, the returned connection closes one round trip later.
@@ -78,7 +109,8 @@ pub async fn connect(
     server_name: &str,
     timeout: Duration,
 ) -> Result<Connection, ConnectError> {
-    dial(None, endpoint, addr, server_name, timeout).await
+    let dialed = dial(None, None, endpoint, addr, server_name, timeout).await?;
+    Ok(dialed.0)
 }
 
 /// Like [`connect`], and also fails unless the peer belongs to `cluster`. If `cluster` is not known
@@ -90,11 +122,12 @@ pub async fn connect_in(
     server_name: &str,
     timeout: Duration,
 ) -> Result<Connection, ConnectError> {
-    dial(Some(cluster), endpoint, addr, server_name, timeout).await
+    let dialed = dial(Some(cluster), None, endpoint, addr, server_name, timeout).await?;
+    Ok(dialed.0)
 }
 
-/// Like [`connect_in`], for an address that may belong to a load balancer (ADR 51). `tls` must come
-/// from `TlsMaterial::with_greetings`. The connection's socket closes with it.
+/// Like [`Dialer::connect`], for a router that may be behind a load balancer (ADR 51). `tls` must
+/// come from `TlsMaterial::with_greetings`. The connection's socket closes with it.
 ///
 /// A load balancer sends all packets from one UDP port to one server, even if that has died. This
 /// function therefore dials from a new socket, and from further ones while the first dial waits.
@@ -106,13 +139,18 @@ pub async fn connect_from_new_sockets(
     addr: &str,
     server_name: &str,
     timeout: Duration,
-) -> Result<Connection, ConnectError> {
+) -> Result<(Connection, Guard), ConnectError> {
     let dial_after = |delay_ms: u64| async move {
         if delay_ms > 0 {
             tokio::time::sleep(Duration::from_millis(delay_ms)).await;
         }
-        let endpoint = client_endpoint(tls, config)?;
-        connect_in(cluster, &endpoint, addr, server_name, timeout).await
+        let dialer = Dialer {
+            cluster: cluster.clone(),
+            endpoint: client_endpoint(tls, config)?,
+            tls: tls.clone(),
+            role: Role::Router,
+        };
+        dialer.connect(addr, server_name, timeout).await
     };
     let mut first = dial_after(0).boxed();
     let mut spares = FuturesUnordered::new();
@@ -133,11 +171,12 @@ pub async fn connect_from_new_sockets(
 
 async fn dial(
     cluster: Option<&KnownCluster>,
+    trust: Option<(&TlsMaterial, Role)>,
     endpoint: &Endpoint,
     addr: &str,
     server_name: &str,
     timeout: Duration,
-) -> Result<Connection, ConnectError> {
+) -> Result<(Connection, Option<Guard>), ConnectError> {
     let deadline = tokio::time::Instant::now() + timeout;
     let unresolved = |source| ConnectError::Resolve {
         addr: addr.to_owned(),
@@ -155,6 +194,8 @@ async fn dial(
         return Err(ConnectError::NoAddress { addr, local });
     }
     let attempt = |target| async move {
+        // The chain is read first, so that a reload during the handshake causes a renewal.
+        let trust = trust.map(|(tls, role)| (tls, role, tls.chain()));
         let started = endpoint.connect(target, server_name);
         let handshake = started.map_err(|source| ConnectError::Start {
             addr: addr.to_owned(),
@@ -167,12 +208,18 @@ async fn dial(
             source,
         };
         let connection = handshake.await.map_err(failed)?;
+        let guard =
+            trust.map(|(tls, role, shown)| guard::dialed(endpoint, &connection, tls, role, shown));
+        let guard = guard.transpose().map_err(|why| ConnectError::Distrusted {
+            addr: addr.to_owned(),
+            source: Box::new(why),
+        })?;
         let Some(cluster) = cluster else {
-            return Ok(connection);
+            return Ok((connection, guard));
         };
         let greeted = greet(&connection, cluster).await;
         match greeted {
-            Ok(()) => Ok(connection),
+            Ok(()) => Ok((connection, guard)),
             Err(GreetingError::Stream(StreamError::Connection(source))) => Err(failed(source)),
             Err(source) => Err(ConnectError::Greeting {
                 addr: addr.to_owned(),

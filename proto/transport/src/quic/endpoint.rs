@@ -15,6 +15,8 @@ use thiserror::Error;
 
 /// The most incoming handshakes that may wait. The endpoint refuses further ones.
 const MAX_INCOMING: usize = 1024;
+/// The most bytes of further packets that the endpoint keeps for all waiting handshakes.
+const INCOMING_BYTES: u64 = 4 << 20;
 
 /// Why an endpoint could not be created.
 #[derive(Debug, Error)]
@@ -40,6 +42,7 @@ pub fn endpoint(
     let mut server = ServerConfig::with_crypto(Arc::new(crypto));
     server.transport_config(config.transport()?);
     server.max_incoming(MAX_INCOMING);
+    server.incoming_buffer_size_total(INCOMING_BYTES);
     bind(addr, Some(server), tls, config)
 }
 

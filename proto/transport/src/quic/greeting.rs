@@ -40,9 +40,7 @@ pub fn both_greet(_: &Connection) -> bool {
 /// Returns whether both ends of the connection greet. A peer that does not runs release 0.1.0.
 #[cfg(not(feature = "sim"))]
 pub fn both_greet(connection: &Connection) -> bool {
-    let data = connection.handshake_data();
-    let data = data.and_then(|any| any.downcast::<quinn::crypto::rustls::HandshakeData>().ok());
-    data.is_some_and(|data| data.protocol.as_deref() == Some(crate::tls::ALPN_QUIC_GREETING))
+    super::guard::speaks(connection, crate::tls::ALPN_QUIC_GREETING)
 }
 
 async fn send(connection: &Connection, cluster: Option<ClusterId>) -> Result<(), StreamError> {

@@ -14,6 +14,8 @@ mod endpoint;
 mod greeting;
 #[cfg(not(feature = "sim"))]
 mod gso;
+#[cfg_attr(feature = "sim", path = "../memory/guard.rs")]
+mod guard;
 mod incoming;
 mod silence;
 
@@ -24,10 +26,11 @@ pub use crate::memory::{
 };
 pub use accept::{Accepted, Acceptor};
 pub use config::{QuicConfig, QuicConfigError};
-pub use connect::{ConnectError, connect, connect_from_new_sockets, connect_in};
+pub use connect::{ConnectError, Dialer, connect, connect_from_new_sockets, connect_in};
 #[cfg(not(feature = "sim"))]
 pub use endpoint::{EndpointError, client_endpoint, endpoint};
 pub use greeting::{Greeter, GreetingError, both_greet};
+pub use guard::Guard;
 pub use incoming::IncomingStreams;
 #[cfg(not(feature = "sim"))]
 pub use quinn::{Connection, Endpoint, Incoming, RecvStream, SendStream};
@@ -54,6 +57,8 @@ pub mod code {
     pub const OTHER_CLUSTER: VarInt = VarInt::from_u32(5);
     /// The peer's principal has used up its share of the server's memory.
     pub const OVERLOADED: VarInt = VarInt::from_u32(6);
+    /// The peer's certificate is no longer valid. The peer may dial again with a new one.
+    pub const DISTRUSTED: VarInt = VarInt::from_u32(7);
 }
 
 /// Returns the principal of the peer that dialed an accepted connection.
@@ -62,14 +67,10 @@ pub fn peer_principal(connection: &Connection) -> Result<Principal, IdentityErro
     Ok(connection.dialer())
 }
 
-/// Returns the peer's principal from its verified certificate.
+/// Returns the peer's principal from a certificate that was verified under `tls.ca`.
 #[cfg(not(feature = "sim"))]
 pub fn peer_principal(connection: &Connection) -> Result<Principal, IdentityError> {
-    use rustls_pki_types::CertificateDer;
-    let chain = connection
-        .peer_identity()
-        .and_then(|any| any.downcast::<Vec<CertificateDer<'static>>>().ok());
-    crate::identity::principal_of_chain(chain.as_ref().map(|certs| certs.as_slice()))
+    crate::identity::principal_of_chain(Some(guard::peer_chain(connection).as_slice()))
 }
 
 /// Closes the connection with a readable reason. Data that has not arrived yet is dropped.

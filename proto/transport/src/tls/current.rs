@@ -1,6 +1,6 @@
 //! Gives rustls the current certificate and trust roots at every handshake.
 
-use super::Credentials;
+use super::{ClientCert, Credentials};
 use arc_swap::ArcSwap;
 use rustls::client::ResolvesClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -13,7 +13,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// Implements rustls's resolvers and verifiers by delegating to the credentials loaded last.
-pub(super) struct Current(pub Arc<ArcSwap<Credentials>>);
+pub(super) struct Current(pub Arc<ArcSwap<Credentials>>, pub ClientCert);
 
 impl fmt::Debug for Current {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -40,6 +40,14 @@ impl ResolvesClientCert for Current {
 }
 
 impl ClientCertVerifier for Current {
+    fn offer_client_auth(&self) -> bool {
+        self.1 != ClientCert::Unasked
+    }
+
+    fn client_auth_mandatory(&self) -> bool {
+        self.1 == ClientCert::Required
+    }
+
     /// Gives no hints: each of our peers has only one certificate to choose from.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
@@ -51,7 +59,7 @@ impl ClientCertVerifier for Current {
         rest: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.0.load().clients.verify_client_cert(leaf, rest, now)
+        self.0.load().trust.admit(leaf, rest, now)
     }
 
     fn verify_tls12_signature(
@@ -60,7 +68,7 @@ impl ClientCertVerifier for Current {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let verifier = &self.0.load().clients;
+        let verifier = &self.0.load().trust.clients;
         verifier.verify_tls12_signature(message, leaf, signed)
     }
 
@@ -70,12 +78,12 @@ impl ClientCertVerifier for Current {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let verifier = &self.0.load().clients;
+        let verifier = &self.0.load().trust.clients;
         verifier.verify_tls13_signature(message, leaf, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.load().clients.supported_verify_schemes()
+        self.0.load().trust.clients.supported_verify_schemes()
     }
 }
 
@@ -88,7 +96,7 @@ impl ServerCertVerifier for Current {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let verifier = &self.0.load().servers;
+        let verifier = &self.0.load().trust.servers;
         verifier.verify_server_cert(leaf, rest, name, ocsp, now)
     }
 
@@ -98,7 +106,7 @@ impl ServerCertVerifier for Current {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let verifier = &self.0.load().servers;
+        let verifier = &self.0.load().trust.servers;
         verifier.verify_tls12_signature(message, leaf, signed)
     }
 
@@ -108,11 +116,11 @@ impl ServerCertVerifier for Current {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let verifier = &self.0.load().servers;
+        let verifier = &self.0.load().trust.servers;
         verifier.verify_tls13_signature(message, leaf, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.load().servers.supported_verify_schemes()
+        self.0.load().trust.servers.supported_verify_schemes()
     }
 }

@@ -1,67 +1,26 @@
-//! Reads, parses and checks the three PEM files of a process.
+//! Reads, parses and checks the PEM files of a process.
 
+use super::trust::{Side, Trust, server_name};
+use super::{Distrust, TlsError, TlsPaths};
 use crate::crypto::provider;
-use crate::identity::{IdentityError, principal_of};
+use crate::identity::principal_of;
 use crate::{Principal, Role};
-use rustls::RootCertStore;
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::WebPkiClientVerifier;
-use rustls::server::danger::ClientCertVerifier;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::pem::PemObject;
-use serde::{Deserialize, Serialize};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// The `[tls]` settings: the paths of three PEM files.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub struct TlsPaths {
-    /// The PEM file with the certificates of all trusted CAs.
-    pub ca: PathBuf,
-    /// The PEM file with this process's certificate, followed by any intermediates.
-    pub cert: PathBuf,
-    /// The PEM file with this process's private key.
-    pub key: PathBuf,
-}
-
-/// Why the certificate files cannot be used. Each text names the file and the remedy.
-#[derive(Debug, thiserror::Error)]
-pub enum TlsError {
-    #[error("cannot read {0}: {1}; issue it, or correct the path in the [tls] section")]
-    Read(PathBuf, String),
-    #[error("{0} is not usable: {1}; it must hold PEM certificates")]
-    BadCertificate(PathBuf, String),
-    #[error(
-        "{0} is not usable: {1}; it must hold a PEM key without a password, and of the type \
-             RSA, P-256, P-384 or Ed25519"
-    )]
-    BadKey(PathBuf, String),
-    /// The certificate (first path) does not belong to the key (second path).
-    #[error("{0} and {1} do not make a pair: {2}; issue both again together")]
-    Mismatch(PathBuf, PathBuf, rustls::Error),
-    #[error("{0} is not accepted under the CA {1}: {2}; issue it again, and check the clock")]
-    NotTrusted(PathBuf, PathBuf, rustls::Error),
-    #[error("{0} has expired; issue it again, and check the clock")]
-    Expired(PathBuf),
-    #[error("{0}: {1}; issue it again with a role")]
-    NoIdentity(PathBuf, IdentityError),
-    #[error("cannot build a TLS configuration from these certificates: {0}")]
-    Config(#[from] rustls::Error),
-    #[error("cannot build a verifier from the CA certificates: {0}")]
-    Verifier(#[from] rustls::server::VerifierBuilderError),
-}
-
-/// The raw contents of the three files.
+/// The raw contents of the files.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct PemFiles {
-    ca: Vec<u8>,
+    pub ca: Vec<u8>,
     cert: Vec<u8>,
     pub key: Vec<u8>,
+    pub crl: Option<Vec<u8>>,
+    pub client_ca: Option<Vec<u8>>,
 }
 
 impl PemFiles {
@@ -69,10 +28,14 @@ impl PemFiles {
         let read = |path: &Path| {
             std::fs::read(path).map_err(|error| TlsError::Read(path.to_owned(), error.to_string()))
         };
+        let crl = paths.crl_file();
+        let has_crl = paths.crl.is_some() || crl.try_exists().unwrap_or(true);
         Ok(PemFiles {
             ca: read(&paths.ca)?,
             cert: read(&paths.cert)?,
             key: read(&paths.key)?,
+            crl: has_crl.then_some(crl.as_path()).map(read).transpose()?,
+            client_ca: paths.client_ca.as_deref().map(read).transpose()?,
         })
     }
 }
@@ -85,10 +48,7 @@ pub(super) struct Credentials {
     pub principal: Principal,
     /// This process's certificate chain with its private key.
     pub key: Arc<CertifiedKey>,
-    /// Verifies the peers that connect to this process.
-    pub clients: Arc<dyn ClientCertVerifier>,
-    /// Verifies the peers that this process dials.
-    pub servers: Arc<WebPkiServerVerifier>,
+    pub trust: Trust,
     /// When the first certificate of this process's chain expires, in seconds since 1970.
     expires_at: i64,
     /// True if the certificate is for clients outside the cluster, and any CA may have signed it.
@@ -116,12 +76,8 @@ impl Credentials {
         files: PemFiles,
         is_foreign: bool,
     ) -> Result<Credentials, TlsError> {
-        let TlsPaths { ca, cert, key } = paths.clone();
-        let mut roots = RootCertStore::empty();
-        for root in certificates(&ca, &files.ca)? {
-            roots.add(root).map_err(|error| unusable(&ca, error))?;
-        }
-        let roots = Arc::new(roots);
+        let TlsPaths { cert, key, .. } = paths.clone();
+        let trust = Trust::parse(paths, &files)?;
         let chain = certificates(&cert, &files.cert)?;
         let mut expires_at = i64::MAX;
         for link in &chain {
@@ -138,16 +94,28 @@ impl Credentials {
         let principal = if is_foreign {
             // No peer of the cluster sees this certificate, so its names mean nothing here.
             Ok(Principal::client("foreign"))
+        } else if let Some(ca) = &paths.client_ca {
+            match trust.verify(Side::Dialer, &chain) {
+                Ok(verified) => Ok(verified.principal),
+                Err(Distrust::Certificate(why)) if principal_of(&chain[0]).is_err() => {
+                    return Err(TlsError::NotTrusted(cert, ca.clone(), why));
+                }
+                Err(Distrust::Identity(why)) => Err(why),
+                // `trusted` reports what is wrong with it.
+                Err(Distrust::Certificate(_) | Distrust::Role(..)) => principal_of(&chain[0]),
+            }
         } else {
             principal_of(&chain[0])
         };
-        let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
+        let principal = principal.map_err(|error| TlsError::NoIdentity(cert, error))?;
+        if paths.client_ca.is_some() && matches!(principal.role, Role::Metad | Role::Segd) {
+            return Err(TlsError::ClientCa(principal.role));
+        }
         Ok(Credentials {
             files,
             key: Arc::new(pair),
-            principal: principal.map_err(|error| TlsError::NoIdentity(cert, error))?,
-            clients: clients.build()?,
-            servers: WebPkiServerVerifier::builder_with_provider(roots, provider()).build()?,
+            principal,
+            trust,
             expires_at,
             is_foreign,
         })
@@ -158,13 +126,11 @@ impl Credentials {
     pub fn trusted(self, paths: &TlsPaths) -> Result<Credentials, TlsError> {
         let (leaf, rest, now) = (&self.key.cert[0], &self.key.cert[1..], UnixTime::now());
         let refused = |why| TlsError::NotTrusted(paths.cert.clone(), paths.ca.clone(), why);
-        self.clients
-            .verify_client_cert(leaf, rest, now)
-            .map_err(refused)?;
+        self.trust.admit(leaf, rest, now).map_err(refused)?;
         if self.principal.role != Role::Client {
-            let role = ServerName::try_from(self.principal.role.as_str());
-            let role = role.expect("a role is a DNS name");
-            self.servers
+            let role = server_name(self.principal.role);
+            self.trust
+                .servers
                 .verify_server_cert(leaf, rest, &role, &[], now)
                 .map_err(refused)?;
         }
@@ -173,18 +139,26 @@ impl Credentials {
 
     /// Returns the seconds until this process's chain expires; negative once it has.
     pub fn seconds_left(&self) -> i64 {
-        self.expires_at - (crate::clock::unix_ms() / 1000) as i64
+        self.expires_at - now_s()
     }
 }
 
+/// Returns the seconds since 1970.
+pub(super) fn now_s() -> i64 {
+    (crate::clock::unix_ms() / 1000) as i64
+}
+
 /// Parses a PEM file that must hold at least one certificate.
-fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(super) fn certificates(
+    path: &Path,
+    pem: &[u8],
+) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     match CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>() {
         Ok(chain) if chain.is_empty() => Err(unusable(path, "it holds no certificate")),
         parsed => parsed.map_err(|error| unusable(path, error)),
     }
 }
 
-fn unusable(path: &Path, why: impl ToString) -> TlsError {
+pub(super) fn unusable(path: &Path, why: impl ToString) -> TlsError {
     TlsError::BadCertificate(path.to_owned(), why.to_string())
 }

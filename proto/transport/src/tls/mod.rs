@@ -1,13 +1,19 @@
-//! Builds rustls configurations from three PEM files: mutual TLS 1.3 that trusts only the given CA.
+//! Builds rustls configurations from PEM files: mutual TLS 1.3 that trusts only the given CAs.
 //!
 //! The configurations look up the current certificates at every handshake. A reload thus applies to
-//! all new connections, on QUIC and gRPC, as server and as client.
+//! all new connections, on QUIC and gRPC, as server and as client. A [`Lease`] applies it to an
+//! open connection.
 
 mod current;
+pub(crate) mod lease;
 mod load;
+mod settings;
+mod trust;
 mod watch;
 
-pub use load::{TlsError, TlsPaths};
+pub use lease::Lease;
+pub use settings::{ClientCert, DEFAULT_CRL, Distrust, TlsError, TlsPaths};
+pub(crate) use trust::Side;
 pub use watch::CertWatch;
 
 use crate::Principal;
@@ -25,6 +31,8 @@ pub const ALPN_QUIC: &[u8] = b"seamlog/1";
 pub const ALPN_QUIC_GREETING: &[u8] = b"seamlog/2";
 /// The application protocol of gRPC.
 pub const ALPN_GRPC: &[u8] = b"h2";
+/// The application protocol of a handshake that renews an open QUIC or gRPC connection.
+pub(crate) const ALPN_RENEWAL: &[u8] = b"seamlog/renew";
 
 /// A process's certificates and the TLS configurations that use them. Clones share the
 /// certificates.
@@ -32,6 +40,7 @@ pub const ALPN_GRPC: &[u8] = b"h2";
 pub struct TlsMaterial {
     /// The certificates that were loaded last.
     loaded: Arc<ArcSwap<Credentials>>,
+    leases: Arc<lease::Leases>,
     grpc_server: Arc<ServerConfig>,
     grpc_client: Arc<ClientConfig>,
     quic_server: Arc<ServerConfig>,
@@ -59,12 +68,13 @@ impl TlsMaterial {
 
     fn of(loaded: Credentials) -> Result<TlsMaterial, TlsError> {
         let loaded = Arc::new(ArcSwap::from_pointee(loaded));
-        let current = Arc::new(Current(Arc::clone(&loaded)));
+        let current = Arc::new(Current(Arc::clone(&loaded), ClientCert::Required));
         Ok(TlsMaterial {
-            grpc_server: server_config(&current, Some(ALPN_GRPC), true)?,
+            grpc_server: server_config(&current, Some(ALPN_GRPC))?,
             grpc_client: client_config(&current, ALPN_GRPC)?,
-            quic_server: server_config(&current, Some(ALPN_QUIC), true)?,
+            quic_server: server_config(&current, Some(ALPN_QUIC))?,
             quic_client: client_config(&current, ALPN_QUIC)?,
+            leases: Arc::default(),
             loaded,
         })
     }
@@ -72,10 +82,15 @@ impl TlsMaterial {
     /// Returns the same certificates for QUIC endpoints that offer to name their cluster. Such an
     /// endpoint must dial with `quic::connect_in`, and serve through a `quic::Greeter`.
     pub fn with_greetings(&self) -> TlsMaterial {
-        let protocols = || vec![ALPN_QUIC_GREETING.to_vec(), ALPN_QUIC.to_vec()];
         let mut tls = self.clone();
-        Arc::make_mut(&mut tls.quic_server).alpn_protocols = protocols();
-        Arc::make_mut(&mut tls.quic_client).alpn_protocols = protocols();
+        for protocols in [
+            &mut Arc::make_mut(&mut tls.quic_server).alpn_protocols,
+            &mut Arc::make_mut(&mut tls.quic_client).alpn_protocols,
+        ] {
+            if protocols[0] != ALPN_QUIC_GREETING {
+                protocols.insert(0, ALPN_QUIC_GREETING.to_vec());
+            }
+        }
         tls
     }
 
@@ -106,11 +121,10 @@ impl TlsMaterial {
         Arc::clone(&self.grpc_client)
     }
 
-    /// Returns the configuration of a server that names no application protocol. With `is_mutual`
-    /// it requires a client certificate.
-    pub fn tcp_server(&self, is_mutual: bool) -> Result<Arc<ServerConfig>, TlsError> {
-        let current = Arc::new(Current(Arc::clone(&self.loaded)));
-        server_config(&current, None, is_mutual)
+    /// Returns the configuration of a server that names no application protocol.
+    pub fn tcp_server(&self, wanted: ClientCert) -> Result<Arc<ServerConfig>, TlsError> {
+        let current = Arc::new(Current(Arc::clone(&self.loaded), wanted));
+        server_config(&current, None)
     }
 
     /// Returns the configuration of a QUIC server, which requires a client certificate.
@@ -121,23 +135,27 @@ impl TlsMaterial {
     pub fn quic_client(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.quic_client)
     }
+
+    pub(crate) fn renewal_client(&self) -> Arc<ClientConfig> {
+        let mut config = ClientConfig::clone(&self.quic_client);
+        config.alpn_protocols = vec![ALPN_RENEWAL.to_vec()];
+        Arc::new(config)
+    }
 }
 
 fn server_config(
     current: &Arc<Current>,
     alpn: Option<&[u8]>,
-    is_mutual: bool,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let (clients, shown) = (Arc::clone(current), Arc::clone(current));
     let builder = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])?;
-    let builder = if is_mutual {
-        builder.with_client_cert_verifier(clients)
-    } else {
-        builder.with_no_client_auth()
-    };
-    let mut config = builder.with_cert_resolver(shown);
-    config.alpn_protocols = Vec::from_iter(alpn.map(<[u8]>::to_vec));
+    let mut config = builder
+        .with_client_cert_verifier(clients)
+        .with_cert_resolver(shown);
+    if let Some(alpn) = alpn {
+        config.alpn_protocols = vec![alpn.to_vec(), ALPN_RENEWAL.to_vec()];
+    }
     // A resumed session could outlive the client's certificate, so there are no session tickets.
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config))

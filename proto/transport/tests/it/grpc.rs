@@ -20,10 +20,10 @@ use tower::ServiceExt;
 /// A running server. Its route `/whoami` names a router or client and refuses other roles, and
 /// `/hang` never answers.
 pub struct Server {
-    addr: String,
+    pub addr: String,
     failures: Arc<HandshakeFailures>,
     /// Notified when a call enters `/hang`, which never answers.
-    hanging: Arc<Notify>,
+    pub hanging: Arc<Notify>,
     /// Starts the shutdown.
     shutdown: oneshot::Sender<()>,
     /// Runs the server, and ends when the shutdown is complete.
@@ -89,15 +89,15 @@ pub async fn call(channel: &Channel, path: &str) -> Result<(StatusCode, String),
     Ok((response.status(), who.unwrap_or_default()))
 }
 
-/// Returns a channel that expects `server` to be `segd-1`.
+/// Returns a channel that expects `server` to be `metad-1`.
 pub fn dial(server: &Server, tls: &TlsMaterial) -> Channel {
-    channel(&server.addr, "segd-1", tls, &GrpcConfig::default()).unwrap()
+    channel(&server.addr, "metad-1", tls, &GrpcConfig::default()).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_verified_callers_get_through_and_the_rest_disturb_nobody() {
     let world = World::new();
-    let server = serve(&world.member("segd-1", Role::Segd), GrpcConfig::default()).await;
+    let server = serve(&world.member("metad-1", Role::Metad), GrpcConfig::default()).await;
     let good = dial(&server, &world.member("router-1", Role::Router));
     let welcome = Ok((StatusCode::OK, "router-1 (router)".to_owned()));
     assert_eq!(call(&good, "/whoami").await, welcome);
@@ -143,7 +143,7 @@ async fn nobody_comes_in_without_a_certificate(world: &World, server: &Server) {
     let connector =
         tokio_rustls::TlsConnector::from(Arc::new(world.nameless(seam_transport::tls::ALPN_GRPC)));
     let tcp = tokio::net::TcpStream::connect(&server.addr).await.unwrap();
-    if let Ok(mut tls) = connector.connect("segd-1".try_into().unwrap(), tcp).await {
+    if let Ok(mut tls) = connector.connect("metad-1".try_into().unwrap(), tcp).await {
         soon("the server hangs up", tls.read_u8())
             .await
             .expect_err("the server spoke to a stranger");
@@ -161,7 +161,7 @@ async fn nobody_comes_in_without_a_certificate(world: &World, server: &Server) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_does_not_trust_any_server() {
     let world = World::new();
-    let server = serve(&world.member("segd-1", Role::Segd), GrpcConfig::default()).await;
+    let server = serve(&world.member("metad-1", Role::Metad), GrpcConfig::default()).await;
     let tls = world.member("router-1", Role::Router);
     let wrong_name = channel(&server.addr, "segd-2", &tls, &GrpcConfig::default()).unwrap();
     let error = call(&wrong_name, "/whoami").await.unwrap_err();
@@ -181,7 +181,7 @@ async fn a_client_does_not_trust_any_server() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn going_down_cuts_what_does_not_end_and_a_lazy_channel_comes_back() {
     let world = World::new();
-    let tls = world.member("segd-1", Role::Segd);
+    let tls = world.member("metad-1", Role::Metad);
     let server = serve(
         &tls,
         GrpcConfig {

@@ -5,8 +5,10 @@
 mod frames;
 mod greeting;
 mod grpc;
+mod leases;
 mod quic;
 mod rotation;
 mod runner;
 mod sender;
+mod strangers;
 mod world;

@@ -1,4 +1,4 @@
-//! Tests the reload of certificates and of the CA while connections are open, on QUIC and gRPC.
+//! Tests the reload of certificates and of the CA for new connections, on QUIC and gRPC.
 
 use crate::grpc;
 use crate::world::{any_port, crosses, dial, eventually, soon, yesterday};
@@ -31,11 +31,7 @@ struct Process {
 impl Process {
     fn new(dir: &Path, name: &'static str, role: Role, ca: &DevCa) -> Process {
         let link = dir.join(name);
-        let paths = TlsPaths {
-            ca: link.join(CA),
-            cert: link.join(CERT),
-            key: link.join(KEY),
-        };
+        let paths = TlsPaths::new(link.join(CA), link.join(CERT), link.join(KEY));
         let issued = ca.issue(name, role).unwrap();
         replace(
             &link,
@@ -107,32 +103,23 @@ async fn connects(from: &Endpoint, to: &Endpoint, acceptor: &mut Acceptor, name:
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_authority_takes_over_with_no_connection_lost() {
+async fn a_new_authority_takes_over_with_no_connection_refused() {
     let dir = TempDir::new().unwrap();
     let old = DevCa::create(dir.path().join("old")).unwrap();
     let new = DevCa::create(dir.path().join("new")).unwrap();
-    let segd = Process::new(dir.path(), "segd-1", Role::Segd, &old);
+    let metad = Process::new(dir.path(), "metad-1", Role::Metad, &old);
     let router = Process::new(dir.path(), "router-1", Role::Router, &old);
     let left_behind = Process::new(dir.path(), "router-7", Role::Router, &old);
     let config = QuicConfig::default();
-    let segd_end = quic::endpoint(any_port(), &segd.tls, &config).unwrap();
+    let metad_end = quic::endpoint(any_port(), &metad.tls, &config).unwrap();
     let router_end = quic::endpoint(any_port(), &router.tls, &config).unwrap();
-    let mut segd_acceptor = Acceptor::new(segd_end.clone(), config.handshake_timeout());
+    let mut metad_acceptor = Acceptor::new(metad_end.clone(), config.handshake_timeout());
     let mut router_acceptor = Acceptor::new(router_end.clone(), config.handshake_timeout());
-    let server = grpc::serve(&segd.tls, GrpcConfig::default()).await;
-
-    // These connections open before the first change and must survive all steps.
-    let dialed = dial(&router_end, &segd_end, "segd-1").await.unwrap();
-    let accepted = soon("it is accepted", segd_acceptor.accept())
-        .await
-        .unwrap()
-        .connection;
-    let channel = grpc::dial(&server, &router.tls);
-    grpc::call(&channel, "/whoami").await.unwrap();
+    let server = grpc::serve(&metad.tls, GrpcConfig::default()).await;
 
     // Each process trusts both CAs, then takes a new certificate, then trusts only the new CA.
     for step in 1..=3u64 {
-        for process in [&segd, &router] {
+        for process in [&metad, &router] {
             match step {
                 1 => process.trust(&[&old, &new]),
                 2 => process.show(&new),
@@ -140,19 +127,17 @@ async fn a_new_authority_takes_over_with_no_connection_lost() {
             }
             process.taken(step).await;
             // New connections must work even while the two are at different steps.
-            connects(&segd_end, &router_end, &mut router_acceptor, "router-1").await;
-            connects(&router_end, &segd_end, &mut segd_acceptor, "segd-1").await;
+            connects(&metad_end, &router_end, &mut router_acceptor, "router-1").await;
+            connects(&router_end, &metad_end, &mut metad_acceptor, "metad-1").await;
             grpc::call(&grpc::dial(&server, &router.tls), "/whoami")
                 .await
                 .unwrap();
         }
-        crosses(&dialed, &accepted).await;
-        grpc::call(&channel, "/whoami").await.unwrap();
     }
 
     // A process with only the old CA can neither dial nor be dialed.
     let left_end = quic::endpoint(any_port(), &left_behind.tls, &config).unwrap();
-    dial(&left_end, &segd_end, "segd-1").await.unwrap_err();
+    dial(&left_end, &metad_end, "metad-1").await.unwrap_err();
     let _refuses = Acceptor::new(left_end.clone(), config.handshake_timeout());
     dial(&router_end, &left_end, "router-7").await.unwrap_err();
     grpc::call(&grpc::dial(&server, &left_behind.tls), "/whoami")
@@ -161,12 +146,12 @@ async fn a_new_authority_takes_over_with_no_connection_lost() {
     // Trusting the new CA does not help while its own certificate is from the old one.
     left_behind.trust(&[&old, &new]);
     left_behind.taken(1).await;
-    let before = segd_acceptor.failures().count();
-    if let Ok(connection) = dial(&left_end, &segd_end, "segd-1").await {
+    let before = metad_acceptor.failures().count();
+    if let Ok(connection) = dial(&left_end, &metad_end, "metad-1").await {
         soon("it is turned away", connection.closed()).await;
     }
     eventually("that is counted", || {
-        segd_acceptor.failures().count() > before
+        metad_acceptor.failures().count() > before
     })
     .await;
 }
@@ -176,13 +161,13 @@ async fn what_is_no_good_is_counted_and_the_old_certificate_stays() {
     let dir = TempDir::new().unwrap();
     let ca = DevCa::create(dir.path().join("ours")).unwrap();
     let other = DevCa::create(dir.path().join("theirs")).unwrap();
-    let segd = Process::new(dir.path(), "segd-1", Role::Segd, &ca);
+    let metad = Process::new(dir.path(), "metad-1", Role::Metad, &ca);
     let router = Process::new(dir.path(), "router-1", Role::Router, &ca);
-    let server = grpc::serve(&segd.tls, GrpcConfig::default()).await;
-    let first = segd.tls.chain();
+    let server = grpc::serve(&metad.tls, GrpcConfig::default()).await;
+    let first = metad.tls.chain();
     let put = |issued: TlsPaths| {
-        fs::copy(issued.key, &segd.paths.key).unwrap();
-        fs::copy(issued.cert, &segd.paths.cert).unwrap();
+        fs::copy(issued.key, &metad.paths.key).unwrap();
+        fs::copy(issued.cert, &metad.paths.cert).unwrap();
     };
     let mut bad = 0;
     for case in [
@@ -194,46 +179,50 @@ async fn what_is_no_good_is_counted_and_the_old_certificate_stays() {
         "expired",
     ] {
         match case {
-            "garbage" => fs::write(&segd.paths.cert, "no certificate").unwrap(),
-            "no key" => fs::remove_file(&segd.paths.key).unwrap(),
+            "garbage" => fs::write(&metad.paths.cert, "no certificate").unwrap(),
+            "no key" => fs::remove_file(&metad.paths.key).unwrap(),
             "another's key" => {
-                fs::copy(ca.issue("segd-2", Role::Segd).unwrap().key, &segd.paths.key).unwrap();
                 fs::copy(
-                    ca.issue("segd-1", Role::Segd).unwrap().cert,
-                    &segd.paths.cert,
+                    ca.issue("metad-2", Role::Metad).unwrap().key,
+                    &metad.paths.key,
+                )
+                .unwrap();
+                fs::copy(
+                    ca.issue("metad-1", Role::Metad).unwrap().cert,
+                    &metad.paths.cert,
                 )
                 .unwrap();
             }
-            "another authority" => put(other.issue("segd-1", Role::Segd).unwrap()),
-            "another name" => put(ca.issue("segd-2", Role::Segd).unwrap()),
-            _ => put(ca.issue_until("segd-1", Role::Segd, yesterday()).unwrap()),
+            "another authority" => put(other.issue("metad-1", Role::Metad).unwrap()),
+            "another name" => put(ca.issue("metad-2", Role::Metad).unwrap()),
+            _ => put(ca.issue_until("metad-1", Role::Metad, yesterday()).unwrap()),
         }
         bad += 1;
-        eventually("it is noticed", || segd.watch.failures() >= bad).await;
+        eventually("it is noticed", || metad.watch.failures() >= bad).await;
         // Further polls of the same files must not count again.
         tokio::time::sleep(POLL_INTERVAL * 10).await;
         assert!(
-            segd.watch.reloads() == 0 && segd.tls.chain() == first,
+            metad.watch.reloads() == 0 && metad.tls.chain() == first,
             "{case} was taken"
         );
         grpc::call(&grpc::dial(&server, &router.tls), "/whoami")
             .await
             .unwrap_or_else(|why| panic!("{case}: {why}"));
-        bad = segd.watch.failures();
+        bad = metad.watch.failures();
     }
     assert!(
         (5..=10).contains(&bad),
         "{bad}: once for each, and perhaps for what was half written"
     );
 
-    segd.show(&ca);
-    eventually("a good one is taken", || segd.watch.reloads() == 1).await;
-    assert_ne!(segd.tls.chain(), first);
+    metad.show(&ca);
+    eventually("a good one is taken", || metad.watch.reloads() == 1).await;
+    assert_ne!(metad.tls.chain(), first);
     grpc::call(&grpc::dial(&server, &router.tls), "/whoami")
         .await
         .unwrap();
-    assert_eq!(segd.watch.failures(), bad);
-    let days = segd.watch.seconds_left().unwrap() / 86_400;
+    assert_eq!(metad.watch.failures(), bad);
+    let days = metad.watch.seconds_left().unwrap() / 86_400;
     assert!((820..=825).contains(&days), "{days}");
 }
 

@@ -1,7 +1,7 @@
 //! Tests whom the listener admits, and which of its settings the router refuses.
 
 use super::client::KafkaClient;
-use crate::world::{World, tls};
+use crate::world::{World, tls, wait_for};
 use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest};
 use router::{KafkaAuth, KafkaTls, RouterConfig};
 use seam_service::settings::load_settings;
@@ -29,7 +29,7 @@ fn self_signed(dir: &Path, name: &str) -> TlsPaths {
     std::fs::write(&cert, made.cert.pem()).unwrap();
     std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
     let ca = cert.clone();
-    TlsPaths { ca, cert, key }
+    TlsPaths::new(ca, cert, key)
 }
 
 /// Loads the certificate of `holder` for a client that trusts `ca`.
@@ -56,24 +56,44 @@ async fn mutual_tls_admits_only_the_clients_of_the_cluster() {
 async fn a_listener_may_have_its_own_certificate_and_its_own_ca() {
     let dir = tempfile::tempdir().unwrap();
     let [server, app] = ["server", "app"].map(|name| self_signed(dir.path(), name));
-    let (cert, key, ca) = (server.cert, server.key, None);
-    let mut files = KafkaTls { cert, key, ca };
+    let (cert, key) = (server.cert, server.key);
+    let files = KafkaTls { cert, key };
     let app_tls = trusting(&server.ca, app.clone());
     let open = start(KafkaAuth::None, Some(files.clone())).await;
     expect_served(open.kafka_tls(&app_tls).await).await;
 
-    files.ca = Some(app.ca);
-    let world = start(KafkaAuth::Mtls, Some(files)).await;
+    let world = World::start_with(|config| {
+        config.tls.client_ca = Some(app.ca);
+        let kafka = config.kafka.as_mut().unwrap();
+        (kafka.auth, kafka.tls) = (Some(KafkaAuth::Mtls), Some(files));
+    })
+    .await;
     expect_served(world.kafka_tls(&app_tls).await).await;
     let native = trusting(&server.ca, world.ca.issue("app", Role::Client).unwrap());
-    world.kafka_tls(&native).await.expect_closed().await;
+    expect_served(world.kafka_tls(&native).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revoked_certificate_ends_its_connections_at_both_listeners() {
+    let world = start(KafkaAuth::Mtls, None).await;
+    let thief = TlsMaterial::load(&world.ca.paths("caller")).unwrap();
+    let mut open = world.kafka_tls(&thief).await;
+    open.call(0, &ApiVersionsRequest::default()).await;
+    world.ca.revoke("caller").unwrap();
+    open.expect_closed().await;
+    wait_for("the native connection ends", async || {
+        world.client.close_reason().is_some()
+    })
+    .await;
+    world.kafka_tls(&thief).await.expect_closed().await;
+    expect_served(world.kafka_tls(&tls(&world.ca, "app", Role::Client)).await).await;
 }
 
 #[test]
 fn an_open_or_unreachable_listener_is_a_mistake() {
     let dir = tempfile::tempdir().unwrap();
     let authority = DevCa::create(dir.path()).unwrap();
-    let TlsPaths { ca, cert, key } = authority.issue("router-1", Role::Router).unwrap();
+    let TlsPaths { ca, cert, key, .. } = authority.issue("router-1", Role::Router).unwrap();
     self_signed(dir.path(), "own");
     let load = |section: &str| {
         let text = format!(
@@ -93,7 +113,6 @@ fn an_open_or_unreachable_listener_is_a_mistake() {
     for (section, wrong) in [
         (format!("{all}, advertise = 'm1'"), "kafka.auth:"),
         (format!("{all}, auth = 'mtls'"), "kafka.advertise:"),
-        (format!("{local}, {own}, tls.ca = 'own.crt'"), "kafka.auth:"),
         (format!("{local}, replicas = 0"), "kafka.replicas:"),
     ] {
         let error = load(&section).unwrap_err().to_string();

@@ -180,7 +180,7 @@ pub fn addr(who: Proc) -> SocketAddr {
 /// Returns the TLS settings that give a process the identity `who`.
 pub fn tls(who: Proc) -> TlsPaths {
     let [ca, cert, key] = std::array::from_fn(|_| format!("{who:?}").into());
-    TlsPaths { ca, cert, key }
+    TlsPaths::new(ca, cert, key)
 }
 
 /// Holds all packets from `from` to `to`, until each `cut` has had its [`uncut`]. Connections

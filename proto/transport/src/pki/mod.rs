@@ -1,13 +1,17 @@
-//! Makes certificates. All keys are P-256, and there is no revocation and no intermediate.
+//! Makes and revokes certificates. All keys are P-256, and there is no intermediate.
 //!
 //! An [`Authority`] signs in memory. A [`DevCa`] keeps one for development and tests in a folder,
 //! with `ca.crt`, `ca.key`, and a `<name>.crt` and `<name>.key` for each process.
 
+mod crl;
+
+pub use crl::Serial;
+
 use crate::Role;
 use crate::tls::TlsPaths;
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, DnValue,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
 };
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
@@ -18,6 +22,7 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use thiserror::Error;
+use x509_parser::asn1_rs::Tag;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -41,6 +46,10 @@ pub enum PkiError {
          another role's name nor \"localhost\""
     )]
     Name(String),
+    #[error("revoked.crl is damaged: {0}; restore it from a server")]
+    Crl(String),
+    #[error("the CA has more than a plain common name; make the CRL with the CA's own tools")]
+    ForeignName,
     #[error("cannot make a certificate: {0}")]
     Generate(#[from] rcgen::Error),
 }
@@ -52,7 +61,11 @@ pub struct Issued {
 }
 
 /// A CA that can sign.
-pub struct Authority(Issuer<'static, KeyPair>);
+pub struct Authority {
+    issuer: Issuer<'static, KeyPair>,
+    /// The CA's common name.
+    name: String,
+}
 
 impl Authority {
     /// Makes a CA for ten years whose name starts with `title`. The caller stores the files.
@@ -60,12 +73,14 @@ impl Authority {
         let key = KeyPair::generate()?;
         // Each CA gets its own name, so that a mix-up is reported as "unknown issuer".
         let tag = Fnv::default().write(key.public_key_raw()).finish() as u32;
-        let params = ca_params(&format!("{title} {tag:08x}"))?;
+        let name = format!("{title} {tag:08x}");
+        let params = ca_params(&name)?;
         let own = Issued {
             cert: params.self_signed(&key)?.pem(),
             key: key.serialize_pem(),
         };
-        Ok((Authority(Issuer::new(params, key)), own))
+        let issuer = Issuer::new(params, key);
+        Ok((Authority { issuer, name }, own))
     }
 
     /// Loads a CA that `generate` made, or says why it cannot. `certs` may hold other CAs too.
@@ -79,10 +94,18 @@ impl Authority {
                 continue;
             }
             let name = parsed.subject().iter_common_name().next();
+            let is_printable = name.is_some_and(|it| it.attr_value().tag() == Tag::PrintableString);
             let name = name.and_then(|name| name.as_str().ok());
             let name = name.ok_or("ca.crt has no common name")?;
-            let params = ca_params(name).map_err(|error| error.to_string())?;
-            return Ok(Authority(Issuer::new(params, key)));
+            let mut params = ca_params(name).map_err(|error| error.to_string())?;
+            // Helm encodes the name so, and what this CA signs must repeat the same bytes.
+            if is_printable && let Ok(name) = name.try_into() {
+                params
+                    .distinguished_name
+                    .push(DnType::CommonName, DnValue::PrintableString(name));
+            }
+            let (issuer, name) = (Issuer::new(params, key), name.to_owned());
+            return Ok(Authority { issuer, name });
         }
         Err("ca.key does not belong to ca.crt".to_owned())
     }
@@ -106,7 +129,7 @@ impl Authority {
 
     fn sign(&self, name: &str, names: Vec<String>, expiry: SystemTime) -> Result<Issued, PkiError> {
         let key = KeyPair::generate()?;
-        let cert = leaf_params(name, names, expiry)?.signed_by(&key, &self.0)?;
+        let cert = leaf_params(name, names, expiry)?.signed_by(&key, &self.issuer)?;
         Ok(Issued {
             cert: cert.pem(),
             key: key.serialize_pem(),
@@ -160,11 +183,8 @@ impl DevCa {
 
     /// Returns the paths of the three files of process `name`, whether or not they exist.
     pub fn paths(&self, name: &str) -> TlsPaths {
-        TlsPaths {
-            ca: self.ca_cert(),
-            cert: self.dir.join(format!("{name}.crt")),
-            key: self.dir.join(format!("{name}.key")),
-        }
+        let file = |ending: &str| self.dir.join(format!("{name}.{ending}"));
+        TlsPaths::new(self.ca_cert(), file("crt"), file("key"))
     }
 
     /// Writes or replaces `<name>.crt` and `<name>.key`, valid for 825 days as server and as

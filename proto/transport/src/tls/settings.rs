@@ -1,0 +1,97 @@
+//! The `[tls]` settings, and the reasons to refuse their files or a peer's certificate.
+
+use crate::{IdentityError, Role};
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+
+/// The name of the file of CRLs that a process looks for beside its `ca` file.
+pub const DEFAULT_CRL: &str = "revoked.crl";
+
+/// The `[tls]` settings: the paths of PEM files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct TlsPaths {
+    /// The PEM file with the certificates of all trusted CAs.
+    pub ca: PathBuf,
+    /// The PEM file with this process's certificate, followed by any intermediates.
+    pub cert: PathBuf,
+    /// The PEM file with this process's private key.
+    pub key: PathBuf,
+    /// The PEM file with the certificate revocation lists (CRLs), at most one for each CA. If
+    /// unset, the process reads `revoked.crl` in the folder of `ca` as soon as that file exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crl: Option<PathBuf>,
+    /// The PEM file with further CAs, whose certificates need no role and always belong to clients.
+    /// Only routers, and clients with such a certificate, may set it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_ca: Option<PathBuf>,
+}
+
+impl TlsPaths {
+    /// Names the three files that every process needs.
+    pub fn new(ca: PathBuf, cert: PathBuf, key: PathBuf) -> TlsPaths {
+        TlsPaths {
+            ca,
+            cert,
+            key,
+            crl: None,
+            client_ca: None,
+        }
+    }
+
+    /// Returns [`Self::crl`], or its default.
+    pub fn crl_file(&self) -> PathBuf {
+        self.crl
+            .clone()
+            .unwrap_or_else(|| self.ca.with_file_name(DEFAULT_CRL))
+    }
+}
+
+/// Whether a listener asks a client for its certificate. It verifies each one that it gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientCert {
+    Unasked,
+    Optional,
+    Required,
+}
+
+/// Why the certificate files cannot be used. Each text names the file and the remedy.
+#[derive(Debug, thiserror::Error)]
+pub enum TlsError {
+    #[error("cannot read {0}: {1}; issue it, or correct the path in the [tls] section")]
+    Read(PathBuf, String),
+    #[error("{0} is not usable: {1}; it must hold PEM certificates")]
+    BadCertificate(PathBuf, String),
+    #[error(
+        "{0} is not usable: {1}; it must hold a PEM key without a password, and of the type \
+             RSA, P-256, P-384 or Ed25519"
+    )]
+    BadKey(PathBuf, String),
+    /// The certificate (first path) does not belong to the key (second path).
+    #[error("{0} and {1} do not make a pair: {2}; issue both again together")]
+    Mismatch(PathBuf, PathBuf, rustls::Error),
+    #[error("{0} is not accepted under the CA {1}: {2}; issue it again, and check the clock")]
+    NotTrusted(PathBuf, PathBuf, rustls::Error),
+    #[error("{0} has expired; issue it again, and check the clock")]
+    Expired(PathBuf),
+    #[error("{0}: {1}; issue it again with a role")]
+    NoIdentity(PathBuf, IdentityError),
+    #[error("cannot build a TLS configuration from these certificates: {0}")]
+    Config(#[from] rustls::Error),
+    #[error("{0} is not usable: {1}; it must hold PEM CRLs of version 2, one for each CA")]
+    BadCrl(PathBuf, String),
+    #[error("{0} serves no client of another CA; remove tls.client_ca, and set it on the routers")]
+    ClientCa(Role),
+}
+
+/// Why this process does not trust a peer, or no longer does.
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+pub enum Distrust {
+    #[error(transparent)]
+    Certificate(#[from] rustls::Error),
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+    #[error("the certificate belongs to {0}, and not to a {1}")]
+    Role(String, Role),
+}
