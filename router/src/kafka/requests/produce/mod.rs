@@ -127,7 +127,7 @@ impl Producing {
         }
     }
 
-    /// Returns the open partition, or opens it. Only opening asks the rules each time.
+    /// Returns the open partition, or opens it. An open one asks the rules only after a change.
     fn partition(
         &mut self,
         session: &Session,
@@ -149,8 +149,7 @@ impl Producing {
         if known.len() == known.capacity() {
             known.retain(|_, partition| !partition.appender.is_topic_deleted());
         }
-        let held = session.keep_open(PARTITION_BYTES);
-        let held = held.map_err(|cause| Failure::from(cause).error)?;
+        let held = session.keep_open(PARTITION_BYTES)?;
         let partition = Partition::open(range, self.too_early, held);
         known.insert(key, partition.clone());
         Ok(partition)
