@@ -40,7 +40,7 @@ async fn a_client_gets_no_watch_and_no_large_request_decoded() {
     let name = "x".repeat(100_000);
     let client = cluster.client("client", Role::Client);
     let error = client
-        .admin(request::DeleteTopic { name })
+        .admin(request::DescribeTopic { name })
         .await
         .unwrap_err();
     let text = error.to_string();

@@ -2,12 +2,15 @@
 
 use super::guarded::{Guarded, lease_id};
 use super::{GrpcServer, Peer};
+use crate::Role;
 use crate::handshake::log_distrust;
 use crate::net::TcpStream;
 use crate::places::Places;
+use crate::pool::Pool;
 use crate::tls::{ALPN_RENEWAL, TlsMaterial};
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio_rustls::TlsAcceptor;
@@ -16,6 +19,8 @@ use tonic::transport::server::Connected;
 
 /// The most concurrent handshakes. A silent socket counts as one.
 const MAX_HANDSHAKES: usize = 1024;
+/// The most connections of one client principal. Those of services do not count.
+const MAX_CLIENT_CONNECTIONS: usize = 4096;
 /// The pause after a failed accept, which usually means that the process has no descriptor left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -27,6 +32,7 @@ pub(super) async fn accept_loop(
     sender: mpsc::Sender<io::Result<VerifiedConnection>>,
 ) {
     let places = Places::for_sockets(MAX_HANDSHAKES);
+    let clients = Pool::new(MAX_CLIENT_CONNECTIONS);
     loop {
         let accepted = tokio::select! {
             () = sender.closed() => return,
@@ -42,11 +48,11 @@ pub(super) async fn accept_loop(
         };
         let place = places.enter(addr.ip());
         let (tls, failures) = (server.tls.clone(), server.failures());
-        let (sender, killed) = (sender.clone(), killed.clone());
+        let (sender, killed, clients) = (sender.clone(), killed.clone(), clients.clone());
         let timeout = Duration::from_millis(server.config.connect_timeout_ms);
         tokio::spawn(async move {
             let opening = async {
-                if let Some(stream) = handshake(tcp, addr, &tls, killed).await? {
+                if let Some(stream) = handshake(tcp, addr, &tls, &clients, killed).await? {
                     drop(sender.send(Ok(stream)).await);
                 }
                 io::Result::Ok(())
@@ -69,6 +75,7 @@ async fn handshake(
     tcp: TcpStream,
     addr: SocketAddr,
     tls: &TlsMaterial,
+    clients: &Arc<Pool>,
     mut killed: watch::Receiver<()>,
 ) -> io::Result<Option<VerifiedConnection>> {
     tcp.set_nodelay(true)?;
@@ -83,7 +90,11 @@ async fn handshake(
     }
     let lease = lease.renewable(lease_id(session)?);
     let principal = lease.principal();
+    let full = || io::Error::other(format!("{principal} has too many connections; close some"));
+    let take = || clients.share(&principal.user).try_take(1).ok_or_else(full);
+    let held = (principal.role == Role::Client).then(take).transpose()?;
     let cut = Box::pin(async move {
+        let _held = held;
         tokio::select! {
             biased;
             _ = killed.changed() => {}
