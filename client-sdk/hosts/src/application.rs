@@ -3,6 +3,7 @@
 //! ```text
 //! ca.crt                                   the cluster's CAs
 //! NAME.crt, NAME.key, client.toml          with a certificate
+//! revoked.crl                              with a certificate, if the cluster has that list
 //! java.properties, librdkafka.properties   if routers serve Kafka clients
 //! NAME.pem                                 the key and the certificate, for the Java client
 //! ```
@@ -12,7 +13,7 @@ use crate::error::{HostsError, Result, require};
 use crate::files::{self, SECRET, written};
 use crate::folder::{CA_KEY, ISSUED, is_empty};
 use crate::settings::set;
-use seam_transport::{Role, pki::Authority};
+use seam_transport::{Role, pki::Authority, tls::DEFAULT_CRL};
 use serde::Serialize;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -76,6 +77,8 @@ impl Application<'_> {
         }
         files.insert("client.toml".to_owned(), toml::to_string(&settings)?);
         files.insert("ca.crt".to_owned(), trusted);
+        let revoked = files::read_if_present(&self.ca.with_file_name(DEFAULT_CRL))?;
+        files.extend(revoked.map(|list| (DEFAULT_CRL.to_owned(), list)));
         files.extend([(cert, issued.cert.clone()), (key, issued.key)]);
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
         Ok(Credentials {
