@@ -12,18 +12,18 @@ use std::time::Duration;
 
 /// Reports after each change, and at an interval. Never returns.
 pub async fn run(router: Arc<Router>, metad: MetaClient) {
-    let mut changes = router.gate.changes();
+    let mut changes = router.access.changes();
     loop {
         // metad of release 0.1.0 does not know the report.
-        if router.gate.policy().mode() == Mode::Off {
-            changes.changed().await.expect("the gate keeps the sender");
+        if router.access.policy().mode() == Mode::Off {
+            changes.changed().await.expect("the cache keeps the sender");
             continue;
         }
-        let version = router.gate.policy().version();
+        let version = router.access.policy().version();
         let report = RouterReport {
             router: router.name.clone(),
             version,
-            would_refuse: router.gate.audit.would_refuse(),
+            would_refuse: router.access.audit.would_refuse(),
         };
         if let Err(error) = metad.admin(ReportAccess { report }).await {
             tracing::debug!(%error, "metad did not get this router's version of the policy");

@@ -1,9 +1,9 @@
-//! Closes the gate while the router's policy may be older than `access.max_age_ms` (ADR 71).
+//! Stops serving clients while the router's policy may be older than `access.max_age_ms` (ADR 71).
 //!
 //! Only metad's leader can confirm the policy. A member that is cut off together with the router
 //! would keep the watch alive.
 
-use crate::gate::Gate;
+use crate::policy_cache::PolicyCache;
 use crate::router::Router;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::admin::request::PolicyVersion;
@@ -17,20 +17,20 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// Never returns.
 pub async fn run(router: Arc<Router>, metad: MetaClient, max_age: Duration) {
-    let (gate, metad) = (&router.gate, &metad);
+    let (access, metad) = (&router.access, &metad);
     let is_current = move || async move {
         // There are no rules yet, and the leader may run a release that cannot answer.
-        if gate.policy().mode() == Mode::Off {
+        if access.policy().mode() == Mode::Off {
             return true;
         }
         let newest = metad.admin(PolicyVersion).await;
-        newest.is_ok_and(|newest| gate.policy().version() >= newest)
+        newest.is_ok_and(|newest| access.policy().version() >= newest)
     };
-    enforce(gate, max_age, is_current).await;
+    enforce(access, max_age, is_current).await;
 }
 
 async fn enforce<F: Future<Output = bool>>(
-    gate: &Gate,
+    access: &PolicyCache,
     max_age: Duration,
     is_current: impl Fn() -> F,
 ) {
@@ -50,9 +50,9 @@ async fn enforce<F: Future<Output = bool>>(
             continue;
         }
         tracing::warn!("metad has not confirmed the rules for access.max_age_ms; closing clients");
-        gate.set_outdated(true);
+        access.set_outdated(true);
         confirmed_at = confirmation.await;
         tracing::info!("metad has confirmed the rules; serving clients again");
-        gate.set_outdated(false);
+        access.set_outdated(false);
     }
 }

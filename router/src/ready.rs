@@ -14,7 +14,7 @@ impl Router {
         if self.stop.is_cancelled() {
             return Err("this router is stopping".to_owned());
         }
-        self.gate.check_age().map_err(|error| error.detail)?;
+        self.access.check_age().map_err(|error| error.detail)?;
         if self.was_ready.load(Ordering::Relaxed) {
             return Ok(());
         }

@@ -4,10 +4,10 @@ use crate::brokers::BrokerList;
 use crate::config::RouterLimits;
 use crate::ends::KnownEnds;
 use crate::feeds::Feeds;
-use crate::gate::Gate;
 use crate::metadata::MetadataCache;
 use crate::metrics::{ErrorMetrics, RouterMetrics};
 use crate::nodes::NodeConnections;
+use crate::policy_cache::PolicyCache;
 use crate::pools::Pools;
 use crate::ranges::ActiveRanges;
 use crate::topic_metrics::TopicLabels;
@@ -29,7 +29,7 @@ pub struct Router {
     pub memory: MemoryLimit,
     pub pools: Pools,
     pub metadata: MetadataCache,
-    pub gate: Gate,
+    pub access: PolicyCache,
     /// Empty if the updates do not come from metad.
     pub metad: OnceLock<MetaClient>,
     /// `None` if this router has no Kafka listener.

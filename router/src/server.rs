@@ -144,7 +144,7 @@ impl Server {
             memory: MemoryLimit::start(limits.memory_bytes, reaction, &registry),
             pools: Pools::new(limits, &registry),
             metadata: Default::default(),
-            gate: Default::default(),
+            access: Default::default(),
             metad: Default::default(),
             brokers,
             ranges: Default::default(),
@@ -180,7 +180,7 @@ impl Server {
         tasks.spawn(apply_updates(router.clone(), updates));
         let audited = router.clone();
         tasks.spawn(async move {
-            audited.gate.audit.run().await;
+            audited.access.audit.run().await;
         });
         if let Some(list) = router.brokers.clone() {
             tasks.spawn(dial_peers(list, dialer(Role::Router, quic)?));
@@ -249,7 +249,7 @@ async fn apply_updates(router: Arc<Router>, mut updates: impl Stream<Item = Meta
     while let Some(update) = updates.next().await {
         // The rules go first, so that no client meets a new topic under older rules.
         if update.version > router.metadata.read().version() {
-            router.gate.follow(&update);
+            router.access.follow(&update);
         }
         let changes = router.metadata.apply(update, &router.metrics);
         if changes.nodes {

@@ -62,7 +62,7 @@ impl Session {
     /// Waits until [`Self::check`] fails. Cancel safe.
     pub async fn until_refused(&self, operation: Operation, resource: Resource<'_>) -> WireError {
         let check = || self.check(operation, resource);
-        self.router.gate.until_fails(check).await
+        self.router.access.until_fails(check).await
     }
 
     /// Draws one of the client's producer ids. Fails if the client may write to no topic.
@@ -78,14 +78,14 @@ impl Session {
         if self.is_own() {
             return Ok(Verdict::Allowed);
         }
-        let policy = self.router.gate.current_policy()?;
+        let policy = self.router.access.current_policy()?;
         self.check_login(&policy)?;
         Ok(decide(&policy))
     }
 
     fn settle(&self, decide: impl FnOnce(&Policy) -> Verdict) -> Result<(), WireError> {
         let verdict = self.verdict(decide)?;
-        Ok(self.router.gate.audit.settle(self.source(), verdict)?)
+        Ok(self.router.access.audit.settle(self.source(), verdict)?)
     }
 
     /// Returns the id and the number of ranges of the topic that has this name now. Fails if the

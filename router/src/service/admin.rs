@@ -75,7 +75,7 @@ impl Session {
             metad.on_behalf_of(&self.principal, left)
         };
         // metad knows the client's name, and not whether its password still holds.
-        self.check_login(&router.gate.policy())?;
+        self.check_login(&router.access.policy())?;
         let answer = call(caller).await;
         let mut message = answer.map_err(|error| explain(error, &router.name, metad))?;
         let unsent = self.shares.connections.force(message.body.len());

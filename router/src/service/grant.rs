@@ -18,13 +18,13 @@ impl Session {
         operation: Operation,
         name: RangeName,
     ) -> Result<(RangeId, Grant), WireError> {
-        let (epoch, topic) = (self.router.gate.epoch(), name.topic.clone());
+        let (revision, topic) = (self.router.access.revision(), name.topic.clone());
         let range = self.resolve(operation, name)?;
         let grant = Grant {
             session: self.clone(),
             operation,
             topic,
-            checked_in: AtomicU64::new(epoch),
+            checked_in: AtomicU64::new(revision),
             own_id: ProducerId::of_principal(&self.principal.user, 0),
             tolerates_ids_in: AtomicU64::new(0),
         };
@@ -36,11 +36,11 @@ pub struct Grant {
     session: Session,
     operation: Operation,
     topic: String,
-    /// The gate's epoch in which the policy last allowed the operation.
+    /// The revision in which the policy last allowed the operation.
     checked_in: AtomicU64,
     /// One of the producer ids of the session's principal.
     own_id: ProducerId,
-    /// The gate's epoch in which the mode last allowed the ids of others, or 0.
+    /// The revision in which the mode last allowed the ids of others, or 0.
     tolerates_ids_in: AtomicU64,
 }
 
@@ -52,7 +52,7 @@ impl Grant {
     /// Fails as [`Session::check`] does, if the client has lost the permission.
     pub fn check(&self) -> Result<(), WireError> {
         let resource = Resource::Topic(&self.topic);
-        self.once_per_epoch(&self.checked_in, || {
+        self.once_per_revision(&self.checked_in, || {
             self.session.check(self.operation, resource)
         })
     }
@@ -64,7 +64,11 @@ impl Grant {
 
     /// Waits until [`Self::check`] fails. Cancel safe.
     pub async fn until_revoked(&self) -> WireError {
-        self.session.router.gate.until_fails(|| self.check()).await
+        self.session
+            .router
+            .access
+            .until_fails(|| self.check())
+            .await
     }
 
     /// Refuses the producer id of another principal, in the mode `enforce`. A primary would take
@@ -73,12 +77,12 @@ impl Grant {
         if id.has_owner_of(self.own_id) {
             return Ok(());
         }
-        self.once_per_epoch(&self.tolerates_ids_in, || self.judge_foreign_id())
+        self.once_per_revision(&self.tolerates_ids_in, || self.judge_foreign_id())
     }
 
     fn judge_foreign_id(&self) -> Result<(), WireError> {
-        let (session, gate) = (&self.session, &self.session.router.gate);
-        let is_enforced = match gate.policy().mode() {
+        let (session, access) = (&self.session, &self.session.router.access);
+        let is_enforced = match access.policy().mode() {
             Mode::Off => return Ok(()),
             Mode::Warn => false,
             Mode::Enforce => true,
@@ -88,7 +92,8 @@ impl Grant {
              and update it if it uses seamlog 0.1.0",
             session.principal.user
         );
-        gate.audit
+        access
+            .audit
             .refusal(session.source(), "write", &why, is_enforced);
         if is_enforced {
             return Err(WireError::refused(ErrorCode::NotAuthorized, why));
@@ -97,15 +102,15 @@ impl Grant {
     }
 
     /// Calls `check`, unless `passed_in` shows that it has passed since the last change.
-    fn once_per_epoch(
+    fn once_per_revision(
         &self,
         passed_in: &AtomicU64,
         check: impl FnOnce() -> Result<(), WireError>,
     ) -> Result<(), WireError> {
-        let epoch = self.session.router.gate.epoch();
-        if passed_in.load(Ordering::Relaxed) != epoch {
+        let revision = self.session.router.access.revision();
+        if passed_in.load(Ordering::Relaxed) != revision {
             check()?;
-            passed_in.store(epoch, Ordering::Relaxed);
+            passed_in.store(revision, Ordering::Relaxed);
         }
         Ok(())
     }

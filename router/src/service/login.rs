@@ -52,7 +52,7 @@ impl Service {
 
     /// Calls `read` with the policy. Updates wait for it, so it must be quick.
     pub fn with_policy<T>(&self, read: impl FnOnce(&Policy) -> T) -> T {
-        read(&self.router.gate.policy())
+        read(&self.router.access.policy())
     }
 
     fn audit_login(
@@ -67,7 +67,7 @@ impl Service {
             addr: Some(addr),
             router: Some(&self.router.name),
         };
-        self.router.gate.audit.login(source, mechanism, failure);
+        self.router.access.audit.login(source, mechanism, failure);
     }
 
     fn session(&self, principal: Principal, login: Option<Login>) -> Session {
@@ -84,14 +84,16 @@ impl Service {
 impl Session {
     /// Waits until the listener must close the client's connection, and returns why. Cancel safe.
     pub async fn until_closed(&self) -> WireError {
-        let gate = &self.router.gate;
-        gate.until_fails(|| self.check_login(&gate.policy())).await
+        let access = &self.router.access;
+        access
+            .until_fails(|| self.check_login(&access.policy()))
+            .await
     }
 
     /// Fails if the client's user was deleted, or has another password now. Also fails while the
     /// router cannot know that, because its rules are too old.
     pub(super) fn check_login(&self, policy: &Policy) -> Result<(), WireError> {
-        self.router.gate.check_age()?;
+        self.router.access.check_age()?;
         let user = self.login.as_ref().and_then(|login| login.user.as_ref());
         if user.is_none_or(|user| policy.user(&user.name) == Some(user)) {
             return Ok(());
@@ -99,7 +101,7 @@ impl Session {
         let who = &self.principal.user;
         let why = format!("{who} was deleted or has a new password; log in again");
         self.router
-            .gate
+            .access
             .audit
             .refusal(self.source(), "stay", &why, true);
         Err(WireError::refused(ErrorCode::NotAuthorized, why))

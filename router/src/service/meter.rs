@@ -42,10 +42,10 @@ impl Session {
     }
 
     fn meter(&self, traffic: Traffic, memory: &Arc<Share>) -> Meter {
-        let gate = &self.router.gate;
-        let throttle = gate
+        let access = &self.router.access;
+        let throttle = access
             .quotas
-            .throttle(&gate.policy(), &self.principal.user, traffic);
+            .throttle(&access.policy(), &self.principal.user, traffic);
         Meter {
             router: self.router.clone(),
             throttle,

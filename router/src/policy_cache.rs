@@ -13,16 +13,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::watch;
 
 #[derive(Default)]
-pub struct Gate {
+pub struct PolicyCache {
     policy: RwLock<Policy>,
-    epoch: AtomicU64,
+    revision: AtomicU64,
     is_outdated: AtomicBool,
     changes: watch::Sender<()>,
     pub audit: Audit,
     pub quotas: Quotas,
 }
 
-impl Gate {
+impl PolicyCache {
     /// Locks the policy for reading. Updates wait for the guard, so hold it briefly.
     pub fn policy(&self) -> RwLockReadGuard<'_, Policy> {
         self.policy.read()
@@ -30,7 +30,7 @@ impl Gate {
 
     /// Like [`Self::policy`], but fails with `Unavailable` while the router must serve nobody.
     pub fn current_policy(&self) -> Result<RwLockReadGuard<'_, Policy>, WireError> {
-        if self.epoch() == 0 {
+        if self.revision() == 0 {
             let detail = "this router has no metadata from metad yet; try again shortly";
             return Err(unavailable(detail));
         }
@@ -55,11 +55,11 @@ impl Gate {
 
     /// Returns a number that rises after each change, and is 0 before the first update. Read it
     /// before the policy: what you decide then holds while the number stays.
-    pub fn epoch(&self) -> u64 {
-        self.epoch.load(Ordering::Acquire)
+    pub fn revision(&self) -> u64 {
+        self.revision.load(Ordering::Acquire)
     }
 
-    /// Returns a receiver that signals each rise of [`Self::epoch`].
+    /// Returns a receiver that signals each rise of [`Self::revision`].
     pub fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
@@ -67,14 +67,14 @@ impl Gate {
     /// Applies an update that is newer than the last one. Nobody sees a part of it.
     pub fn follow(&self, update: &MetaUpdate) {
         let has_changed = self.policy.write().follow(update);
-        if has_changed || self.epoch() == 0 {
+        if has_changed || self.revision() == 0 {
             self.quotas.follow(&self.policy());
             self.announce();
         }
     }
 
     fn announce(&self) {
-        self.epoch.fetch_add(1, Ordering::Release);
+        self.revision.fetch_add(1, Ordering::Release);
         self.changes.send_replace(());
     }
 
@@ -85,22 +85,22 @@ impl Gate {
             if let Err(error) = check() {
                 return error;
             }
-            changes.changed().await.expect("the gate keeps the sender");
+            changes.changed().await.expect("the cache keeps the sender");
         }
     }
 }
 
 #[test]
 fn a_router_serves_nobody_before_its_first_update_or_with_outdated_rules() {
-    let gate = Gate::default();
-    assert!(gate.current_policy().is_err());
-    gate.follow(&MetaUpdate {
+    let access = PolicyCache::default();
+    assert!(access.current_policy().is_err());
+    access.follow(&MetaUpdate {
         version: 1,
         reset: false,
         items: Vec::new(),
     });
-    assert!(gate.current_policy().is_ok());
-    let before = gate.epoch();
-    gate.set_outdated(true);
-    assert!(gate.current_policy().is_err() && gate.epoch() > before);
+    assert!(access.current_policy().is_ok());
+    let before = access.revision();
+    access.set_outdated(true);
+    assert!(access.current_policy().is_err() && access.revision() > before);
 }
