@@ -141,13 +141,10 @@ pub struct HeartbeatResponse {
     #[prost(bool, tag = "62")]
     pub handing_over: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FullDisk {
     #[prost(uint32, tag = "1")]
     pub node_id: u32,
-    /// A remark for errors that names the node's largest topics; may be empty.
-    #[prost(string, tag = "2")]
-    pub largest: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportRequest {
@@ -291,6 +288,12 @@ pub struct StatusResponse {
     /// The cluster's time; 0 unless enough nodes agree on it.
     #[prost(uint64, tag = "33")]
     pub cluster_unix_ms: u64,
+    /// The member's `access.admins`, sorted.
+    #[prost(string, repeated, tag = "50")]
+    pub admins: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// `off`, `warn` or `enforce`; empty from release 0.1.0.
+    #[prost(string, tag = "51")]
+    pub access_mode: ::prost::alloc::string::String,
 }
 #[derive(Serialize, Deserialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
