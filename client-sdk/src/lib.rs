@@ -21,6 +21,7 @@ mod consumer;
 mod error;
 #[doc(hidden)]
 pub mod example;
+mod gauges;
 mod group;
 mod linger;
 mod metrics;

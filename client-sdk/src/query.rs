@@ -51,6 +51,15 @@ impl RangeQuery {
         }
     }
 
+    /// Makes a query for [`Self::ask`] out of any request that has one answer.
+    pub fn of(request: ToRouter, timeout: Duration) -> Self {
+        RangeQuery {
+            request,
+            timeout,
+            unknown_patience: UNKNOWN_PATIENCE,
+        }
+    }
+
     /// Returns the id and both ends of the range.
     pub async fn run(&self, routers: &RouterConnector) -> Result<(RangeId, Offsets), WireError> {
         let parse = |answer: &FromRouter| match *answer {
@@ -66,7 +75,7 @@ impl RangeQuery {
 
     /// Asks until a router answers, an error is final or the time is up, and then returns the last
     /// result. Moves to the next router when one is silent for [`ATTEMPT_TIMEOUT`].
-    async fn ask<T>(
+    pub async fn ask<T>(
         &self,
         routers: &RouterConnector,
         parse: fn(&FromRouter) -> Option<T>,
@@ -140,13 +149,12 @@ async fn find_at_router(
     topic: &str,
     timeout: Duration,
 ) -> Result<FoundTopic, WireError> {
-    let query = RangeQuery {
-        request: ToRouter::FindTopic {
+    let query = RangeQuery::of(
+        ToRouter::FindTopic {
             topic: topic.into(),
         },
         timeout,
-        unknown_patience: UNKNOWN_PATIENCE,
-    };
+    );
     let parse = |answer: &FromRouter| match *answer {
         FromRouter::TopicFound { id, ranges } if ranges > 0 => Some(FoundTopic {
             id,

@@ -9,7 +9,10 @@ use crate::engine::{Engine, EngineGuard};
 use crate::intake::shortened;
 use crate::log::Log;
 use crate::status::{bad_request, name_leader, not_leader, read_failed, rejection};
-use crate::views::{cluster_health, node_infos, topic_info, topic_infos};
+use crate::views::{
+    cluster_health, node_infos, recent_segments, topic_info, topic_infos, topic_summaries,
+    traced_rolls,
+};
 use metad_core::{Answer, Input};
 use metad_log::raft::Dialer;
 use seam_grpc::admin_server::Admin;
@@ -230,11 +233,18 @@ impl AdminService {
             }
             AdminRequest::RollHistory { name, last } => {
                 let guard = self.lock_current().await?;
-                let ranges = find_topic(&guard, &name)?.ranges.into_iter();
-                let rolls = ranges.flat_map(|range| guard.meta().history(range, last as usize));
-                let trace = |segment| guard.meta().segment(segment)?.trace;
-                let rolls = rolls.map(|roll| (*roll, trace(roll.segment)));
-                answer_to::<request::RollHistory>(&Vec::from_iter(rolls))
+                let rolls = traced_rolls(&guard, &find_topic(&guard, &name)?, last as usize);
+                answer_to::<request::RollHistory>(&rolls)
+            }
+            AdminRequest::SummarizeTopics => {
+                let topics = topic_summaries(&self.lock_current().await?, caller);
+                answer_to::<request::SummarizeTopics>(&topics)
+            }
+            AdminRequest::DescribeRecent(span) => {
+                let guard = self.lock_current().await?;
+                let recent = recent_segments(&guard, find_topic(&guard, &span.topic)?, &span);
+                drop(guard);
+                answer_to::<request::DescribeRecent>(&recent)
             }
         })
     }

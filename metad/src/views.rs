@@ -4,7 +4,11 @@ use crate::access::Caller;
 use crate::engine::EngineGuard;
 use metad_core::NodeReport;
 use seam_wire::SegmentId;
-use seam_wire::admin::{NodeInfo, NodeStatus, RangeInfo, RecoveryInfo, SegmentInfo, TopicInfo};
+use seam_wire::admin::{
+    NodeInfo, NodeStatus, RangeInfo, RecentSegments, RecoveryInfo, SegmentInfo, TopicInfo,
+    TopicSummary, TracedRoll,
+};
+use seam_wire::gauges::RangeSpan;
 use seam_wire::health::{ClusterHealth, NodeCopies};
 use seam_wire::meta::{NodeState, TopicView};
 
@@ -22,6 +26,48 @@ pub fn topic_infos(view: &EngineGuard<'_>, caller: &Caller, listed: usize) -> Ve
 pub fn topic_info(view: &EngineGuard<'_>, topic: TopicView, listed: usize) -> TopicInfo {
     let limit = chain_limit(view, std::slice::from_ref(&topic), listed);
     describe(view, topic, limit)
+}
+
+/// Sums up the topics that `caller` may see, in name order.
+pub fn topic_summaries(view: &EngineGuard<'_>, caller: &Caller) -> Vec<TopicSummary> {
+    let meta = view.meta();
+    let seen = meta
+        .topics()
+        .filter(|topic| caller.sees(meta.policy(), &topic.name));
+    Vec::from_iter(seen.map(|topic| {
+        let ranges = topic.ranges.iter().filter_map(|id| meta.range(*id));
+        TopicSummary {
+            sealed_bytes: ranges.map(|range| range.sealed_bytes).sum(),
+            sealed: meta.sealed_count(topic.id),
+            ranges: topic.config.ranges,
+            replicas: topic.config.replicas,
+            name: topic.name,
+        }
+    }))
+}
+
+/// Describes the newest segments and rolls of those ranges of `topic` that lie in `span`.
+pub fn recent_segments(
+    view: &EngineGuard<'_>,
+    mut topic: TopicView,
+    span: &RangeSpan,
+) -> RecentSegments {
+    topic.ranges = span.pick(&topic.ranges);
+    RecentSegments {
+        rolls: traced_rolls(view, &topic, RecentSegments::ROLLS),
+        topic: describe(view, topic, RecentSegments::ROLLS + 1),
+    }
+}
+
+/// Returns the `last` newest rolls of each range, or all that metad keeps for 0.
+pub fn traced_rolls(view: &EngineGuard<'_>, topic: &TopicView, last: usize) -> Vec<TracedRoll> {
+    let meta = view.meta();
+    let rolls = topic
+        .ranges
+        .iter()
+        .flat_map(|range| meta.history(*range, last));
+    let trace = |segment| meta.segment(segment)?.trace;
+    rolls.map(|roll| (*roll, trace(roll.segment))).collect()
 }
 
 /// Returns how many segments of each chain an answer about `topics` may list.

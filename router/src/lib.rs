@@ -25,6 +25,7 @@ mod quotas;
 mod range;
 mod ranges;
 mod ready;
+mod recent_acks;
 mod relay;
 mod replica;
 mod router;

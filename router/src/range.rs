@@ -3,6 +3,7 @@
 //! Any task may step the core. It carries out the effects under the same lock and without waiting,
 //! so that they keep the core's order.
 
+use crate::recent_acks::RecentAcks;
 use crate::replica::ReplicaAddress;
 use crate::router::Router;
 use crate::topic_metrics::TopicMetrics;
@@ -12,9 +13,11 @@ use parking_lot::Mutex;
 use router_core::forwarder::{
     ClientAppend, ClientStream, Effect, Input, RangeForwarder, UpstreamId,
 };
+use seam_transport::clock::unix_ms;
 use seam_transport::pool::Share;
 use seam_transport::runner::Runner;
 use seam_wire::frame::Frame;
+use seam_wire::gauges::AckSecond;
 use seam_wire::msg::ToSegd;
 use seam_wire::{Offset, RangeId, SegmentId, TraceContext, WireError};
 use std::collections::HashMap;
@@ -46,6 +49,7 @@ struct RangeState {
     idle_since: Option<Instant>,
     /// The trace spans of the unanswered sampled appends.
     spans: AppendSpans,
+    acks: RecentAcks,
 }
 
 /// The outcome of one append.
@@ -110,6 +114,7 @@ impl ActiveRange {
             upstreams: HashMap::new(),
             idle_since: None,
             spans: AppendSpans::default(),
+            acks: RecentAcks::default(),
         };
         let metrics = router.topics.of(router.metadata.read().topic_name(id));
         let range = Arc::new(ActiveRange {
@@ -206,6 +211,7 @@ impl ActiveRange {
                 took_us,
             } => {
                 self.metrics.topic_ack_seconds.observe_us(took_us);
+                state.acks.add(unix_ms(), took_us);
                 (client, seq, Ok(base_offset))
             }
             Effect::FailClient { client, seq, error } => {
@@ -299,6 +305,10 @@ impl ActiveRange {
         let state = &mut *self.state.lock();
         let unused = state.clients.is_empty() && state.runner.machine.inflight_batches() == 0;
         unused && (deleted || state.idle_since.get_or_insert_with(Instant::now).elapsed() >= idle)
+    }
+
+    pub fn recent_acks(&self, unix_ms: u64) -> Vec<AckSecond> {
+        self.state.lock().acks.until(unix_ms)
     }
 
     pub fn status(&self) -> RangeStatus {

@@ -44,6 +44,11 @@ impl ActiveRanges {
         }
     }
 
+    /// Returns `range` if a client has produced to it lately.
+    pub fn get(&self, range: RangeId) -> Option<Arc<ActiveRange>> {
+        self.ranges.lock().get(&range).cloned()
+    }
+
     pub fn status(&self) -> Vec<RangeStatus> {
         let ranges = self.ranges.lock();
         ranges.values().map(|range| range.status()).collect()

@@ -3,6 +3,7 @@
 use crate::router::{Router, unavailable};
 use seam_transport::stream::FrameReader;
 use seam_wire::frame::Frame;
+use seam_wire::gauges::HeadGauge;
 use seam_wire::msg::{Decision, FromSegd, ToSegd};
 use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, WireError};
 
@@ -26,6 +27,15 @@ impl ReplicaAddress {
         let request = self.frame(ToSegd::Committed);
         match next_answer(&mut router.nodes.request(self.node, request).await?).await? {
             FromSegd::Committed { committed, end, .. } => Ok((committed, end)),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// Asks the primary how full its segment is. The caller must bound the wait.
+    pub async fn gauge(&self, router: &Router) -> Result<Option<HeadGauge>, WireError> {
+        let request = self.frame(ToSegd::Gauge);
+        match next_answer(&mut router.nodes.request(self.node, request).await?).await? {
+            FromSegd::Gauge { gauge } => Ok(gauge),
             other => Err(self.unexpected(&other)),
         }
     }

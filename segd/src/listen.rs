@@ -17,10 +17,10 @@ use seam_transport::quic::{
     self, Accepted, Acceptor, Connection, Greeter, RecvStream, SendStream, code,
 };
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
-use seam_wire::NodeId;
 use seam_wire::access::{Action, Principal, Resource, permit};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromSegd, Peer, ToSegd};
+use seam_wire::{NodeId, SegmentId};
 use segd_core::io::Input;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -163,6 +163,7 @@ async fn router_stream(
             }
             ToSegd::Committed => tails::committed(frame.segment, send, shared).await,
             ToSegd::Ping => answer_ping(send, &shared).await,
+            ToSegd::Gauge => answer_gauge(frame.segment, send, &shared).await,
             ToSegd::Append { .. } => {
                 shared.counters.bad_frames.inc();
                 reader.stop(code::BAD_FRAME);
@@ -176,12 +177,23 @@ async fn router_stream(
 async fn answer_ping(send: SendStream, shared: &StreamContext) {
     let three_heartbeats = Duration::from_millis(shared.limits.heartbeat_ms.saturating_mul(3));
     let keeps_up = shared.health.keeps_up(three_heartbeats);
+    answer(send, FromSegd::Pong { keeps_up }).await;
+}
+
+async fn answer_gauge(segment: SegmentId, send: SendStream, shared: &StreamContext) {
+    let (reply, gauge) = tokio::sync::oneshot::channel();
+    // A full queue drops the question, because appends need its places more.
+    let _ = shared
+        .inbox
+        .network
+        .try_send(NodeEvent::Gauge(segment, reply));
+    let gauge = gauge.await.ok().flatten();
+    answer(send, FromSegd::Gauge { gauge }).await;
+}
+
+async fn answer(send: SendStream, message: FromSegd) {
     let mut writer = FrameWriter::new(send);
-    if writer
-        .write(&Frame::new(FromSegd::Pong { keeps_up }))
-        .await
-        .is_ok()
-    {
+    if writer.write(&Frame::new(message)).await.is_ok() {
         let _ = writer.finish(); // This fails only if the router has left.
     }
 }

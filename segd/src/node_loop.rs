@@ -20,6 +20,7 @@ use seam_transport::stream::FrameSender;
 use seam_wire::copies::CopyOrder;
 use seam_wire::copies::Fill;
 use seam_wire::frame::Frame;
+use seam_wire::gauges::HeadGauge;
 use seam_wire::meta::{MetaItem, NodeState};
 use seam_wire::msg::{FromSegd, Peer};
 use seam_wire::{NodeId, Offset, SegmentId, Tick};
@@ -58,6 +59,8 @@ pub enum NodeEvent {
     Flush(oneshot::Sender<()>),
     /// A fill asks for its segment and its sources.
     Fill(Box<Fill>, oneshot::Sender<FillFacts>),
+    /// A router asks how full this segment is.
+    Gauge(SegmentId, oneshot::Sender<Option<HeadGauge>>),
 }
 
 impl NodeEvent {
@@ -221,6 +224,11 @@ impl NodeLoop {
             },
             NodeEvent::Flush(_done) => return,
             NodeEvent::Fill(order, reply) => return drop(reply.send(self.fill_facts(&order))),
+            NodeEvent::Gauge(segment, reply) => {
+                let gauge = self.runner.machine.gauge(self.clock.now(), segment);
+                let _ = reply.send(gauge); // This fails only if the node stops.
+                return;
+            }
             NodeEvent::Link(node, connection) => {
                 self.health.reach.set_outgoing(node, connection.is_some());
                 self.health

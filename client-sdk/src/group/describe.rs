@@ -22,16 +22,23 @@ impl Groups {
     /// Kafka clients can give a group a name that no topic may have, and only the group's log holds
     /// such a name. If that log cannot be read, the call logs a warning and leaves the group out.
     pub async fn list(&self) -> Result<Vec<String>, Error> {
-        let mut topics = self.client.admin().list_topics().await?;
-        let plain = topics.iter().filter_map(|topic| group_of(&topic.name));
+        let topics = self.client.admin().list_topics().await?;
+        let topics = Vec::from_iter(topics.into_iter().map(|topic| topic.name));
+        Ok(self.among(topics).await)
+    }
+
+    /// Like [`Self::list`], for a caller that has the names of all topics already.
+    #[doc(hidden)]
+    pub async fn among(&self, mut topics: Vec<String>) -> Vec<String> {
+        let plain = topics.iter().filter_map(|topic| group_of(topic));
         let mut names = Vec::from_iter(plain.map(str::to_owned));
-        topics.retain(|topic| is_hashed(&topic.name));
+        topics.retain(|topic| is_hashed(topic));
         for some in topics.chunks(LOGS_AT_ONCE) {
-            let reads = Vec::from_iter(some.iter().map(|log| self.name_in(&log.name)));
+            let reads = Vec::from_iter(some.iter().map(|log| self.name_in(log)));
             names.extend(join_all(reads).await.into_iter().flatten());
         }
         names.sort();
-        Ok(names)
+        names
     }
 
     async fn name_in(&self, log: &str) -> Option<String> {

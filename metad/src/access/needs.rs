@@ -41,7 +41,7 @@ pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
         AdminRequest::Members(MembersRequest::Add(_) | MembersRequest::Remove(_))
         | AdminRequest::FinishUpgrade => Need::Operate,
         // The answer lists only what the caller may describe.
-        AdminRequest::ListTopics => Need::Rules(Vec::new()),
+        AdminRequest::ListTopics | AdminRequest::SummarizeTopics => Need::Rules(Vec::new()),
         AdminRequest::ClusterTime => Need::Rules(Vec::new()),
         AdminRequest::Members(MembersRequest::List)
         | AdminRequest::ListNodes
@@ -52,6 +52,7 @@ pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
         AdminRequest::DescribeHeads(name) if role != Role::Client => {
             Need::Role(Action::DescribeHeads, Topic(name))
         }
+        AdminRequest::DescribeRecent(span) => Need::rule(Describe, Topic(&span.topic)),
         AdminRequest::DescribeTopic(name)
         | AdminRequest::DescribeHeads(name)
         | AdminRequest::SealedLoss { name, .. }

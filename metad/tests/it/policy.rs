@@ -54,7 +54,9 @@ async fn a_client_has_its_rules_and_no_more() {
         for request in seam_golden::samples::<AdminRequest>() {
             if !matches!(
                 request,
-                AdminRequest::ListTopics | AdminRequest::ClusterTime
+                AdminRequest::ListTopics
+                    | AdminRequest::SummarizeTopics
+                    | AdminRequest::ClusterTime
             ) {
                 denied(client.admin_encoded(request).await);
             }

@@ -19,6 +19,7 @@ pub mod error;
 pub mod fetch;
 mod field;
 pub mod frame;
+pub mod gauges;
 pub mod health;
 pub mod identity;
 pub mod ids;

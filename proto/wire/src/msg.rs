@@ -11,6 +11,7 @@
 //! `Replicate`, `RecoveryData`), or an admin message (`Admin`, `AdminAnswer`).
 
 use crate::error::WireError;
+use crate::gauges::{AckReport, HeadGauge, RangeSpan};
 use crate::meta::BeginRight;
 use crate::table::TableSnapshot;
 use crate::{Epoch, Offset, RangeId, SegmentId, TopicId};
@@ -62,6 +63,10 @@ pub enum ToRouter {
     Admin { timeout_ms: u64 },
     /// Like `Admin`, without a payload. Asks for the status of one metad member.
     MetadStatus { timeout_ms: u64 },
+    /// The only frame of a query stream. Asks how full the heads of these ranges are.
+    HeadGauges { span: RangeSpan },
+    /// The only frame of a query stream. Asks how long this router's acks of these ranges took.
+    AckLatency { span: RangeSpan },
 }
 
 /// A message from a router to a client.
@@ -101,6 +106,10 @@ pub enum FromRouter {
         waited_ms: u32,
         bytes_per_s: Option<u64>,
     },
+    /// Answers `HeadGauges`, in the order of the ranges. `None` if the primary has not told.
+    HeadGauges { heads: Vec<Option<HeadGauge>> },
+    /// Answers `AckLatency`.
+    AckLatency { report: AckReport },
 }
 
 /// A message from a router to a segd node, about the frame's segment.
@@ -122,6 +131,8 @@ pub enum ToSegd {
     Committed,
     /// The only frame of a stream that checks the link to the node.
     Ping,
+    /// The only frame of a query stream. Asks how full the segment is. Needs format level 3.
+    Gauge,
 }
 
 /// A message from a segd node to a router.
@@ -162,6 +173,8 @@ pub enum FromSegd {
     },
     /// The stream failed. This is its last frame.
     Error { error: WireError },
+    /// Answers `Gauge`. `None` unless the node is the segment's primary.
+    Gauge { gauge: Option<HeadGauge> },
 }
 
 /// The write rate and roll latency that the old primary passes on, so that the new primary can

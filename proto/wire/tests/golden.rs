@@ -57,6 +57,8 @@ fn golden_admin_messages() {
         .stored::<admin::TracedRoll>("TracedRoll")
         .stored::<admin::AcceptedLoss>("AcceptedLoss")
         .stored::<admin::NodeOrphans>("NodeOrphans")
+        .stored::<admin::TopicSummary>("TopicSummary")
+        .stored::<admin::RecentSegments>("RecentSegments")
         .stored::<health::ClusterHealth>("ClusterHealth")
         .stored::<health::NodeCheck>("NodeCheck")
         .stored::<loss::SealedLoss>("SealedLoss")

@@ -170,6 +170,14 @@ async fn serve_stream(
             let found = session.find_topic(&topic);
             found.map(|(id, ranges)| FromRouter::TopicFound { id, ranges })
         }
+        Ok(ToRouter::HeadGauges { span }) => {
+            let found = session.head_gauges(&span).await;
+            found.map(|heads| FromRouter::HeadGauges { heads })
+        }
+        Ok(ToRouter::AckLatency { span }) => {
+            let found = session.ack_latency(&span);
+            found.map(|report| FromRouter::AckLatency { report })
+        }
         // The calls are boxed, or the task of every stream would have their size.
         Ok(ToRouter::Admin { timeout_ms }) => match admin::decode(session, payload).await {
             Ok((request, _held)) => {

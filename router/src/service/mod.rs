@@ -10,6 +10,7 @@ mod append;
 mod bounds;
 mod cluster;
 mod cursor;
+mod gauges;
 mod grant;
 mod groups;
 mod login;

@@ -4,6 +4,7 @@ use crate::client::{TestStream, batch};
 use crate::world::{TIMEOUT, World};
 use seam_transport::Role;
 use seam_transport::stream::{FrameReader, open_bi};
+use seam_wire::gauges::RangeSpan;
 use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
 use seam_wire::{Certainty, ErrorCode, NodeId, Offset, RangeId};
 
@@ -145,4 +146,26 @@ async fn a_stopping_router_sends_its_tails_elsewhere() {
     let mut tail = tail.expect_start(1).await;
     let (error, ()) = tokio::join!(tail.expect_error(), world.server.shutdown());
     assert!(error.retryable, "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_latency_report_counts_the_acks_of_its_span_alone() {
+    let world = World::start(|_| {}).await;
+    let mut producer = world.producer().await;
+    producer.commit(0, batch(3, 10, None)).await;
+    producer.commit(1, batch(2, 10, None)).await;
+    for (first, expected) in [(0, 2), (u32::MAX, 0)] {
+        let (topic, count) = ("t".to_owned(), u32::MAX);
+        let span = RangeSpan {
+            topic,
+            first,
+            count,
+        };
+        let mut query = TestStream::open(&world.client, ToRouter::AckLatency { span }).await;
+        let FromRouter::AckLatency { report } = query.next().await.msg else {
+            panic!("the router sent no report");
+        };
+        let acks: u32 = report.seconds.iter().map(|second| second.acks).sum();
+        assert_eq!(acks, expected);
+    }
 }

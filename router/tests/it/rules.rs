@@ -8,6 +8,7 @@ use seam_group::entry::GroupEntry;
 use seam_transport::Role;
 use seam_transport::quic::{self, QuicConfig};
 use seam_wire::batch::{BatchBuilder, Compression};
+use seam_wire::gauges::RangeSpan;
 use seam_wire::meta::{MetaItem, TopicView};
 use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
 use seam_wire::policy::{Mode, PolicyChange, Rule};
@@ -60,7 +61,7 @@ fn batch_of(principal: &str, value: &[u8]) -> Bytes {
 }
 
 /// Returns each request that the router decides itself.
-fn requests(topic: &str) -> [ToRouter; 4] {
+fn requests(topic: &str) -> [ToRouter; 6] {
     let (topic_id, range_index) = (None, 0);
     [
         ToRouter::ProduceOpen {
@@ -83,7 +84,17 @@ fn requests(topic: &str) -> [ToRouter; 4] {
         ToRouter::FindTopic {
             topic: topic.into(),
         },
+        ToRouter::HeadGauges { span: span(topic) },
+        ToRouter::AckLatency { span: span(topic) },
     ]
+}
+
+fn span(topic: &str) -> RangeSpan {
+    RangeSpan {
+        topic: topic.into(),
+        first: 0,
+        count: 1,
+    }
 }
 
 /// A new request does not compile without its row here.
@@ -91,7 +102,10 @@ fn operation_of(request: &ToRouter) -> &'static str {
     match request {
         ToRouter::ProduceOpen { .. } | ToRouter::Append { .. } => "write",
         ToRouter::TailOpen { .. } => "read",
-        ToRouter::Offsets { .. } | ToRouter::FindTopic { .. } => "describe",
+        ToRouter::Offsets { .. }
+        | ToRouter::FindTopic { .. }
+        | ToRouter::HeadGauges { .. }
+        | ToRouter::AckLatency { .. } => "describe",
         ToRouter::Admin { .. } | ToRouter::MetadStatus { .. } => unreachable!("metad decides"),
     }
 }

@@ -151,6 +151,7 @@ impl FakeNode {
             ToSegd::AppendOpen => self.appends(id, reader, writer).await?,
             ToSegd::TailOpen { from, until: None } => self.tail(id, from, writer).await?,
             ToSegd::Ping => FromSegd::Pong { keeps_up: true },
+            ToSegd::Gauge => FromSegd::Gauge { gauge: None },
             ToSegd::Committed => FromSegd::Committed {
                 start: segment.start,
                 committed: segment.end,

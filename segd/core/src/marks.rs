@@ -8,6 +8,7 @@
 //! its switch and its soft mark ahead by another amount: see [`Marks::spread_over`].
 
 use crate::rate::Rate;
+use seam_wire::gauges::{GaugeUnit, HeadGauge};
 use seam_wire::meta::RollReason;
 use seam_wire::msg::Pace;
 use seam_wire::report::{Announcement, MarkBasis, RollCause};
@@ -289,6 +290,35 @@ impl Marks {
         self.bytes.used
     }
 
+    /// Returns the fill and the marks of the limit that `segment` has used the largest share of.
+    pub fn gauge(&self, now: Tick, segment: SegmentId) -> HeadGauge {
+        let of = |unit, fill: &Fill| HeadGauge {
+            segment,
+            unit,
+            used: fill.used,
+            soft_mark: self.soft_mark(fill),
+            hard_cap: fill.hard_cap,
+        };
+        let age = self.ages().then(|| HeadGauge {
+            segment,
+            unit: GaugeUnit::Millis,
+            used: now.since(self.opened) / 1000,
+            soft_mark: self.soft_age_us() / 1000,
+            hard_cap: self.max_age_us / 1000,
+        });
+        let share = |it: &HeadGauge| it.used as f64 / it.hard_cap as f64;
+        let mut fullest = of(GaugeUnit::Bytes, &self.bytes);
+        for other in age
+            .into_iter()
+            .chain([of(GaugeUnit::Records, &self.records)])
+        {
+            if share(&other) > share(&fullest) {
+                fullest = other;
+            }
+        }
+        fullest
+    }
+
     /// Returns how many bytes the segment is past its hard cap, or 0.
     pub fn over_hard_bytes(&self) -> u64 {
         self.bytes.used.saturating_sub(self.bytes.hard_cap)
@@ -369,6 +399,21 @@ mod tests {
             rate_records_per_s: 0,
             roll_latency_us: latency,
         }
+    }
+
+    #[test]
+    fn the_gauge_shows_the_nearest_limit() {
+        let mut config = config(Anticipation::Soft);
+        (config.segment_records, config.max_age_ms) = (10, 1_000);
+        let mut marks = Marks::new(&config, Tick(0), pace(1, 1));
+        let read = |marks: &Marks, now| {
+            let gauge = marks.gauge(Tick(now), SegmentId(1));
+            (gauge.unit, gauge.used, gauge.soft_mark)
+        };
+        assert_eq!(read(&marks, 0), (GaugeUnit::Bytes, 0, 900_000));
+        marks.appended(Tick(100_000), 100, 5);
+        assert_eq!(read(&marks, 100_000), (GaugeUnit::Records, 5, 9));
+        assert_eq!(read(&marks, 600_000), (GaugeUnit::Millis, 600, 900));
     }
 
     #[test]

@@ -52,6 +52,10 @@ pub enum AdminRequest {
     EnsureGroup(GroupNeeds),
     /// Asks for the cluster's time in Unix milliseconds. It needs no rule.
     ClusterTime,
+    /// Like `ListTopics`, but lists neither ranges nor segments, so it costs far less.
+    SummarizeTopics,
+    /// Asks for the newest segments and rolls of a few ranges. Its cost is bounded.
+    DescribeRecent(crate::gauges::RangeSpan),
 }
 
 /// An operator's request that changes the cluster's state. `name` is the name of a topic.
@@ -134,6 +138,32 @@ pub struct NodeOrphans {
 
 /// A roll and its trace. The trace is `None` if there was none or the old segment is deleted.
 pub type TracedRoll = (RollRecord, Option<TraceContext>);
+
+/// The size of a topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopicSummary {
+    pub name: String,
+    pub ranges: u32,
+    pub replicas: u8,
+    /// Number of retained sealed segments.
+    pub sealed: u64,
+    /// Total size of one copy of these segments.
+    pub sealed_bytes: u64,
+}
+
+/// The newest part of some ranges' chains.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecentSegments {
+    /// Lists only these ranges, and its `copies` do not describe the whole topic.
+    pub topic: TopicInfo,
+    /// Up to [`Self::ROLLS`] of each range, range by range, oldest first.
+    pub rolls: Vec<TracedRoll>,
+}
+
+impl RecentSegments {
+    /// The most rolls, and sealed segments, of one range.
+    pub const ROLLS: usize = 24;
+}
 
 /// A topic with its ranges and their segments.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,9 +4,10 @@
 //! same type. Only [`AdminRequest`] goes on the wire, and its variants say what each request does.
 
 use super::{
-    AcceptedLoss, AdminChange, AdminRequest, GroupNeeds, NodeInfo, NodeOrphans, TopicInfo,
-    TracedRoll,
+    AcceptedLoss, AdminChange, AdminRequest, GroupNeeds, NodeInfo, NodeOrphans, RecentSegments,
+    TopicInfo, TopicSummary, TracedRoll,
 };
+use crate::gauges::RangeSpan;
 use crate::health::{CheckFor, ClusterHealth, NodeCheck};
 use crate::loss::{self, LossConsent};
 use crate::members::{MemberAddr, MemberInfo, MembersRequest};
@@ -56,6 +57,8 @@ requests! {
     ListTopics -> Vec<TopicInfo> = Self::ListTopics;
     DescribeTopic { name: String } -> TopicInfo = Self::DescribeTopic(name);
     DescribeHeads { name: String } -> TopicInfo = Self::DescribeHeads(name);
+    SummarizeTopics -> Vec<TopicSummary> = Self::SummarizeTopics;
+    DescribeRecent { span: RangeSpan } -> RecentSegments = Self::DescribeRecent(span);
     CreateTopic { name: String, config: TopicConfig } -> TopicInfo
         = Self::Change(AdminChange::CreateTopic { name, config });
     AlterTopic { name: String, patch: topic::AlterTopic } -> TopicInfo

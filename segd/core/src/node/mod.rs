@@ -28,6 +28,7 @@ use crate::replica::Replica;
 use crate::segment::{Chunk, PeerFrame, PendingAppend, Segment, Writer};
 use context::{Context, SharedQueues};
 use metadata::Metadata;
+use seam_wire::gauges::HeadGauge;
 use seam_wire::identity::Verdict;
 use seam_wire::msg::Peer;
 use seam_wire::{Incarnation, Machine, NodeId, SegmentId, Tick};
@@ -361,6 +362,12 @@ impl Node {
     fn replicas(&self) -> impl Iterator<Item = &Replica> {
         let segments = self.segments.values();
         segments.filter_map(|segment| Some(&segment.role.replica()?.state))
+    }
+
+    /// Returns how full `segment` is, if this process is its primary.
+    pub fn gauge(&self, now: Tick, segment: SegmentId) -> Option<HeadGauge> {
+        let writer = self.segments.get(&segment)?.role.writer()?;
+        Some(writer.marks().gauge(now, segment))
     }
 
     pub fn id(&self) -> NodeId {

@@ -224,6 +224,10 @@ impl Writer {
         (replicated || self.primary.is_closed()) && !self.window.has_unacked()
     }
 
+    pub fn marks(&self) -> &Marks {
+        &self.marks
+    }
+
     /// Returns the segment that this one follows; `None` for the first of a range.
     pub fn prior(&self) -> Option<SegmentId> {
         self.spec.prior
