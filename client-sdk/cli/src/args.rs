@@ -1,8 +1,8 @@
 //! The top level of the command line: the subcommands and their help.
 
 use crate::cmd::{
-    access, cluster, completion, consume, group, metad, nodes, observe, produce, quota, range,
-    ready, roll, routers, status, topic,
+    access, cluster, completion, console, consume, group, metad, nodes, observe, produce, quota,
+    range, ready, roll, routers, status, topic,
 };
 use crate::dev;
 use crate::global::Global;
@@ -68,6 +68,8 @@ pub enum CliCommand {
     Ready(ready::Ready),
     /// Show rates, lag, rolls, repairs and disks, live.
     Top(observe::Top),
+    /// Serve a page for the browser, with the cluster, its rolls, records and groups, live.
+    Console(console::Console),
     /// Print or serve the metrics of topics and consumer groups, for Prometheus.
     Metrics(observe::Metrics),
     /// List, add or remove the members of metad.

@@ -82,6 +82,7 @@ async fn run(cli: Cli) -> Result<()> {
         CliCommand::Status(status) => status.run(global, &mut out).await,
         CliCommand::Ready(ready) => ready.run(global, &mut out).await,
         CliCommand::Top(top) => top.run(global, &mut out).await,
+        CliCommand::Console(console) => console.run(global, &mut out).await,
         CliCommand::Metrics(metrics) => metrics.run(global, &mut out).await,
         CliCommand::Completion(completion) => completion.run(command(), &mut out),
         CliCommand::Topic(topic) => topic.run(global, &mut out).await,

@@ -23,6 +23,7 @@ mod access;
 mod audit;
 mod certificates;
 mod config;
+mod console;
 mod disks;
 mod files;
 mod identity;
@@ -43,6 +44,7 @@ mod storage;
 mod topology;
 
 pub use audit::CopyAudit;
+pub use console::NO_CONSOLE;
 pub use disks::{DiskFault, DiskReply};
 pub use files::write_atomically;
 pub use links::Direction;

@@ -101,6 +101,7 @@ impl Lab {
     pub fn stop(&self) -> Result<Vec<(String, Shutdown)>> {
         let processes = self.processes()?;
         let _lock = self.lock()?;
+        self.console().stop()?;
         stop_all(&processes)
     }
 
@@ -108,6 +109,7 @@ impl Lab {
     pub fn wipe(&self) -> Result<Vec<(String, Shutdown)>> {
         let prefix = self.topology()?.netns;
         let _lock = self.lock()?;
+        self.console().stop()?;
         let stopped = stop_all(&self.processes()?)?;
         prefix.as_deref().map_or(Ok(()), netns::remove)?;
         self.remove_files()?;

@@ -62,7 +62,7 @@ pub struct Process {
     /// Such as `segd-3`, `disk-segd-3` or `relay`.
     pub name: String,
     pub role: LabRole,
-    /// The entry in the topology. `None` for the relay and for disks.
+    /// The entry in the topology. `None` for the relay, the console and disks.
     pub service: Option<Service>,
     lab: Lab,
 }
@@ -107,7 +107,12 @@ impl Lab {
         all
     }
 
-    fn process(&self, name: String, role: LabRole, service: Option<&Service>) -> Process {
+    pub(crate) fn process(
+        &self,
+        name: String,
+        role: LabRole,
+        service: Option<&Service>,
+    ) -> Process {
         Process {
             name,
             role,
@@ -220,6 +225,10 @@ impl Process {
     /// Appends the program and its arguments. For a disk, returns the path of its control socket.
     fn add_command_line(&self, command: &mut Command) -> Result<Option<PathBuf>> {
         let (lab, name) = (&self.lab, &self.name);
+        if self.role == LabRole::Console {
+            lab.add_console_arguments(command.arg(program("seam")?));
+            return Ok(None);
+        }
         if let Some(owner) = name.strip_prefix("disk-") {
             // The mount namespace ends with its last process, so nothing is ever left mounted.
             command.args(["unshare", "--mount", "--propagation", "private"]);

@@ -22,6 +22,8 @@ pub enum LabRole {
     Metad,
     Segd,
     Router,
+    /// `seam console`, which is a client of the cluster.
+    Console,
 }
 
 impl fmt::Display for LabRole {

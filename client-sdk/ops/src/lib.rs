@@ -15,6 +15,7 @@
 //! are `Send`, and it prints nothing without [`Progress::on_stderr`] or [`activity::enable`].
 
 pub mod activity;
+pub mod copies_view;
 pub mod drain;
 mod error;
 pub mod health;

@@ -4,8 +4,8 @@
 pub mod access;
 pub mod cluster;
 pub mod completion;
+pub mod console;
 pub mod consume;
-mod copies_view;
 pub mod group;
 mod hosts;
 pub mod metad;

@@ -1,26 +1,19 @@
 //! `seam status`: shows the health of the whole cluster.
 
-use super::copies_view;
 use super::nodes::state_text;
 use crate::exit::{self, CheckFailed};
 use crate::global::Global;
-use crate::output::{Out, spaced};
+use crate::output::Out;
 use crate::session;
-use crate::units::count;
 use anyhow::Result;
 use clap::Args;
 use seam_ops::Progress;
-use seam_ops::health::{PeerState, Survey, disk_lines};
-use seamlog::{HealthState, RangeHealth};
+use seam_ops::health::Survey;
+use seamlog::HealthState;
 use std::time::{Duration, Instant};
 
 /// The pause between two surveys of `--wait`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Most ranges that the text lists among those that heal by themselves. The JSON has all.
-const HEALING_RANGES_MAX: usize = 10;
-const NO_LEADER: &str = "no leader of metad answers: start a majority of its members, or its etcd, \
-                         and check the network; if their data is lost, see \
-                         docs/operating/metad-members.md";
 
 /// Show the state of the metad members, the configured routers and the segd nodes, and whether
 /// every segment has all its copies. Answers within seconds, whatever is down.
@@ -76,10 +69,10 @@ fn print(survey: &Survey, out: &mut Out) -> Result<()> {
     if out.is_json() {
         return out.json(survey);
     }
-    let peers = || survey.metad.iter().chain(&survey.routers);
-    let nodes = || survey.nodes.iter().flatten();
-    let rows = peers().map(|peer| [peer.name.clone(), peer.state.to_string(), peer.addr.clone()]);
-    let node_rows = nodes().map(|node| [node.name.clone(), state_text(node), node.addr.clone()]);
+    let peers = survey.metad.iter().chain(&survey.routers);
+    let nodes = survey.nodes.iter().flatten();
+    let rows = peers.map(|peer| [peer.name.clone(), peer.state.to_string(), peer.addr.clone()]);
+    let node_rows = nodes.map(|node| [node.name.clone(), state_text(node), node.addr.clone()]);
     let rows = rows.chain(node_rows).map(|[name, state, addr]| {
         let version = survey.releases.version(&name);
         [name, state, addr, version]
@@ -87,70 +80,9 @@ fn print(survey: &Survey, out: &mut Out) -> Result<()> {
     out.table(&["NAME", "STATE", "ADDRESS", "RELEASE"], rows)?;
 
     let mut lines = vec![String::new()];
-    lines.extend(
-        peers().filter_map(|peer| Some(format!("{}: {}", peer.name, peer.error.as_ref()?))),
-    );
-    lines.extend(survey.releases.advice().map(String::from));
-    lines.extend(survey.access_warnings.iter().cloned());
-    lines.extend(survey.wrong_clocks.iter().map(ToString::to_string));
-    for (label, names) in [
-        ("unprotected, with a single copy", &survey.unprotected),
-        (
-            "nodes that have not listed their copies yet",
-            &survey.unknown_nodes,
-        ),
-    ] {
-        lines.extend((!names.is_empty()).then(|| format!("{label}: {}", spaced(names))));
-    }
-    lines.extend(survey.losses.iter().map(|loss| format!("LOST: {loss}")));
-    lines.extend(disk_lines(&survey.disks));
-    lines.extend(range_lines(&survey.ranges));
-    lines.extend(nodes().filter_map(copies_view::node_activity));
-    // The copies of a refused node only look lost.
-    if !nodes().any(|node| node.refused) {
-        lines.extend(survey.copies.iter().flat_map(copies_view::remedies));
-    }
-    lines.extend(survey.waits.iter().map(|wait| wait.why.clone()));
-    let is_silent = survey.unknown.is_some() && !survey.is_refused;
-    if is_silent && peers().all(|peer| peer.state != PeerState::Leader) {
-        lines.push(NO_LEADER.to_owned());
-    }
+    lines.extend(survey.advice());
     lines.push(last_line(survey));
     out.line(lines.join("\n"))
-}
-
-/// Describes all ranges that need an operator, and the first few of the others.
-fn range_lines(ranges: &[RangeHealth]) -> Vec<String> {
-    let is_urgent = |range: &&RangeHealth| range.stuck.is_some() || range.unreadable > 0;
-    let (urgent, healing): (Vec<_>, Vec<_>) = ranges.iter().partition(is_urgent);
-    let mut lines = Vec::new();
-    for range in urgent.iter().chain(healing.iter().take(HEALING_RANGES_MAX)) {
-        let name = format!("{} range {}", range.topic, range.range);
-        lines.extend(
-            range
-                .stuck
-                .iter()
-                .map(|why| format!("{name}: STUCK: {why}")),
-        );
-        if range.under_replicated > 0 {
-            let segments = count(range.under_replicated, "segment");
-            let mut line = format!("{name}: {segments} under-replicated");
-            if range.unreadable > 0 {
-                line += &format!(", {} UNREADABLE", range.unreadable);
-            }
-            if !range.missing.is_empty() {
-                line += &format!(", lacking on {}", spaced(&range.missing));
-            }
-            lines.push(line);
-        }
-    }
-    if let more @ 1.. = healing.len().saturating_sub(HEALING_RANGES_MAX) {
-        lines.push(format!(
-            "and {}; --json lists all",
-            count(more as u64, "more range")
-        ));
-    }
-    lines
 }
 
 /// Returns the state and its reasons.
@@ -161,8 +93,5 @@ fn last_line(survey: &Survey) -> String {
         HealthState::NeedsOperator => "needs an operator",
         HealthState::Unknown => "unknown",
     };
-    let mut reasons = Vec::from_iter(survey.troubles().into_iter().map(|(_, reason)| reason));
-    reasons.extend(survey.copies.as_ref().map(copies_view::summary));
-    reasons.extend(survey.unknown.clone());
-    format!("{state}: {}", reasons.join("; "))
+    format!("{state}: {}", survey.reasons().join("; "))
 }

@@ -1,9 +1,9 @@
 //! Prints topics as text. With `--json`, each function prints the whole [`TopicInfo`] instead.
 
-use super::copies_view;
 use crate::output::{Out, or_dash, spaced};
 use crate::units;
 use anyhow::Result;
+use seam_ops::copies_view;
 use seam_wire::topic::SettingUnit;
 use seamlog::{HealthState, RangeInfo, SegmentInfo, TopicConfig, TopicInfo};
 

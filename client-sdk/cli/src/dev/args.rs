@@ -34,7 +34,7 @@ pub enum DevCommand {
     #[command(after_help = "Example:\n  seam dev resume metad")]
     Resume(ProcessPattern),
     /// Stop a process with SIGTERM if it runs, start it, and wait until it is ready.
-    #[command(after_help = "Example:\n  seam dev restart router-1")]
+    #[command(after_help = "Examples:\n  seam dev restart router-1\n  seam dev restart console")]
     Restart {
         #[command(flatten)]
         target: ProcessPattern,

@@ -12,7 +12,7 @@ use crate::output::Out;
 use anyhow::{Result, ensure};
 use args::{DevCommand, LogsArgs};
 use lab::{DiskReply, Lab, ProcessEvent, Progress, ScaleReport, Shutdown, Signal};
-use names::{command_line, kafka_line, process_names};
+use names::{command_line, console_line, kafka_line, process_names};
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -36,6 +36,13 @@ pub async fn run(args: DevArgs, out: &mut Out) -> Result<()> {
         DevCommand::Kill(target) => signal(lab, &target.name, Signal::Kill, out),
         DevCommand::Pause(target) => signal(lab, &target.name, Signal::Pause, out),
         DevCommand::Resume(target) => signal(lab, &target.name, Signal::Resume, out),
+        DevCommand::Restart { target, .. } if target.name == "console" => {
+            lab.restart_console()?;
+            out.json_or_line(
+                &json!({ "console": lab.console_url()? }),
+                console_line(lab)?,
+            )
+        }
         DevCommand::Restart { target, programs } => {
             let other = programs.map(|dir| lab.with_programs(&dir)).transpose()?;
             restart(other.as_ref().unwrap_or(lab), &target.name, out).await
@@ -43,7 +50,12 @@ pub async fn run(args: DevArgs, out: &mut Out) -> Result<()> {
         DevCommand::Exec { command } => lab.exec_in_network(&command),
         DevCommand::Scale { targets } => {
             lab.enter_network()?;
-            print_scaled(&lab.scale(&targets, &Progress::on_stderr()).await?, out)
+            let report = lab.scale(&targets, &Progress::on_stderr()).await?;
+            // The console reads the routers and members from the client file only at its start.
+            if lab.console_url()?.is_some() {
+                lab.restart_console()?;
+            }
+            print_scaled(&report, out)
         }
         DevCommand::ReplaceDisk { name } => {
             lab.enter_network()?;
@@ -144,6 +156,7 @@ fn status(lab: &Lab, out: &mut Out) -> Result<()> {
             "dir": lab.root(),
             "config": lab.client_file(),
             "kafka": topology.kafka_addrs().first(),
+            "console": lab.console_url()?,
             "metad_rtt_ms": rtt_ms,
             "netns": topology.netns.is_some(),
             "disks": topology.disks,
@@ -160,6 +173,7 @@ fn status(lab: &Lab, out: &mut Out) -> Result<()> {
     let row = |process: &Value| keys.map(|key| cell(&process[key]));
     out.table(&headings, processes.iter().map(row))?;
     out.line(kafka_line(lab)?)?;
+    out.line(console_line(lab)?)?;
     out.line(format!("round trip added to metad's links: {rtt_ms} ms"))
 }
 

@@ -26,3 +26,15 @@ pub fn kafka_line(lab: &Lab) -> Result<String> {
         ),
     })
 }
+
+/// Returns the line that names the console's address, or says why there is none.
+pub fn console_line(lab: &Lab) -> Result<String> {
+    Ok(match lab.console_url()? {
+        Some(url) => format!("the console is at {url}"),
+        None if lab.topology()?.netns.is_some() => lab::NO_CONSOLE.to_owned(),
+        None => format!(
+            "`{}` starts the console",
+            command_line(lab, "restart console")
+        ),
+    })
+}

@@ -1,6 +1,6 @@
 //! `seam dev up`: starts a local cluster and suggests commands to try.
 
-use super::names::{command_line, kafka_line, process_names};
+use super::names::{command_line, console_line, kafka_line, process_names};
 use crate::{global::DEFAULT_CONFIG, interrupt, output::Out};
 use anyhow::Result;
 use lab::{Lab, Progress};
@@ -48,6 +48,11 @@ impl UpArgs {
             started = lab.start(self.timeout, &progress) => started?,
             interrupted = signals.next() => return lab.stop().and(Err(interrupted.into())),
         }
+        if lab.topology()?.netns.is_none()
+            && let Err(error) = lab.restart_console()
+        {
+            eprintln!("seam: the cluster runs without its console: {error:#}");
+        }
 
         let (client, ready_s) = (lab.client_file(), began.elapsed().as_secs_f64());
         if out.is_json() {
@@ -55,13 +60,14 @@ impl UpArgs {
                 "dir": lab.root(),
                 "config": client,
                 "kafka": lab.topology()?.kafka_addrs().first(),
+                "console": lab.console_url()?,
                 "ready_s": ready_s,
                 "processes": process_names(lab)?,
             }));
         }
-        let (path, kafka) = (client.display(), kafka_line(lab)?);
+        let (path, kafka, console) = (client.display(), kafka_line(lab)?, console_line(lab)?);
         out.line(format!(
-            "ready after {ready_s:.1} s; settings for clients: {path}\n{kafka}\nnext:"
+            "ready after {ready_s:.1} s; settings for clients: {path}\n{kafka}\n{console}\nnext:"
         ))?;
         let mut steps = Vec::from_iter(export_line(
             &client,

@@ -8,6 +8,7 @@ mod probe;
 mod releases;
 mod space;
 mod survey;
+mod words;
 
 pub use clocks::WrongClock;
 pub use members::{PeerState, PeerStatus};

@@ -5,12 +5,12 @@ mod drain;
 mod orphans;
 mod remove;
 
-use super::copies_view;
 use crate::global::Global;
 use crate::output::Out;
 use crate::{session, units};
 use anyhow::Result;
 use clap::{Args, Subcommand};
+use seam_ops::copies_view;
 use seamlog::SpaceLevel;
 use seamlog::{CheckFor, NodeInfo, NodeStatus};
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! Lays a sample out as the lines of `seam top`.
 
-use crate::cmd::copies_view;
 use crate::cmd::nodes::{is_plainly_live, state_text};
 use crate::output::{columns, or_dash};
 use crate::units::{bytes_rough, span};
+use seam_ops::copies_view;
 use seam_ops::sample::{GroupSample, Sample, TopicSample};
 use seamlog::{HealthState, NodeInfo, NodeStatus};
 use std::{cmp::Reverse, time::Duration};

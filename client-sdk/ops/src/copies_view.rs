@@ -1,8 +1,8 @@
-//! Puts the state of copies into words, for `seam status`, `seam nodes` and `seam topic`. A holder
+//! Puts the state of copies into words, for the `seam` command and for the console. A holder
 //! is a node that should have a copy of a segment. It fills a lacking copy from other nodes.
 
-use crate::units::{bytes_rough, count, span};
 use seam_wire::NodeId;
+use seam_wire::units::{bytes_rough, count, span};
 use seamlog::{CopyCondition, CopyHealth, HealthState, HolderInfo, NodeInfo, NodeStatus};
 use std::time::Duration;
 

@@ -1,0 +1,137 @@
+// The frame around all pages: the token, the navigation, the theme and the keys.
+
+import { request, session, useEvent, useReading } from './api.js';
+import { Cluster, VERDICTS } from './cluster.js';
+import { link } from './format.js';
+import { Group, Groups } from './groups.js';
+import { html, render, useEffect, useState } from './libraries.js';
+import { Empty, Notice, State } from './parts.js';
+import { Records } from './records.js';
+import { Roll } from './roll.js';
+import { Topic } from './topic.js';
+import { Topics } from './topics.js';
+
+const TOAST_MS = 5000;
+const SECTIONS = ['Cluster', 'Topics', 'Groups'];
+/** Each page by its name in links, with its section. */
+const PAGES = new Map([
+  ['cluster', [Cluster, 'Cluster']],
+  ['topics', [Topics, 'Topics']],
+  ['topic', [Topic, 'Topics']],
+  ['roll', [Roll, 'Topics']],
+  ['records', [Records, 'Topics']],
+  ['groups', [Groups, 'Groups']],
+  ['group', [Group, 'Groups']],
+]);
+
+const Missing = () => html`<${Empty} title="No such page">Choose one of the links above.<//>`;
+
+function App() {
+  const [hash, setHash] = useState(location.hash);
+  useEvent('hashchange', () => setHash(location.hash));
+  useEvent('keydown', focusFilter);
+  const [name, query] = hash.slice(2).split('?');
+  const place = Object.fromEntries(new URLSearchParams(query));
+  const [Page, section] = PAGES.get(name || 'cluster') ?? [Missing];
+  const subject = place.topic ?? place.group ?? section;
+  useEffect(() => {
+    document.title = `${subject ?? name} · Seamlog`;
+    scrollTo(0, 0);
+    // A link that has vanished with its page would send the keyboard back to the top.
+    if (document.activeElement === document.body) {
+      document.querySelector('main').focus({ preventScroll: true });
+    }
+  }, [name, subject]);
+
+  const cluster = useReading('cluster', {}, Page === Cluster ? 1000 : 5000);
+  const [verdict, tone] = VERDICTS[(!cluster.trouble && cluster.value?.survey.state) || 'unknown'];
+  return html`
+    <header class="top">
+      <a class="brand" href="#/"><img src="icon.svg" alt="" />Seamlog</a>
+      <nav aria-label="Sections">
+        ${SECTIONS.map((it) => html`
+          <a href=${link(it.toLowerCase())} aria-current=${it === section}>${it}</a>`)}
+      </nav>
+      ${session.read_only && html`<span class="tag">read-only</span>`}
+      ${cluster.url && html`<a href="#/"><${State} tone=${tone}>${verdict}<//></a>`}
+      <button class="theme" aria-label="Switch between light and dark" onClick=${switchTheme} />
+    </header>
+    <main class="stack" tabindex="-1">
+      <${Page} key=${subject} place=${place} cluster=${cluster} />
+    </main>
+    <footer class="muted">Seamlog ${session.version}</footer>
+    <${Toast} />`;
+}
+
+function Toast() {
+  const [event, setEvent] = useState();
+  useEvent('done', setEvent);
+  useEffect(() => {
+    const timer = setTimeout(() => setEvent(), TOAST_MS);
+    return () => clearTimeout(timer);
+  }, [event]);
+  return html`<div role="status">${event && html`<p class="toast">${event.detail}</p>`}</div>`;
+}
+
+function Locked({ why }) {
+  const unlock = (event) => {
+    event.preventDefault();
+    localStorage.setItem('token', event.target.token.value.split('token=').pop().trim());
+    start();
+  };
+  return html`
+    <main class="locked">
+      <form class="card stack" onSubmit=${unlock}>
+        <h1>The console needs its token</h1>
+        <p class="muted">Open the address that <code>seam console</code> printed, or paste the
+          ${' '}token. For a local cluster, <code>seam dev status</code> prints the address.</p>
+        <${Notice} text=${localStorage.getItem('token') && why} />
+        <input name="token" type="password" aria-label="Token" required autofocus />
+        <button class="primary">Open</button>
+      </form>
+    </main>`;
+}
+
+function focusFilter(event) {
+  const filter = document.querySelector('input[type=search]');
+  if (event.key !== '/' || !filter || event.target.matches('input, textarea')) return;
+  event.preventDefault();
+  filter.focus();
+}
+
+const systemIsDark = matchMedia('(prefers-color-scheme: dark)');
+
+function applyTheme() {
+  const theme = localStorage.getItem('theme') ?? (systemIsDark.matches ? 'dark' : 'light');
+  document.documentElement.dataset.theme = theme;
+}
+
+/** Switches the theme. Back at the system's choice, the page follows the system again. */
+function switchTheme() {
+  const toDark = document.documentElement.dataset.theme !== 'dark';
+  if (toDark === systemIsDark.matches) localStorage.removeItem('theme');
+  else localStorage.setItem('theme', toDark ? 'dark' : 'light');
+  applyTheme();
+}
+
+const show = (page) => render(page, document.getElementById('app'));
+
+async function start() {
+  try {
+    Object.assign(session, await (await request('session')).json());
+    show(html`<${App} />`);
+  } catch (error) {
+    show(html`<${Locked} why=${error.message} />`);
+  }
+}
+
+// The token leaves the address, so that a shared link does not carry it.
+const token = new URLSearchParams(location.search).get('token');
+if (token) {
+  localStorage.setItem('token', token);
+  history.replaceState(null, '', location.pathname + location.hash);
+}
+systemIsDark.addEventListener('change', applyTheme);
+addEventListener('locked', () => show(html`<${Locked} />`));
+applyTheme();
+start();

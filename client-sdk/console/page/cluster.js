@@ -1,0 +1,109 @@
+// The page Cluster: the verdict of `seam status`, the three tiers, and the repairs.
+
+import { bytes, count, duration, number, sum } from './format.js';
+import { html, useRef } from './libraries.js';
+import { Card, Figures, Live, Meter, Sentence, State, Trouble } from './parts.js';
+
+/** The word and the tone of each state of health. */
+export const VERDICTS = {
+  healthy: ['Healthy', 'good'],
+  healing: ['Healing', 'warn'],
+  'needs-operator': ['Needs an operator', 'bad'],
+  unknown: ['Unknown', 'none'],
+};
+
+function toneOf(state) {
+  if (['leader', 'follower', 'answers', 'live'].includes(state)) return 'good';
+  return ['no answer', 'dead', 'refused', 'disk failed'].includes(state) ? 'bad' : 'warn';
+}
+
+export function Cluster({ cluster }) {
+  // Only metad's leader lists the nodes, so the page keeps its last list.
+  const known = useRef({});
+  const survey = cluster.value?.survey;
+  if (survey?.nodes) known.current = { value: survey.nodes, taken: cluster.taken };
+  const nodes = { ...known.current, trouble: survey?.unknown && "metad's leader lists no nodes" };
+  return html`
+    <${Live} reading=${cluster}>${({ reasons, advice }) => html`
+      <${Verdict} survey=${survey} reasons=${reasons} advice=${advice} />
+      <${Repairs} survey=${survey} />
+      <div class="pair">
+        <${Peers} title="router" aside="serves the clients" peers=${survey.routers} />
+        <${Peers} title="metad" aside="places the segments" peers=${survey.metad} />
+      </div>
+      <${Card} title="segd" aside="stores the segments">
+        <${Trouble} reading=${nodes} />
+        <div class="zones ${nodes.trouble ? 'stale' : ''}">${zones(nodes.value ?? [])}</div>
+      <//>`}
+    <//>`;
+}
+
+function Verdict({ survey, reasons, advice }) {
+  const [word, tone] = VERDICTS[survey.state];
+  const total = (figure) => bytes(sum(survey.nodes.map(figure)));
+  return html`
+    <header class="heading verdict">
+      <div>
+        <h1><${State} tone=${tone}>${word}<//></h1>
+        <p class="muted"><${Sentence} text=${reasons.join('; ')} /></p>
+      </div>
+      ${survey.nodes && html`<${Figures} of=${[
+        ['Ranges', number(survey.range_count)],
+        ['Sealed copies', total((node) => node.copies.held_bytes)],
+        ['Nodes write', `${total((node) => node.write_bytes_per_s)}/s`],
+      ]} />`}
+    </header>
+    ${advice.length > 0 && html`
+      <ul class="card advice">
+        ${advice.map((line) => html`<li><${Sentence} text=${line} /></li>`)}
+      </ul>`}`;
+}
+
+function Repairs({ survey: { nodes, copies } }) {
+  const filling = nodes?.filter((node) => node.copies.to_fill > 0) ?? [];
+  const left = ({ bytes_left, seconds_left }) =>
+    `${bytes(bytes_left)} to copy${seconds_left ? `, about ${duration(seconds_left * 1e6)}` : ''}`;
+  return filling.length > 0 && html`
+    <${Card} title="Repairs" aside=${left(copies)}>
+      ${filling.map(({ name, copies }) => html`
+        <div class="process" key=${name}>
+          <b>${name}</b>
+          <span class="muted">
+            has ${number(copies.held - copies.to_fill)} of ${count(copies.held, 'segment')}
+            ${' · '}${left(copies)}
+          </span>
+          <${Meter} tone="good" share=${1 - copies.to_fill / copies.held} />
+        </div>`)}
+    <//>`;
+}
+
+const Peers = ({ title, aside, peers }) => html`
+  <${Card} title=${title} aside=${aside}>
+    ${peers.map(({ name, addr, state }) => html`
+      <div class="process">
+        <span><b>${name}</b> <span class="muted address">${addr}</span></span>
+        <${State} tone=${toneOf(state)}>${state}<//>
+      </div>`)}
+    ${peers.length === 0 && html`<p class="muted">The client file names none.</p>`}
+  <//>`;
+
+const zones = (nodes) => [...new Set(nodes.map((node) => node.zone))].sort().map((zone) => html`
+  <div class="zone">
+    <h3>${zone ? `Zone ${zone}` : 'No zone'}</h3>
+    ${nodes.filter((node) => node.zone === zone).map((node) => html`<${Node} node=${node} />`)}
+  </div>`);
+
+function Node({ node }) {
+  const { level, total_bytes } = node.space;
+  const state = (node.refused && 'refused') || (node.disk_failed && 'disk failed') || node.state;
+  const free = `${bytes(node.free_bytes)} free${level === 'ok' ? '' : ` (${level})`}`;
+  return html`
+    <div class="process node">
+      <span><b>${node.name}</b> <span class="muted address">${node.addr}</span></span>
+      <${State} tone=${toneOf(state)}>${state}<//>
+      <${Meter} share=${1 - node.free_bytes / total_bytes}
+        tone=${{ low: 'warn', full: 'bad' }[level]} />
+      <small>${number(node.replicas)} open, ${number(node.copies.held)} sealed</small>
+      <small>${total_bytes ? `${free} of ${bytes(total_bytes)}` : 'disk unknown'}</small>
+    </div>`;
+}

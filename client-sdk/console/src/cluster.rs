@@ -1,0 +1,61 @@
+//! Answers what every page asks: what this console offers, and how the cluster is.
+
+use crate::console::Shared;
+use crate::failure::Failure;
+use crate::readings::{Found, Shown};
+use axum::Json;
+use seam_ops::health::Survey;
+use seam_wire::gauges::MAX_SPAN;
+use seam_wire::topic::{SettingUnit, TopicSetting};
+use seamlog::{Client, TopicConfig};
+use serde_json::{Value, json};
+
+/// The most lines of advice. A lost zone can give one for each range.
+const MAX_ADVICE: usize = 50;
+
+pub async fn session(console: Shared) -> Json<Value> {
+    Json(json!({
+        "version": env!("CARGO_PKG_VERSION"),
+        "read_only": console.options.read_only,
+        "trace_url": console.options.trace_url,
+        "span": MAX_SPAN,
+        "settings": Vec::from_iter(TopicConfig::SETTINGS.iter().map(form_field)),
+    }))
+}
+
+/// Describes a setting for the form that creates a topic.
+fn form_field(setting: &TopicSetting) -> Value {
+    let words = match setting.unit {
+        SettingUnit::Word(words) => Some(Vec::from_iter(words().into_iter().map(|it| it.0))),
+        SettingUnit::Count | SettingUnit::Bytes | SettingUnit::Millis => None,
+    };
+    json!({
+        "flag": setting.flag,
+        "help": setting.help(),
+        "default": setting.default_text(),
+        "words": words,
+    })
+}
+
+/// Returns the survey of `seam status`, with the sentences that the command prints.
+pub async fn survey(console: Shared) -> Json<Shown> {
+    let query = Box::pin(take_survey(console.queries.clone()));
+    console.readings.get("cluster".to_owned(), query).await
+}
+
+async fn take_survey(client: Client) -> Result<Found, Failure> {
+    let mut survey = Survey::take(client.config())
+        .await
+        .map_err(Failure::unavailable)?;
+    let (reasons, mut advice) = (survey.reasons(), survey.advice());
+    if let more @ 1.. = advice.len().saturating_sub(MAX_ADVICE) {
+        // The remedies stand last.
+        advice.drain(..more);
+        advice.push(format!("`seam status` prints {more} more lines"));
+    }
+    survey.ranges.clear();
+    Ok(Found {
+        value: json!({ "survey": survey, "reasons": reasons, "advice": advice }),
+        rest_ms: 2_000 + survey.range_count / 2,
+    })
+}
