@@ -85,6 +85,13 @@ services:
       --set kafka.listen=0.0.0.0:9093 --set kafka.advertise=${SEAMLOG_KAFKA_2:-127.0.0.1}:9093
     ports: ["${SEAMLOG_ADDRESS:-127.0.0.1}:7010:7000/udp", "127.0.0.1:9093:9093"]
 
+  # It acts as the admin. `docker compose logs console` prints its address, with the token.
+  console:
+    <<: *service
+    command: seam console --listen 0.0.0.0:7300
+    environment: [SEAM_CONFIG=/cluster/admin.toml, SEAM_TRACE_URL]
+    ports: ["127.0.0.1:7300:7300"]
+
   # This is the admin: `docker compose run --rm seam status`. In the profile `watch` it also
   # serves the metrics of topics and groups.
   seam:

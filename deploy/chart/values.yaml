@@ -62,6 +62,16 @@ seam:
     limits: { memory: 512Mi }
   podTemplate: {}
 
+# A read-only console for the browser. It acts as `monitor`, and its pod takes the values of `seam`.
+console:
+  enabled: false
+  # The names under which browsers reach it, beside localhost: for example that of your Ingress.
+  hosts: []
+  # This Secret has the key `token`. Without it, each start prints a new token into the pod's log.
+  tokenSecret: ""
+  # Rolls link to this trace viewer, for example https://jaeger.example.com/trace/{trace_id}.
+  traceUrl: ""
+
 # The chart merges this into every pod template, for example for imagePullSecrets.
 podTemplate: {}
 # Every container gets these variables, such as SEAM_LOG or OTEL_EXPORTER_OTLP_ENDPOINT.

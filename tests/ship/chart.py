@@ -268,6 +268,22 @@ def trial_notes():
         assert ("Warning" in notes) == warns, notes
 
 
+def trial_console():
+    assert "deployment/console" not in render()
+    for signer in [[], [ISSUER], ["tls.existingSecret=mine"]]:
+        objects = render("console.enabled=true,console.tokenSecret=key", *signer, online=not signer)
+        spec = objects["deployment/console"]["spec"]["template"]["spec"]
+        assert "--read-only" in spec["containers"][0]["command"]
+        sources = spec["volumes"][0]["projected"]["sources"]
+        secrets = [it["secret"] for it in sources if "secret" in it]
+        files = {item["path"] for secret in secrets for item in secret["items"]}
+        assert files == {"ca.crt", "monitor.crt", "monitor.key", "token"}, files
+        assert not restarted(render(*signer, online=not signer), objects)
+    hosts = [it["addr"].split(".")[0] for it in settings(objects, "console")["routers"]]
+    assert len(hosts) == 2 and all(f"service/{host}" in objects for host in hosts)
+    refused("traceUrl", "console.traceUrl=https://no.id")
+
+
 def trial_watch():
     objects = render(ISSUER, "watch.prometheus=true,watch.dashboards=true", online=False)
     folder = pathlib.Path("deploy/watch")

@@ -66,7 +66,7 @@ function Story({ roll }) {
         <dt>Why then</dt><dd>${capital(roll.started)}.</dd>
         ${roll.switched && html`<dt>The switch</dt><dd>${capital(roll.switched)}.</dd>`}
         <dt>Trace</dt>
-        <dd>${(!trace_id && 'metad keeps none for this roll.')
+        <dd>${(!trace_id && 'None. Services trace rolls with OTEL_EXPORTER_OTLP_ENDPOINT set.')
           || (viewer ? html`<a href=${viewer} target="_blank">${trace}</a>` : trace)}</dd>
       </dl>
       <${Waterfall} phases=${roll.phases} workedUs=${roll.worked_us} />

@@ -31,7 +31,7 @@ clients are those that the chart's own pods act as.
 */}}
 {{- define "seamlog.holders" }}
 {{- $role := first . }}
-{{- if eq $role "client" }}admin monitor{{ else }}
+{{- if eq $role "client" }}admin monitor{{ else if eq $role "console" }}monitor{{ else }}
 {{- range $i := until (int (last .)) }}{{ if $i }} {{ end }}{{ $role }}-{{ add1 $i }}{{ end }}
 {{- end }}
 {{- end }}

@@ -100,8 +100,8 @@ projected:
         optional: true
         items: [{ key: tls.crt, path: {{ . }}.crt }, { key: tls.key, path: {{ . }}.key }]
     {{- end }}
-    {{- else if eq $role "client" }}
-    - secret: { name: admin, items: [{ key: ca.crt, path: ca.crt }] }
+    {{- else if has $role (list "client" "console") }}
+    - secret: { name: {{ first $holders }}, items: [{ key: ca.crt, path: ca.crt }] }
     {{- range $holders }}
     - secret:
         name: {{ . }}
@@ -109,6 +109,9 @@ projected:
     {{- end }}
     {{- else }}
     - secret: { name: {{ $role }}-tls }
+    {{- end }}
+    {{- with and (eq $role "console") $.Values.console.tokenSecret }}
+    - secret: { name: {{ quote . }}, items: [{ key: token, path: token }] }
     {{- end }}
     {{- if eq $role "metad" }}
     {{- with $.Values.etcd.caSecret }}

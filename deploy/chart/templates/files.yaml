@@ -64,6 +64,8 @@ data:
     {{- include "seamlog.clientFile" (list . "admin") | trim | nindent 4 }}
   monitor.toml: |
     {{- include "seamlog.clientFile" (list . "monitor") | trim | nindent 4 }}
+  console.toml: |
+    {{- include "seamlog.consoleFile" . | nindent 4 }}
   segd.toml: |
     {{- $segd | nindent 4 }}
 {{- if eq (include "seamlog.zoneSource" .) "file" }}
