@@ -39,9 +39,6 @@ def judged(judge, needs, variant):
     if not variant and os.environ.get("BOOTSTRAP"):
         return judge(os.environ["BOOTSTRAP"])
     with Cluster() as cluster:
-        # The judges create topics in bulk and leave them behind, all as one principal.
-        cluster.seam("quota set User:ANONYMOUS --ranges 100000 --changes-per-s 10000",
-                     "--rolls-per-s", 10000)
         if not variant:
             return judge(cluster.bootstrap)
         with rolling(cluster, kills=variant == "-killed"):

@@ -161,11 +161,15 @@ impl Policy {
     }
 
     /// Like [`Self::quota_of`], over the built-in limits. These apply only in the mode `enforce`,
-    /// so that an upgrade takes nothing from anybody.
+    /// so that an upgrade takes nothing from anybody. They spare a principal with its own rule
+    /// `all topic:*`: that is the one client of a small cluster, and no tenant.
     pub fn limits_of(&self, user: &str) -> Quota {
+        let all_topics = || Rule::allow(user, Operation::All, ResourceType::Topic, ANY_NAME);
         match self.mode() {
-            Mode::Off | Mode::Warn => self.quota_of(user),
-            Mode::Enforce => self.quota_of(user).or(Quota::BUILT_IN),
+            Mode::Enforce if !self.rules.contains(&all_topics()) => {
+                self.quota_of(user).or(Quota::BUILT_IN)
+            }
+            Mode::Off | Mode::Warn | Mode::Enforce => self.quota_of(user),
         }
     }
 

@@ -33,6 +33,24 @@ fn allowed(rules: &[&str], resource: Resource<'_>) -> Vec<Operation> {
 }
 
 #[test]
+fn only_a_quota_that_was_set_limits_the_owner_of_all_topics() {
+    let mut policy = enforcing(&[
+        "allow User:owner all topic:*",
+        "allow User:tenant all topic:t*",
+        "allow User:tenant create topic:*",
+    ]);
+    assert_eq!(policy.limits_of("User:owner"), Quota::default());
+    assert_eq!(policy.limits_of("User:tenant"), Quota::BUILT_IN);
+    let quota = Quota {
+        ranges: Some(5),
+        ..Quota::default()
+    };
+    let principal = EVERYBODY.to_owned();
+    policy.apply(&PolicyChange::SetQuota { principal, quota });
+    assert_eq!(policy.limits_of("User:owner"), quota);
+}
+
+#[test]
 fn an_allowed_operation_implies_only_describing_and_a_denied_one_nothing() {
     let on_topic = |rules: &[&str]| allowed(rules, Topic("t"));
     let (read, write) = ("allow User:CN=a read topic:t", "allow User:* write topic:*");
