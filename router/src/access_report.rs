@@ -3,17 +3,24 @@
 //! A change of the policy waits for these reports (ADR 70). The leader keeps them in memory only,
 //! so the router repeats them.
 
+use crate::policy_cache::PolicyCache;
 use crate::router::Router;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::admin::request::ReportAccess;
 use seam_wire::policy::{Mode, REPORT_EVERY_MS, RouterReport};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
+
+/// How often open streams ask the rules again in the mode `warn`.
+const RECHECK_EVERY: Duration = Duration::from_secs(3600);
 
 /// Reports after each change, and at an interval. Never returns.
 pub async fn run(router: Arc<Router>, metad: MetaClient) {
     let mut changes = router.access.changes();
+    let mut rechecked_at = Instant::now();
     loop {
+        recheck_if_due(&router.access, &mut rechecked_at, Instant::now());
         // metad of release 0.1.0 does not know the report.
         if router.access.policy().mode() == Mode::Off {
             changes.changed().await.expect("the cache keeps the sender");
@@ -30,5 +37,34 @@ pub async fn run(router: Arc<Router>, metad: MetaClient) {
         }
         let pause = Duration::from_millis(REPORT_EVERY_MS);
         let _ = tokio::time::timeout(pause, changes.changed()).await;
+    }
+}
+
+/// Keeps open streams in the list of would-be refusals. The list covers a day, and a stream asks
+/// the rules only when it opens or they change.
+fn recheck_if_due(access: &PolicyCache, rechecked_at: &mut Instant, now: Instant) {
+    if now >= *rechecked_at + RECHECK_EVERY && access.policy().mode() == Mode::Warn {
+        *rechecked_at = now;
+        access.announce();
+    }
+}
+
+#[test]
+fn only_in_warn_open_streams_ask_again_each_hour() {
+    use seam_wire::meta::{MetaItem, MetaUpdate};
+    use seam_wire::policy::PolicyChange;
+    for (mode, rechecks) in [(Mode::Warn, 24), (Mode::Enforce, 0)] {
+        let (access, start) = (PolicyCache::default(), Instant::now());
+        access.follow(&MetaUpdate {
+            version: 1,
+            reset: true,
+            items: vec![MetaItem::Policy(PolicyChange::SetMode(mode))],
+        });
+        let (before, mut rechecked_at) = (access.revision(), start);
+        for minute in 0..=24 * 60 {
+            let now = start + Duration::from_secs(60 * minute);
+            recheck_if_due(&access, &mut rechecked_at, now);
+        }
+        assert_eq!(access.revision() - before, rechecks);
     }
 }

@@ -73,7 +73,8 @@ impl PolicyCache {
         }
     }
 
-    fn announce(&self) {
+    /// Has all streams check again.
+    pub fn announce(&self) {
         self.revision.fetch_add(1, Ordering::Release);
         self.changes.send_replace(());
     }
