@@ -43,6 +43,7 @@ services:
       --first-rule "allow User:ANONYMOUS all topic:*"
       --first-rule "allow User:ANONYMOUS all group:*"
       --first-rule "allow User:ANONYMOUS describe cluster"
+      --first-rule "allow User:ANONYMOUS describe-configs cluster"
     volumes: ["cluster:/data"]
 
   metad-1:

@@ -56,3 +56,27 @@ fn merge(into: &mut Table, from: Table) -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn kafka_tools_may_read_the_brokers_settings_as_each_client() {
+    use seam_wire::access::{Principal, Resource};
+    use seam_wire::policy::{Mode, Operation, Policy, PolicyChange};
+    let (mut settings, mut policy) = (Table::new(), Policy::default());
+    assert!(add_access(&mut settings).is_ok());
+    policy.apply(&PolicyChange::SetMode(Mode::Enforce));
+    for rule in settings["access"]["first_rules"]
+        .as_array()
+        .expect("a list")
+    {
+        let rule = rule.as_str().expect("text").parse().expect("a rule");
+        policy.apply(&PolicyChange::AddRule(rule));
+    }
+    for client in ALL.map(|it| Principal::client(it.name)) {
+        let may = |operation| {
+            policy
+                .decide(&client, operation, Resource::Cluster)
+                .allows()
+        };
+        assert!(may(Operation::DescribeConfigs) && !may(Operation::Alter));
+    }
+}
