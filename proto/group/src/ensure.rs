@@ -1,6 +1,6 @@
 //! Chooses the settings of a group's log from what a member needs (ADR 71).
 
-use crate::log::{as_safe_as, config_like, is_plain_name, topic_of};
+use crate::log::{as_safe_as, config_like, topic_of};
 use seam_wire::admin::{AdminChange, GroupNeeds, LogModel, MAX_SESSION_MS};
 use seam_wire::topic::{AlterTopic, TopicConfig};
 use seam_wire::{ErrorCode, WireError};
@@ -20,10 +20,8 @@ pub fn change_for(
     needs: &GroupNeeds,
     config_of: impl Fn(&str) -> Option<TopicConfig>,
 ) -> Result<Option<AdminChange>, WireError> {
-    // A client can find a name that has the hash, and so the log, of another tenant's group.
-    let expires_hashed = needs.expire_ms.is_some() && !is_plain_name(&needs.group);
-    if expires_hashed || needs.session_ms > MAX_SESSION_MS {
-        let detail = "a member needs a plain group name and a session timeout of at most 10 min";
+    if needs.session_ms > MAX_SESSION_MS {
+        let detail = "a member needs a session timeout of at most 10 min";
         return Err(WireError::refused(ErrorCode::InvalidArgument, detail));
     }
     let name = topic_of(&needs.group);
@@ -125,18 +123,11 @@ mod tests {
     }
 
     #[test]
-    fn neither_a_long_session_nor_a_hashed_name_sets_an_expiry() {
+    fn a_long_session_sets_no_expiry() {
         let endless = GroupNeeds {
             session_ms: u64::MAX,
             ..needs()
         };
-        let hashed = GroupNeeds {
-            group: "a b".into(),
-            expire_ms: Some(1),
-            ..needs()
-        };
-        for needs in [endless, hashed] {
-            assert!(change_for(&needs, |_| Some(topic(3))).is_err());
-        }
+        assert!(change_for(&endless, |_| Some(topic(3))).is_err());
     }
 }

@@ -1,7 +1,6 @@
 //! The topic that holds a group's log: its name, its settings, and how often it gets a snapshot.
 
 use seam_wire::Offset;
-use seam_wire::mix::Fnv;
 use seam_wire::topic::{AlterTopic, HASHED_PREFIX, TopicConfig, validate_name};
 use std::ops::Range;
 
@@ -31,8 +30,10 @@ pub fn topic_of(group: &str) -> String {
     if is_plain_name(group) {
         return format!("{TOPIC_PREFIX}{group}");
     }
-    let hash = Fnv::default().write(group.as_bytes()).finish();
-    format!("{HASHED_PREFIX}{hash:016x}")
+    // With a weaker hash, a tenant could find a name that has the log of another tenant's group.
+    let digest = hmac_sha256::Hash::hash(group.as_bytes());
+    let hash = u128::from_be_bytes(std::array::from_fn(|at| digest[at]));
+    format!("{HASHED_PREFIX}{hash:032x}")
 }
 
 /// Returns the plain name of the group whose log is `topic`, or `None` for any other topic.
@@ -88,6 +89,6 @@ mod tests {
             assert!(is_hashed(&topic) && validate_name(&topic).is_ok());
             assert_eq!(group_of(&topic), None);
         }
-        assert_eq!(topic_of(""), "seam.kgroup.cbf29ce484222325");
+        assert_eq!(topic_of(""), "seam.kgroup.e3b0c44298fc1c149afbf4c8996fb924");
     }
 }
