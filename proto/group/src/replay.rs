@@ -6,7 +6,7 @@ use super::entry::{GroupEntry, GroupEntryError, MemberId};
 use super::state::{FoldOutcome, Group};
 use bytes::Bytes;
 use seam_wire::Offset;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use thiserror::Error;
 
 /// The most records to buffer in search of a snapshot. Members write one about every 1,000.
@@ -52,8 +52,8 @@ struct BufferedRecord {
 /// Folds the records of a group's log, from the log start on.
 #[derive(Clone, Debug, Default)]
 pub struct Replay {
-    /// The records that were read while `group` is `None`.
-    buffered: Vec<BufferedRecord>,
+    /// The records that are not folded yet. They pile up while `group` is `None`.
+    buffered: VecDeque<BufferedRecord>,
     /// `None` until the replay has seen offset 0 or a usable snapshot.
     group: Option<Group>,
     /// The timestamp of each member's latest entry among the records that were read.
@@ -101,7 +101,7 @@ impl Replay {
     /// Declares that the whole log has been read, and returns the state. An empty log gives an
     /// empty group. Fails if a trimmed log had no usable snapshot.
     pub fn at_end(&mut self) -> Result<&Group, ReplayError> {
-        match self.buffered.first().map(|first| first.offset) {
+        match self.buffered.front().map(|first| first.offset) {
             Some(start) => Err(ReplayError::NoSnapshot { start }),
             None => Ok(self.group.get_or_insert_default()),
         }
@@ -123,6 +123,13 @@ impl Replay {
     /// folded: none before the starting snapshot, possibly several at that snapshot, and at most
     /// one afterwards. Once the state is known, panics if the record is not the next one.
     pub fn take(&mut self, record: &LogRecord) -> Result<Vec<Folded>, ReplayError> {
+        self.push(record)?;
+        Ok(std::iter::from_fn(|| self.fold_one()).collect())
+    }
+
+    /// Like [`Self::take`], but folds nothing. Call [`Self::fold_one`] until it returns `None`
+    /// before you give the replay anything else.
+    pub fn push(&mut self, record: &LogRecord) -> Result<(), ReplayError> {
         let (at, value) = (record.offset, &record.value);
         self.first_ms.get_or_insert(record.timestamp_ms);
         let entry = match GroupEntry::decode(value) {
@@ -147,7 +154,7 @@ impl Replay {
             }
             _ => {}
         }
-        let start = self.buffered.first().map_or(at, |first| first.offset);
+        let start = self.buffered.front().map_or(at, |first| first.offset);
         let is_starting = self.group.is_none();
         if is_starting {
             self.group = match &entry {
@@ -158,22 +165,31 @@ impl Replay {
                 _ => (start == Offset(0)).then(Group::default),
             };
         }
-        self.buffered.push(BufferedRecord {
+        self.buffered.push_back(BufferedRecord {
             offset: at,
             bytes: value.len(),
             entry,
         });
-        let group = match &mut self.group {
-            Some(group) => group,
-            None if self.buffered.len() <= MAX_BUFFERED => return Ok(Vec::new()),
-            None => return Err(ReplayError::NoSnapshot { start }),
-        };
-        let mut records = std::mem::take(&mut self.buffered);
-        records.retain(|record| !is_starting || record.offset >= group.next());
-        let folded = records.into_iter().filter_map(|record| {
+        match &self.group {
+            Some(group) if is_starting => self.buffered.retain(|it| it.offset >= group.next()),
+            None if self.buffered.len() > MAX_BUFFERED => {
+                return Err(ReplayError::NoSnapshot { start });
+            }
+            Some(_) | None => {}
+        }
+        Ok(())
+    }
+
+    /// Folds the next entry that was pushed. Returns `None` if there is none, or no state yet.
+    pub fn fold_one(&mut self) -> Option<Folded> {
+        let group = self.group.as_mut()?;
+        while let Some(record) = self.buffered.pop_front() {
             let outcome = group.fold(record.offset, record.bytes, record.entry.as_ref());
-            Some((record.entry?, outcome))
-        });
-        Ok(folded.collect())
+            if let Some(entry) = record.entry {
+                return Some((entry, outcome));
+            }
+        }
+        self.buffered = VecDeque::new();
+        None
     }
 }

@@ -5,8 +5,10 @@
 
 use super::{Group, MAX_MEMBERS, MAX_RANGES};
 use crate::entry::{Action, GroupEntry};
+use crate::kafka::MAX_NAME_BYTES;
 use seam_wire::batch::{self, BatchHeader, Codec};
 use seam_wire::codec::{LEVEL_OF_0_2, STORAGE_VERSION};
+use seam_wire::topic::MAX_NAME_LEN;
 use seam_wire::{ErrorCode, WireError};
 
 // The SDK's batches stay well below these two limits, which bound the work of decoding.
@@ -41,11 +43,11 @@ fn admit_value(value: &[u8], level: u32) -> Result<(), &'static str> {
         return Err("the entry needs `seam cluster finish-upgrade` first");
     }
     let is_plausible = match &entry {
-        // The work of a rebalance grows with the square of a member's topics.
+        // The work of a rebalance grows with the square of a member's topics, and their names.
         GroupEntry::Member {
             act: Action::Join { topics, .. },
             ..
-        } => topics.len() == 1,
+        } => topics.len() == 1 && topics[0].topic.len() <= MAX_NAME_LEN,
         GroupEntry::Snapshot { group, .. } => group.is_plausible(),
         GroupEntry::Kafka { .. } => false,
         GroupEntry::Member { .. }
@@ -64,7 +66,11 @@ impl Group {
     fn is_plausible(&self) -> bool {
         let (records, bytes) = self.since_snapshot();
         let mut topics = self.topics.values();
+        // A longer text would break the list of all groups for old Kafka clients.
+        let protocol_type = self.round().map(|it| it.protocol_type.as_str());
+        let mut listed = self.name().into_iter().chain(protocol_type);
         self.generation.max(records).max(bytes) < MAX_COUNTER
+            && listed.all(|text| text.len() <= MAX_NAME_BYTES)
             && self.kafka_members().is_empty()
             && self.members.len() <= MAX_MEMBERS
             && self.members.values().all(|it| it.topics.len() == 1)
@@ -76,7 +82,7 @@ impl Group {
 mod tests {
     use super::*;
     use crate::entry::{MemberId, Subscription, Writer};
-    use crate::kafka::KafkaChange;
+    use crate::kafka::{KafkaChange, Round};
     use seam_wire::{Offset, TopicId};
 
     fn topic() -> Subscription {
@@ -122,6 +128,35 @@ mod tests {
             KafkaChange::Alive,
         );
         assert!(!is_admitted(&GroupEntry::Kafka { writer, change }, 3));
+    }
+
+    #[test]
+    fn no_entry_brings_an_overlong_name() {
+        for excess in [0, 1] {
+            let mut entry = join(1);
+            if let GroupEntry::Member {
+                act: Action::Join { topics, .. },
+                ..
+            } = &mut entry
+            {
+                topics[0].topic = "t".repeat(MAX_NAME_LEN + excess);
+            }
+            assert_eq!(is_admitted(&entry, 3), excess == 0);
+            let (at, mut group) = (Offset(0), Group::default());
+            let round = Round {
+                protocol_type: "p".repeat(MAX_NAME_BYTES + excess),
+                ..Round::default()
+            };
+            let writer = Writer {
+                id: 1,
+                read_until: at,
+            };
+            group.apply_change(at, writer, &KafkaChange::Round(round));
+            assert_eq!(
+                is_admitted(&GroupEntry::Snapshot { at, group }, 3),
+                excess == 0
+            );
+        }
     }
 
     #[test]

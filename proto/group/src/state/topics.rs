@@ -97,8 +97,10 @@ impl Group {
 
     pub(super) fn forget(&mut self, ids: &BTreeSet<TopicId>) {
         let gone = Vec::from_iter(self.topics.extract_if(.., |_, it| ids.contains(&it.id)));
-        for (name, _) in gone {
-            for member in self.subscribers(&name) {
+        // One entry can name thousands of topics, and `subscribers` visits every member.
+        let consumed = BTreeSet::from_iter(self.members.values().flat_map(|it| it.topics.clone()));
+        for (name, _) in gone.iter().filter(|(name, _)| consumed.contains(name)) {
+            for member in self.subscribers(name) {
                 self.remove(member);
             }
         }

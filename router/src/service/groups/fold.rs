@@ -4,18 +4,21 @@ use super::STEP_LIMIT;
 use crate::own_log::{LogItem, OwnLog};
 use crate::router::{Router, unavailable};
 use crate::service::offsets;
-use seam_group::entry::GroupEntry;
+use seam_group::entry::{Action, GroupEntry};
 use seam_group::log::recent_start;
-use seam_group::replay::{Folded, LogRecord, Replay};
+use seam_group::replay::{LogRecord, Replay};
 use seam_group::state::{FoldOutcome, Group};
 use seam_wire::{Offset, RangeId, WireError};
 use std::sync::Arc;
+use std::vec::IntoIter;
 use tokio::time::timeout;
 
 /// A group's log, and its state as far as the router has read. Drop it after an error.
 pub struct FoldedLog {
     pub records: OwnLog,
     pub replay: Replay,
+    /// What the router has read and not yet given to `replay`.
+    unfolded: IntoIter<LogItem>,
 }
 
 impl FoldedLog {
@@ -25,6 +28,7 @@ impl FoldedLog {
         let starting_at = |start| FoldedLog {
             records: OwnLog::new(router.clone(), range, start),
             replay: Replay::new(),
+            unfolded: IntoIter::default(),
         };
         if let Some(recent) = recent_start(&offsets) {
             let mut log = starting_at(recent);
@@ -53,36 +57,97 @@ impl FoldedLog {
         end: Offset,
         mut each: impl FnMut(GroupEntry, FoldOutcome),
     ) -> Result<(), WireError> {
-        while self.records.offset() < end {
-            let Ok(folded) = timeout(STEP_LIMIT, self.fold_next()).await else {
+        loop {
+            fold_all(&mut self.replay, &mut self.unfolded, &mut each).await?;
+            if self.records.offset() >= end {
+                return Ok(());
+            }
+            let Ok(items) = timeout(STEP_LIMIT, self.records.read()).await else {
                 return Err(unavailable("no node sends its records; see `seam status`"));
             };
-            for (entry, outcome) in folded? {
-                each(entry, outcome);
-            }
+            self.unfolded = items?.into_iter();
         }
-        Ok(())
     }
 
     /// Waits for more records, and folds them. Cancel safe.
-    pub async fn fold_next(&mut self) -> Result<Vec<Folded>, WireError> {
-        let lost = || unavailable("an operator has accepted the loss of entries that were read");
-        let mut folded = Vec::new();
-        for item in self.records.read().await? {
-            let expected = self.replay.group().map(Group::next);
-            match item {
-                LogItem::Gap(gap) if self.replay.skip(gap.start, gap.end) => {}
-                LogItem::Record(record) if expected.is_none_or(|next| next == record.offset) => {
-                    let record = LogRecord {
-                        offset: record.offset,
-                        timestamp_ms: record.timestamp_ms,
-                        value: record.value.unwrap_or_default(),
-                    };
-                    folded.extend(self.replay.take(&record).map_err(unavailable)?);
-                }
-                LogItem::Gap(_) | LogItem::Record(_) => return Err(lost()),
+    pub async fn fold_next(&mut self) -> Result<(), WireError> {
+        if self.unfolded.as_slice().is_empty() {
+            self.unfolded = self.records.read().await?.into_iter();
+        }
+        fold_all(&mut self.replay, &mut self.unfolded, |_, _| ()).await
+    }
+}
+
+/// Folds `items`, and lets other tasks run after each costly entry: a hostile member can put
+/// thousands of rebalances into one batch. Cancel safe.
+async fn fold_all(
+    replay: &mut Replay,
+    items: &mut IntoIter<LogItem>,
+    mut each: impl FnMut(GroupEntry, FoldOutcome),
+) -> Result<(), WireError> {
+    let lost = || unavailable("an operator has accepted the loss of entries that were read");
+    loop {
+        while let Some((entry, outcome)) = replay.fold_one() {
+            let is_cheap = matches!(
+                entry,
+                GroupEntry::Kafka { .. }
+                    | GroupEntry::Member {
+                        act: Action::Heartbeat | Action::Commit { .. },
+                        ..
+                    }
+            );
+            each(entry, outcome);
+            if !is_cheap {
+                tokio::task::yield_now().await;
             }
         }
-        Ok(folded)
+        let Some(item) = items.next() else {
+            *items = IntoIter::default();
+            return Ok(());
+        };
+        let expected = replay.group().map(Group::next);
+        match item {
+            LogItem::Gap(gap) if replay.skip(gap.start, gap.end) => {}
+            LogItem::Record(record) if expected.is_none_or(|next| next == record.offset) => {
+                let record = LogRecord {
+                    offset: record.offset,
+                    timestamp_ms: record.timestamp_ms,
+                    value: record.value.unwrap_or_default(),
+                };
+                replay.push(&record).map_err(unavailable)?;
+            }
+            LogItem::Gap(_) | LogItem::Record(_) => return Err(lost()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+    use seam_wire::batch::{BatchBuilder, records};
+
+    #[tokio::test]
+    async fn a_fold_pauses_after_each_costly_entry_and_a_cancelled_one_loses_none() {
+        let (entry, mut batch) = (
+            GroupEntry::Forget { topics: vec![] },
+            BatchBuilder::default(),
+        );
+        for _ in 0..3 {
+            batch
+                .push(1, None, Some(entry.encode().as_slice()), &[])
+                .unwrap();
+        }
+        let all = records(&batch.build().unwrap()).unwrap();
+        let mut items = Vec::from_iter(all.into_iter().map(LogItem::Record)).into_iter();
+        let mut replay = Replay::new();
+        for next in 1..=3 {
+            assert!(
+                fold_all(&mut replay, &mut items, |_, _| ())
+                    .now_or_never()
+                    .is_none()
+            );
+            assert_eq!(replay.group().unwrap().next(), Offset(next));
+        }
     }
 }
