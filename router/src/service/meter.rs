@@ -41,6 +41,12 @@ impl Session {
         self.meter(Traffic::Read, &self.shares.reads)
     }
 
+    /// Waits until a coordinator may write `bytes` to a group's log for the client.
+    pub async fn wait_for_group_quota(&self, bytes: usize) {
+        let meter = self.meter(Traffic::GroupWrite, &self.shares.kafka);
+        drop(meter.turn(bytes).await);
+    }
+
     fn meter(&self, traffic: Traffic, memory: &Arc<Share>) -> Meter {
         let access = &self.router.access;
         let throttle = access

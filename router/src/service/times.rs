@@ -1,7 +1,7 @@
 //! Finds records by their producers' timestamps. There is no time index, so a search bisects the
 //! range by the headers of single batches, and then scans a bounded number of bytes (ADR 60).
 
-use super::{RangeName, Session, off_thread, offsets};
+use super::{Meter, RangeName, Session, off_thread, offsets};
 use crate::feeds::{FeedItem, FeedReader, Position};
 use crate::router::{Router, unavailable};
 use bytes::Bytes;
@@ -36,6 +36,8 @@ impl Session {
         name: RangeName,
         target_ms: i64,
     ) -> Result<Option<TimedOffset>, WireError> {
+        let meter = &self.fetch_meter();
+        drop(meter.turn(0).await);
         let (router, range) = (&self.router, self.resolve(Operation::Describe, name)?);
         let _place = self.tail_place()?;
         let mut rest = offsets::readable(router, range).await?;
@@ -44,8 +46,8 @@ impl Session {
                 target_ms,
                 offsets: rest.clone(),
             };
-            rest.start = bisect(router, range, seek, by).await?;
-            let mut scan = Scan::new(router, range, rest.clone());
+            rest.start = bisect(router, meter, range, seek, by).await?;
+            let mut scan = Scan::new(router, meter, range, rest.clone());
             while let Some((header, batch)) = scan.next().await? {
                 if header.gap.is_none() && header.max_timestamp_ms >= target_ms {
                     let times = decode(&self.shares.threads, batch, rest.start).await?;
@@ -62,6 +64,8 @@ impl Session {
     /// Returns the first record with the largest timestamp in about the newest [`SCAN_BYTES`], or
     /// `None` if the range is empty. Fails as [`Session::first_since`] does.
     pub async fn max_timestamp(&self, name: RangeName) -> Result<Option<TimedOffset>, WireError> {
+        let meter = &self.fetch_meter();
+        drop(meter.turn(0).await);
         let (router, range) = (&self.router, self.resolve(Operation::Describe, name)?);
         let _place = self.tail_place()?;
         let Range { start, mut end } = offsets::readable(router, range).await?;
@@ -70,7 +74,7 @@ impl Session {
         // Tails read only forwards, so the search goes back in windows that double.
         while start < end && bytes < SCAN_BYTES {
             let from = Offset(end.0.saturating_sub(span)).max(start);
-            let mut scan = Scan::new(router, range, from..end);
+            let mut scan = Scan::new(router, meter, range, from..end);
             end = from;
             while let Some((header, batch)) = scan.next().await? {
                 end = end.min(header.base_offset);
@@ -102,6 +106,7 @@ enum Time {
 /// Returns the offset at which the time of the batches reaches the target of `seek`.
 async fn bisect(
     router: &Arc<Router>,
+    meter: &Meter,
     range: RangeId,
     mut seek: Seek,
     by: Time,
@@ -111,7 +116,7 @@ async fn bisect(
             SeekStep::Read(at) => at,
             SeekStep::Found(at) => return Ok(at),
         };
-        let mut scan = Scan::new(router, range, at..seek.offsets.end);
+        let mut scan = Scan::new(router, meter, range, at..seek.offsets.end);
         let (mut read, mut time_ms) = (at..at, i64::MAX);
         // A gap entry has no time, so it counts as a part of the batch after it.
         while let Some((header, batch)) = scan.next().await? {
@@ -153,6 +158,8 @@ async fn decode(
 /// Reads the batches that hold some committed offsets, up to [`SCAN_BYTES`].
 struct Scan<'a> {
     router: &'a Arc<Router>,
+    /// Each batch counts as a read, so the principal's next search waits.
+    meter: &'a Meter,
     position: Position,
     feed: Option<FeedReader>,
     /// The batches that the feed has delivered and the scan has not returned.
@@ -162,10 +169,16 @@ struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    fn new(router: &'a Arc<Router>, range: RangeId, offsets: Range<Offset>) -> Self {
+    fn new(
+        router: &'a Arc<Router>,
+        meter: &'a Meter,
+        range: RangeId,
+        offsets: Range<Offset>,
+    ) -> Self {
         let (next, until) = (offsets.start, Some(offsets.end));
         Scan {
             router,
+            meter,
             position: Position { range, next, until },
             feed: None,
             unread: Bytes::new(),
@@ -188,6 +201,7 @@ impl<'a> Scan<'a> {
             }
         }
         let header = BatchHeader::parse(&self.unread).expect("the relay has parsed each header");
+        self.meter.throttle.charge(header.length.into());
         self.bytes += header.length as usize;
         Ok(Some((header, self.unread.split_to(header.length as usize))))
     }

@@ -14,9 +14,10 @@ use parking_lot::Mutex;
 use request::Reply;
 use seam_group::kafka::MAX_NAME_BYTES;
 use seam_transport::pool::Held;
+use seam_wire::RangeId;
 use seam_wire::access::Resource;
 use seam_wire::topic::TopicConfig;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use task::{GroupTask, task_bytes};
@@ -26,8 +27,6 @@ use tokio::time::Instant;
 
 /// The most requests that wait for one group's task. Clients repeat further ones.
 const INBOX_REQUESTS: usize = 4096;
-/// The most groups that a router coordinates at once.
-const MAX_TASKS: usize = 20_000;
 /// How long after a change of the live routers this one opens the groups that nobody asks for.
 const ADOPT_AFTER: Duration = Duration::from_secs(10);
 /// The shortest time between two warnings. Clients repeat a failed request at once.
@@ -44,6 +43,8 @@ pub struct Groups {
     model: TopicConfig,
     /// The inbox of each group's task, by the group's name.
     inboxes: Mutex<HashMap<String, mpsc::Sender<Asked>>>,
+    /// The names that the router has read in logs with a hashed name.
+    hashed_names: Mutex<BTreeMap<RangeId, String>>,
     warned_at: Mutex<Option<Instant>>,
 }
 
@@ -54,6 +55,7 @@ impl Groups {
             session,
             model,
             inboxes: Mutex::default(),
+            hashed_names: Mutex::default(),
             warned_at: Mutex::default(),
         });
         let own = groups.clone();
@@ -75,6 +77,9 @@ impl Groups {
         consume_budget().await;
         let (reply, answer) = oneshot::channel();
         let request = request(reply);
+        if matches!(request, Request::Commit { .. }) {
+            session.wait_for_group_quota(request.memory_bytes()).await;
+        }
         let (operation, group) = (request.operation(), Resource::Group(name));
         require(session, operation, group).map_err(|refusal| refusal.0)?;
         let waits = matches!(request, Request::Join(..) | Request::Sync(..));
@@ -100,7 +105,7 @@ impl Groups {
 
     /// Returns the names of the groups that fall to this router, native ones too.
     pub async fn names(&self) -> Outcome<Vec<String>> {
-        let names = self.session.group_names().await;
+        let names = self.session.group_names(&self.hashed_names).await;
         let mut names = names.map_err(|_| ResponseError::CoordinatorNotAvailable)?;
         let brokers = self.session.brokers();
         names.retain(|name| brokers.coordinates(name));
@@ -129,10 +134,6 @@ impl Groups {
         };
         let held = held.map_err(|_| ResponseError::CoordinatorLoadInProgress)?;
         if is_new {
-            if inboxes.len() >= MAX_TASKS {
-                self.warn(name, "this router coordinates too many groups; add routers");
-                return Err(ResponseError::CoordinatorNotAvailable);
-            }
             let (sender, inbox) = mpsc::channel(INBOX_REQUESTS);
             inboxes.insert(name.to_owned(), sender);
             self.session

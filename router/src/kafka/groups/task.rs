@@ -122,7 +122,9 @@ impl<'a> GroupTask<'a> {
         let received_at = self.clock.now();
         match &mut self.log {
             None => {
-                let log = self.groups.session.open_group(self.name).await?;
+                let own = &self.groups.session;
+                let client = requests.first().map_or(own, |it| &it.0);
+                let log = own.open_group(client, self.name).await?;
                 self.start_from(log);
             }
             Some(log) if requests.iter().any(|(_, it, _)| it.needs_latest()) => {

@@ -11,6 +11,7 @@ pub use log::GroupLog;
 
 use super::{RangeName, Session};
 use fold::FoldedLog;
+use parking_lot::Mutex;
 use seam_group::kafka::MAX_NAME_BYTES;
 use seam_group::log::{group_of, is_hashed, topic_of};
 use seam_wire::access::Resource;
@@ -19,6 +20,7 @@ use seam_wire::admin::{GroupNeeds, LogModel};
 use seam_wire::policy::Operation;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{ErrorCode, RangeId, TopicId, WireError};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -46,15 +48,24 @@ impl From<WireError> for GroupLogError {
 
 impl Session {
     /// Reads the log of the group `name` to its end, and writes nothing. Returns `None` if metad
-    /// confirms that there is no such group.
-    pub async fn open_group(&self, name: &str) -> Result<Option<GroupLog>, GroupLogError> {
+    /// confirms that there is no such group. That question takes one of the admin calls of `client`.
+    pub async fn open_group(
+        &self,
+        client: &Session,
+        name: &str,
+    ) -> Result<Option<GroupLog>, GroupLogError> {
         let topic = topic_of(name);
         if self.find_log(&topic)?.is_none() {
             // The watch may lag. A consumer that is told of no commits skips or repeats records.
             let question = DescribeHeads {
                 name: topic.clone(),
             };
-            match self.admin(question.into(), STEP_LIMIT).await {
+            let asker = Session {
+                shares: client.shares.clone(),
+                admin_turns: client.admin_turns.clone(),
+                ..self.clone()
+            };
+            match asker.admin(question.into(), STEP_LIMIT).await {
                 Ok(_) => {}
                 Err(error) if error.code == ErrorCode::UnknownTopic => return Ok(None),
                 Err(error) => return Err(error.into()),
@@ -99,16 +110,28 @@ impl Session {
 
     /// Returns the names of all groups, native ones too. If a name stands only in a log that cannot
     /// be read, the router warns and leaves it out.
-    pub async fn group_names(&self) -> Result<Vec<String>, GroupLogError> {
+    ///
+    /// Every client may ask for a list, so the router reads only the logs that `known` lacks.
+    pub async fn group_names(
+        &self,
+        known: &Mutex<BTreeMap<RangeId, String>>,
+    ) -> Result<Vec<String>, GroupLogError> {
         self.check(Operation::Describe, Resource::Cluster)?;
         let (mut names, hashed) = self.plain_names_and_hashed_logs();
+        known.lock().retain(|range, _| hashed.contains(range));
         for range in hashed {
+            if known.lock().contains_key(&range) {
+                continue;
+            }
             match FoldedLog::read(&self.router, range).await {
-                Ok(log) => names.extend(log.state().name().map(str::to_owned)),
+                Ok(log) => known
+                    .lock()
+                    .extend(log.state().name().map(|it| (range, it.to_owned()))),
                 Err(error) if error.code == ErrorCode::TopicDeleted => {}
                 Err(error) => tracing::warn!(%range, %error, "cannot read the name of a group"),
             }
         }
+        names.extend(known.lock().values().cloned());
         Ok(names)
     }
 
@@ -120,7 +143,7 @@ impl Session {
         found.is_err_and(|error| error.code == ErrorCode::TopicDeleted)
     }
 
-    fn plain_names_and_hashed_logs(&self) -> (Vec<String>, Vec<RangeId>) {
+    fn plain_names_and_hashed_logs(&self) -> (Vec<String>, BTreeSet<RangeId>) {
         let chains = self.router.metadata.read();
         let plain = chains
             .current_topics()

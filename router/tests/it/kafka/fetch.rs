@@ -186,3 +186,45 @@ async fn while_memory_is_short_a_cursor_gathers_no_more_than_one_message() {
         assert_eq!(offsets(data), [offset]);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_over_its_quota_is_told_to_pause_and_waits_if_it_does_not() {
+    let world = World::start(|_| {}).await;
+    crate::quotas::set_rates(&world, None, Some(1)).await;
+    let (mut client, mut request) = (world.kafka().await, super::connection::long_fetch());
+    world.node.store(1, batch(1, 1_000, None));
+    assert_eq!(client.call(12, &request).await.throttle_time_ms, 10_000);
+    world.node.store(1, batch(1, 1_000, None));
+    world.await_metric("waits_for_quota", 1).await;
+    (
+        request.max_wait_ms,
+        request.topics[0].partitions[0].fetch_offset,
+    ) = (1, 1);
+    let early = client
+        .call(12, &request)
+        .await
+        .responses
+        .remove(0)
+        .partitions
+        .remove(0);
+    assert_eq!(
+        (early.error_code, early.records.unwrap_or_default().len()),
+        (0, 0)
+    );
+    crate::quotas::set_rates(&world, None, None).await;
+    assert_eq!(offsets(fetch(&mut client, 1).await), [1]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_search_by_time_counts_as_a_read() {
+    let world = World::start(|_| {}).await;
+    world.node.store(1, timed(5, &[5; 100]));
+    let mut client = world.kafka().await;
+    crate::quotas::set_rates(&world, None, Some(1)).await;
+    assert_eq!(find(&mut client, 5).await, (0, 5));
+    let (second, ()) = tokio::join!(find(&mut client, 5), async {
+        world.await_metric("waits_for_quota", 1).await;
+        crate::quotas::set_rates(&world, None, None).await;
+    });
+    assert_eq!(second, (0, 5));
+}

@@ -4,15 +4,15 @@ use super::client::KafkaClient;
 use super::connection::long_fetch;
 use super::produce::{only, request};
 use crate::client::batch;
-use crate::world::World;
+use crate::world::{World, wait_for};
 use kafka_core::apis::APIS;
 use kafka_protocol::messages::{self as kafka, ApiKey, BrokerId, GroupId, TopicName};
 use kafka_protocol::protocol::{Request, StrBytes};
-use seam_wire::ProducerId;
 use seam_wire::batch::{BatchBuilder, Compression};
-use seam_wire::meta::MetaItem;
+use seam_wire::meta::{MetaItem, TopicView};
 use seam_wire::policy::PolicyChange::{AddRule, RemoveRule, SetMode};
 use seam_wire::policy::{Mode, PolicyChange, Rule};
+use seam_wire::{ProducerId, RangeId, TopicId};
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
@@ -241,4 +241,85 @@ async fn a_waiting_fetch_ends_with_its_rule() {
     probe.edit(RemoveRule, "allow", "read topic:t").await;
     let answer = probe.client.receive::<kafka::FetchRequest>(12).await;
     assert_eq!(answer.responses[0].partitions[0].error_code, TOPIC);
+}
+
+/// Makes the topic `t` the log of `group`, and returns a join of that group.
+async fn join_of_new(world: &World, group: &'static str) -> kafka::JoinGroupRequest {
+    let log = TopicView {
+        id: TopicId(1),
+        name: seam_group::log::topic_of(group),
+        config: Default::default(),
+        ranges: vec![RangeId(7)],
+        deleted: false,
+    };
+    world.publish(MetaItem::Topic(log)).await;
+    let mut join = kafka::JoinGroupRequest::default()
+        .with_group_id(GroupId(StrBytes::from_static_str(group)))
+        .with_protocol_type(StrBytes::from_static_str("any"))
+        .with_session_timeout_ms(600_000);
+    add(&mut join.protocols).name = StrBytes::from_static_str("any");
+    join
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiting_join_ends_with_its_rule() {
+    let mut probe = Probe::start().await;
+    probe.edit(AddRule, "allow", "read group:g").await;
+    let join = join_of_new(&probe.world, "g").await;
+    assert_eq!(probe.client.call(0, &join).await.error_code, 0);
+    // The second member waits for the first, which never joins again.
+    let mut second = probe.world.kafka().await;
+    second.send(0, &join).await;
+    let describe = kafka::DescribeGroupsRequest::default().with_groups(vec![join.group_id]);
+    wait_for("the second member", async || {
+        probe.client.call(5, &describe).await.groups[0]
+            .members
+            .len()
+            == 2
+    })
+    .await;
+    probe.edit(RemoveRule, "allow", "read group:g").await;
+    assert_eq!(
+        second
+            .receive::<kafka::JoinGroupRequest>(0)
+            .await
+            .error_code,
+        GROUP
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_list_neither_shows_a_forbidden_group_nor_reads_its_log_again() {
+    let mut probe = Probe::start().await;
+    probe.edit(AddRule, "allow", "read group:*").await;
+    let join = join_of_new(&probe.world, "a b").await;
+    let joined = probe.client.call(0, &join).await;
+    let sync = kafka::SyncGroupRequest::default()
+        .with_group_id(join.group_id)
+        .with_member_id(joined.member_id)
+        .with_generation_id(joined.generation_id);
+    assert_eq!(probe.client.call(0, &sync).await.error_code, 0);
+    let list = kafka::ListGroupsRequest::default();
+    assert!(!probe.client.call(4, &list).await.groups.is_empty());
+    probe.edit(RemoveRule, "allow", "read group:*").await;
+    let before = probe.world.node.tails_opened();
+    for _ in 0..10 {
+        assert!(probe.client.call(4, &list).await.groups.is_empty());
+    }
+    assert!(probe.world.node.tails_opened() < before + 5);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commits_wait_for_the_quota_of_group_logs() {
+    let world = World::start(|_| {}).await;
+    crate::quotas::set_rates(&world, Some(1), None).await;
+    let (mut client, mut large) = (world.kafka().await, commit("t"));
+    let places = &mut large.topics[0].partitions;
+    places[0].committed_metadata = Some(StrBytes::from_string("m".repeat(4_000)));
+    *places = vec![places[0].clone(); 128];
+    wait_for("a commit that waits", async || {
+        client.call(8, &large).await;
+        world.metric("waits_for_quota").await > 0
+    })
+    .await;
 }
