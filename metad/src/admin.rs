@@ -42,6 +42,8 @@ pub struct AdminService {
     pub dialer: Dialer,
     /// Spaces the changes of each tenant.
     pub changes: Throttles,
+    /// Limits for how long the queries of each tenant hold the lock.
+    pub queries: Throttles,
 }
 
 impl AdminService {
@@ -179,25 +181,26 @@ impl AdminService {
                 answer_to::<request::FinishUpgrade>(&self.finish_upgrade().await?)
             }
             AdminRequest::ListTopics => {
-                let guard = self.lock_current().await?;
+                let guard = self.lock_for(caller).await?;
                 let topics = topic_infos(&guard, caller, self.listed_segments).into_iter();
                 answer_to::<request::ListTopics>(&topics.map(|it| caller.readable(it)).collect())
             }
             AdminRequest::DescribeTopic(name) => {
-                let guard = self.lock_current().await?;
+                let guard = self.lock_for(caller).await?;
                 let topic = topic_info(&guard, find_topic(&guard, &name)?, self.listed_segments);
                 answer_to::<request::DescribeTopic>(&caller.readable(topic))
             }
             AdminRequest::DescribeHeads(name) => {
-                let guard = self.lock_current().await?;
+                let guard = self.lock_for(caller).await?;
                 let topic = topic_info(&guard, find_topic(&guard, &name)?, 0);
                 answer_to::<request::DescribeHeads>(&caller.readable(topic))
             }
             AdminRequest::ListNodes => {
-                answer_to::<request::ListNodes>(&node_infos(&self.lock_current().await?))
+                let guard = self.lock_for(caller).await?;
+                answer_to::<request::ListNodes>(&node_infos(&guard))
             }
             AdminRequest::ListRouters => {
-                let guard = self.lock_current().await?;
+                let guard = self.lock_for(caller).await?;
                 answer_to::<request::ListRouters>(&guard.meta().routers().to_vec())
             }
             AdminRequest::ClusterTime => {
@@ -207,10 +210,11 @@ impl AdminService {
                 answer_to::<request::ClusterTime>(&time.agreed.then_some(time.unix_ms))
             }
             AdminRequest::Health => {
-                answer_to::<request::Health>(&cluster_health(&self.lock_current().await?))
+                let guard = self.lock_for(caller).await?;
+                answer_to::<request::Health>(&cluster_health(&guard))
             }
             AdminRequest::CheckZone(zone) => {
-                let guard = self.lock_current().await?;
+                let guard = self.lock_for(caller).await?;
                 let check = guard.planner().check_zone(guard.now, guard.meta(), &zone);
                 drop(guard);
                 answer_to::<request::CheckZone>(
@@ -218,11 +222,11 @@ impl AdminService {
                 )
             }
             AdminRequest::ListOrphans => {
-                let guard = self.lock_current().await?;
+                let guard = self.lock_for(caller).await?;
                 answer_to::<request::ListOrphans>(&guard.planner().orphans(guard.meta()))
             }
             AdminRequest::SealedLoss { name, range_index } => {
-                let guard = self.lock_current().await?;
+                let guard = self.lock_for(caller).await?;
                 let loss = guard
                     .planner()
                     .sealed_loss(guard.now, guard.meta(), &name, range_index);
@@ -232,16 +236,18 @@ impl AdminService {
                 )
             }
             AdminRequest::RollHistory { name, last } => {
-                let guard = self.lock_current().await?;
+                let guard = self.lock_for(caller).await?;
                 let rolls = traced_rolls(&guard, &find_topic(&guard, &name)?, last as usize);
                 answer_to::<request::RollHistory>(&rolls)
             }
             AdminRequest::SummarizeTopics => {
-                let topics = topic_summaries(&self.lock_current().await?, caller);
+                let guard = self.lock_for(caller).await?;
+                let topics = topic_summaries(&guard, caller);
+                drop(guard);
                 answer_to::<request::SummarizeTopics>(&topics)
             }
             AdminRequest::DescribeRecent(span) => {
-                let guard = self.lock_current().await?;
+                let guard = self.lock_for(caller).await?;
                 let recent = recent_segments(&guard, find_topic(&guard, &span.topic)?, &span);
                 drop(guard);
                 answer_to::<request::DescribeRecent>(&recent)

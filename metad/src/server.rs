@@ -299,6 +299,7 @@ fn routes(
     };
     let admin = AdminService {
         changes: seam_service::throttle::Throttles::new(crate::quota::BURST_US),
+        queries: seam_service::throttle::Throttles::new(crate::quota::QUERY_BURST_US),
         memory,
         listed_segments: config.limits.listed_segments,
         engine: engine.clone(),
