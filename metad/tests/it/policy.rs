@@ -8,8 +8,9 @@ use seam_transport::{Principal, Role};
 use seam_wire::admin::AdminRequest;
 use seam_wire::admin::request::*;
 use seam_wire::codec::OLDEST_LEVEL;
-use seam_wire::policy::{Mode, Policy, PolicyChange, RouterReport, WouldRefuse};
+use seam_wire::policy::{Mode, Policy, PolicyChange, Quota, RouterReport, WouldRefuse};
 use std::fmt::Debug;
+use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Code;
 
@@ -191,4 +192,43 @@ async fn a_new_cluster_needs_an_admin() {
     let member = Metad::start(settings).await.unwrap();
     let outcome = member.run_until(tokio::time::sleep(TIMEOUT)).await;
     assert!(matches!(outcome, Err(StartError::NoAdmin)), "{outcome:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_call_that_ends_in_its_quota_says_so_and_its_router_keeps_the_leader() {
+    let cluster = Cluster::started().await;
+    let mut change = add("allow User:CN=tenant all topic:*");
+    let quota = Quota {
+        changes_per_s: Some(1),
+        ..Quota::default()
+    };
+    let principal = "User:CN=tenant".to_owned();
+    change
+        .changes
+        .push(PolicyChange::SetQuota { principal, quota });
+    cluster
+        .client("admin", Role::Client)
+        .admin(change)
+        .await
+        .unwrap();
+    let tenant = forwarded(&cluster, "tenant");
+    tenant.admin(ListTopics).await.unwrap();
+    let grow = || AddRanges {
+        name: "missing".into(),
+        total: 256,
+    };
+    // A new leader starts with a full bucket.
+    let until_throttled = async {
+        loop {
+            let error = tenant
+                .within(Duration::ZERO)
+                .admin(grow())
+                .await
+                .unwrap_err();
+            if error.to_string().contains("--changes-per-s") && tenant.leader().is_some() {
+                break;
+            }
+        }
+    };
+    timeout(TIMEOUT, until_throttled).await.unwrap();
 }

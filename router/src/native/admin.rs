@@ -32,18 +32,15 @@ pub async fn decode(session: &Session, body: Bytes) -> Result<(AdminRequest, Hel
     })
 }
 
-/// Sends the answer to `call`, or cancels the call if the client leaves first. Returns the error
-/// that the caller must send, if there is one.
+/// Sends the answer to `call`. Returns the error that the caller must send, if there is one.
+///
+/// The call goes on if its client leaves. metad closes a connection that cancels many calls, and
+/// the router's watch uses the same one.
 pub async fn serve<'s>(
     call: impl Future<Output = Result<AdminAnswer<'s>, WireError>>,
     writer: &mut FrameWriter,
 ) -> Option<WireError> {
-    let answer = tokio::select! {
-        biased;
-        answer = call => answer,
-        _ = writer.stopped() => return None,
-    };
-    match answer {
+    match call.await {
         Ok(answer) => {
             let frame = Frame::new(FromRouter::AdminAnswer).payload(answer.message.body.clone());
             writer.write(&frame).await.ok()?;

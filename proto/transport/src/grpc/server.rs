@@ -73,6 +73,8 @@ impl GrpcServer {
             .initial_stream_window_size(config.stream_window_bytes)
             .initial_connection_window_size(config.connection_window_bytes)
             .max_concurrent_streams(MAX_CALLS)
+            // Many calls of a router can reach their deadline together.
+            .http2_max_pending_accept_reset_streams(Some(MAX_CALLS as usize))
             .add_routes(routes)
             .serve_with_incoming_shutdown(ReceiverStream::new(accepted), async move {
                 shutdown.await;

@@ -126,6 +126,7 @@ impl MetaClient {
         let start_at = |leader| MemberRotation::new(members.count(), Some(leader), None);
         let mut rotation = MemberRotation::new(members.count(), members.leader(), members.failed());
         let mut failures = BTreeMap::new();
+        let mut busy = None;
         while Instant::now() < deadline {
             let until = deadline.min(Instant::now() + config.attempt_timeout());
             let answer = attempt(members.get(rotation.at).channel.clone(), request.clone());
@@ -150,6 +151,11 @@ impl MetaClient {
                     Err(other) => Status::unavailable(other.to_string()),
                 },
                 Ok(Err(status)) => status,
+                // The deadline has cut a wait for a quota short. Other calls keep their leader.
+                Err(_) if until == deadline && busy == Some(rotation.at) => {
+                    *unsure = true;
+                    break;
+                }
                 Err(_) => Status::from_error("no answer".into()),
             };
             let is_stranger = self
@@ -161,6 +167,7 @@ impl MetaClient {
             } else {
                 next_after(&status)
             };
+            busy = (next == AfterFailure::Later).then_some(rotation.at);
             let settled = started.elapsed() >= Duration::from_millis(config.settle_ms);
             if next == AfterFailure::GiveUp || (next == AfterFailure::Settle && settled) {
                 return Err(MetaError::Refused(status));
