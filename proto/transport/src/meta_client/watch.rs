@@ -82,23 +82,21 @@ struct MemberStream {
     flows: bool,
 }
 
-impl MemberStream {
-    /// Returns the update, or `None` for a part of a snapshot that is not complete. All parts but
-    /// the last have version 0.
-    fn assemble(&mut self, mut update: MetaUpdate) -> Option<MetaUpdate> {
-        if !update.reset {
-            return Some(update);
-        }
-        if update.version == 0 && !update.items.is_empty() {
-            self.parts.append(&mut update.items);
-            return None;
-        }
-        if !self.parts.is_empty() {
-            self.parts.append(&mut update.items);
-            update.items = std::mem::take(&mut self.parts);
-        }
-        Some(update)
+/// Returns the update, or `None` for a part of a snapshot that is not complete. All parts but
+/// the last have version 0.
+fn assemble(parts: &mut Vec<MetaItem>, mut update: MetaUpdate) -> Option<MetaUpdate> {
+    if !update.reset {
+        return Some(update);
     }
+    if update.version == 0 && !update.items.is_empty() {
+        parts.append(&mut update.items);
+        return None;
+    }
+    if !parts.is_empty() {
+        parts.append(&mut update.items);
+        update.items = std::mem::take(parts);
+    }
+    Some(update)
 }
 
 /// The task behind a `MetaWatch`.
@@ -246,7 +244,7 @@ impl WatchLoop {
             *tries = 0;
             self.members.learn(&message.members);
             let update = match seam_wire::codec::decode(&message.update) {
-                Ok(update) => source.assemble(update),
+                Ok(update) => assemble(&mut source.parts, update),
                 Err(why) => return format!("an update does not parse: {why}"),
             };
             source.flows |= update.is_some();
@@ -268,4 +266,23 @@ impl WatchLoop {
             }
         }
     }
+}
+
+#[test]
+fn half_a_snapshot_reaches_nobody_so_no_rule_comes_without_its_exception() {
+    let rules = ["allow User:a read topic:*", "deny User:a read topic:wages"];
+    let add = seam_wire::policy::PolicyChange::AddRule;
+    let rules = rules.map(|it| MetaItem::Policy(add(it.parse().expect("valid"))));
+    let part = |version: u64, items: &[MetaItem]| MetaUpdate {
+        version,
+        reset: true,
+        items: items.to_vec(),
+    };
+    let mut parts = Vec::new();
+    assert_eq!(assemble(&mut parts, part(0, &rules[..1])), None);
+    assert_eq!(
+        assemble(&mut parts, part(9, &rules[1..])),
+        Some(part(9, &rules))
+    );
+    assert!(parts.is_empty());
 }
