@@ -48,7 +48,7 @@ impl From<WireError> for GroupLogError {
 
 impl Session {
     /// Reads the log of the group `name` to its end, and writes nothing. Returns `None` if metad
-    /// confirms that there is no such group. That question takes one of the admin calls of `client`.
+    /// confirms that there is no such group. That question counts as an admin call of `client`.
     pub async fn open_group(
         &self,
         client: &Session,
