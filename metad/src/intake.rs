@@ -11,11 +11,12 @@ use axum::middleware::{Next, from_fn};
 use axum::response::Response;
 use bytes::Bytes;
 use futures::StreamExt;
-use http_body::Frame;
+use http_body::{Body as _, Frame};
 use seam_grpc::{MAX_REQUEST_BYTES, admin_server, request_memory_bytes};
 use seam_transport::grpc::Peer;
 use seam_transport::pool::{Held, Pool, Share};
 use seam_wire::access::{Principal, Role};
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -45,11 +46,7 @@ async fn serve(engine: Arc<Engine>, pool: Arc<Pool>, call: Request, next: Next) 
     };
     let share = pool.share(&client.user);
     match tokio::time::timeout(TRANSFER_LIMIT, receive(&client, &share, call)).await {
-        Ok(Ok((call, _held))) => {
-            let response = next.run(call).await;
-            let _call = share.force(CALL_BYTES);
-            response.map(|body| Body::new(Answer { body, share, _call }))
-        }
+        Ok(Ok((call, _held))) => count_answer(next.run(call).await, share).await,
         Ok(Err(status)) => {
             engine.metrics.bad_requests.inc();
             status.into_http()
@@ -114,8 +111,35 @@ pub fn shortened(status: Status) -> Status {
     )
 }
 
+/// Counts an answer at once, whether or not its client reads. Replaces a large one by an error if
+/// `share` is overdrawn: thousands of small requests may each ask for megabytes.
+async fn count_answer(response: Response, share: Arc<Share>) -> Response {
+    let (head, body) = response.into_parts();
+    let (was_overdrawn, _call) = (share.is_overdrawn(), share.force(CALL_BYTES));
+    let mut answer = Answer {
+        first: None,
+        body,
+        share,
+        _call,
+    };
+    if !answer.is_end_stream() {
+        let first = poll_fn(|cx| Pin::new(&mut answer).poll_frame(cx)).await;
+        answer.first = first;
+    }
+    if was_overdrawn
+        && let Some(Ok(frame)) = &answer.first
+        && frame.data_ref().is_some_and(|it| it.len() > CALL_BYTES)
+    {
+        let why = "this principal has too many unread answers; make fewer calls at once";
+        return Status::unavailable(why).into_http();
+    }
+    Response::from_parts(head, Body::new(answer))
+}
+
 /// An answer whose bytes count against `share` until the client has taken them.
 struct Answer {
+    /// The frame that was taken from `body` ahead of the client.
+    first: Option<Result<Frame<Bytes>, axum::Error>>,
     body: Body,
     share: Arc<Share>,
     _call: Held,
@@ -129,6 +153,9 @@ impl http_body::Body for Answer {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        if let Some(first) = self.first.take() {
+            return Poll::Ready(Some(first));
+        }
         let polled = Pin::new(&mut self.body).poll_frame(cx);
         let count = |data: Bytes| self.share.force(data.len()).attach_to(data);
         polled.map_ok(|frame| frame.map_data(count))
@@ -136,10 +163,25 @@ impl http_body::Body for Answer {
 
     /// gRPC sends an error as headers that end the stream.
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        self.first.is_none() && self.body.is_end_stream()
     }
+}
 
-    fn size_hint(&self) -> http_body::SizeHint {
-        self.body.size_hint()
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn unread_answers_count_at_once_and_only_large_ones_are_refused() {
+        let share = Pool::new(1 << 20).share(&"app".into());
+        let answer =
+            |bytes: usize| count_answer(Response::new(Body::from(vec![0u8; bytes])), share.clone());
+        let is_refused = |it: Response| it.headers().contains_key("grpc-status");
+        let unread = answer(2 << 20).await;
+        assert!(is_refused(answer(1 << 20).await));
+        assert!(!is_refused(answer(100).await));
+        let read = axum::body::to_bytes(unread.into_body(), usize::MAX).await;
+        assert_eq!(read.unwrap().len(), 2 << 20);
+        assert_eq!(share.held(), 0);
     }
 }
