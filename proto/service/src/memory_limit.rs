@@ -10,6 +10,8 @@ use tokio::sync::watch;
 /// The lowest valid `limits.memory_bytes`.
 pub const MIN_MEMORY_BYTES: usize = 64 << 20;
 const CHECK_EVERY: Duration = Duration::from_millis(250);
+/// A fast link fills the last tenth of the limit within the usual pause.
+const CHECK_GROWTH_EVERY: Duration = Duration::from_millis(25);
 
 crate::metric_struct! {
     struct MemoryMetrics {
@@ -60,9 +62,14 @@ async fn keep_checking(
     if resident_bytes().is_none() {
         tracing::warn!("cannot read /proc/self/status; limits.memory_bytes bounds only buffers");
     }
+    let mut before = 0usize;
     while !short.is_closed() {
+        let mut pause = CHECK_EVERY;
         if let Some(bytes) = resident_bytes() {
             metrics.memory_resident_bytes.set(bytes as i64);
+            if bytes > std::mem::replace(&mut before, bytes) + limit_bytes / 512 {
+                pause = CHECK_GROWTH_EVERY;
+            }
             let was_short = *short.borrow();
             let is_short = bytes >= limit_bytes / 10 * if was_short { 8 } else { 9 };
             if is_short != was_short {
@@ -77,7 +84,7 @@ async fn keep_checking(
                 }
             }
         }
-        tokio::time::sleep(CHECK_EVERY).await;
+        tokio::time::sleep(pause).await;
     }
 }
 
