@@ -6,17 +6,25 @@
 //!
 //! A feed goes as fast as its fastest reader. It drops a reader that falls more than
 //! `limits.tail_window_bytes` behind, and that reader joins or starts a feed at its own offset.
+//!
+//! A large message needs room in one reader's share of the pool `feeds` while it arrives. Without
+//! room the feed closes its streams, because the node would fill their windows, and waits.
 
-use crate::relay::relay;
+use crate::relay::{RelayEnd, relay};
 use crate::router::Router;
 use bytes::Bytes;
+use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
+use seam_transport::pool::{Held, Share};
 use seam_wire::{Offset, RangeId, TraceContext, WireError};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use tokio::sync::{Notify, mpsc};
+
+/// A message up to this size needs no room in a pool, so a reader that keeps up does not wait.
+pub const SMALL_BYTES: usize = 16 << 10;
 
 /// What a tail or a feed has yet to deliver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,6 +67,7 @@ struct ReaderQueue {
     items: mpsc::UnboundedSender<(FeedItem, Arc<Notify>)>,
     /// The bytes of records that the reader has not taken yet.
     backlog: Arc<AtomicU64>,
+    share: Arc<Share>,
 }
 
 impl Feeds {
@@ -92,12 +101,14 @@ pub struct FeedReader {
 }
 
 impl FeedReader {
-    /// Joins the feed at `position`, and starts one if there is none.
-    pub fn join(router: &Arc<Router>, position: Position) -> Self {
+    /// Joins the feed at `position`, and starts one if there is none. `share` is the reader's share
+    /// of the pool `feeds`.
+    pub fn join(router: &Arc<Router>, position: Position, share: &Arc<Share>) -> Self {
         let ((sender, items), backlog) = (mpsc::unbounded_channel(), Arc::<AtomicU64>::default());
         let queue = ReaderQueue {
             items: sender,
             backlog: backlog.clone(),
+            share: share.clone(),
         };
         let mut feed = Feed {
             router: router.clone(),
@@ -107,9 +118,7 @@ impl FeedReader {
         if router.feeds.seat(position, vec![queue], &feed.demand) {
             tokio::spawn(async move {
                 feed.router.metrics.feeds.inc();
-                if let Some(end) = relay(&mut feed).await {
-                    feed.send_to_all(FeedItem::End(end), 0);
-                }
+                feed.run().await;
                 feed.router.metrics.feeds.dec();
             });
         }
@@ -138,6 +147,60 @@ pub struct Feed {
 }
 
 impl Feed {
+    async fn run(&mut self) {
+        let mut reserved = None;
+        loop {
+            match relay(self, reserved.take()).await {
+                RelayEnd::Ended(end) => {
+                    self.send_to_all(FeedItem::End(end), 0);
+                    return;
+                }
+                RelayEnd::Deserted => return,
+                RelayEnd::NoRoom { bytes } => tokio::select! {
+                    biased;
+                    () = self.deserted() => return,
+                    held = self.until_room(bytes) => reserved = Some(held),
+                },
+            }
+        }
+    }
+
+    /// Returns the first part that `take` gets of a reader's share.
+    pub fn take_room(&self, take: impl Fn(&Arc<Share>) -> Option<Held>) -> Option<Held> {
+        let feeds = self.router.feeds.0.lock();
+        let readers = &feeds.get(&self.position)?.readers;
+        readers.iter().find_map(|reader| take(&reader.share))
+    }
+
+    /// Takes `bytes` from the first reader that has room, so that no principal waits for another.
+    async fn until_room(&self, bytes: usize) -> Held {
+        let (mut asked, mut takes) = (Vec::<Arc<Share>>::new(), FuturesUnordered::new());
+        loop {
+            let newcomers = self.shares_besides(&asked);
+            for share in newcomers {
+                asked.push(share.clone());
+                takes.push(async move { share.take(bytes).await });
+            }
+            tokio::select! {
+                biased;
+                Some(held) = takes.next() => return held,
+                () = self.demand.notified() => {}
+            }
+        }
+    }
+
+    /// Returns each share of a reader once, except the `known` ones.
+    fn shares_besides(&self, known: &[Arc<Share>]) -> Vec<Arc<Share>> {
+        let (feeds, mut found) = (self.router.feeds.0.lock(), Vec::<Arc<Share>>::new());
+        let audience = feeds.get(&self.position).into_iter();
+        for ReaderQueue { share, .. } in audience.flat_map(|it| &it.readers) {
+            if !known.iter().chain(&found).any(|it| Arc::ptr_eq(it, share)) {
+                found.push(share.clone());
+            }
+        }
+        found
+    }
+
     /// Sends `records` to the readers, and waits until one wants more. Returns false if the feed
     /// must end, because its readers have left or now belong to another feed.
     pub async fn deliver(&mut self, records: Records) -> bool {
@@ -159,7 +222,7 @@ impl Feed {
     fn send_to_all(&self, item: FeedItem, bytes: u64) -> Vec<ReaderQueue> {
         let audience = self.router.feeds.0.lock().remove(&self.position);
         let mut readers = audience.expect("a running feed has an entry").readers;
-        readers.retain(|ReaderQueue { items, backlog }| {
+        readers.retain(|ReaderQueue { items, backlog, .. }| {
             backlog.fetch_add(bytes, Relaxed) <= self.router.limits.tail_window_bytes
                 && items.send((item.clone(), self.demand.clone())).is_ok()
         });

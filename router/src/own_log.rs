@@ -8,6 +8,7 @@ use crate::router::{Router, unavailable};
 use bytes::Bytes;
 use router_core::forwarder::{ClientAppend, Input, ProducerSeq};
 use seam_transport::clock::unix_ms;
+use seam_transport::pool::Share;
 use seam_wire::batch::{self, BatchBuilder, BatchHeader, BatchLimits, Compression, DecodedRecord};
 use seam_wire::{Offset, ProducerId, RangeId, WireError};
 use std::ops::Range;
@@ -18,6 +19,8 @@ use tokio::sync::mpsc;
 /// One idempotent producer and one reader of a range.
 pub struct OwnLog {
     router: Arc<Router>,
+    /// The share of the pool `feeds` that the reader uses.
+    share: Arc<Share>,
     position: Position,
     /// `None` while the reader belongs to no feed.
     feed: Option<FeedReader>,
@@ -42,10 +45,11 @@ impl AnswerSink for OneAnswer {
 
 impl OwnLog {
     /// The reader starts with the batch that holds `next`. Nothing is sent before the first call.
-    pub fn new(router: Arc<Router>, range: RangeId, next: Offset) -> Self {
+    pub fn new(router: Arc<Router>, share: Arc<Share>, range: RangeId, next: Offset) -> Self {
         let until = None;
         OwnLog {
             router,
+            share,
             position: Position { range, next, until },
             feed: None,
             producer: ProducerSeq {
@@ -116,7 +120,7 @@ impl OwnLog {
     /// Waits for the next committed batches, and returns what they hold. Cancel safe.
     pub async fn read(&mut self) -> Result<Vec<LogItem>, WireError> {
         loop {
-            let join = || FeedReader::join(&self.router, self.position);
+            let join = || FeedReader::join(&self.router, self.position, &self.share);
             match self.feed.get_or_insert_with(join).next().await {
                 Some(FeedItem::Records(records)) => {
                     self.position.next = records.next;

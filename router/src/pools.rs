@@ -20,6 +20,8 @@ pub struct Pools<T = Pool> {
     pub appends: Arc<T>,
     /// The bytes of records that tails have read and clients have not taken.
     pub reads: Arc<T>,
+    /// The bytes of large messages that arrive from nodes, and of those that searches hold.
+    pub feeds: Arc<T>,
     pub tails: Arc<T>,
     pub admin_calls: Arc<T>,
     /// The blocking threads that decompress.
@@ -28,12 +30,19 @@ pub struct Pools<T = Pool> {
 
 impl Pools {
     pub fn new(limits: &RouterLimits, registry: &Registry) -> Self {
+        let sixteenths = |count: usize| limits.memory_bytes / 16 * count;
+        let total = registry.pool("total", sixteenths(13));
+        // As a principal's total grows, its readers wait first, and its connections fail last.
+        let pool = |name: &str, limit: usize, ceiling: usize| {
+            registry.show_pool(name, total.inner(limit, sixteenths(ceiling)))
+        };
         Pools {
-            connections: registry.pool("connections", limits.memory_bytes / 4),
-            frames: registry.pool("frames", limits.memory_bytes / 8),
-            kafka: registry.pool("kafka", limits.memory_bytes / 8),
-            appends: registry.pool("appends", limits.append_bytes()),
-            reads: registry.pool("reads", limits.memory_bytes / 2),
+            connections: pool("connections", sixteenths(4), 13),
+            frames: pool("frames", sixteenths(2), 12),
+            kafka: pool("kafka", sixteenths(2), 12),
+            appends: pool("appends", limits.append_bytes(), 12),
+            reads: pool("reads", sixteenths(8), 10),
+            feeds: pool("feeds", sixteenths(4), 11),
             tails: registry.pool("tails", limits.tails),
             admin_calls: registry.pool("admin_calls", ADMIN_CALLS),
             threads: registry.pool("threads", limits.decompress_turns()),
@@ -47,6 +56,7 @@ impl Pools {
             kafka: self.kafka.share(user),
             appends: self.appends.share(user),
             reads: self.reads.share(user),
+            feeds: self.feeds.share(user),
             tails: self.tails.share(user),
             admin_calls: self.admin_calls.share(user),
             threads: self.threads.share(user),

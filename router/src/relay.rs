@@ -1,11 +1,12 @@
 //! The shell around one [`TailRelay`]: it reads from segd only as fast as its feed takes records. A
 //! slow feed thus stops only its own streams, each with `limits.tail_window_bytes` buffered.
 
-use crate::feeds::{Feed, Position, Records};
+use crate::feeds::{Feed, Position, Records, SMALL_BYTES};
 use crate::replica::ReplicaAddress;
 use crate::router::{Router, unavailable};
 use crate::traces::record_span;
 use router_core::tail::{Effect, Input, TailRelay, TailStream};
+use seam_transport::pool::Held;
 use seam_transport::runner::Runner;
 use seam_transport::stream::FrameReader;
 use seam_wire::frame::Frame;
@@ -24,16 +25,22 @@ pub const SLOW_CLIENT: Duration = Duration::from_millis(100);
 /// Makes consecutive relays start at different replicas.
 static NEXT_ROTATION: AtomicU64 = AtomicU64::new(0);
 
-/// The exclusive end that a bounded tail has reached, or why the relay has failed. `None` if
-/// nobody reads from it any more.
-pub type RelayEnd = Option<Result<Offset, WireError>>;
+/// Why a relay has stopped.
+pub enum RelayEnd {
+    /// The exclusive end that a bounded tail has reached, or why the relay has failed.
+    Ended(Result<Offset, WireError>),
+    /// Nobody reads from it any more.
+    Deserted,
+    /// No reader has room for the next message.
+    NoRoom { bytes: usize },
+}
 
 /// A new stream from segd and its first frame, or `None` if it ended without one.
 type OpenResult = Result<(FrameReader, Option<Frame<FromSegd>>), WireError>;
 
 /// Delivers the records from the position of `feed` on. Fails if the core gives up or the router
-/// stops.
-pub async fn relay(feed: &mut Feed) -> RelayEnd {
+/// stops. `reserved` covers the first message.
+pub async fn relay(feed: &mut Feed, reserved: Option<Held>) -> RelayEnd {
     let (router, Position { range, next, until }) = (&feed.router.clone(), feed.position);
     let rotation = NEXT_ROTATION.fetch_add(1, Ordering::Relaxed);
     let settings = router.limits.tail(until.is_some());
@@ -50,7 +57,7 @@ pub async fn relay(feed: &mut Feed) -> RelayEnd {
         roll_trace: None,
         partial_frame: None,
     };
-    relay.run().await
+    relay.run(reserved).await
 }
 
 struct RelayLoop<'a> {
@@ -73,7 +80,10 @@ struct RelayLoop<'a> {
 }
 
 impl RelayLoop<'_> {
-    async fn run(mut self) -> RelayEnd {
+    /// `held` covers the message that is arriving.
+    async fn run(mut self, mut held: Option<Held>) -> RelayEnd {
+        // A relay that has had room passes those that wait, or each message would cost a stream.
+        let mut had_room = held.is_some();
         let mut metadata = self.router.metadata.subscribe(self.range);
         self.step(Input::ChainChanged);
         loop {
@@ -84,22 +94,44 @@ impl RelayLoop<'_> {
             }
             let core = &self.runner.machine;
             let current = self.readers.iter_mut().find(|(id, _)| core.reads(**id));
+            let feed = &*self.feed;
             let read = async {
                 let (stream, reader) = current?;
-                Some((*stream, reader.read().await.unwrap_or(None)))
+                let Ok(Some(header)) = reader.peek(usize::MAX, usize::MAX).await else {
+                    return Some((*stream, Ok(None)));
+                };
+                let bytes = header.body_len();
+                if bytes > SMALL_BYTES && held.is_none() {
+                    held = if had_room {
+                        feed.take_room(|share| share.overdraw(bytes))
+                    } else {
+                        feed.take_room(|share| share.try_take(bytes))
+                    };
+                    if held.is_none() {
+                        return Some((*stream, Err(bytes)));
+                    }
+                    had_room = true;
+                }
+                let frame = reader.read::<FromSegd>().await.unwrap_or(None);
+                held = None;
+                Some((*stream, Ok(frame)))
             };
             tokio::select! {
                 biased;
-                Some((stream, frame)) = read => self.on_frame(stream, frame),
+                Some((stream, frame)) = read => match frame {
+                    Ok(frame) => self.on_frame(stream, frame),
+                    Err(bytes) => return RelayEnd::NoRoom { bytes },
+                },
                 Some(task) = self.opening.join_next() => if let Ok((stream, result)) = task {
                     self.on_opened(stream, result);
                 },
                 Some(Ok(answer)) = self.queries.join_next() => self.step(answer),
                 _ = metadata.changed() => self.step(Input::ChainChanged),
                 () = self.runner.alarm.rings() => self.on_alarm(),
-                () = self.feed.deserted() => return None,
+                () = self.feed.deserted() => return RelayEnd::Deserted,
                 () = self.router.stop.cancelled() => {
-                    return Some(Err(unavailable("this router is stopping; use another one")));
+                    let error = unavailable("this router is stopping; use another one");
+                    return RelayEnd::Ended(Err(error));
                 }
             }
         }
@@ -199,14 +231,14 @@ impl RelayLoop<'_> {
                     roll_trace,
                 };
                 if !self.feed.deliver(records).await {
-                    return Some(None);
+                    return Some(RelayEnd::Deserted);
                 }
                 if since.elapsed() > SLOW_CLIENT {
                     self.step(Input::Resumed);
                 }
             }
-            Effect::Finished { end } => return Some(Some(Ok(end))),
-            Effect::Failed { error } => return Some(Some(Err(error))),
+            Effect::Finished { end } => return Some(RelayEnd::Ended(Ok(end))),
+            Effect::Failed { error } => return Some(RelayEnd::Ended(Err(error))),
         }
         None
     }

@@ -11,6 +11,8 @@ use thiserror::Error;
 
 /// The most records to buffer in search of a snapshot. Members write one about every 1,000.
 const MAX_BUFFERED: usize = 1_000_000;
+/// An estimate of how many times larger an entry is in memory than in the log.
+const DECODED_EXPANSION: usize = 8;
 
 /// Why a log cannot be replayed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -54,6 +56,8 @@ struct BufferedRecord {
 pub struct Replay {
     /// The records that are not folded yet. They pile up while `group` is `None`.
     buffered: VecDeque<BufferedRecord>,
+    /// An estimate of their memory, while `group` is `None`.
+    buffered_bytes: usize,
     /// `None` until the replay has seen offset 0 or a usable snapshot.
     group: Option<Group>,
     /// The timestamp of each member's latest entry among the records that were read.
@@ -70,6 +74,12 @@ impl Replay {
     /// Returns the state, or `None` while the replay still looks for its starting point.
     pub fn group(&self) -> Option<&Group> {
         self.group.as_ref()
+    }
+
+    /// Estimates the memory of the state, or of the records that wait for a snapshot.
+    pub fn memory_bytes(&self) -> usize {
+        self.group()
+            .map_or(self.buffered_bytes, Group::memory_bytes)
     }
 
     /// Returns how much older the latest entry of `member` is than that of `witness`, by their own
@@ -113,6 +123,7 @@ impl Replay {
     #[must_use]
     pub fn skip(&mut self, from: Offset, next: Offset) -> bool {
         self.buffered.clear();
+        self.buffered_bytes = 0;
         if from == Offset(0) {
             self.group.get_or_insert_default();
         }
@@ -157,6 +168,7 @@ impl Replay {
         let start = self.buffered.front().map_or(at, |first| first.offset);
         let is_starting = self.group.is_none();
         if is_starting {
+            self.buffered_bytes += size_of::<BufferedRecord>() + DECODED_EXPANSION * value.len();
             self.group = match &entry {
                 // A snapshot from below the log start would need entries that are trimmed.
                 Some(GroupEntry::Snapshot { at: taken, group }) if start > Offset(0) => {
@@ -191,5 +203,31 @@ impl Replay {
         }
         self.buffered = VecDeque::new();
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_records_that_wait_for_a_snapshot_count_as_memory() {
+        let after_record_at = |offset| {
+            let value = GroupEntry::Forget {
+                topics: Default::default(),
+            }
+            .encode()
+            .into();
+            let record = LogRecord {
+                offset: Offset(offset),
+                timestamp_ms: 0,
+                value,
+            };
+            let mut replay = Replay::new();
+            replay.take(&record).unwrap();
+            replay.memory_bytes()
+        };
+        assert_eq!(after_record_at(0), 0);
+        assert!(after_record_at(1) > size_of::<BufferedRecord>());
     }
 }

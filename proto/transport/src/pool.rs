@@ -3,6 +3,8 @@
 //! A pool has twice its limit, and a principal takes more only while it holds less than is free.
 //! Alone it therefore reaches the limit, and the next one half of it. The last part that a
 //! principal takes may have any size, so small parts cannot starve a large one.
+//!
+//! Several pools can lie within a total, which bounds their sum by the same rule.
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -15,6 +17,8 @@ use tokio::sync::Notify;
 #[derive(Debug, Default)]
 pub struct Pool {
     limit: usize,
+    /// The pool that counts this one's parts too, and the load there at which this one is full.
+    total: Option<(Arc<Pool>, usize)>,
     used: AtomicUsize,
     shortages: AtomicU64,
     /// The number of calls that wait in [`Share::take`].
@@ -32,6 +36,24 @@ impl Pool {
         })
     }
 
+    /// Creates a pool whose parts also count in this one, the total. A principal has no room in it
+    /// while its load of the total is `ceiling` or more. It still gets a sixteenth of `limit`, so
+    /// that two pools cannot wait for each other.
+    pub fn inner(self: &Arc<Self>, limit: usize, ceiling: usize) -> Arc<Pool> {
+        Arc::new(Pool {
+            limit,
+            total: Some((self.clone(), ceiling)),
+            ..Pool::default()
+        })
+    }
+
+    /// Returns the pool that wakes this one's waiters.
+    fn outermost(&self) -> &Pool {
+        self.total
+            .as_ref()
+            .map_or(self, |(total, _)| total.as_ref())
+    }
+
     /// Returns the share of the principal `user`. All its connections get the same one.
     pub fn share(self: &Arc<Self>, user: &Arc<str>) -> Arc<Share> {
         let mut shares = self.shares.lock();
@@ -40,6 +62,7 @@ impl Pool {
         }
         let share = Arc::new(Share {
             pool: self.clone(),
+            total: self.total.as_ref().map(|(total, _)| total.share(user)),
             user: user.clone(),
             held: AtomicUsize::new(0),
             waiting: AtomicUsize::new(0),
@@ -68,6 +91,7 @@ impl Pool {
 #[derive(Debug)]
 pub struct Share {
     pool: Arc<Pool>,
+    total: Option<Arc<Share>>,
     user: Arc<str>,
     held: AtomicUsize,
     /// The number of this principal's calls that wait in [`Share::take`].
@@ -86,9 +110,25 @@ impl Share {
     }
 
     /// Returns what counts against the limit: all that this principal holds, and half of what the
-    /// others hold.
+    /// others hold. It is higher if the total leaves less room.
     pub fn load(&self) -> usize {
-        self.held().midpoint(self.pool.used())
+        let (held, limit) = (self.held(), self.pool.limit);
+        let own = held.midpoint(self.pool.used());
+        let (Some(total), Some((_, ceiling))) = (&self.total, &self.pool.total) else {
+            return own;
+        };
+        let by_total = (limit + total.load()).saturating_sub(*ceiling);
+        own.max(by_total.min(held + limit - limit / 16))
+    }
+
+    /// Returns true if the load is an eighth above the limit. Then small things must stop too.
+    pub fn is_overdrawn(&self) -> bool {
+        self.load() > self.pool.limit + self.pool.limit / 8
+    }
+
+    /// Takes `amount` ahead of the calls that wait, unless the share is overdrawn.
+    pub fn overdraw(self: &Arc<Self>, amount: usize) -> Option<Held> {
+        (!self.is_overdrawn()).then(|| self.force(amount))
     }
 
     /// Returns how much more the principal may take.
@@ -128,11 +168,12 @@ impl Share {
         if let Some(held) = self.try_take(amount) {
             return held;
         }
-        let _counted = [&self.waiting, &self.pool.waiting].map(Counted::new);
+        let pool = self.pool.outermost();
+        let _counted = [&self.waiting, &pool.waiting].map(Counted::new);
         let _first = self.line.lock().await;
         loop {
             // `freed` is created before the check, so that it misses no notification.
-            let freed = self.pool.freed.notified();
+            let freed = pool.freed.notified();
             if self.room() > 0 {
                 return self.force(amount);
             }
@@ -187,9 +228,11 @@ impl Held {
             return;
         }
         // The sums wrap around too, so a decrease subtracts.
-        let (pool, change) = (&self.share.pool, amount.wrapping_sub(before));
-        self.share.held.fetch_add(change, SeqCst);
-        pool.used.fetch_add(change, SeqCst);
+        let (pool, change) = (self.share.pool.outermost(), amount.wrapping_sub(before));
+        for share in std::iter::once(&self.share).chain(&self.share.total) {
+            share.held.fetch_add(change, SeqCst);
+            share.pool.used.fetch_add(change, SeqCst);
+        }
         if amount < before && pool.waiting.load(SeqCst) > 0 {
             pool.freed.notify_waiters();
         }
@@ -214,6 +257,26 @@ impl Held {
 impl Drop for Held {
     fn drop(&mut self) {
         self.resize(0);
+    }
+}
+
+/// Counts the small messages of one stream with few allocations. A stream frees its messages in
+/// order, so one of them can carry the part for those before it.
+#[derive(Debug, Default)]
+pub struct Tally {
+    uncounted_bytes: usize,
+}
+
+impl Tally {
+    const STEP_BYTES: usize = 4 << 10;
+    /// An estimate of what a queued message takes besides its bytes.
+    const MESSAGE_BYTES: usize = 128;
+
+    /// Adds a message of `bytes`. Returns the part that it must carry, if one is due.
+    pub fn add(&mut self, share: &Arc<Share>, bytes: usize) -> Option<Held> {
+        self.uncounted_bytes += bytes + Self::MESSAGE_BYTES;
+        let is_due = self.uncounted_bytes >= Self::STEP_BYTES;
+        is_due.then(|| share.force(std::mem::take(&mut self.uncounted_bytes)))
     }
 }
 
@@ -244,6 +307,23 @@ mod tests {
         assert_eq!(taken.each_ref().map(Vec::len), [16, 8, 0, 4]);
         drop(taken);
         assert_eq!((pool.used(), pool.shares.lock().len()), (0, 0));
+    }
+
+    #[test]
+    fn a_total_bounds_the_sum_and_starves_no_pool_and_no_other_principal() {
+        let total = Pool::new(48);
+        let pools = [(); 3].map(|()| total.inner(32, 48));
+        let shares = pools.each_ref().map(|pool| pool.share(&"a".into()));
+        let take_all = |it: &Arc<Share>| Vec::from_iter(std::iter::from_fn(|| it.try_take(1)));
+        let mut taken = shares.each_ref().map(take_all);
+        assert_eq!(taken.each_ref().map(Vec::len), [32, 16, 2]);
+        assert_eq!(pools[2].share(&"b".into()).room(), 23);
+        let overdraft = Vec::from_iter(std::iter::from_fn(|| shares[1].overdraw(1)));
+        assert_eq!(overdraft.len(), 3);
+        let mut waiting = pin!(shares[2].take(1));
+        assert!(waiting.as_mut().now_or_never().is_none());
+        taken[0].clear();
+        assert!(waiting.now_or_never().is_some());
     }
 
     #[test]

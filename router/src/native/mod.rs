@@ -17,6 +17,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use intake::{CONNECTION_BYTES, Intake, STREAM_BYTES};
 use seam_grpc::MAX_REQUEST_BYTES;
+use seam_transport::net::IS_SIMULATED;
 use seam_transport::quic::{
     self, Acceptor, Connection, Greeter, QuicConfig, RecvStream, SendStream, code,
 };
@@ -29,6 +30,8 @@ use std::time::Duration;
 
 /// How long the router waits for a client to receive a stream's last message.
 const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
+/// An estimate of the memory of a refused stream, until its client acknowledges the refusal.
+const REFUSAL_BYTES: usize = 512;
 
 /// Serves each client connection in a task of its own. Closes the connections of other roles and
 /// of other clusters. `config` has the endpoint's settings. Other routers connect
@@ -80,20 +83,31 @@ async fn serve_connection(
     let mut streams = quic::IncomingStreams::new(connection.clone(), config.max_bidi_streams);
     let (is_0_1, intake) = (!quic::both_greet(connection), Arc::<Intake>::default());
     let serve_streams = async {
-        while let Some((send, recv, open)) = streams.accept().await {
+        while let Some((mut send, recv, open)) = streams.accept().await {
             match session.keep_open(STREAM_BYTES) {
                 Ok(held) => {
                     let (serving, intake) = (session.clone(), intake.clone());
                     session.tasks().spawn(async move {
+                        let received = send.stopped();
                         serve_stream(&serving, &intake, is_0_1, send, recv).await;
+                        // QUIC keeps the stream until the client acknowledges all of it.
+                        if !IS_SIMULATED {
+                            let _ = serving.stop().run_until_cancelled(received).await;
+                        }
                         drop((open, held));
                     });
                 }
                 Err(error) => {
                     session.count_error(error.code);
-                    let frame = Frame::new(FromRouter::Error { error });
+                    let Some(held) = session.shares().connections.overdraw(REFUSAL_BYTES) else {
+                        return quic::close(connection, code::OVERLOADED, &error.detail);
+                    };
                     // A refusal gets no task. A client whose window is full sees the stream end.
-                    let _ = FrameWriter::new(send).write(&frame).now_or_never();
+                    if let Ok(frame) = Frame::new(FromRouter::Error { error }).encode() {
+                        let mut chunks = [held.attach_to(frame.head)];
+                        let _ = send.write_all_chunks(&mut chunks).now_or_never();
+                    }
+                    drop(send);
                     // One packet can open thousands of streams.
                     tokio::task::yield_now().await;
                 }

@@ -55,6 +55,7 @@ pub async fn serve(
 ) {
     let (range, limits) = (target.id(), session.limits());
     let replies = spawn_writer(send, limits.client_acks);
+    replies.count_against(session.shares().connections.clone());
     let opened = Frame::new(FromRouter::ProduceOpened {
         range,
         max_batch_bytes: u32::try_from(limits.max_batch_bytes).unwrap_or(u32::MAX),
@@ -111,6 +112,9 @@ async fn read_appends(
     let (stop, range) = (session.stop(), appender.range());
     for seq in 0u64.. {
         if seq % UNREAD_CHECK_EVERY == UNREAD_CHECK_EVERY - 1 {
+            if session.shares().connections.is_overdrawn() {
+                return Err(Some(session.overloaded()));
+            }
             replies
                 .until_queue_below(UNREAD_BYTES)
                 .await

@@ -68,6 +68,9 @@ impl Session {
             let detail = format!("{name} has too many admin calls waiting; check that metad is up");
             return Err(WireError::retry(ErrorCode::Overloaded, detail));
         };
+        if self.shares.connections.is_overdrawn() {
+            return Err(self.overloaded());
+        }
         let left = limit.saturating_sub(started.elapsed());
         let caller = if self.is_own() {
             metad.within(left)

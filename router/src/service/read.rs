@@ -3,20 +3,17 @@
 use super::bounds::{TailBounds, explain};
 use super::grant::Grant;
 use super::{Meter, RangeName, Session, offsets};
-use crate::feeds::{FeedItem, FeedReader, Position, Records};
+use crate::feeds::{FeedItem, FeedReader, Position, Records, SMALL_BYTES};
 use crate::relay::SLOW_CLIENT;
 use crate::router::Router;
 use crate::topic_metrics::TopicMetrics;
-use seam_transport::pool::Held;
+use seam_transport::pool::{Held, Tally};
 use seam_wire::msg::TailFrom;
 use seam_wire::policy::Operation;
 use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::convert::Infallible;
 use std::sync::Arc;
 use tokio_util::task::AbortOnDropHandle;
-
-/// Records up to this size take nothing of the pool `reads`, so a reader that keeps up never waits.
-const SMALL_BYTES: usize = 16 << 10;
 
 impl Session {
     /// Opens a tail. With `follow` it goes on past the present committed end.
@@ -52,6 +49,7 @@ impl Session {
             real_end,
             awaits_real_end: false,
             reserved: None,
+            tally: Tally::default(),
             _place: place,
         })
     }
@@ -81,6 +79,7 @@ pub struct Tail<'a> {
     awaits_real_end: bool,
     /// The memory that the tail has waited for. It covers the next records.
     reserved: Option<Held>,
+    tally: Tally,
     _place: Held,
 }
 
@@ -113,7 +112,7 @@ impl Tail<'_> {
             {
                 break Err(error);
             }
-            let join = || FeedReader::join(self.router, self.position);
+            let join = || FeedReader::join(self.router, self.position, &self.grant.shares().feeds);
             match self.feed.get_or_insert_with(join).next().await {
                 Some(FeedItem::Records(records)) => {
                     let Some(records) = self.hold(records).await else {
@@ -147,17 +146,21 @@ impl Tail<'_> {
     /// drops them and the feed, waits for room, and returns `None`. Cancel safe.
     async fn hold(&mut self, records: Arc<Records>) -> Option<Arc<Records>> {
         let (bytes, reserved) = (records.payload.len(), self.reserved.take());
-        if bytes <= SMALL_BYTES {
-            return Some(records);
-        }
         let share = &self.grant.shares().reads;
-        let Some(mut held) = reserved.or_else(|| share.try_take(bytes)) else {
+        let held = if bytes <= SMALL_BYTES && !share.is_overdrawn() {
+            let Some(held) = self.tally.add(share, bytes) else {
+                return Some(records);
+            };
+            held
+        } else if let Some(mut held) = reserved.or_else(|| share.try_take(bytes)) {
+            held.resize(bytes);
+            held
+        } else {
             drop(records);
             self.feed = None;
             self.reserved = Some(share.take(bytes).await);
             return None;
         };
-        held.resize(bytes);
         Some(Arc::new(Records {
             next: records.next,
             payload: held.attach_to(records.payload.clone()),

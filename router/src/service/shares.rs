@@ -18,8 +18,8 @@ impl Session {
         held.ok_or_else(|| self.overloaded())
     }
 
-    /// Like [`Self::keep_open`], for a new connection. It leaves the last eighth of the share to
-    /// the open ones, so that they go on working.
+    /// Like [`Self::keep_open`], for a new connection or a replay. It leaves the last eighth of
+    /// the share to the open connections, so that they go on working.
     pub fn keep_connection(&self, bytes: usize) -> Result<Held, WireError> {
         let share = &self.shares.connections;
         if share.held() / 7 > share.room() {

@@ -3,7 +3,7 @@
 
 use super::{Meter, RangeName, Session, off_thread, offsets};
 use crate::feeds::{FeedItem, FeedReader, Position};
-use crate::router::{Router, unavailable};
+use crate::router::unavailable;
 use bytes::Bytes;
 use seam_group::seek::{Seek, SeekStep};
 use seam_transport::pool::Share;
@@ -46,10 +46,12 @@ impl Session {
                 target_ms,
                 offsets: rest.clone(),
             };
-            rest.start = bisect(router, meter, range, seek, by).await?;
-            let mut scan = Scan::new(router, meter, range, rest.clone());
+            rest.start = bisect(self, meter, range, seek, by).await?;
+            let mut scan = Scan::new(self, meter, range, rest.clone());
             while let Some((header, batch)) = scan.next().await? {
                 if header.gap.is_none() && header.max_timestamp_ms >= target_ms {
+                    // The turn may take long, and the feed would read ahead meanwhile.
+                    scan.feed = None;
                     let times = decode(&self.shares.threads, batch, rest.start).await?;
                     if let Some(found) = times.iter().find(|it| it.timestamp_ms >= target_ms) {
                         return Ok(Some(*found));
@@ -74,7 +76,7 @@ impl Session {
         // Tails read only forwards, so the search goes back in windows that double.
         while start < end && bytes < SCAN_BYTES {
             let from = Offset(end.0.saturating_sub(span)).max(start);
-            let mut scan = Scan::new(router, meter, range, from..end);
+            let mut scan = Scan::new(self, meter, range, from..end);
             end = from;
             while let Some((header, batch)) = scan.next().await? {
                 end = end.min(header.base_offset);
@@ -105,7 +107,7 @@ enum Time {
 
 /// Returns the offset at which the time of the batches reaches the target of `seek`.
 async fn bisect(
-    router: &Arc<Router>,
+    session: &Session,
     meter: &Meter,
     range: RangeId,
     mut seek: Seek,
@@ -116,7 +118,7 @@ async fn bisect(
             SeekStep::Read(at) => at,
             SeekStep::Found(at) => return Ok(at),
         };
-        let mut scan = Scan::new(router, meter, range, at..seek.offsets.end);
+        let mut scan = Scan::new(session, meter, range, at..seek.offsets.end);
         let (mut read, mut time_ms) = (at..at, i64::MAX);
         // A gap entry has no time, so it counts as a part of the batch after it.
         while let Some((header, batch)) = scan.next().await? {
@@ -157,7 +159,7 @@ async fn decode(
 
 /// Reads the batches that hold some committed offsets, up to [`SCAN_BYTES`].
 struct Scan<'a> {
-    router: &'a Arc<Router>,
+    session: &'a Session,
     /// Each batch counts as a read, so the principal's next search waits.
     meter: &'a Meter,
     position: Position,
@@ -169,15 +171,10 @@ struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    fn new(
-        router: &'a Arc<Router>,
-        meter: &'a Meter,
-        range: RangeId,
-        offsets: Range<Offset>,
-    ) -> Self {
+    fn new(session: &'a Session, meter: &'a Meter, range: RangeId, offsets: Range<Offset>) -> Self {
         let (next, until) = (offsets.start, Some(offsets.end));
         Scan {
-            router,
+            session,
             meter,
             position: Position { range, next, until },
             feed: None,
@@ -190,11 +187,27 @@ impl<'a> Scan<'a> {
         if self.bytes >= SCAN_BYTES {
             return Ok(None);
         }
+        let (session, share) = (self.session, &self.session.shares.feeds);
         while self.unread.is_empty() {
-            let join = || FeedReader::join(self.router, self.position);
+            // Even an empty slice may keep its message's part.
+            self.unread = Bytes::new();
+            if self
+                .position
+                .until
+                .is_some_and(|end| self.position.next >= end)
+            {
+                return Ok(None);
+            }
+            let join = || FeedReader::join(&session.router, self.position, share);
             match self.feed.get_or_insert_with(join).next().await {
                 Some(FeedItem::Records(records)) => {
-                    (self.position.next, self.unread) = (records.next, records.payload.clone());
+                    // A search keeps a batch while it reads on, so it must leave room for feeds.
+                    if share.held() > share.room() {
+                        return Err(session.overloaded());
+                    }
+                    let held = share.force(records.payload.len());
+                    self.unread = held.attach_to(records.payload.clone());
+                    self.position.next = records.next;
                 }
                 Some(FeedItem::End(end)) => return end.map(|_| None),
                 None => self.feed = None,

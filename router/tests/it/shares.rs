@@ -132,3 +132,30 @@ async fn kafka_partitions_and_groups_count_against_their_principal() {
     );
     world.producer().await.commit(0, batch(1, 9, None)).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn feeds_take_turns_with_their_principals_memory_and_miss_nothing() {
+    let world = World::start(|limits| limits.memory_bytes = 8 << 20).await;
+    let mut producer = world.producer().await;
+    for seq in 0..6 {
+        producer.commit(seq, batch(1, 900_000, None)).await;
+    }
+    let read_from = |at: u64| {
+        let from = TailFrom::Offset(seam_wire::Offset(at));
+        let opening = TestStream::tail(&world.client, from, true);
+        async move {
+            opening
+                .await
+                .expect_start(at)
+                .await
+                .expect_records(at..6)
+                .await
+        }
+    };
+    wait_for("a wait", async || {
+        futures::future::join_all((0..6).map(read_from)).await;
+        world.metric("pool_shortages_total{pool=\"feeds\"}").await > 0
+    })
+    .await;
+    world.await_metric("pool_used{pool=\"feeds\"}", 0).await;
+}

@@ -7,7 +7,12 @@ use std::sync::Arc;
 impl Registry {
     /// Creates a pool of which one principal may hold `limit`, and shows it with the label `name`.
     pub fn pool(&self, name: &str, limit: usize) -> Arc<Pool> {
-        let (pool, labels) = (Pool::new(limit), [("pool", name)]);
+        self.show_pool(name, Pool::new(limit))
+    }
+
+    /// Shows `pool` with the label `name`, and returns it.
+    pub fn show_pool(&self, name: &str, pool: Arc<Pool>) -> Arc<Pool> {
+        let (limit, labels) = (pool.limit(), [("pool", name)]);
         let help = "The most that one principal may hold of a pool";
         self.gauge_with("pool_limit", help, &labels)
             .set(limit as i64);

@@ -5,11 +5,14 @@
 
 use super::StreamError;
 use super::coalesce::coalesce;
+use crate::pool::{Share, Tally};
 use crate::quic::SendStream;
+use bytes::Bytes;
 use parking_lot::Mutex;
 use seam_wire::frame::EncodedFrame;
 use std::collections::VecDeque;
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use tokio::sync::Notify;
 
@@ -55,6 +58,21 @@ struct State {
     queue: VecDeque<EncodedFrame>,
     /// The size of the queued frames, and of those that the owner task is writing.
     bytes: usize,
+    payer: Option<Payer>,
+}
+
+/// The share that written bytes count against, until the peer acknowledges them.
+#[derive(Debug)]
+struct Payer(Arc<Share>, Tally);
+
+impl Payer {
+    fn count(&mut self, chunks: &mut [Bytes]) {
+        for chunk in chunks.iter_mut().filter(|it| !it.is_empty()) {
+            if let Some(held) = self.1.add(&self.0, chunk.len()) {
+                *chunk = held.attach_to(std::mem::take(chunk));
+            }
+        }
+    }
 }
 
 impl Outbox {
@@ -64,6 +82,7 @@ impl Outbox {
             direct_left: DIRECT_FRAMES,
             queue: VecDeque::new(),
             bytes: 0,
+            payer: None,
         };
         Outbox {
             state: Mutex::new(state),
@@ -86,6 +105,9 @@ impl Outbox {
             state.direct_left -= 1;
             // The write removes from `chunks` what the stream has taken.
             let mut chunks = [frame.head, frame.payload];
+            if let Some(payer) = &mut state.payer {
+                payer.count(&mut chunks);
+            }
             let context = &mut Context::from_waker(Waker::noop());
             if let Poll::Ready(Ok(())) = pin!(stream.write_all_chunks(&mut chunks)).poll(context) {
                 return Offered::Written;
@@ -96,6 +118,10 @@ impl Outbox {
         state.bytes += frame.len();
         state.queue.push_back(frame);
         Offered::Queued
+    }
+
+    pub fn count_against(&self, share: Arc<Share>) {
+        self.state.lock().payer = Some(Payer(share, Tally::default()));
     }
 
     pub fn queued_bytes(&self) -> usize {
@@ -123,6 +149,9 @@ impl Outbox {
             };
             written_bytes = batch.iter().map(EncodedFrame::len).sum();
             coalesce(batch, &mut chunks);
+            if let Some(payer) = &mut self.state.lock().payer {
+                payer.count(&mut chunks);
+            }
             stream.write_all_chunks(&mut chunks).await?;
         }
     }

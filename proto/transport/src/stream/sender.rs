@@ -2,6 +2,7 @@
 
 use super::outbox::{Offered, Outbox, WriterLimits};
 use super::{StreamError, TrySendError};
+use crate::pool::Share;
 use crate::quic::{SendStream, code};
 use seam_wire::frame::{Frame, Message};
 use std::marker::PhantomData;
@@ -101,6 +102,11 @@ impl<M: Message> FrameSender<M> {
             Offered::Full => return Err(TrySendError::Full(frame)),
         }
         Ok(())
+    }
+
+    /// Counts later frames against `share`, from their write until the peer acknowledges them.
+    pub fn count_against(&self, share: Arc<Share>) {
+        self.outbox.count_against(share);
     }
 
     /// Waits until fewer than `bytes` are queued. Fails if the stream closes first. Cancel safe.

@@ -2,6 +2,7 @@
 
 use crate::world::{PATIENCE, Pair, expect_append, pair, read, soon};
 use bytes::Bytes;
+use seam_transport::pool::Pool;
 use seam_transport::quic::{QuicConfig, code};
 use seam_transport::stream::{
     FrameReader, FrameSender, StreamError, TrySendError, WriterLimits, open_uni, spawn_writer,
@@ -176,4 +177,16 @@ fn a_sender_that_outlives_its_runtime_frees_the_udp_port() {
     assert!(std::net::UdpSocket::bind(address).is_err(), "it is in use");
     drop(runtime);
     std::net::UdpSocket::bind(address).expect("the port is free");
+}
+
+/// The test has one thread, so nothing is acknowledged before it yields.
+#[tokio::test]
+async fn frames_count_against_a_share_until_the_peer_acknowledges_them() {
+    let (pair, share) = (narrow().await, Pool::new(1).share(&"app".into()));
+    let sender = spawn_writer::<ToSegd>(open_uni(&pair.client, PATIENCE).await.unwrap(), 1);
+    sender.count_against(share.clone());
+    assert!((0..20).all(|seq| sender.try_send(append(seq, 1_000)).is_ok()));
+    assert!(share.held() > 16_000);
+    sender.finish().await.unwrap();
+    assert_eq!(share.held(), 0);
 }

@@ -1,15 +1,15 @@
 //! Reads a group's log, and keeps the state that follows from it.
 
 use super::STEP_LIMIT;
+use crate::feeds::SMALL_BYTES;
 use crate::own_log::{LogItem, OwnLog};
-use crate::router::{Router, unavailable};
-use crate::service::offsets;
+use crate::router::unavailable;
+use crate::service::{Session, offsets};
 use seam_group::entry::{Action, GroupEntry};
 use seam_group::log::recent_start;
 use seam_group::replay::{LogRecord, Replay};
 use seam_group::state::{FoldOutcome, Group};
 use seam_wire::{Offset, RangeId, WireError};
-use std::sync::Arc;
 use std::vec::IntoIter;
 use tokio::time::timeout;
 
@@ -22,29 +22,44 @@ pub struct FoldedLog {
 }
 
 impl FoldedLog {
-    /// Folds the log in `range` at least up to its present committed end.
-    pub async fn read(router: &Arc<Router>, range: RangeId) -> Result<Self, WireError> {
+    /// Folds the log in `range` at least up to its present committed end. Fails with
+    /// `Overloaded` if `payer` has no room for the replay.
+    pub async fn read(payer: &Session, range: RangeId) -> Result<Self, WireError> {
+        let router = &payer.router;
         let offsets = offsets::readable(router, range).await?;
         let starting_at = |start| FoldedLog {
-            records: OwnLog::new(router.clone(), range, start),
+            records: OwnLog::new(router.clone(), payer.shares.feeds.clone(), range, start),
             replay: Replay::new(),
             unfolded: IntoIter::default(),
         };
         if let Some(recent) = recent_start(&offsets) {
             let mut log = starting_at(recent);
-            log.fold_until(offsets.end, |_, _| ()).await?;
+            log.replay_until(offsets.end, payer).await?;
             if log.replay.group().is_some() {
                 return Ok(log);
             }
         }
         let mut log = starting_at(offsets.start);
-        log.fold_until(offsets.end, |_, _| ()).await?;
+        log.replay_until(offsets.end, payer).await?;
         if log.replay.at_end().map_err(unavailable)?.next() != log.records.offset() {
             return Err(unavailable(
                 "the group's log has lost all its snapshots; run `seam group delete --force`",
             ));
         }
         Ok(log)
+    }
+
+    async fn replay_until(&mut self, end: Offset, payer: &Session) -> Result<(), WireError> {
+        let mut held = payer.shares.connections.force(0);
+        while self.records.offset() < end {
+            let next = self.records.offset().plus(1);
+            self.fold_until(next, |_, _| ()).await?;
+            let bytes = self.replay.memory_bytes();
+            if bytes > held.amount().max(SMALL_BYTES) {
+                held = payer.keep_connection(bytes)?;
+            }
+        }
+        Ok(())
     }
 
     pub fn state(&self) -> &Group {

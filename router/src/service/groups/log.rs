@@ -31,10 +31,11 @@ pub struct GroupLog {
 impl GroupLog {
     pub(super) async fn open(
         session: &Session,
+        payer: &Session,
         name: &str,
         range: RangeId,
     ) -> Result<Self, GroupLogError> {
-        let log = FoldedLog::read(&session.router, range).await?;
+        let log = FoldedLog::read(payer, range).await?;
         if let Some(other) = log.state().name().filter(|it| *it != name) {
             let detail = format!("the group {other:?} has the same hash; choose another name");
             return Err(WireError::refused(ErrorCode::AlreadyExists, detail).into());

@@ -48,7 +48,7 @@ impl From<WireError> for GroupLogError {
 
 impl Session {
     /// Reads the log of the group `name` to its end, and writes nothing. Returns `None` if metad
-    /// confirms that there is no such group. That question counts as an admin call of `client`.
+    /// confirms that there is no such group. That question and the replay count against `client`.
     pub async fn open_group(
         &self,
         client: &Session,
@@ -72,7 +72,7 @@ impl Session {
             }
         }
         let range = self.wait_for_log(&topic).await?;
-        GroupLog::open(self, name, range).await.map(Some)
+        GroupLog::open(self, client, name, range).await.map(Some)
     }
 
     /// Like [`Self::open_group`], but first creates a missing log, as safe as a topic with the
@@ -105,7 +105,7 @@ impl Session {
             return Err(error.into());
         }
         let range = self.wait_for_log(&topic).await?;
-        GroupLog::open(self, name, range).await
+        GroupLog::open(self, client, name, range).await
     }
 
     /// Returns the names of all groups, native ones too. If a name stands only in a log that cannot
@@ -123,7 +123,7 @@ impl Session {
             if known.lock().contains_key(&range) {
                 continue;
             }
-            match FoldedLog::read(&self.router, range).await {
+            match FoldedLog::read(self, range).await {
                 Ok(log) => known
                     .lock()
                     .extend(log.state().name().map(|it| (range, it.to_owned()))),
