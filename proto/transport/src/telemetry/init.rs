@@ -1,5 +1,6 @@
 //! Sets up logs and traces, once at the start of a process.
 
+use super::one_line::OneLine;
 #[cfg(feature = "otlp")]
 use super::otlp::Export;
 use std::env;
@@ -25,9 +26,9 @@ const FORMATS: &str = if cfg!(feature = "json-logs") {
     "text"
 };
 /// The default log levels of libraries. They log every packet, and tracing them would trace the
-/// export of traces without end.
-const QUIET: &str = "h2=warn,hyper=warn,quinn=warn,quinn_proto=warn,quinn_udp=error,tonic=warn,\
-                     tower=warn,rustls=warn,openraft=error,opentelemetry=warn";
+/// export of traces without end. rustls and quinn_proto warn of each bad packet of a stranger.
+const QUIET: &str = "h2=warn,hyper=warn,quinn=warn,quinn_proto=error,quinn_udp=error,tonic=warn,\
+                     tower=warn,rustls=error,openraft=error,opentelemetry=warn";
 
 /// Why logs and traces could not be set up.
 #[derive(Debug, Error)]
@@ -145,7 +146,10 @@ pub fn log_early(log: impl FnOnce()) -> Result<(), TelemetryError> {
 fn logs() -> Result<Box<dyn Layer<Registry> + Send + Sync>, TelemetryError> {
     let layer = tracing_subscriber::fmt::layer::<Registry>().with_writer(std::io::stderr);
     match set("SEAM_LOG_FORMAT").as_deref() {
-        None | Some("text") => Ok(layer.with_ansi(std::io::stderr().is_terminal()).boxed()),
+        None | Some("text") => Ok(layer
+            .fmt_fields(OneLine)
+            .with_ansi(std::io::stderr().is_terminal())
+            .boxed()),
         #[cfg(feature = "json-logs")]
         Some("json") => Ok(layer.json().boxed()),
         Some(other) => Err(TelemetryError::Format(other.to_owned())),
@@ -186,6 +190,24 @@ mod tests {
             error.contains("SEAM_LOG") && error.contains("segd=loud"),
             "{error}"
         );
+    }
+
+    #[test]
+    fn a_stranger_neither_fills_the_log_nor_starts_a_line() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let layer = tracing_subscriber::fmt::layer::<Registry>()
+            .with_writer(file.reopen().unwrap())
+            .fmt_fields(OneLine)
+            .with_filter(parse_filter("SEAM_LOG", "info".to_owned()).unwrap());
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), || {
+            tracing::warn!(target: "rustls::msgs", "a bad server name");
+            tracing::warn!(target: "quinn_proto::connection", "a bad packet");
+            let error = "bye\r\nforged";
+            tracing::warn!(%error, "{error}");
+        });
+        let log = std::fs::read_to_string(file.path()).unwrap();
+        assert_eq!(log.lines().count(), 1, "{log}");
+        assert!(log.contains(r"error=bye\r\nforged"), "{log}");
     }
 
     #[test]

@@ -15,6 +15,7 @@
 
 mod context;
 mod init;
+mod one_line;
 #[cfg(feature = "otlp")]
 mod otlp;
 mod spans;
