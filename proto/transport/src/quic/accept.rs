@@ -3,6 +3,7 @@
 use super::{code, guard, peer_principal};
 use crate::Principal;
 use crate::handshake::HandshakeFailures;
+use crate::net::HAS_SOCKETS;
 use crate::places::Places;
 use crate::quic::{Connection, Endpoint, Incoming};
 use crate::tls::{Distrust, TlsMaterial};
@@ -14,6 +15,9 @@ use tokio::task::JoinHandle;
 
 /// The most concurrent handshakes.
 const MAX_HANDSHAKES: usize = 256;
+/// The most failed handshakes that keep a place. quinn holds their memory for seconds, and a single
+/// forged packet can both start and end one.
+const MAX_FAILED: usize = 512;
 /// The most verified connections that may wait for `accept`.
 const BACKLOG: usize = 64;
 
@@ -88,6 +92,7 @@ async fn accept_loop(
     handshake_timeout: Duration,
 ) {
     let places = Places::new(MAX_HANDSHAKES);
+    let failed = Arc::new(Places::new(MAX_FAILED));
     loop {
         // During a flood, `accept` is always ready and would never yield.
         tokio::task::coop::consume_budget().await;
@@ -95,27 +100,34 @@ async fn accept_loop(
             return;
         };
         let peer = incoming.remote_address().ip();
-        if places.is_half_full() && !incoming.remote_address_validated() {
+        let is_busy = places.is_half_full() || failed.is_half_full();
+        if is_busy && !incoming.remote_address_validated() {
             // Only a dialer that really has this address can answer. The endpoint keeps no state.
             let _ = incoming.retry();
             continue;
         }
-        if places.should_wait(peer, tokio::time::Instant::now()) {
+        let now = tokio::time::Instant::now();
+        if places.should_wait(peer, now) || failed.should_wait(peer, now) {
             incoming.ignore(); // The dialer repeats its packet.
             continue;
         }
         let (place, failures) = (places.enter(peer), Arc::clone(&failures));
         let opening = handshake(incoming, tls.clone(), sender.clone());
+        let failed = Arc::clone(&failed);
         tokio::spawn(async move {
             match place
                 .hold(tokio::time::timeout(handshake_timeout, opening))
                 .await
             {
-                Ok(Ok(Ok(()))) => {}
+                Ok(Ok(Ok(()))) => return,
                 Ok(Ok(Err(error))) if error.downcast_ref().is_some_and(is_abandoned) => {}
                 Ok(Ok(Err(error))) => failures.record("quic", peer, &error),
                 Ok(Err(_)) => failures.record("quic", peer, &"the handshake timed out"),
                 Err(ousted) => failures.record("quic", peer, &ousted),
+            }
+            if HAS_SOCKETS {
+                let closing = tokio::time::sleep(handshake_timeout);
+                let _ = failed.enter(peer).hold(closing).await;
             }
         });
     }

@@ -58,3 +58,28 @@ async fn unproven_addresses_get_only_half_the_places() {
     let _accepted = soon("it is accepted", acceptor.accept()).await.unwrap();
     assert!(server.open_connections() <= 129);
 }
+
+#[tokio::test]
+async fn after_many_failed_handshakes_a_dialer_must_prove_its_address() {
+    let (world, config) = (World::new(), QuicConfig::default());
+    let tls = world.member("segd-1", Role::Segd);
+    let server = quic::endpoint(any_port(), &tls, &config).unwrap();
+    let acceptor = Acceptor::guarded(server.clone(), &tls, Duration::from_millis(HOUR_MS));
+    let client = quic::client_endpoint(&world.member("router-1", Role::Router), &config).unwrap();
+    let (tap, mut packet) = (UdpSocket::bind(any_port()).await.unwrap(), [0_u8; 16_384]);
+    let _dialing = client.connect(tap.local_addr().unwrap(), "segd-1").unwrap();
+    let (bytes, _) = soon("a first packet", tap.recv_from(&mut packet))
+        .await
+        .unwrap();
+    packet[bytes - 1] ^= 1;
+    let forger = UdpSocket::bind(any_port()).await.unwrap();
+    forger.connect(server.local_addr().unwrap()).await.unwrap();
+    for sent in 1..=256 {
+        forger.send(&packet[..bytes]).await.unwrap();
+        eventually("it fails", || acceptor.failures().count() == sent).await;
+    }
+    forger.send(&packet[..bytes]).await.unwrap();
+    soon("an answer", forger.recv(&mut packet)).await.unwrap();
+    assert_eq!(packet[0] & 0xb0, 0xb0, "the answer is no Retry packet");
+    dial(&client, &server, "segd-1").await.unwrap();
+}
