@@ -15,6 +15,10 @@ use tokio::time::Instant;
 /// A peer that keeps its place for longer than this has probably stalled.
 const FAIR_TIME: Duration = Duration::from_secs(2);
 
+/// The peers of one address lock this before they wait for costly work. Other addresses then wait
+/// behind only one of them.
+pub type Queue = Arc<tokio::sync::Mutex<()>>;
+
 /// The places of one listener.
 pub struct Places {
     most: usize,
@@ -31,12 +35,14 @@ struct Table {
 
 struct Occupant {
     since: Instant,
+    queue: Queue,
     /// Dropping this ousts the occupant.
     _stay: oneshot::Sender<()>,
 }
 
 /// One peer's place. Dropping it frees the place.
 pub struct Place {
+    pub queue: Queue,
     table: Arc<Mutex<Table>>,
     source: IpAddr,
     number: u64,
@@ -66,15 +72,15 @@ impl Places {
         let mut table = self.table.lock();
         let (source, number) = (source_of(peer), table.next_number);
         let (stay, ousted) = oneshot::channel();
+        let occupants = table.sources.entry(source).or_default();
+        let oldest = occupants.values().next();
+        let queue = oldest.map(|it| it.queue.clone()).unwrap_or_default();
         let occupant = Occupant {
             since: Instant::now(),
+            queue: queue.clone(),
             _stay: stay,
         };
-        table
-            .sources
-            .entry(source)
-            .or_default()
-            .insert(number, occupant);
+        occupants.insert(number, occupant);
         table.next_number += 1;
         table.taken += 1;
         if table.taken > self.most
@@ -83,6 +89,7 @@ impl Places {
             table.remove(greediest, oldest);
         }
         Place {
+            queue,
             table: self.table.clone(),
             source,
             number,

@@ -14,7 +14,7 @@ use super::{KafkaConfig, auth, connection, login};
 use crate::service::{Service, Session};
 use anyhow::Context as _;
 use seam_service::metrics::Registry;
-use seam_transport::places::{Place, Places};
+use seam_transport::places::{Place, Places, Queue};
 use seam_transport::tls::Lease;
 use seam_transport::{TlsMaterial, TlsPaths};
 use std::io;
@@ -165,13 +165,14 @@ impl Shared {
         &self,
         tcp: TcpStream,
         peer: SocketAddr,
+        queue: &Queue,
     ) -> Result<(Session, Option<Lease>, Reader, Writer), End> {
         let (lease, (mut reader, writer)) =
             auth::open(&self.tls, self.acceptor.as_ref(), tcp).await?;
         let session = match auth::identify(&self.config, lease.as_ref()) {
             // The service counts and logs a refusal.
             Some(principal) => self.service.admit(principal, peer).map_err(|_| End::Quiet),
-            None => login::log_in(&self.service, peer, &mut reader, &writer).await,
+            None => login::log_in(&self.service, peer, queue, &mut reader, &writer).await,
         };
         match session {
             Ok(session) => Ok((session, lease, reader, writer)),
@@ -184,7 +185,8 @@ impl Shared {
 
     /// Serves one connection to its end. Fails if the client does not get in.
     async fn serve(&self, tcp: TcpStream, peer: SocketAddr, place: Place) -> Result<(), End> {
-        let entering = place.hold(Box::pin(self.enter(tcp, peer)));
+        let queue = place.queue.clone();
+        let entering = place.hold(Box::pin(self.enter(tcp, peer, &queue)));
         let entered = self
             .own
             .stop()

@@ -13,11 +13,12 @@ use kafka_core::sasl::{ClientFinal, ClientFirst, LoginError, Plain, server_final
 use kafka_protocol::ResponseError::{SaslAuthenticationFailed, UnsupportedSaslMechanism};
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use kafka_protocol::protocol::StrBytes;
+use seam_transport::places::Queue;
 use seam_transport::scram::{self, Hash};
 use seam_wire::policy::{User, check_user_name};
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{sleep, timeout};
 
 const LOGIN_LIMIT: Duration = Duration::from_secs(10);
@@ -42,11 +43,13 @@ static HASHING: Semaphore = Semaphore::const_new(1);
 pub async fn log_in(
     service: &Service,
     peer: SocketAddr,
+    queue: &Queue,
     reader: &mut Reader,
     writer: &Writer,
 ) -> Result<Session, End> {
     let login = Login {
         service,
+        queue,
         reader,
         writer,
         wrapper: None,
@@ -75,6 +78,7 @@ impl From<End> for Failure {
 
 struct Login<'c> {
     service: &'c Service,
+    queue: &'c Queue,
     reader: &'c mut Reader,
     writer: &'c Writer,
     /// The client's last request. `None` after SaslHandshake 0, whose messages travel bare.
@@ -162,7 +166,7 @@ impl Login<'_> {
         let turn = tokio::select! {
             biased;
             Err(end) = self.reader.until_request() => return Err(end.into()),
-            turn = HASHING.acquire() => turn.expect("nobody closes the semaphore"),
+            turn = turn_to_hash(self.queue) => turn,
         };
         let checked = tokio::task::spawn_blocking(move || {
             let _turn = turn;
@@ -214,7 +218,28 @@ impl Login<'_> {
     }
 }
 
+async fn turn_to_hash(queue: &Queue) -> SemaphorePermit<'static> {
+    let _first = queue.lock().await;
+    let turn = HASHING.acquire().await;
+    turn.expect("nobody closes the semaphore")
+}
+
 fn no_login() -> End {
     let remedy = "give it a certificate, or a password and security.protocol=SASL_SSL";
     End::cut("login", format!("the client has not logged in; {remedy}"))
+}
+
+#[cfg(test)]
+#[tokio::test]
+async fn another_address_does_not_wait_behind_a_flood_of_passwords() {
+    let places = &seam_transport::places::Places::new(8);
+    let order = &parking_lot::Mutex::new(Vec::new());
+    let logins = [1_u8, 1, 1, 1, 1, 2].map(|host| async move {
+        let place = places.enter(std::net::IpAddr::from([10, 0, 0, host]));
+        let _turn = turn_to_hash(&place.queue).await;
+        order.lock().push(host);
+        tokio::task::yield_now().await;
+    });
+    futures::future::join_all(logins).await;
+    assert_eq!(*order.lock(), [1, 1, 2, 1, 1, 1]);
 }
