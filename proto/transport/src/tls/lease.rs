@@ -27,6 +27,8 @@ const REVOKED_TIMEOUT: Duration = Duration::from_millis(400);
 /// The first pause after a failed renewal. It doubles up to [`MAX_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// A dialer makes no early renewal in the last seconds of the listener's certificate.
+const LAST_SECONDS: i64 = 10;
 /// A lease reads the wall clock at least this often, because somebody may have set it.
 const MAX_SLEEP_S: i64 = 86_400;
 
@@ -168,7 +170,7 @@ impl Lease {
     }
 
     /// Like [`Self::ended`], for a dialer that has `shown` this chain. It renews the connection
-    /// when it has a new certificate itself, and once more before it gives up the listener.
+    /// when it has a new certificate itself, ahead of an expiry, and before it gives up.
     pub(crate) async fn ended_unrenewed(self, mut shown: Chain, redial: Redial) -> Distrust {
         loop {
             tokio::select! {
@@ -179,8 +181,22 @@ impl Lease {
                     }
                 }
                 own = self.show_next(shown.clone(), &redial) => shown = own,
+                () = self.renew_early(&redial) => {}
             }
         }
+    }
+
+    /// Renews after half the time that the listener's certificate has left. Otherwise all its
+    /// dialers would ask in the same second, and each that failed would lose its connection.
+    async fn renew_early(&self, redial: &Redial) {
+        let left_s = self
+            .verify()
+            .map_or(0, |it| it.expires_at - super::load::now_s());
+        if left_s < LAST_SECONDS {
+            return std::future::pending().await;
+        }
+        sleep(Duration::from_secs(left_s as u64 / 2)).await;
+        self.renew(redial, RENEWAL_TIMEOUT).await;
     }
 
     /// Waits until this process has another chain than `shown`, and the listener has taken it.
@@ -244,4 +260,24 @@ pub(crate) async fn ask_renewal(
             "the listener has no such connection of this holder",
         )),
     }
+}
+
+#[cfg(test)]
+#[tokio::test(start_paused = true)]
+async fn a_dialer_takes_the_listeners_new_certificate_before_the_old_one_expires() {
+    use futures::FutureExt;
+    let (dir, hour) = (tempfile::tempdir().unwrap(), Duration::from_secs(3600));
+    let ca = crate::pki::DevCa::create(dir.path()).unwrap();
+    let [old, new] = [hour, hour * 9].map(|life| {
+        let paths = ca.issue_until("segd-1", Role::Segd, std::time::SystemTime::now() + life);
+        TlsMaterial::load(&paths.unwrap()).unwrap().chain()
+    });
+    let tls = TlsMaterial::load(&ca.issue("router-1", Role::Router).unwrap()).unwrap();
+    let lease = Lease::new(&tls, Side::Listener(Role::Segd), old).unwrap();
+    let (holder, offered) = (lease.holder.clone(), new.clone());
+    let redial: Redial =
+        Box::new(move || std::future::ready(io::Result::Ok(offered.clone())).boxed());
+    let ended = lease.ended_unrenewed(tls.chain(), redial);
+    timeout(hour * 3 / 4, ended).await.unwrap_err();
+    assert_eq!(*holder.chain.lock(), new);
 }
