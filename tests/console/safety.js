@@ -1,7 +1,9 @@
 // Tries strangers, hostile records, missing rights and a dead metad.
 const assert = require('node:assert/strict');
+const { once } = require('node:events');
 const fs = require('node:fs');
 const http = require('node:http');
+const net = require('node:net');
 const { until } = require('./cluster');
 
 const MARKUP = '<img id=planted src=x onerror=alert(1)><script>alert(1)</script>';
@@ -48,6 +50,20 @@ exports.trials = {
       assert.equal(await statusOf(url, 'action', headers, deletion('events')), status);
     }
     assert.equal(await statusOf(url, 'action', {}, deletion('event')), 400);
+  },
+
+  async 'a stranger with many sockets closes only its own'(_, { url }) {
+    const { hostname: host, port } = new URL(url);
+    const [sockets, closed] = [[], []];
+    for (const localAddress of [host, ...Array(300).fill('127.0.0.9')]) {
+      const socket = net.connect({ host, port, localAddress }).resume();
+      sockets.push(socket);
+      closed.push(once(socket, 'close').then(() => localAddress));
+      await once(socket, 'connect');
+    }
+    const first = await Promise.race(closed);
+    sockets.forEach((socket) => socket.destroy());
+    assert.equal(first, '127.0.0.9');
   },
 
   async 'a read-only console for containers has no actions'(tab, cluster) {

@@ -12,14 +12,14 @@ use axum::routing::{get, post};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use seam_transport::places::Places;
 use seamlog::ClientConfig;
-use std::collections::VecDeque;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-/// A further connection closes the oldest, so silent sockets keep nobody out.
+/// A further connection closes the oldest of the address that has most.
 const MAX_CONNECTIONS: usize = 256;
 /// The most bytes of a request's line and headers.
 const MAX_HEAD_BYTES: usize = 64 << 10;
@@ -78,23 +78,16 @@ impl Server {
     pub async fn run(self) {
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new()).max_buf_size(MAX_HEAD_BYTES);
-        let mut open = VecDeque::new();
+        let places = Places::new(MAX_CONNECTIONS);
         loop {
-            let Ok((tcp, _)) = self.listener.accept().await else {
+            let Ok((tcp, peer)) = self.listener.accept().await else {
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             };
             let _ = tcp.set_nodelay(true); // This fails only if the browser has left.
             let service = TowerToHyperService::new(self.routes.clone());
-            open.push_back(tokio::spawn(
-                http.serve_connection(TokioIo::new(tcp), service),
-            ));
-            open.retain(|task| !task.is_finished());
-            if open.len() > MAX_CONNECTIONS
-                && let Some(oldest) = open.pop_front()
-            {
-                oldest.abort();
-            }
+            let serving = http.serve_connection(TokioIo::new(tcp), service);
+            tokio::spawn(places.enter(peer.ip()).hold(serving));
         }
     }
 }
