@@ -1,4 +1,4 @@
-// The frame around all pages: the token, the navigation, the theme and the keys.
+// The frame around all pages: the token, the navigation, the theme and the keyboard shortcut.
 
 import { request, session, useEvent, useReading } from './api.js';
 import { Cluster, VERDICTS } from './cluster.js';
@@ -37,7 +37,7 @@ function App() {
   useEffect(() => {
     document.title = `${subject ?? name} · Seamlog`;
     scrollTo(0, 0);
-    // A link that has vanished with its page would send the keyboard back to the top.
+    // The focused link may have gone with the old page. Tab would then start at the header again.
     if (document.activeElement === document.body) {
       document.querySelector('main').focus({ preventScroll: true });
     }

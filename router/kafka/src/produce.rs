@@ -80,8 +80,8 @@ impl From<WireError> for Failure {
 
 /// Remembers the last batch that a connection was told to resend to one partition.
 ///
-/// The batches behind it are out of sequence through no fault of the producer. That error can end a
-/// producer, so they get one that it retries.
+/// The batches behind it are out of sequence through no fault of the producer. A sequence error can
+/// be fatal to a producer, so the router answers them with a retriable error.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Resend(Option<ProducerStamp>);
 

@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The pause between two looks at the metadata.
-const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+/// The pause between two reads of the router's metadata.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A checked request to delete the records of one range.
 struct NewStart {
@@ -87,7 +87,7 @@ impl Session {
         let new = self
             .call_metad(request::AlterTopic { name, patch }, limit)
             .await?;
-        // A later change may replace the new settings between two looks.
+        // Any change of the topic counts, because another may overwrite ours between two polls.
         let is_shown = |chains: &Chains| {
             new.config == old.config || chains.find_topic(&old.name, None).ok() != Some(old)
         };
@@ -211,7 +211,7 @@ impl Session {
                               `seam status`";
                 return Err(WireError::unknown(ErrorCode::DeadlineExceeded, detail));
             }
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }

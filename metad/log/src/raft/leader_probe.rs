@@ -1,12 +1,14 @@
-//! Decides from a follower's greetings whether it has lost its leader. This file does no I/O.
+//! Decides whether a follower has lost its leader. The follower pings the leader with greetings,
+//! which are requests outside of Raft (ADR 49). This file does no I/O.
 //!
 //! A member answers a greeting without its disk, so a slow sync never looks like a loss. The
 //! follower counts rounds and not time, so one that is held up itself does not blame the leader.
 
 use super::settings::RaftTiming;
 
-/// One failed greeting may be a broken connection. The next one dials again.
-const FAILURES: u32 = 2;
+/// The leader is lost after this many failed greetings in a row. One failure may only mean a broken
+/// connection, which the next greeting replaces.
+const FAILURE_LIMIT: u32 = 2;
 
 /// What became of a greeting within one `retry_pause`.
 #[derive(Clone, Copy, Debug)]
@@ -42,7 +44,7 @@ impl LeaderProbe {
     /// A leader that has never answered is not lost: this member may have a wrong address for it.
     pub fn is_lost(&self, timing: RaftTiming) -> bool {
         let silence = timing.retry_pause() * self.silent_rounds;
-        self.has_answered && (self.failures >= FAILURES || silence >= timing.leader_silence())
+        self.has_answered && (self.failures >= FAILURE_LIMIT || silence >= timing.leader_silence())
     }
 }
 

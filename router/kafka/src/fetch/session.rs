@@ -39,7 +39,7 @@ impl<C: Cursor> Fetcher<C> {
             self.advance(request, by_id)?;
         }
         for named in &request.topics {
-            let topic = own_topic(named.topic_id, &named.topic);
+            let topic = to_owned_topic(named.topic_id, &named.topic);
             for asked in &named.partitions {
                 let entry = self.partitions.entry((topic.clone(), asked.partition));
                 entry.or_insert_with(Partition::new).wanted = Some(Wanted {
@@ -49,7 +49,7 @@ impl<C: Cursor> Fetcher<C> {
             }
         }
         for named in request.forgotten_topics_data.iter().filter(|_| !is_full) {
-            let topic = own_topic(named.topic_id, &named.topic);
+            let topic = to_owned_topic(named.topic_id, &named.topic);
             for index in &named.partitions {
                 if let Some(partition) = self.partitions.get_mut(&(topic.clone(), *index)) {
                     (partition.wanted, partition.told) = (None, None);
@@ -58,7 +58,7 @@ impl<C: Cursor> Fetcher<C> {
         }
         let wanted = self.partitions.values().filter(|it| it.wanted.is_some());
         let count = wanted.count();
-        // A client could otherwise fill the router's memory with topics that do not exist.
+        // A session keeps even the names of unknown topics, so long ones could fill the memory.
         let has_long_name = request
             .topics
             .iter()
@@ -102,7 +102,7 @@ fn successor(number: i32) -> i32 {
 }
 
 /// Copies the name, which would otherwise keep its request's frame in memory.
-fn own_topic(id: Uuid, name: &TopicName) -> Topic {
+fn to_owned_topic(id: Uuid, name: &TopicName) -> Topic {
     let name = TopicName(StrBytes::from_string(name.as_str().to_owned()));
     Topic { id, name }
 }

@@ -18,7 +18,7 @@ const ID_PREFIX_CHARS: usize = 200;
 const ID_REQUIRED_VERSION: i16 = 4;
 const SKIP_ASSIGNMENT_VERSION: i16 = 9;
 
-/// What a client that may join is to the group.
+/// How the group knows a client that it has admitted.
 enum Joiner {
     New,
     /// It is a member, and names its id.
@@ -48,7 +48,8 @@ impl Join {
         Ok(())
     }
 
-    /// Clients see from the prefix of the leader's id that their instance leads the group.
+    /// Returns a new member id. It begins with the instance id, if there is one, because a static
+    /// member checks the prefix of the leader's id to learn whether it leads.
     fn new_id(&self) -> String {
         let name = self
             .member
@@ -179,7 +180,7 @@ impl<J, S> Coordinator<J, S> {
     }
 
     /// Fences the old run of a static member, and gives its assignment to the new one (KIP-345).
-    /// Returns the answer if the round stands.
+    /// Returns the answer if the group needs no rebalance.
     fn replace(&mut self, now: Tick, old_id: String, mut join: Join) -> Option<Joined> {
         let old = self.remove(&old_id, ResponseError::FencedInstanceId);
         join.member.assignment = old.expect("each instance is a member").assignment;

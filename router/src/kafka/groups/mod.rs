@@ -27,13 +27,13 @@ use tokio::time::Instant;
 
 /// The most requests that wait for one group's task. Clients repeat further ones.
 const INBOX_REQUESTS: usize = 4096;
-/// How long after a change of the live routers this one opens the groups that nobody asks for.
+/// The delay between a change of the live routers and the next pass of [`Groups::adopt`].
 const ADOPT_AFTER: Duration = Duration::from_secs(10);
 /// The shortest time between two warnings. Clients repeat a failed request at once.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A request with the session of its client, and the memory that it holds until its task has it.
-type Asked = (Session, Request, Held);
+type QueuedRequest = (Session, Request, Held);
 
 /// The groups that this router coordinates.
 pub struct Groups {
@@ -42,8 +42,8 @@ pub struct Groups {
     /// A new group's log gets as many copies as a topic with these settings.
     model: TopicConfig,
     /// The inbox of each group's task, by the group's name.
-    inboxes: Mutex<HashMap<String, mpsc::Sender<Asked>>>,
-    /// The names that the router has read in logs with a hashed name.
+    inboxes: Mutex<HashMap<String, mpsc::Sender<QueuedRequest>>>,
+    /// Caches the group's name for each log that is named by a hash, so a listing reads it once.
     hashed_names: Mutex<BTreeMap<RangeId, String>>,
     warned_at: Mutex<Option<Instant>>,
 }
@@ -66,14 +66,14 @@ impl Groups {
     /// Sends a request to the task of the group `name`, and waits for the answer. A change that
     /// fails with `NotCoordinator` or `CoordinatorNotAvailable` may have applied.
     ///
-    /// It first checks that `session` may ask. A waiting join or sync ends with that permission.
+    /// It first checks the client's permission. A waiting join or sync fails if that is revoked.
     pub async fn ask<T>(
         self: &Arc<Self>,
         session: &Session,
         name: &str,
         request: impl FnOnce(Reply<T>) -> Request,
     ) -> Outcome<T> {
-        // One Kafka request can name very many groups that are refused without a wait.
+        // A refusal never yields, so a request that names many groups could starve other tasks.
         consume_budget().await;
         let (reply, answer) = oneshot::channel();
         let request = request(reply);
@@ -103,7 +103,7 @@ impl Groups {
         &self.session
     }
 
-    /// Returns the names of the groups that fall to this router, native ones too.
+    /// Returns the names of the groups that this router coordinates, including the SDK's groups.
     pub async fn names(&self) -> Outcome<Vec<String>> {
         let names = self.session.group_names(&self.hashed_names).await;
         let mut names = names.map_err(|_| ResponseError::CoordinatorNotAvailable)?;
@@ -127,7 +127,7 @@ impl Groups {
         let mut inboxes = self.inboxes.lock();
         let is_new = !inboxes.contains_key(name);
         let bytes = request.memory_bytes() + if is_new { task_bytes(name) } else { 0 };
-        // A heartbeat takes nothing, so a principal without room keeps its members.
+        // A heartbeat counts as 0 bytes, so members stay when their principal is out of memory.
         let held = match bytes {
             0 => Ok(client.shares().connections.force(0)),
             _ => client.keep_open(bytes),
@@ -145,8 +145,8 @@ impl Groups {
             .map_err(|_| ResponseError::CoordinatorLoadInProgress)
     }
 
-    /// Runs the group's task, and again from the log if requests have arrived meanwhile.
-    async fn serve(self: Arc<Self>, name: String, mut inbox: mpsc::Receiver<Asked>) {
+    /// Runs the group's task. If it ends while requests wait, restarts it from the group's log.
+    async fn serve(self: Arc<Self>, name: String, mut inbox: mpsc::Receiver<QueuedRequest>) {
         loop {
             if let Err(error) = GroupTask::run(&self, &name, &mut inbox).await {
                 self.warn(&name, &error.to_string());

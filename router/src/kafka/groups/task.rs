@@ -5,7 +5,7 @@
 
 use super::commits::{commit_outcome, commits_of};
 use super::request::{Reply, Request, answer};
-use super::{Asked, Groups, INBOX_REQUESTS};
+use super::{Groups, INBOX_REQUESTS, QueuedRequest};
 use crate::service::{GroupLog, GroupLogError, Session};
 use kafka_core::group::{
     Coordinator, Description, GroupState, JoinAnswer, Outcome, Output, Synced,
@@ -63,7 +63,7 @@ impl<'a> GroupTask<'a> {
     pub async fn run(
         groups: &'a Groups,
         name: &'a str,
-        inbox: &mut mpsc::Receiver<Asked>,
+        inbox: &mut mpsc::Receiver<QueuedRequest>,
     ) -> Result<(), TaskError> {
         let clock = Clock::new();
         let mut task = GroupTask {
@@ -118,7 +118,7 @@ impl<'a> GroupTask<'a> {
         (!log.state().kafka_members().is_empty()).then_some(due)
     }
 
-    async fn step(&mut self, requests: Vec<Asked>) -> Result<(), TaskError> {
+    async fn step(&mut self, requests: Vec<QueuedRequest>) -> Result<(), TaskError> {
         let received_at = self.clock.now();
         match &mut self.log {
             None => {

@@ -94,7 +94,8 @@ impl Rolls {
             Ok(replicas) => replicas,
             Err(error) => return Provision::Blocked(error.to_string()),
         };
-        // Further attempts have their own backoff, and would keep others from their first.
+        // Only a first attempt needs one of the node's `rolls_per_node` turns. Retries have their
+        // own backoff, and would delay the first attempts of other segments.
         if attempt == 1 && !self.take_turn(cx, id) {
             return Provision::Queued;
         }
