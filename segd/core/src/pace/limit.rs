@@ -20,7 +20,7 @@ const SLOW_PERCENT: u64 = 150;
 const FLOOR_PERCENT: u64 = 60;
 /// Appends suffer if their mean wait exceeds this percentage of the calm wait. An ack rises by
 /// much less, because the wait is only a part of it, and the calm wait is that of the best window.
-const SUFFERING_PERCENT: u64 = 2_000;
+const SUFFERING_PERCENT: u64 = 1_000;
 /// Appends that suffer lower the share to this percentage.
 const LEAST_PERCENT: u64 = 12;
 /// The share rises by this much in each window that does not lower it.

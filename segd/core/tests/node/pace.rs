@@ -120,13 +120,13 @@ fn a_new_reader_has_its_half_at_once_and_the_whole_disk_after_the_appends() {
 
 #[test]
 fn work_gives_up_its_half_while_appends_suffer_but_never_stops() {
-    let [bad, hopeless] = [800, 5_000].map(|harm_percent| {
+    let [bad, hopeless] = [400, 5_000].map(|harm_percent| {
         let mut disk = Disk::with_a_reader(harm_percent);
         // By then the node knows the calm wait only from the rests.
         disk.run(41);
         disk.run(30)
     });
-    assert_within(bad.wait, 1_500..2_250);
+    assert_within(bad.wait, 750..1_125);
     assert_within(hopeless.reads, 10..15);
 }
 
