@@ -21,10 +21,12 @@ pub struct TlsPaths {
     /// The PEM file with the certificate revocation lists (CRLs), at most one for each CA. If
     /// unset, the process reads `revoked.crl` in the folder of `ca` as soon as that file exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(!skip_serializing_if))]
     pub crl: Option<PathBuf>,
     /// The PEM file with further CAs, whose certificates need no role and always belong to clients.
     /// Only routers, and clients with such a certificate, may set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(!skip_serializing_if))]
     pub client_ca: Option<PathBuf>,
 }
 

@@ -196,7 +196,11 @@ proptest! {
             }
             assert_eq!(BTreeSet::from_iter(policy.rules()), plain);
             for name in NAMES {
-                let own = plain.iter().filter(|it| it.principal != "User:ab" && it.covers(name));
+                // The name `*` asks about all groups, so each rule that denies one counts.
+                let own = plain.iter().filter(|it| {
+                    let denies_one = *name == "*" && it.effect == Effect::Deny;
+                    it.principal != "User:ab" && (it.covers(name) || denies_one)
+                });
                 let expected = own.map(|it| it.effect).max() == Some(Effect::Allow);
                 let verdict = policy.decide(&Principal::user("a"), Read, Group(name));
                 assert_eq!(verdict.allows(), expected, "{name}");
