@@ -10,6 +10,12 @@ const BURST_US: u64 = 100_000;
 const GROUP_WRITE_BYTES_PER_S: u64 = 1 << 20;
 /// The same for reads. Each member reads what all members write.
 const GROUP_READ_BYTES_PER_S: u64 = 8 << 20;
+/// What a request counts beside its own size.
+pub const REQUEST_BYTES: usize = 8 << 10;
+/// A principal with a byte rate gets at least this rate for its requests.
+const MIN_REQUEST_BYTES_PER_S: u64 = 8 << 20;
+/// A client that starts opens a stream for each of its ranges at once.
+const REQUEST_BURST_US: u64 = 10_000_000;
 
 /// What a throttle counts. The logs of groups have their own, so that no heartbeat waits behind
 /// records.
@@ -19,10 +25,25 @@ pub enum Traffic {
     Read,
     GroupWrite,
     GroupRead,
+    /// Each native stream, and each Kafka request but for the batches that count as writes.
+    Request,
 }
 
 impl Traffic {
-    const ALL: [Traffic; 4] = [Self::Write, Self::Read, Self::GroupWrite, Self::GroupRead];
+    const ALL: [Traffic; 5] = [
+        Self::Write,
+        Self::Read,
+        Self::GroupWrite,
+        Self::GroupRead,
+        Self::Request,
+    ];
+
+    fn burst_us(self) -> u64 {
+        match self {
+            Traffic::Write | Traffic::Read | Traffic::GroupWrite | Traffic::GroupRead => BURST_US,
+            Traffic::Request => REQUEST_BURST_US,
+        }
+    }
 
     fn rate(self, policy: &Policy, user: &str) -> Option<u64> {
         let quota = policy.limits_of(user);
@@ -31,6 +52,10 @@ impl Traffic {
             Traffic::Read => quota.consumer_byte_rate,
             Traffic::GroupWrite => quota.producer_byte_rate.and(Some(GROUP_WRITE_BYTES_PER_S)),
             Traffic::GroupRead => quota.consumer_byte_rate.and(Some(GROUP_READ_BYTES_PER_S)),
+            Traffic::Request => {
+                let higher = quota.producer_byte_rate.max(quota.consumer_byte_rate);
+                higher.map(|rate| rate.max(MIN_REQUEST_BYTES_PER_S))
+            }
         }
     }
 }
@@ -40,7 +65,7 @@ pub struct Quotas([Throttles; Traffic::ALL.len()]);
 
 impl Default for Quotas {
     fn default() -> Self {
-        Quotas(Traffic::ALL.map(|_| Throttles::new(BURST_US)))
+        Quotas(Traffic::ALL.map(|traffic| Throttles::new(traffic.burst_us())))
     }
 }
 

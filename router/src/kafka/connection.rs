@@ -9,6 +9,8 @@ use super::end::End;
 use super::frames::{Reader, Writer};
 use super::metrics::KafkaMetrics;
 use super::requests::{Context, Handlers, Produced, Reply};
+use crate::quotas::REQUEST_BYTES;
+use crate::service::Meter;
 use futures::future::BoxFuture;
 use kafka_core::guard::Head;
 use kafka_protocol::ResponseError;
@@ -42,6 +44,7 @@ pub async fn serve(
         // A child token has a lock of its own, so connections do not contend for one.
         stop: cx.session.stop().child_token(),
         handlers: Handlers::new(cx),
+        requests: session.request_meter(),
         unanswered: Unanswered(VecDeque::new()),
         reader,
         writer,
@@ -62,6 +65,7 @@ pub async fn serve(
 struct Connection<'c> {
     stop: CancellationToken,
     handlers: Handlers,
+    requests: Meter,
     unanswered: Unanswered<'c>,
     reader: &'c mut Reader,
     writer: &'c Writer,
@@ -96,8 +100,10 @@ impl Connection<'_> {
         let head = request.head();
         let key = head.api.key;
         self.metrics.count_request(key);
+        let cost = REQUEST_BYTES + request.memory_bytes();
         if key != ApiKey::Produce {
             self.unanswered.shrink_to(0).await?;
+            self.requests.pass(cost).await;
         }
         // These wait as long as their client wants, so they hold no part and end when it leaves.
         let waits = matches!(key, ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
@@ -111,6 +117,12 @@ impl Connection<'_> {
             reply = self.unanswered.during(self.handlers.serve(request, &mut part)) => reply?,
             Err(end) = self.reader.until_request(), if waits => return Err(end),
         };
+        if let Reply::AfterAcks(produced) | Reply::Never(produced) = &reply
+            && produced.paid_bytes < cost
+        {
+            let rest = self.requests.pass(cost - produced.paid_bytes);
+            self.unanswered.during(rest).await?;
+        }
         let answer: BoxFuture<'_, Result<(), End>> = match reply {
             Reply::Now(response) => return writer.write(head, response, part).await,
             Reply::AfterAcks(produced) => Box::pin(acknowledge(produced, head, writer, part)),

@@ -9,9 +9,11 @@ mod peers;
 mod produce;
 mod tail;
 mod throttled;
+mod unread;
 
 pub use peers::dial_peers;
 
+use crate::quotas::REQUEST_BYTES;
 use crate::service::{RangeName, Service, Session};
 use bytes::Bytes;
 use futures::FutureExt;
@@ -82,8 +84,10 @@ async fn serve_connection(
     };
     let mut streams = quic::IncomingStreams::new(connection.clone(), config.max_bidi_streams);
     let (is_0_1, intake) = (!quic::both_greet(connection), Arc::<Intake>::default());
+    let requests = session.request_meter();
     let serve_streams = async {
         while let Some((mut send, recv, open)) = streams.accept().await {
+            requests.pass(REQUEST_BYTES).await;
             match session.keep_open(STREAM_BYTES) {
                 Ok(held) => {
                     let (serving, intake) = (session.clone(), intake.clone());
@@ -118,7 +122,7 @@ async fn serve_connection(
         biased;
         // This code sends the client to another router.
         why = session.until_closed() => quic::close(connection, code::SHUTDOWN, &why.detail),
-        () = intake.watch_unread(session, connection, config.connection_window_bytes) => {}
+        () = unread::watch(session, connection, &intake, config.connection_window_bytes) => {}
         () = greeter.serve_client(connection, serve_streams) => {}
     }
 }

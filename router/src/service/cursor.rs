@@ -81,6 +81,10 @@ impl Session {
     pub async fn memory_shortage(&self) {
         self.router.memory.shortage().await;
     }
+
+    pub fn is_memory_short(&self) -> bool {
+        self.router.memory.is_short()
+    }
 }
 
 /// Tells a client's task that one of its cursors has changed.

@@ -103,7 +103,7 @@ impl Session {
         self.router
             .access
             .audit
-            .refusal(self.source(), "stay", &why, true);
+            .refusal(self.source(), "stay logged in", &why, true);
         Err(WireError::refused(ErrorCode::NotAuthorized, why))
     }
 

@@ -44,7 +44,13 @@ impl Session {
     /// Waits until a coordinator may write `bytes` to a group's log for the client.
     pub async fn wait_for_group_quota(&self, bytes: usize) {
         let meter = self.meter(Traffic::GroupWrite, &self.shares.kafka);
-        drop(meter.turn(bytes).await);
+        meter.pass(bytes).await;
+    }
+
+    /// Returns the meter for a connection's requests. Without it, a flood of queries would take
+    /// the processors that a quota keeps free.
+    pub fn request_meter(&self) -> Meter {
+        self.meter(Traffic::Request, &self.shares.connections)
     }
 
     fn meter(&self, traffic: Traffic, memory: &Arc<Share>) -> Meter {
@@ -79,6 +85,11 @@ pub struct Meter {
 }
 
 impl Meter {
+    /// Waits until `bytes` may pass, and counts them.
+    pub async fn pass(&self, bytes: usize) {
+        drop(self.turn(bytes).await);
+    }
+
     /// Waits until `bytes` may pass. Returns `None` if there is no quota, or the router stops.
     pub(super) async fn turn(&self, bytes: usize) -> Option<Turn<'_>> {
         self.throttle.rate()?;

@@ -1,7 +1,9 @@
 //! Tests byte rates. The test's native client does not greet, so it gets the notices of 0.1.0.
 
 use crate::client::{TestStream, batch};
-use crate::world::World;
+use crate::world::{World, wait_for};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{ApiVersionsRequest, ProduceRequest};
 use seam_wire::batch::{BatchBuilder, Compression};
 use seam_wire::meta::MetaItem;
 use seam_wire::msg::FromRouter;
@@ -75,4 +77,30 @@ async fn a_tail_over_its_rate_waits_and_misses_nothing() {
     expect_wait(&mut tail).await;
     set_rates(&world, None, None).await;
     assert_eq!(after_notices(&mut tail).await, until(2));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_without_records_wait_in_both_protocols() {
+    let world = World::start(|_| {}).await;
+    set_rates(&world, Some(1), None).await;
+    // Each request counts about 24 MiB, and its batches reach no range.
+    let partitions = vec![PartitionProduceData::default(); 99_000];
+    let topic = TopicProduceData::default().with_partition_data(partitions);
+    let flood = ProduceRequest::default()
+        .with_acks(1)
+        .with_topic_data(vec![topic]);
+    let mut client = world.kafka().await;
+    let waits = async || world.metric("waits_for_quota").await;
+    wait_for("a Produce that waits", async || {
+        client.call(7, &flood).await;
+        waits().await > 0
+    })
+    .await;
+    wait_for("a query and a stream that wait", async || {
+        client.call(7, &flood).await;
+        let (before, query) = (waits().await, ApiVersionsRequest::default());
+        tokio::join!(client.call(0, &query), world.producer());
+        waits().await == before + 2
+    })
+    .await;
 }

@@ -3,6 +3,7 @@
 
 mod partition;
 
+use crate::quotas::REQUEST_BYTES;
 use crate::service::{RangeName, Session};
 use kafka_core::produce::{Failure, Resend};
 use kafka_protocol::ResponseError;
@@ -25,6 +26,8 @@ const MAX_RECORD_ERRORS: usize = 10_000;
 const MIN_TIMEOUT_MS: u64 = 5_000;
 /// An estimate of the memory of a partition that a connection has written to.
 const PARTITION_BYTES: usize = 1 << 10;
+/// A batch covers this much of the request around it, so that a usual Produce costs no more.
+const ENVELOPE_BYTES: usize = REQUEST_BYTES + (2 << 10);
 
 /// The partitions that one connection has written to.
 #[derive(Default)]
@@ -41,6 +44,8 @@ pub struct Produced {
     topics: Vec<(TopicName, Vec<SentBatch>)>,
     /// How long the client should pause for its quota.
     pause_ms: u16,
+    /// How much of the request's cost its batches cover, which have counted as writes.
+    pub paid_bytes: usize,
 }
 
 struct SentBatch {
@@ -63,12 +68,13 @@ impl Producing {
     /// Verifies and forwards every batch. Waits for room in the ranges, but for no ack.
     pub async fn send(&mut self, session: &Session, request: ProduceRequest) -> Produced {
         let acks = admit(session, &request);
-        let mut pause_ms = 0;
+        let (mut pause_ms, mut paid_bytes) = (0, 0);
         let mut record_errors_left = MAX_RECORD_ERRORS;
         let mut topics = Vec::with_capacity(request.topic_data.len());
         for topic in request.topic_data {
             let mut batches: Vec<SentBatch> = Vec::with_capacity(topic.partition_data.len());
             for data in topic.partition_data {
+                let bytes = data.records.as_ref().map_or(0, |batch| batch.len());
                 let mut sent = match &acks {
                     Ok(acks) => {
                         self.send_batch(session, topic.name.as_str(), data, *acks)
@@ -90,13 +96,18 @@ impl Producing {
                 }
                 if let Some(partition) = &sent.partition {
                     pause_ms = partition.appender.meter().pause_ms();
+                    paid_bytes += bytes + ENVELOPE_BYTES;
                 }
                 batches.push(sent);
                 tokio::task::coop::consume_budget().await;
             }
             topics.push((topic.name, batches));
         }
-        Produced { topics, pause_ms }
+        Produced {
+            topics,
+            pause_ms,
+            paid_bytes,
+        }
     }
 
     async fn send_batch(
