@@ -43,7 +43,7 @@ function App() {
     }
   }, [name, subject]);
 
-  const cluster = useReading('cluster', {}, Page === Cluster ? 1000 : 5000);
+  const cluster = useReading('cluster', {}, Page === Cluster ? 1000 : 3000);
   const [verdict, tone] = VERDICTS[(!cluster.trouble && cluster.value?.survey.state) || 'unknown'];
   return html`
     <header class="top">
@@ -53,7 +53,8 @@ function App() {
           <a href=${link(it.toLowerCase())} aria-current=${it === section}>${it}</a>`)}
       </nav>
       ${session.read_only && html`<span class="tag">read-only</span>`}
-      ${cluster.url && html`<a href="#/"><${State} tone=${tone}>${verdict}<//></a>`}
+      ${(cluster.value || cluster.trouble)
+        && html`<a href="#/"><${State} tone=${tone}>${verdict}<//></a>`}
       <button class="theme" aria-label="Switch between light and dark" onClick=${switchTheme} />
     </header>
     <main class="stack" tabindex="-1">
