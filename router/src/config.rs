@@ -106,6 +106,8 @@ pub struct RouterLimits {
     /// How long an append waits for room in its range before the router refuses it as overloaded.
     /// Keep it below the 4 s after which the SDK leaves a silent router.
     pub room_wait_ms: u64,
+    /// The least rate for the requests of a principal that has a byte rate. A request counts 8 KiB.
+    pub request_bytes_per_s: u64,
     /// The router fails an append that is still unanswered after this time.
     pub append_deadline_ms: u64,
     /// The most answers that may queue for one produce stream. Beyond that the router closes it.
@@ -150,6 +152,7 @@ impl Default for RouterLimits {
             threads: 0,
             memory_bytes: 2 << 30,
             room_wait_ms: 3_000,
+            request_bytes_per_s: 8 << 20,
             append_deadline_ms: 60_000,
             client_acks: 65_536,
             metric_topics: 100,

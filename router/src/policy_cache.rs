@@ -2,6 +2,7 @@
 //!
 //! It decides nothing. `service` asks the policy, and records the outcome in the audit.
 
+use crate::config::RouterLimits;
 use crate::quotas::Quotas;
 use crate::router::unavailable;
 use parking_lot::{RwLock, RwLockReadGuard};
@@ -23,6 +24,12 @@ pub struct PolicyCache {
 }
 
 impl PolicyCache {
+    pub fn new(limits: &RouterLimits) -> Self {
+        let mut cache = PolicyCache::default();
+        cache.quotas.request_bytes_per_s = limits.request_bytes_per_s;
+        cache
+    }
+
     /// Locks the policy for reading. Updates wait for the guard, so hold it briefly.
     pub fn policy(&self) -> RwLockReadGuard<'_, Policy> {
         self.policy.read()

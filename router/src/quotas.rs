@@ -3,6 +3,7 @@
 use seam_service::throttle::{Throttle, Throttles};
 use seam_wire::policy::Policy;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// After a pause, the bytes of this time may pass at once. Other clients wait behind such a burst.
 const BURST_US: u64 = 100_000;
@@ -10,12 +11,17 @@ const BURST_US: u64 = 100_000;
 const GROUP_WRITE_BYTES_PER_S: u64 = 1 << 20;
 /// The same for reads. Each member reads what all members write.
 const GROUP_READ_BYTES_PER_S: u64 = 8 << 20;
-/// What a request counts beside its own size.
+/// What a request counts beside its own size. Each call to a node or to metad counts as much.
 pub const REQUEST_BYTES: usize = 8 << 10;
-/// A principal with a byte rate gets at least this rate for its requests.
-const MIN_REQUEST_BYTES_PER_S: u64 = 8 << 20;
 /// A client that starts opens a stream for each of its ranges at once.
 const REQUEST_BURST_US: u64 = 10_000_000;
+
+/// Returns the bytes that a slow decompression yields in the time since `began`. A client pays at
+/// least these, because it can make a batch that takes long and yields nothing.
+pub fn bytes_worth(began: Instant) -> u64 {
+    const BYTES_PER_US: u64 = 32;
+    began.elapsed().as_micros() as u64 * BYTES_PER_US
+}
 
 /// What a throttle counts. The logs of groups have their own, so that no heartbeat waits behind
 /// records.
@@ -45,7 +51,7 @@ impl Traffic {
         }
     }
 
-    fn rate(self, policy: &Policy, user: &str) -> Option<u64> {
+    fn rate(self, policy: &Policy, user: &str, request_bytes_per_s: u64) -> Option<u64> {
         let quota = policy.limits_of(user);
         match self {
             Traffic::Write => quota.producer_byte_rate,
@@ -54,31 +60,40 @@ impl Traffic {
             Traffic::GroupRead => quota.consumer_byte_rate.and(Some(GROUP_READ_BYTES_PER_S)),
             Traffic::Request => {
                 let higher = quota.producer_byte_rate.max(quota.consumer_byte_rate);
-                higher.map(|rate| rate.max(MIN_REQUEST_BYTES_PER_S))
+                higher.map(|rate| rate.max(request_bytes_per_s))
             }
         }
     }
 }
 
 /// The throttles for each kind of [`Traffic`].
-pub struct Quotas([Throttles; Traffic::ALL.len()]);
+pub struct Quotas {
+    throttles: [Throttles; Traffic::ALL.len()],
+    /// The least rate of [`Traffic::Request`].
+    pub request_bytes_per_s: u64,
+}
 
 impl Default for Quotas {
     fn default() -> Self {
-        Quotas(Traffic::ALL.map(|traffic| Throttles::new(traffic.burst_us())))
+        Quotas {
+            throttles: Traffic::ALL.map(|traffic| Throttles::new(traffic.burst_us())),
+            request_bytes_per_s: 0,
+        }
     }
 }
 
 impl Quotas {
     /// Returns the throttle that all such streams of `user` share.
     pub fn throttle(&self, policy: &Policy, user: &Arc<str>, traffic: Traffic) -> Arc<Throttle> {
-        self.0[traffic as usize].of(user, traffic.rate(policy, user))
+        self.throttles[traffic as usize]
+            .of(user, traffic.rate(policy, user, self.request_bytes_per_s))
     }
 
     /// Gives open streams the rates of a changed policy, so that no batch needs a look-up.
     pub fn follow(&self, policy: &Policy) {
         for traffic in Traffic::ALL {
-            self.0[traffic as usize].set_rates(|user| traffic.rate(policy, user));
+            self.throttles[traffic as usize]
+                .set_rates(|user| traffic.rate(policy, user, self.request_bytes_per_s));
         }
     }
 }

@@ -6,6 +6,7 @@ use crate::kafka;
 use crate::metrics::{ErrorMetrics, RouterMetrics};
 use crate::native::{accept_loop, dial_peers};
 use crate::nodes::NodeConnections;
+use crate::policy_cache::PolicyCache;
 use crate::pools::Pools;
 use crate::range::RangeStatus;
 use crate::router::Router;
@@ -144,7 +145,7 @@ impl Server {
             memory: MemoryLimit::start(limits.memory_bytes, reaction, &registry),
             pools: Pools::new(limits, &registry),
             metadata: Default::default(),
-            access: Default::default(),
+            access: PolicyCache::new(limits),
             metad: Default::default(),
             brokers,
             ranges: Default::default(),

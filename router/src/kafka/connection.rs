@@ -44,7 +44,7 @@ pub async fn serve(
         // A child token has a lock of its own, so connections do not contend for one.
         stop: cx.session.stop().child_token(),
         handlers: Handlers::new(cx),
-        requests: session.request_meter(),
+        requests: session.requests(),
         unanswered: Unanswered(VecDeque::new()),
         reader,
         writer,
@@ -65,7 +65,7 @@ pub async fn serve(
 struct Connection<'c> {
     stop: CancellationToken,
     handlers: Handlers,
-    requests: Meter,
+    requests: &'c Meter,
     unanswered: Unanswered<'c>,
     reader: &'c mut Reader,
     writer: &'c Writer,
@@ -124,7 +124,13 @@ impl Connection<'_> {
             self.unanswered.during(rest).await?;
         }
         let answer: BoxFuture<'_, Result<(), End>> = match reply {
-            Reply::Now(response) => return writer.write(head, response, part).await,
+            Reply::Now(response) => {
+                if key != ApiKey::Fetch {
+                    self.requests
+                        .charge(response.size(head.version).unwrap_or(0));
+                }
+                return writer.write(head, response, part).await;
+            }
             Reply::AfterAcks(produced) => Box::pin(acknowledge(produced, head, writer, part)),
             Reply::Never(produced) => Box::pin(expect_success(produced, part)),
         };

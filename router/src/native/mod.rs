@@ -84,10 +84,9 @@ async fn serve_connection(
     };
     let mut streams = quic::IncomingStreams::new(connection.clone(), config.max_bidi_streams);
     let (is_0_1, intake) = (!quic::both_greet(connection), Arc::<Intake>::default());
-    let requests = session.request_meter();
     let serve_streams = async {
         while let Some((mut send, recv, open)) = streams.accept().await {
-            requests.pass(REQUEST_BYTES).await;
+            session.requests().pass(REQUEST_BYTES).await;
             match session.keep_open(STREAM_BYTES) {
                 Ok(held) => {
                     let (serving, intake) = (session.clone(), intake.clone());

@@ -4,6 +4,7 @@
 //! because they share its connections to metad with the watch.
 
 use super::Session;
+use crate::quotas::REQUEST_BYTES;
 use crate::router::unavailable;
 use seam_grpc::{AdminMessage, StatusRequest};
 use seam_transport::meta_client::{MetaClient, MetaError};
@@ -61,6 +62,7 @@ impl Session {
         let metad = router.metad.get().ok_or_else(starting)?;
         let turns = async {
             let own = self.admin_turns.acquire().await.ok()?;
+            self.requests.pass(REQUEST_BYTES).await;
             Some((own, self.shares.admin_calls.take(1).await))
         };
         let Ok(Some((own, _shared))) = timeout(limit, turns).await else {

@@ -5,6 +5,7 @@ use super::grant::Grant;
 use super::{RangeName, Session, offsets};
 use crate::ends::KnownEnd;
 use crate::feeds::FeedItem;
+use crate::quotas::REQUEST_BYTES;
 use crate::router::Router;
 use bytes::Bytes;
 use kafka_core::fetch::Progress;
@@ -46,6 +47,7 @@ impl Session {
     ) -> Result<Cursor, WireError> {
         let (range, grant) = self.grant(Operation::Read, name.clone())?;
         let _held = self.keep_open(CURSOR_BYTES)?;
+        self.requests.charge(REQUEST_BYTES);
         let buffer = Buffer {
             next: from,
             ..Buffer::default()

@@ -1,7 +1,8 @@
 //! Starts a session for each client that a listener has verified, and tells when it must end.
 
 use super::admin::ADMIN_CALLS_PER_SESSION;
-use super::{Service, Session};
+use super::{Meter, Service, Session};
+use crate::quotas::Traffic;
 use seam_service::audit::Source;
 use seam_wire::access::{Action, Denied, Principal, Resource, permit};
 use seam_wire::policy::{Policy, User};
@@ -71,9 +72,13 @@ impl Service {
     }
 
     fn session(&self, principal: Principal, login: Option<Login>) -> Session {
+        let (router, user) = (&self.router, &principal.user);
+        let shares = router.pools.shares_of(user);
+        let requests = Meter::new(router, user, Traffic::Request, &shares.connections);
         Session {
-            router: self.router.clone(),
-            shares: self.router.pools.shares_of(&principal.user),
+            router: router.clone(),
+            shares,
+            requests: Arc::new(requests),
             principal,
             login: login.map(Arc::new),
             admin_turns: Arc::new(Semaphore::new(ADMIN_CALLS_PER_SESSION)),
@@ -105,6 +110,15 @@ impl Session {
             .audit
             .refusal(self.source(), "stay logged in", &why, true);
         Err(WireError::refused(ErrorCode::NotAuthorized, why))
+    }
+
+    /// Returns a session with this one's rights, whose work and memory count against `payer`.
+    pub fn paid_by(&self, payer: &Session) -> Session {
+        Session {
+            principal: self.principal.clone(),
+            login: self.login.clone(),
+            ..payer.clone()
+        }
     }
 
     /// Whether this is the [router's own](Service::own_session) session.

@@ -47,23 +47,14 @@ impl Session {
         meter.pass(bytes).await;
     }
 
-    /// Returns the meter for a connection's requests. Without it, a flood of queries would take
-    /// the processors that a quota keeps free.
-    pub fn request_meter(&self) -> Meter {
-        self.meter(Traffic::Request, &self.shares.connections)
+    /// Returns the meter for requests and for the work that they cause. Without it, a flood of
+    /// queries would take the processors that a quota keeps free.
+    pub fn requests(&self) -> &Meter {
+        &self.requests
     }
 
     fn meter(&self, traffic: Traffic, memory: &Arc<Share>) -> Meter {
-        let access = &self.router.access;
-        let throttle = access
-            .quotas
-            .throttle(&access.policy(), &self.principal.user, traffic);
-        Meter {
-            router: self.router.clone(),
-            throttle,
-            memory: memory.clone(),
-            waits: AtomicBool::new(false),
-        }
+        Meter::new(&self.router, &self.principal.user, traffic, memory)
     }
 }
 
@@ -85,6 +76,26 @@ pub struct Meter {
 }
 
 impl Meter {
+    pub(super) fn new(
+        router: &Arc<Router>,
+        user: &Arc<str>,
+        traffic: Traffic,
+        memory: &Arc<Share>,
+    ) -> Meter {
+        let access = &router.access;
+        Meter {
+            router: router.clone(),
+            throttle: access.quotas.throttle(&access.policy(), user, traffic),
+            memory: memory.clone(),
+            waits: AtomicBool::new(false),
+        }
+    }
+
+    /// Counts `bytes` for work that is done already. The principal's next turn waits for them.
+    pub fn charge(&self, bytes: usize) {
+        self.throttle.charge(bytes as u64);
+    }
+
     /// Waits until `bytes` may pass, and counts them.
     pub async fn pass(&self, bytes: usize) {
         drop(self.turn(bytes).await);

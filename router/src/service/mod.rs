@@ -52,6 +52,7 @@ pub struct Session {
     router: Arc<Router>,
     principal: Principal,
     shares: Arc<Pools<Share>>,
+    requests: Arc<Meter>,
     /// `None` in the router's own session.
     login: Option<Arc<login::Login>>,
     /// Holds one permit for each further admin call that the client may make.

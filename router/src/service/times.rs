@@ -3,6 +3,7 @@
 
 use super::{Meter, RangeName, Session, off_thread, offsets};
 use crate::feeds::{FeedItem, FeedReader, Position};
+use crate::quotas::bytes_worth;
 use crate::router::unavailable;
 use bytes::Bytes;
 use seam_group::seek::{Seek, SeekStep};
@@ -13,6 +14,7 @@ use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// A scan ends after it has read this much.
 const SCAN_BYTES: usize = 16 << 20;
@@ -52,7 +54,7 @@ impl Session {
                 if header.gap.is_none() && header.max_timestamp_ms >= target_ms {
                     // The turn may take long, and the feed would read ahead meanwhile.
                     scan.feed = None;
-                    let times = decode(&self.shares.threads, batch, rest.start).await?;
+                    let times = decode(&self.shares.threads, meter, batch, rest.start).await?;
                     if let Some(found) = times.iter().find(|it| it.timestamp_ms >= target_ms) {
                         return Ok(Some(*found));
                     }
@@ -91,7 +93,7 @@ impl Session {
         let Some((_, batch)) = best else {
             return Ok(None);
         };
-        let times = decode(&self.shares.threads, batch, start).await?;
+        let times = decode(&self.shares.threads, meter, batch, start).await?;
         Ok(times.into_iter().rev().max_by_key(|it| it.timestamp_ms))
     }
 }
@@ -138,14 +140,18 @@ async fn bisect(
 /// Returns the timestamps of the records of `batch` from the offset `from` on.
 async fn decode(
     threads: &Arc<Share>,
+    meter: &Meter,
     batch: Bytes,
     from: Offset,
 ) -> Result<Vec<TimedOffset>, WireError> {
+    let (_turn, throttle) = (meter.turn(0).await, meter.throttle.clone());
     let decoded = off_thread(threads, move || -> Result<Vec<TimedOffset>, WireError> {
+        let began = Instant::now();
         let all = records(&batch).map_err(|error| {
             let detail = format!("a stored batch at or after offset {from} is invalid: {error}");
             WireError::refused(ErrorCode::BadBatch, detail)
         })?;
+        throttle.charge(bytes_worth(began));
         let times = all.iter().map(|record| TimedOffset {
             offset: record.offset,
             timestamp_ms: record.timestamp_ms,

@@ -3,6 +3,7 @@
 //! The router decompresses every batch, because all consumers must be able to read the log.
 
 use super::off_thread;
+use crate::quotas::bytes_worth;
 use crate::range::ActiveRange;
 use bytes::Bytes;
 use seam_service::throttle::Throttle;
@@ -11,6 +12,7 @@ use seam_wire::batch::{
     self, BATCH_HEADER_LEN, BatchError, BatchHeader, BatchLimits, Codec, ProducerStamp,
 };
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// The largest compressed batch that a network thread verifies.
 const INLINE_BYTES: usize = 64 << 10;
@@ -119,8 +121,10 @@ async fn run<T: Send + 'static>(
     }
     let (payload, throttle) = (payload.clone(), throttle.clone());
     let result = off_thread(threads, move || {
+        let began = Instant::now();
         let result = check(&payload, &limits, &mut unpacked_bytes);
-        throttle.charge(unpacked_bytes.saturating_sub(payload.len()) as u64);
+        let cost = bytes_worth(began).max(unpacked_bytes as u64);
+        throttle.charge(cost.saturating_sub(payload.len() as u64));
         result
     })
     .await;
@@ -165,5 +169,19 @@ mod tests {
         verify_zeros(100_000, &gentle).await;
         drop(turn);
         bomb.await;
+    }
+
+    #[tokio::test]
+    async fn a_slow_batch_that_yields_nothing_counts_by_its_time() {
+        let slow: Check<()> = |_, _, _| {
+            std::thread::sleep(std::time::Duration::from_millis(1));
+            Ok(())
+        };
+        let (user, limits) = ("any".into(), BatchLimits::default());
+        let throttle = seam_service::throttle::Throttles::new(0).of(&user, Some(1));
+        let (payload, threads) = (vec![0; BATCH_HEADER_LEN].into(), Pool::new(1).share(&user));
+        let verified = run(slow, Codec::Gzip, &payload, limits, &threads, &throttle);
+        verified.await.expect("the check passes");
+        assert!(throttle.delay().as_secs() > 30_000);
     }
 }

@@ -1,8 +1,7 @@
 //! Tests byte rates. The test's native client does not greet, so it gets the notices of 0.1.0.
 
 use crate::client::{TestStream, batch};
-use crate::world::{World, wait_for};
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use crate::world::World;
 use kafka_protocol::messages::{ApiVersionsRequest, ProduceRequest};
 use seam_wire::batch::{BatchBuilder, Compression};
 use seam_wire::meta::MetaItem;
@@ -81,26 +80,23 @@ async fn a_tail_over_its_rate_waits_and_misses_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_without_records_wait_in_both_protocols() {
-    let world = World::start(|_| {}).await;
+    let world = World::start(|limits| limits.request_bytes_per_s = 1).await;
     set_rates(&world, Some(1), None).await;
-    // Each request counts about 24 MiB, and its batches reach no range.
-    let partitions = vec![PartitionProduceData::default(); 99_000];
-    let topic = TopicProduceData::default().with_partition_data(partitions);
-    let flood = ProduceRequest::default()
-        .with_acks(1)
-        .with_topic_data(vec![topic]);
-    let mut client = world.kafka().await;
-    let waits = async || world.metric("waits_for_quota").await;
-    wait_for("a Produce that waits", async || {
-        client.call(7, &flood).await;
-        waits().await > 0
-    })
-    .await;
-    wait_for("a query and a stream that wait", async || {
-        client.call(7, &flood).await;
-        let (before, query) = (waits().await, ApiVersionsRequest::default());
-        tokio::join!(client.call(0, &query), world.producer());
-        waits().await == before + 2
-    })
-    .await;
+    let (mut writer, mut asker) = (world.kafka().await, world.kafka().await);
+    let (empty, query) = (
+        ProduceRequest::default().with_acks(1),
+        ApiVersionsRequest::default(),
+    );
+    // The two protocols have two principals, and the first request of each passes.
+    asker.call(0, &query).await;
+    let _first = world.producer().await;
+    tokio::join!(
+        writer.call(7, &empty),
+        asker.call(0, &query),
+        world.producer(),
+        async {
+            world.await_metric("waits_for_quota", 3).await;
+            set_rates(&world, None, None).await;
+        }
+    );
 }

@@ -149,14 +149,20 @@ impl<J, S> Coordinator<J, S> {
         Ok(topics)
     }
 
-    pub fn describe(&self) -> Description {
+    /// Describes the group without its members.
+    pub fn summarize(&self) -> Description {
         let state = match self.phase {
             Phase::Empty => GroupState::Empty,
             Phase::Gathering { .. } | Phase::Joining { .. } => GroupState::PreparingRebalance,
             Phase::Syncing => GroupState::CompletingRebalance,
             Phase::Stable => GroupState::Stable,
         };
-        let mut round = self.round();
+        let round = self.round_without_members();
+        Description { state, round }
+    }
+
+    pub fn describe(&self) -> Description {
+        let (state, mut round) = (self.summarize().state, self.round());
         if state != GroupState::Stable {
             round.protocol = None;
             round

@@ -4,18 +4,19 @@ mod commits;
 mod request;
 mod task;
 
-pub use request::{Commits, Request};
+pub use request::{Commits, Copied, Reply, Request};
 
 use super::refusal::{forbidden, require};
+use crate::quotas::REQUEST_BYTES;
 use crate::service::Session;
 use kafka_core::group::Outcome;
 use kafka_protocol::error::ResponseError;
 use parking_lot::Mutex;
-use request::Reply;
 use seam_group::kafka::MAX_NAME_BYTES;
 use seam_transport::pool::Held;
 use seam_wire::RangeId;
 use seam_wire::access::Resource;
+use seam_wire::policy::Operation;
 use seam_wire::topic::TopicConfig;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -82,6 +83,10 @@ impl Groups {
         }
         let (operation, group) = (request.operation(), Resource::Group(name));
         require(session, operation, group).map_err(|refusal| refusal.0)?;
+        // One Kafka request can name thousands of groups, unless it comes from a member.
+        if operation != Operation::Read {
+            session.requests().pass(REQUEST_BYTES).await;
+        }
         let waits = matches!(request, Request::Join(..) | Request::Sync(..));
         self.send(session, name, request)?;
         let answer = tokio::select! {
@@ -169,7 +174,7 @@ impl Groups {
             brokers.mark_unchanged();
             for name in self.names().await.unwrap_or_default() {
                 // The task warns of a failure, and the next request for the group tries again.
-                let _ = self.ask(&self.session, &name, Request::Describe).await;
+                let _ = self.ask(&self.session, &name, Request::List).await;
             }
             if brokers.changed().await.is_err() {
                 return;

@@ -1,7 +1,10 @@
 //! What the handlers of Kafka's requests ask of a group's task.
 
-use kafka_core::group::{Description, Identity, Join, JoinAnswer, Outcome, SyncRequest, Synced};
+use kafka_core::group::{
+    Description, GroupState, Identity, Join, JoinAnswer, Outcome, SyncRequest, Synced,
+};
 use seam_group::kafka::TopicPlaces;
+use seam_transport::pool::Held;
 use seam_wire::Offset;
 use seam_wire::policy::Operation;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +12,9 @@ use tokio::sync::oneshot;
 
 /// Takes the answer to a request. A task that gives up drops it, and the client asks again.
 pub type Reply<T> = oneshot::Sender<Outcome<T>>;
+
+/// A copy of a group's state, and the memory to hold until the answer is built.
+pub type Copied<T> = (T, Held);
 
 /// The committed offsets and their metadata, by topic and partition.
 pub type Commits = BTreeMap<String, BTreeMap<i32, (Offset, String)>>;
@@ -28,11 +34,13 @@ pub enum Request {
         topics: Vec<TopicPlaces>,
         reply: Reply<()>,
     },
-    FetchCommits(Reply<Commits>),
+    FetchCommits(Reply<Copied<Commits>>),
     /// The answer names the topics that keep their commits, because members subscribe to them.
     DeleteCommits(Vec<TopicPlaces>, Reply<BTreeSet<String>>),
     /// The answer is `None` if there is no such group.
-    Describe(Reply<Option<Description>>),
+    Describe(Reply<Copied<Option<Description>>>),
+    /// Like `Describe`, but the answer has only the state and the protocol type.
+    List(Reply<Copied<Option<(GroupState, String)>>>),
     Delete(Reply<()>),
 }
 
@@ -45,7 +53,9 @@ impl Request {
             | Request::Heartbeat { .. }
             | Request::Leave(..)
             | Request::Commit { .. } => Operation::Read,
-            Request::FetchCommits(_) | Request::Describe(_) => Operation::Describe,
+            Request::FetchCommits(_) | Request::Describe(_) | Request::List(_) => {
+                Operation::Describe
+            }
             Request::DeleteCommits(..) | Request::Delete(_) => Operation::Delete,
         }
     }
@@ -70,6 +80,7 @@ impl Request {
             | Request::FetchCommits(_)
             | Request::DeleteCommits(..)
             | Request::Describe(_)
+            | Request::List(_)
             | Request::Delete(_) => 0,
         }
     }

@@ -4,7 +4,7 @@
 //! changes afterwards. After any failure it ends, and the next task starts from the log.
 
 use super::commits::{commit_outcome, commits_of};
-use super::request::{Reply, Request, answer};
+use super::request::{Copied, Reply, Request, answer};
 use super::{Groups, INBOX_REQUESTS, QueuedRequest};
 use crate::service::{GroupLog, GroupLogError, Session};
 use kafka_core::group::{
@@ -56,6 +56,8 @@ pub struct GroupTask<'a> {
     /// The group's memory. It counts against the principal that last acted as a member, or else
     /// against the first that asked.
     held: Option<Held>,
+    /// A session of that principal, which also pays for the log's entries.
+    payer: Session,
 }
 
 impl<'a> GroupTask<'a> {
@@ -77,6 +79,7 @@ impl<'a> GroupTask<'a> {
             idle_at: Tick(0),
             had_members: false,
             held: None,
+            payer: groups.session.clone(),
         };
         let mut brokers = groups.session.watch_brokers();
         let mut requests = Vec::new();
@@ -137,7 +140,7 @@ impl<'a> GroupTask<'a> {
         if self.coordinator.has_members()
             || requests
                 .iter()
-                .any(|(_, it, _)| !matches!(it, Request::Describe(_)))
+                .any(|(_, it, _)| !matches!(it, Request::Describe(_) | Request::List(_)))
         {
             self.idle_at = received_at.after_ms(LINGER_MS);
         }
@@ -145,6 +148,7 @@ impl<'a> GroupTask<'a> {
         for (client, request, held) in requests {
             if self.held.is_none() || request.operation() == Operation::Read {
                 taken.extend(self.held.replace(held));
+                self.payer = client.clone();
             }
             if self.log.is_none() && request.creates_group() {
                 let Groups { session, model, .. } = self.groups;
@@ -157,12 +161,16 @@ impl<'a> GroupTask<'a> {
             tracing::info!(group = self.name, ?member, "a Kafka member has timed out");
         }
         self.flush().await?;
-        let logged = self.state().map_or(0, Group::memory_bytes);
+        let bytes = task_bytes(self.name) + self.state_bytes();
         if let Some(held) = &mut self.held {
-            held.resize(task_bytes(self.name) + logged + self.coordinator.memory_bytes());
+            held.resize(bytes);
         }
         drop(taken);
         Ok(())
+    }
+
+    fn state_bytes(&self) -> usize {
+        self.state().map_or(0, Group::memory_bytes) + self.coordinator.memory_bytes()
     }
 
     fn start_from(&mut self, log: Option<GroupLog>) {
@@ -207,13 +215,24 @@ impl<'a> GroupTask<'a> {
             },
             Request::FetchCommits(reply) => {
                 self.flush().await?;
-                let commits = self.state().map(|it| commits_of(&self.groups.session, it));
-                answer(reply, Ok(commits.unwrap_or_default()));
+                let (own, state) = (&self.groups.session, self.state());
+                let commits = || state.map(|it| commits_of(own, it)).unwrap_or_default();
+                let bytes = state.map_or(0, Group::memory_bytes);
+                answer(reply, copy_for(client, bytes, commits));
             }
             Request::DeleteCommits(topics, reply) => {
                 answer(reply, self.delete_commits(topics).await?)
             }
-            Request::Describe(reply) => answer(reply, Ok(self.describe())),
+            Request::Describe(reply) => {
+                let describe = || self.with_native_members(self.coordinator.describe());
+                answer(reply, copy_for(client, self.state_bytes(), describe));
+            }
+            Request::List(reply) => {
+                let summary = self.with_native_members(self.coordinator.summarize());
+                let summary = summary.map(|it| (it.state, it.round.protocol_type));
+                let bytes = summary.as_ref().map_or(0, |(_, kind)| kind.len());
+                answer(reply, copy_for(client, bytes, || summary));
+            }
             Request::Delete(reply) => answer(reply, self.delete(client).await?),
         }
         Ok(())
@@ -267,7 +286,9 @@ impl<'a> GroupTask<'a> {
         }
         self.written_at = Some(self.clock.now());
         let log = self.log.as_mut().expect("a join or a commit created it");
-        Ok(log.write(changes).await?)
+        let outcomes = log.write(changes).await;
+        log.charge(&self.payer);
+        Ok(outcomes?)
     }
 
     async fn has_native_members(&mut self) -> Result<bool, GroupLogError> {
@@ -278,8 +299,7 @@ impl<'a> GroupTask<'a> {
     }
 
     /// Shows native members as consumers without assignments, so that Kafka's tools show their lag.
-    fn describe(&self) -> Option<Description> {
-        let mut description = self.coordinator.describe();
+    fn with_native_members(&self, mut description: Description) -> Option<Description> {
         for (id, native) in self.state()?.members() {
             description.state = GroupState::Stable;
             description.round.protocol_type = CONSUMER_PROTOCOL.into();
@@ -338,4 +358,14 @@ impl<'a> GroupTask<'a> {
         }
         Ok(())
     }
+}
+
+/// Runs `copy`, which copies about `bytes` of a group, if the client's principal has room for them.
+fn copy_for<T>(client: &Session, bytes: usize, copy: impl FnOnce() -> T) -> Outcome<Copied<T>> {
+    /// Copying a byte costs a router much less than serving one.
+    const BYTES_PER_CHARGED_BYTE: usize = 32;
+    let held = client.keep_open(bytes);
+    let held = held.map_err(|_| ResponseError::CoordinatorLoadInProgress)?;
+    client.requests().charge(bytes / BYTES_PER_CHARGED_BYTE);
+    Ok((copy(), held))
 }

@@ -1,5 +1,6 @@
 //! `ListOffsets`: the log start, the committed end, or the offset of a timestamp.
 
+use crate::quotas::REQUEST_BYTES;
 use crate::service::{RangeName, Session, TimedOffset};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_response::{
@@ -67,6 +68,7 @@ pub async fn serve(session: &Session, request: ListOffsetsRequest) -> ListOffset
 }
 
 async fn look_up(session: &Session, topic: &str, index: i32, timestamp: Option<i64>) -> Found {
+    session.requests().pass(REQUEST_BYTES).await;
     let timestamp = timestamp.ok_or(ResponseError::InvalidRequest)?;
     let index = u32::try_from(index)
         .ok()

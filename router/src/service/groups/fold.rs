@@ -19,6 +19,8 @@ pub struct FoldedLog {
     pub replay: Replay,
     /// What the router has read and not yet given to `replay`.
     unfolded: IntoIter<LogItem>,
+    /// The bytes that [`Self::fold_until`] has read, and that no client has paid for yet.
+    pub unpaid_bytes: usize,
 }
 
 impl FoldedLog {
@@ -31,6 +33,7 @@ impl FoldedLog {
             records: OwnLog::new(router.clone(), payer.shares.feeds.clone(), range, start),
             replay: Replay::new(),
             unfolded: IntoIter::default(),
+            unpaid_bytes: 0,
         };
         if let Some(recent) = recent_start(&offsets) {
             let mut log = starting_at(recent);
@@ -54,6 +57,9 @@ impl FoldedLog {
         while self.records.offset() < end {
             let next = self.records.offset().plus(1);
             self.fold_until(next, |_, _| ()).await?;
+            payer
+                .requests
+                .charge(std::mem::take(&mut self.unpaid_bytes));
             let bytes = self.replay.memory_bytes();
             if bytes > held.amount().max(SMALL_BYTES) {
                 held = payer.keep_connection(bytes)?;
@@ -81,6 +87,11 @@ impl FoldedLog {
                 return Err(unavailable("no node sends its records; see `seam status`"));
             };
             self.unfolded = items?.into_iter();
+            for item in self.unfolded.as_slice() {
+                if let LogItem::Record(record) = item {
+                    self.unpaid_bytes += record.value.as_ref().map_or(0, |value| value.len());
+                }
+            }
         }
     }
 

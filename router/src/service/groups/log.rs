@@ -58,6 +58,14 @@ impl GroupLog {
         self.log.state()
     }
 
+    /// Charges `payer` for the entries since the last call. A tiny join can rewrite a large round.
+    pub fn charge(&mut self, payer: &Session) {
+        /// An entry goes to three nodes, and the router reads it back.
+        const TRANSFERS: usize = 4;
+        let bytes = std::mem::take(&mut self.log.unpaid_bytes);
+        payer.requests.charge(TRANSFERS * bytes);
+    }
+
     /// Appends `changes` in order and reads them back. Returns the outcome of each: `Applied`,
     /// `OtherKind`, `Full`, or `Stale` for a commit in a topic that was created again.
     pub async fn write(

@@ -60,11 +60,7 @@ impl Session {
             let question = DescribeHeads {
                 name: topic.clone(),
             };
-            let asker = Session {
-                shares: client.shares.clone(),
-                admin_turns: client.admin_turns.clone(),
-                ..self.clone()
-            };
+            let asker = self.paid_by(client);
             match asker.admin(question.into(), STEP_LIMIT).await {
                 Ok(_) => {}
                 Err(error) if error.code == ErrorCode::UnknownTopic => return Ok(None),

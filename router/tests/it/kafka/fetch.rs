@@ -221,10 +221,9 @@ async fn a_search_by_time_counts_as_a_read() {
     world.node.store(1, timed(5, &[5; 100]));
     let mut client = world.kafka().await;
     crate::quotas::set_rates(&world, None, Some(1)).await;
-    assert_eq!(find(&mut client, 5).await, (0, 5));
-    let (second, ()) = tokio::join!(find(&mut client, 5), async {
+    let (found, ()) = tokio::join!(find(&mut client, 5), async {
         world.await_metric("waits_for_quota", 1).await;
         crate::quotas::set_rates(&world, None, None).await;
     });
-    assert_eq!(second, (0, 5));
+    assert_eq!(found, (0, 5));
 }

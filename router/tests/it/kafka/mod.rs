@@ -1,6 +1,7 @@
 //! Tests the Kafka listener over real TCP connections.
 
 mod access;
+mod amplification;
 mod client;
 mod configs;
 mod connection;

@@ -244,7 +244,7 @@ async fn a_waiting_fetch_ends_with_its_rule() {
 }
 
 /// Makes the topic `t` the log of `group`, and returns a join of that group.
-async fn join_of_new(world: &World, group: &'static str) -> kafka::JoinGroupRequest {
+pub async fn join_of_new(world: &World, group: &'static str) -> kafka::JoinGroupRequest {
     let log = TopicView {
         id: TopicId(1),
         name: seam_group::log::topic_of(group),

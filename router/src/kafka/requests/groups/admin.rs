@@ -1,10 +1,11 @@
 //! Answers ListGroups, DescribeGroups and DeleteGroups, for the groups that fall to this router.
 
-use super::{Context, code, text};
-use crate::kafka::groups::Request;
+use super::{Context, code, hold, text};
+use crate::kafka::groups::{Copied, Reply, Request};
 use crate::service::Session;
 use kafka_core::acls::Numbered;
 use kafka_core::group::{Description, Outcome, metadata_for};
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::list_groups_response::ListedGroup;
@@ -12,6 +13,7 @@ use kafka_protocol::messages::{
     DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
     GroupId, ListGroupsRequest, ListGroupsResponse,
 };
+use seam_transport::pool::Held;
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;
 use std::collections::BTreeSet;
@@ -23,21 +25,24 @@ const DEAD: &str = "Dead";
 const UNKNOWN: &str = "Unknown";
 const GROUP_OPERATIONS: [Operation; 3] = [Operation::Read, Operation::Delete, Operation::Describe];
 
-/// Describes the groups to `session`, in the order of `names`.
-async fn describe_all(
+/// Asks each group as `session`. Returns the answers in the order of `names`, and their memory.
+async fn ask_all<T>(
     cx: &Context,
     session: &Session,
     names: &[String],
-) -> Vec<Outcome<Option<Description>>> {
-    let mut outcomes = Vec::new();
+    request: fn(Reply<Copied<T>>) -> Request,
+) -> (Vec<Outcome<T>>, Vec<Held>) {
+    let (mut outcomes, mut held) = (Vec::new(), Vec::new());
     for some in names.chunks(GROUPS_AT_ONCE) {
         let mut asked = Vec::new();
         for name in some {
-            asked.push(cx.groups.ask(session, name, Request::Describe));
+            asked.push(cx.groups.ask(session, name, request));
         }
-        outcomes.extend(futures::future::join_all(asked).await);
+        for copied in futures::future::join_all(asked).await {
+            outcomes.push(hold(copied, &mut held));
+        }
     }
-    outcomes
+    (outcomes, held)
 }
 
 pub async fn list_groups(cx: &Context, request: ListGroupsRequest) -> ListGroupsResponse {
@@ -49,11 +54,19 @@ pub async fn list_groups(cx: &Context, request: ListGroupsRequest) -> ListGroups
     if !cx.session.may(Operation::Describe, Resource::Cluster) {
         names.retain(|name| cx.session.may(Operation::Describe, Resource::Group(name)));
     }
-    let outcomes = describe_all(cx, cx.groups.own_session(), &names).await;
+    names.shrink_to_fit();
+    let bytes = names
+        .iter()
+        .map(|name| size_of::<ListedGroup>() + name.len());
+    let Ok(_names) = cx.session.keep_open(bytes.sum()) else {
+        return response.with_error_code(ResponseError::CoordinatorLoadInProgress.code());
+    };
+    let asker = cx.groups.own_session().paid_by(&cx.session);
+    let (outcomes, _held) = ask_all(cx, &asker, &names, Request::List).await;
     let wanted = BTreeSet::from_iter(request.states_filter.iter().map(|it| it.to_lowercase()));
     for (name, outcome) in names.into_iter().zip(outcomes) {
         let (state, protocol_type) = match outcome {
-            Ok(Some(group)) => (group.state.name(), group.round.protocol_type),
+            Ok(Some((state, protocol_type))) => (state.name(), protocol_type),
             Ok(None) => continue,
             Err(_) => (UNKNOWN, String::new()),
         };
@@ -77,7 +90,7 @@ pub async fn describe_groups(
     // A small request that repeats a large group would get a huge answer.
     let mut seen = BTreeSet::new();
     names.retain(|name| seen.insert(name.clone()));
-    let outcomes = describe_all(cx, &cx.session, &names).await;
+    let (outcomes, _held) = ask_all(cx, &cx.session, &names, Request::Describe).await;
     let mut response = DescribeGroupsResponse::default();
     for (name, outcome) in names.into_iter().zip(outcomes) {
         let mut group = match outcome {

@@ -3,7 +3,7 @@
 //! A group or a commit that a request repeats is answered once, so that a small request cannot ask
 //! for a huge answer.
 
-use super::{Context, code, text};
+use super::{Context, code, hold, text};
 use crate::kafka::groups::{Commits, Request};
 use crate::kafka::refusal::require;
 use kafka_protocol::messages::offset_fetch_response::{
@@ -11,6 +11,7 @@ use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest, OffsetFetchResponse, TopicName};
+use seam_transport::pool::Held;
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;
 use std::collections::BTreeSet;
@@ -24,11 +25,12 @@ const NO_COMMIT: i64 = -1;
 type Wanted = Vec<(TopicName, Vec<i32>)>;
 
 pub async fn offset_fetch(cx: &Context, request: OffsetFetchRequest) -> OffsetFetchResponse {
+    let mut held = Vec::new();
     if cx.version < FIRST_BATCHED_VERSION {
         let wanted = request
             .topics
             .map(|all| Vec::from_iter(all.into_iter().map(|it| (it.name, it.partition_indexes))));
-        return unbatched(fetch_group(cx, request.group_id, wanted).await);
+        return unbatched(fetch_group(cx, request.group_id, wanted, &mut held).await);
     }
     let (mut response, mut seen) = (OffsetFetchResponse::default(), BTreeSet::new());
     for group in request.groups {
@@ -36,23 +38,25 @@ pub async fn offset_fetch(cx: &Context, request: OffsetFetchRequest) -> OffsetFe
             let wanted = group.topics.map(|all| {
                 Vec::from_iter(all.into_iter().map(|it| (it.name, it.partition_indexes)))
             });
-            let answer = fetch_group(cx, group.group_id, wanted).await;
+            let answer = fetch_group(cx, group.group_id, wanted, &mut held).await;
             response.groups.push(answer);
         }
     }
     response
 }
 
-/// Answers for one group. `None` asks for all its commits.
+/// Answers for one group, and adds the memory to `held`. `None` asks for all its commits.
 async fn fetch_group(
     cx: &Context,
     group: GroupId,
     wanted: Option<Wanted>,
+    held: &mut Vec<Held>,
 ) -> OffsetFetchResponseGroup {
     let outcome = cx
         .groups
         .ask(&cx.session, group.as_str(), Request::FetchCommits)
         .await;
+    let outcome = hold(outcome, held);
     let (error_code, commits) = (code(&outcome), outcome.unwrap_or_default());
     let (mut topics, mut seen) = (Vec::new(), BTreeSet::new());
     for (name, indices) in wanted.unwrap_or_else(|| all_of(cx, &commits)) {
