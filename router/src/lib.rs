@@ -31,6 +31,7 @@ mod replica;
 mod router;
 mod server;
 mod service;
+mod shared_call;
 mod topic_metrics;
 mod traces;
 mod upstream;

@@ -10,11 +10,13 @@ use crate::nodes::NodeConnections;
 use crate::policy_cache::PolicyCache;
 use crate::pools::Pools;
 use crate::ranges::ActiveRanges;
+use crate::shared_call::SharedCalls;
 use crate::topic_metrics::TopicLabels;
 use seam_service::memory_limit::MemoryLimit;
 use seam_transport::clock::Clock;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
+use seam_wire::admin::TopicInfo;
 use seam_wire::{ErrorCode, WireError};
 use std::sync::{Arc, OnceLock};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -42,6 +44,8 @@ pub struct Router {
     pub tail_nodes: NodeConnections,
     pub feeds: Feeds,
     pub ends: KnownEnds,
+    /// Asks metad's leader for the heads of a topic. The answer is `None` if the call fails.
+    pub heads: Arc<SharedCalls<Option<Arc<TopicInfo>>>>,
     pub metrics: RouterMetrics,
     pub errors: ErrorMetrics,
     pub topics: TopicLabels,

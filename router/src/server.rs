@@ -153,6 +153,7 @@ impl Server {
             tail_nodes: NodeConnections::new(dialer(Role::Segd, &tail_quic)?, &config),
             feeds: Default::default(),
             ends: Default::default(),
+            heads: Default::default(),
             metrics: RouterMetrics::new(&registry),
             errors: ErrorMetrics {
                 registry: registry.clone(),

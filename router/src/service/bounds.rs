@@ -1,11 +1,12 @@
 //! Turns a client's `earliest`, `latest` or offset into the offsets where its tail starts and ends.
 
-use super::offsets;
+use super::{Session, offsets};
 use crate::router::{Router, unavailable};
 use router_core::Chains;
 use seam_wire::admin::{RangeInfo, request};
 use seam_wire::msg::TailFrom;
 use seam_wire::{ErrorCode, Offset, RangeId, SegmentId, WireError};
+use std::sync::Arc;
 
 /// The offsets that a tail delivers.
 pub struct TailBounds {
@@ -26,11 +27,12 @@ impl TailBounds {
     /// reach the head. Only metad's leader can confirm that an offset is above the end; without
     /// that, the error is a retryable `Unavailable`.
     pub async fn find(
-        router: &Router,
+        session: &Session,
         range: RangeId,
         from: TailFrom,
         follow: bool,
     ) -> Result<Self, WireError> {
+        let router = &session.router;
         if let Some(bounds) = Self::from_metadata(&router.metadata.read(), range, from, follow) {
             return Ok(bounds);
         }
@@ -47,7 +49,7 @@ impl TailBounds {
         }
         if start > log.end {
             let detail = format!("offset {start} is outside of {}..={}", log.start, log.end);
-            if !is_still_head(router, range, head).await {
+            if !is_still_head(session, range, head).await {
                 let doubt = "but metad does not confirm that this end is current";
                 return Err(unavailable(format!("{detail}, {doubt}; try again shortly")));
             }
@@ -90,15 +92,28 @@ impl TailBounds {
 
 /// Returns whether metad's leader says in time that `head` is the range's head, and that no
 /// recovery has begun. Otherwise an old primary may have answered, whose committed end is stale.
-async fn is_still_head(router: &Router, range: RangeId, head: Option<SegmentId>) -> bool {
+async fn is_still_head(session: &Session, range: RangeId, head: Option<SegmentId>) -> bool {
+    let router = &session.router;
     let Some(metad) = router.metad.get() else {
         return true;
     };
     let Some(topic) = router.metadata.read().topic_name(range).map(str::to_owned) else {
         return false;
     };
-    let question = metad.admin(request::DescribeHeads { name: topic });
-    let Ok(Ok(topic)) = tokio::time::timeout(router.limits.query(), question).await else {
+    let (metad, limit) = (metad.clone(), router.limits.query());
+    let turns = session.shares.admin_calls.clone();
+    let answer = router.heads.ask(topic.clone(), move || {
+        let (metad, turns, name) = (metad.within(limit), turns.clone(), topic.clone());
+        async move {
+            let _turn = turns.take(1).await;
+            metad
+                .admin(request::DescribeHeads { name })
+                .await
+                .ok()
+                .map(Arc::new)
+        }
+    });
+    let Ok(Ok(Some(topic))) = tokio::time::timeout(limit, answer).await else {
         return false;
     };
     let current = topic.ranges.iter().find(|it| it.id == range.0);

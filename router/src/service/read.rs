@@ -30,7 +30,7 @@ impl Session {
         let (router, (range, grant)) = (&self.router, self.grant(Operation::Read, name)?);
         router.metrics.tails_opened.inc();
         let place = self.tail_place()?;
-        let bounds = TailBounds::find(router, range, from, follow).await;
+        let bounds = TailBounds::find(self, range, from, follow).await;
         let bounds = bounds.inspect_err(|error| count_failure(router, error))?;
         let real_end = bounds.sealed_only.then(|| {
             let router = router.clone();
