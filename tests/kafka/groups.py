@@ -28,6 +28,8 @@ class Member(threading.Thread):
             "group.instance.id": name if group == "static" else None,
             "partition.assignment.strategy": STRATEGIES[group],
             "session.timeout.ms": SESSION_S * 1000, "heartbeat.interval.ms": 1000,
+            # By default a member dials a returned router only after 10 s, a whole short session.
+            "reconnect.backoff.max.ms": 1000,
             "enable.auto.commit": False, "auto.offset.reset": "earliest"})
         self.consumer.subscribe([topic], on_assign=self.count, on_revoke=self.count)
 
