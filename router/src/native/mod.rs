@@ -13,8 +13,7 @@ mod unread;
 
 pub use peers::dial_peers;
 
-use crate::quotas::REQUEST_BYTES;
-use crate::service::{RangeName, Service, Session};
+use crate::service::{REQUEST_BYTES, RangeName, Service, Session};
 use bytes::Bytes;
 use futures::FutureExt;
 use intake::{CONNECTION_BYTES, Intake, STREAM_BYTES};

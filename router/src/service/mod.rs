@@ -24,6 +24,7 @@ mod verify;
 
 pub use crate::brokers::BrokerList;
 pub use crate::feeds::{FeedItem, Records};
+pub use crate::quotas::REQUEST_BYTES;
 pub use crate::range::{Answer, AnswerSink, SinkError};
 pub use access::{RangeName, Service};
 pub use admin::AdminAnswer;

@@ -7,8 +7,7 @@ mod task;
 pub use request::{Commits, Copied, Reply, Request};
 
 use super::refusal::{forbidden, require};
-use crate::quotas::REQUEST_BYTES;
-use crate::service::Session;
+use crate::service::{REQUEST_BYTES, Session};
 use kafka_core::group::Outcome;
 use kafka_protocol::error::ResponseError;
 use parking_lot::Mutex;

@@ -1,7 +1,6 @@
 //! `ListOffsets`: the log start, the committed end, or the offset of a timestamp.
 
-use crate::quotas::REQUEST_BYTES;
-use crate::service::{RangeName, Session, TimedOffset};
+use crate::service::{REQUEST_BYTES, RangeName, Session, TimedOffset};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,

@@ -162,9 +162,10 @@ mod tests {
         for _ in 0..3 {
             batch
                 .push(1, None, Some(entry.encode().as_slice()), &[])
-                .unwrap();
+                .expect("the entries are valid");
         }
-        let all = records(&batch.build().unwrap()).unwrap();
+        let all =
+            records(&batch.build().expect("the entries are valid")).expect("the entries are valid");
         let mut items = Vec::from_iter(all.into_iter().map(LogItem::Record)).into_iter();
         let mut replay = Replay::new();
         for next in 1..=3 {
@@ -173,7 +174,10 @@ mod tests {
                     .now_or_never()
                     .is_none()
             );
-            assert_eq!(replay.group().unwrap().next(), Offset(next));
+            assert_eq!(
+                replay.group().expect("the entries are valid").next(),
+                Offset(next)
+            );
         }
     }
 }

@@ -3,8 +3,7 @@
 
 mod partition;
 
-use crate::quotas::REQUEST_BYTES;
-use crate::service::{RangeName, Session};
+use crate::service::{REQUEST_BYTES, RangeName, Session};
 use kafka_core::produce::{Failure, Resend};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::PartitionProduceData;
