@@ -76,7 +76,9 @@ fn next_command(error: &anyhow::Error, typed: &ArgMatches) -> String {
 fn aimed(command: &str, typed: &ArgMatches) -> Option<String> {
     let rest = command.strip_prefix("seam ")?;
     // A refused client hands this command to an admin, who has other settings.
-    let is_for_an_admin = rest.starts_with("acl ") && !rest.starts_with("acl list");
+    let is_for_an_admin = ["acl add", "acl remove", "quota set"]
+        .iter()
+        .any(|start| rest.starts_with(start));
     if is_for_an_admin
         || ["--config", "--dir", "--help"]
             .iter()

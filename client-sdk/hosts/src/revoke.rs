@@ -32,7 +32,7 @@ pub fn run(dir: &Path, which: &str) -> Result<Revoked> {
     let shown = dir.display();
     require(
         dir.join(CA_KEY).exists(),
-        format!("{shown} has no {CA_KEY}; name the folder of the cluster's CA with --dir"),
+        format!("{shown} has no {CA_KEY}; name the CA's folder with --dir, such as .seam/pki"),
     )?;
     let _lock = files::lock(dir)?;
     let has_plan = dir.join(PLAN).exists();

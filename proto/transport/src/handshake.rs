@@ -33,6 +33,7 @@ impl HandshakeFailures {
         self.count.fetch_add(1, Ordering::Relaxed);
         if self.should_log(peer, Instant::now()) {
             tracing::warn!(
+                target: "audit",
                 listener,
                 %peer,
                 %error,

@@ -79,6 +79,7 @@ impl QuotaCommand {
         let (principal, quota, done) = match &self {
             QuotaCommand::List => return print(&quotas, out),
             QuotaCommand::Set { principal, limits } => {
+                access::warn_of_unknown_user(&admin, principal).await?;
                 let quota = limits.quota().or(find(principal).unwrap_or_default());
                 (principal, quota, "set")
             }

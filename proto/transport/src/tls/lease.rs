@@ -117,7 +117,7 @@ impl Lease {
             let reloaded = self.tls.leases.reloaded.notified();
             let left_s = match self.verify() {
                 Ok(verified) => verified.expires_at - super::load::now_s(),
-                Err(why) => return why,
+                Err(why) => return self.audited(why),
             };
             // A certificate is still valid during its last second.
             let left = Duration::from_secs(left_s.clamp(0, MAX_SLEEP_S) as u64 + 1);
@@ -128,6 +128,21 @@ impl Lease {
                 () = sleep(left) => {}
             }
         }
+    }
+
+    /// Writes the audit's line if this process is the listener.
+    fn audited(&self, why: Distrust) -> Distrust {
+        if matches!(self.side, Side::Dialer) {
+            tracing::info!(
+                target: "audit",
+                principal = &*self.holder.principal.user,
+                operation = "stay logged in",
+                outcome = "refused",
+                why = why.to_string(),
+                "a caller has lost its access"
+            );
+        }
+        why
     }
 
     fn verify(&self) -> Result<Verified, Distrust> {

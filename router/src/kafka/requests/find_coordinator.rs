@@ -48,6 +48,7 @@ fn find(cx: &Context, brokers: &Brokers, key_type: i8, key: StrBytes) -> Coordin
                 Resource::Group(key.as_str()),
             );
             if let Err(Refusal(error, why)) = allowed {
+                let why = format!("{why}; a member needs `read` in place of `describe`");
                 return refuse(error, why).with_key(key);
             }
             let router = brokers.coordinator(key.as_str());

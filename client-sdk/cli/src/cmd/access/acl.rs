@@ -201,7 +201,7 @@ impl AclCommand {
 }
 
 /// Warns if `principal` needs a password that nobody has. The operator may have left out `CN=`.
-async fn warn_of_unknown_user(admin: &Admin, principal: &str) -> Result<()> {
+pub async fn warn_of_unknown_user(admin: &Admin, principal: &str) -> Result<()> {
     if let Some(name) = principal.strip_prefix("User:")
         && seam_wire::policy::check_user_name(name).is_ok()
         && !admin.list_users().await?.iter().any(|user| user == name)

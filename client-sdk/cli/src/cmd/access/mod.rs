@@ -4,7 +4,7 @@ mod acl;
 mod issue;
 mod user;
 
-pub use acl::AclCommand;
+pub use acl::{AclCommand, warn_of_unknown_user};
 pub use user::UserCommand;
 
 use crate::consent::Consent;
