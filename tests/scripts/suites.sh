@@ -15,7 +15,7 @@ faults          7        2  kills, cut links and failing disks        root, FUSE
 upgrade        25           from the last release and back            git history, a quiet machine
 ship           50           the package, image, chart and alerts      root, Debian 12, micromamba
 kafka         100           Kafka's clients, their tests and tools    Python, Go, Java**, npm**
-console         ?           its pages in a browser, and their cost    chromium**, npm**
+console        11           its pages in a browser, and their cost    chromium**, npm**
 fuzz           25        5  the parsers of clients' bytes             g++**
 costs           2           instructions and allocations per append   valgrind**
 rolls          20           300 rolls against placebo windows         a quiet machine
