@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 const WARM_UP: Duration = Duration::from_secs(1);
 /// This is more than a listener has places for handshakes.
 const SOCKETS_PER_PORT: u32 = 300;
-/// A socket that the server has closed connects again after this time.
+/// How long the neighbour waits before it replaces a socket that the server has closed.
 const REDIAL_PAUSE: Duration = Duration::from_secs(1);
 const RECORD_BYTES: usize = 8 << 10;
 const BOMB_BYTES: usize = 1_000_000;

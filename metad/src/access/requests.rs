@@ -1,4 +1,5 @@
-//! Serves the admin requests about rules, users, quotas and the mode. The caller is checked before.
+//! Serves the admin requests about rules, users, quotas and the mode. metad checks the caller's
+//! permission before it calls this code.
 
 use crate::admin::{AdminService, answer_to};
 use crate::status::{bad_request, not_leader, read_failed};

@@ -1,4 +1,5 @@
-//! Tests byte rates. The test's native client does not greet, so it gets the notices of 0.1.0.
+//! Tests byte rates. The test's native client sends no `Hello`, so the router takes it for release
+//! 0.1.0. The router then signals a wait with an empty `Records` or an error for an unsent append.
 
 use crate::client::{TestStream, batch};
 use crate::world::World;
