@@ -54,7 +54,11 @@ impl NoConnection {
             return Some(found.clone());
         }
         let cause = root_cause(error);
-        let what = "our certificate was refused; check its dates, and that the peer's CA signed it";
+        let what = if cause.contains("CertificateRevoked") {
+            "our certificate is revoked; ask an admin for a new one"
+        } else {
+            "our certificate was refused; check its dates, and that the peer's CA signed it"
+        };
         cause
             .contains(ALERT)
             .then(|| NoConnection::Untrusted(format!("{what}: {cause}")))

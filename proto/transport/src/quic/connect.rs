@@ -12,6 +12,7 @@ use crate::tls::{Distrust, TlsMaterial};
 use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
 use quinn::{ConnectError as StartError, ConnectionError};
+use rustls::AlertDescription;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -240,7 +241,14 @@ async fn dial(
 }
 
 fn hint(error: &ConnectionError) -> &'static str {
+    let revoked = quinn::TransportErrorCode::crypto(AlertDescription::CertificateRevoked.into());
     match error {
+        ConnectionError::ConnectionClosed(close) if close.error_code == revoked => {
+            "our certificate is revoked: ask an admin for a new one"
+        }
+        ConnectionError::TransportError(error) if error.code == revoked => {
+            "the server's certificate is revoked: give that server a new one"
+        }
         _ if refuses_our_cluster(error) => {
             "check which process has this address, and restart a client whose cluster was replaced"
         }

@@ -1,7 +1,9 @@
 //! An operator gives applications their credentials and rules with `seam`, and takes them away.
 
-use crate::rig::{Cluster, SMALL, array, assert_contains, until};
+use crate::rig::{Background, Cluster, SMALL, array, assert_contains, until};
 use std::fs;
+use std::io::Read;
+use std::process::Stdio;
 
 const SHOP: &str = "--config shop/client.toml";
 
@@ -52,6 +54,37 @@ fn an_issued_client_does_what_it_was_given_and_a_refusal_names_the_rest() {
     cluster.refuses("access enforce", &["User:CN=shop", "--yes"]);
     cluster.seam("access enforce --yes");
     until("the mode enforce", || !reads());
+}
+
+#[test]
+fn a_revocation_is_audited_and_its_error_names_the_remedy() {
+    let cluster = Cluster::up(SMALL);
+    cluster.seam("topic create orders");
+    cluster.seam("access issue shop --consume orders");
+    cluster.feed("produce orders", "one\n");
+    let consume = format!("{SHOP} consume orders --from earliest --follow");
+    let mut reader = Background::start(cluster.command(&consume).stdout(Stdio::piped()));
+    let output = reader.0.stdout.as_mut().expect("piped");
+    output.read_exact(&mut [0; 4]).expect("the record");
+
+    cluster.seam("cluster revoke shop --dir cluster/pki");
+    until("the audit's line", || {
+        let is_it = |line: &str| line.contains("stay logged in") && line.contains("User:CN=shop");
+        cluster.seam("dev logs all -n 1000").lines().any(is_it)
+    });
+    cluster.refuses(&consume, &["is revoked", "ask an admin"]);
+}
+
+#[test]
+fn an_issue_warns_of_a_missing_topic() {
+    let cluster = Cluster::up(SMALL);
+    cluster.seam("topic create orders");
+    let issue = "access issue shop --produce orders --produce odrers --consume sales-*";
+    let output = cluster.run(issue, "");
+    assert!(output.status.success());
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert_contains(&errors, &["no topic odrers"]);
+    assert_eq!(errors.matches("no topic").count(), 1, "{errors}");
 }
 
 #[test]

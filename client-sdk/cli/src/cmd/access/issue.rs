@@ -2,7 +2,7 @@
 
 use super::{acl, change, user};
 use crate::global::Global;
-use crate::output::{Out, spaced};
+use crate::output::{Out, spaced, warn};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use seam_hosts::application::Application;
@@ -12,6 +12,7 @@ use seamlog::policy::{
 };
 use seamlog::{Admin, ClientConfig, RouterView};
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::path::{PathBuf, absolute};
 
 #[derive(Debug, Args)]
@@ -86,6 +87,7 @@ impl Issue {
         let principal = &*principal.user;
         let rules = self.rules(principal)?;
         changes.extend(rules.iter().cloned().map(PolicyChange::AddRule));
+        self.warn_of_missing_topics(admin).await?;
 
         credentials.create_folders()?;
         if !changes.is_empty() {
@@ -101,7 +103,10 @@ impl Issue {
         }
         if !brokers.is_empty() {
             text += match (config.dev.is_some(), self.password) {
-                (true, _) => "\nKafka clients log in after `seam dev set router.kafka.auth=sasl`.",
+                (true, _) => {
+                    "\nIf you have not yet, let Kafka clients log in: \
+                     seam dev set router.kafka.auth=sasl"
+                }
                 (false, true) => "\nKafka clients log in at routers whose kafka.auth is sasl.",
                 (false, false) => "\nKafka clients log in unless the routers' kafka.auth is none.",
             };
@@ -113,6 +118,19 @@ impl Issue {
             "rules": rules,
         });
         out.json_or_line(&value, text)
+    }
+
+    /// A rule may come before its topic, but the name may also be misspelled.
+    async fn warn_of_missing_topics(&self, admin: &Admin) -> Result<()> {
+        let topics = admin.list_topics().await?;
+        for name in BTreeSet::from_iter(self.produce.iter().chain(&self.consume)) {
+            if !name.ends_with('*') && !topics.iter().any(|topic| topic.name == *name) {
+                warn(&[format!(
+                    "there is no topic {name} yet; see `seam topic list`"
+                )]);
+            }
+        }
+        Ok(())
     }
 
     fn rules(&self, principal: &str) -> Result<Vec<Rule>> {
