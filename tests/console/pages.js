@@ -64,6 +64,8 @@ exports.trials = {
     await tab.sees(`a[href="https://traces.example/${trace_id}"]`);
     assert.equal((await tab.texts('.waterfall li')).length, phases.length);
     await tab.shootForDocs('roll');
+    await tab.open('roll?topic=anticipatory&range=9');
+    await tab.sees('.empty', 'There is no range 9');
   },
 
   async 'records come from an offset, a time and the live end'(tab, cluster) {
@@ -127,6 +129,7 @@ exports.trials = {
     await tab.sees('.range', 'of 4 MiB');
     await tab.act('Write a record', { value: 'hello', key: 'k', headers: 'lang=en' });
     await tab.sees('.toast', 'offset 0');
+    await tab.sees('.figures', 'Idle or stalled');
     await tab.act('Roll');
     await tab.sees('.segment.sealed');
     // This parses only while the topic has one record, so the console has written no probe.

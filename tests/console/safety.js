@@ -120,6 +120,7 @@ exports.trials = {
   async 'without metad, stale figures say so and records still come'(tab, cluster) {
     await tab.open('topic?topic=events');
     await tab.sees('.segment.open');
+    await tab.sees('.top', 'Healthy');
     cluster.seam('dev kill metad');
     await tab.sees('.notice', 'Stale');
     await tab.sees('.stale .segment.open');
@@ -129,6 +130,7 @@ exports.trials = {
     await tab.sees('.records', 'without metad');
     await tab.press('Cluster', '.top');
     await tab.sees('.advice', 'no leader of metad answers');
+    await tab.sees('.stale .node', 'segd-1');
     cluster.seam('dev restart metad');
     await tab.sees('h1', 'Healthy');
   },

@@ -1,7 +1,7 @@
 // The frame around all pages: the token, the navigation, the theme and the keyboard shortcut.
 
-import { request, session, useEvent, useReading } from './api.js';
-import { Cluster, VERDICTS } from './cluster.js';
+import { request, session, useEvent } from './api.js';
+import { Cluster, VERDICTS, useCluster } from './cluster.js';
 import { link } from './format.js';
 import { Group, Groups } from './groups.js';
 import { html, render, useEffect, useState } from './libraries.js';
@@ -43,7 +43,7 @@ function App() {
     }
   }, [name, subject]);
 
-  const cluster = useReading('cluster', {}, Page === Cluster ? 1000 : 3000);
+  const cluster = useCluster(Page === Cluster ? 1000 : 3000);
   const [verdict, tone] = VERDICTS[(!cluster.trouble && cluster.value?.survey.state) || 'unknown'];
   return html`
     <header class="top">

@@ -24,8 +24,11 @@ function options(props, width, onPoint) {
   const top = () => ceiling(props.current.peak);
   const { series, format } = props.current;
   const paths = uPlot.paths.bars({ size: [0.62, 6], radius: 0.5 });
-  const bars = { fill: colour('--follower'), width: 0, paths };
-  const line = { stroke: colour('--accent'), width: 1.75 };
+  // A value between two gaps makes no line, so it gets a dot.
+  const lone = ({ data }, at) => [...data[at].keys()]
+    .filter((index) => (data[at][index - 1] ?? data[at][index + 1] ?? null) === null);
+  const bars = { fill: colour('--follower'), width: 0, paths, points: { show: false } };
+  const line = { stroke: colour('--accent'), width: 1.75, points: { show: false, filter: lone } };
   if (series.length === 1) line.fill = colour('--wash');
   return {
     width,
@@ -55,7 +58,7 @@ function options(props, width, onPoint) {
         values: (_, values) => values.map((value) => (value ? format(value) : '0')),
       },
     ],
-    series: [{}, ...series.map((it) => ({ ...(it.bars ? bars : line), points: { show: false } }))],
+    series: [{}, ...series.map((it) => (it.bars ? bars : line))],
   };
 }
 

@@ -1,5 +1,6 @@
 // The page Cluster: the verdict of `seam status`, the three tiers, and the repairs.
 
+import { useReading } from './api.js';
 import { bytes, count, duration, number, sum } from './format.js';
 import { html, useRef } from './libraries.js';
 import { Card, Figures, Live, Meter, Sentence, State, Trouble } from './parts.js';
@@ -17,12 +18,18 @@ function toneOf(state) {
   return ['no answer', 'dead', 'refused', 'disk failed'].includes(state) ? 'bad' : 'warn';
 }
 
-export function Cluster({ cluster }) {
-  // Only metad's leader lists the nodes, so the page keeps its last list.
+/** Repeats the survey. Only metad's leader lists the nodes, so `nodes` keeps its last list. */
+export function useCluster(pauseMs) {
+  const cluster = useReading('cluster', {}, pauseMs);
   const known = useRef({});
   const survey = cluster.value?.survey;
   if (survey?.nodes) known.current = { value: survey.nodes, taken: cluster.taken };
-  const nodes = { ...known.current, trouble: survey?.unknown && "metad's leader lists no nodes" };
+  const trouble = survey?.unknown && 'The console gets no list of nodes from metad.';
+  return { ...cluster, nodes: { ...known.current, trouble } };
+}
+
+export function Cluster({ cluster }) {
+  const [survey, nodes] = [cluster.value?.survey, cluster.nodes];
   return html`
     <${Live} reading=${cluster}>${({ reasons, advice }) => html`
       <${Verdict} survey=${survey} reasons=${reasons} advice=${advice} />
@@ -48,7 +55,7 @@ function Verdict({ survey, reasons, advice }) {
         <p class="muted"><${Sentence} text=${reasons.join('; ')} /></p>
       </div>
       ${survey.nodes && html`<${Figures} of=${[
-        ['Ranges', number(survey.range_count)],
+        ['Ranges of topics and groups', number(survey.range_count)],
         ['Sealed copies', total((node) => node.copies.held_bytes)],
         ['Nodes write', `${total((node) => node.write_bytes_per_s)}/s`],
       ]} />`}

@@ -29,6 +29,14 @@ export function moment(unixMs) {
   return isToday ? clock(unixMs) : `${date.toLocaleDateString('en-CA')} ${clock(unixMs)}`;
 }
 
+/** Formats a local time with its date and milliseconds. */
+export function exactMoment(unixMs) {
+  const date = new Date(unixMs);
+  if (Number.isNaN(date.getTime())) return moment(unixMs);
+  const fraction = String(date.getMilliseconds()).padStart(3, '0');
+  return `${date.toLocaleDateString('en-CA')} ${clock(unixMs)}.${fraction}`;
+}
+
 /** Appends those `fields` that have a value to `path`, as its query. */
 export function withQuery(path, fields = {}) {
   const given = Object.entries(fields).filter(([, value]) => (value ?? '') !== '');

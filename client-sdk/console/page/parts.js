@@ -3,6 +3,9 @@
 import { duration, link, number, percent } from './format.js';
 import { html, useLayoutEffect, useRef, useState } from './libraries.js';
 
+/** A reason with more characters than this stays folded, so that it leaves room for the figures. */
+const SHORT_TROUBLE = 120;
+
 /** Shows a sentence of the cluster, whose commands stand between backticks. */
 export const Sentence = ({ text }) =>
   text.split('`').map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
@@ -15,9 +18,10 @@ export function Trouble({ reading: { value, trouble, taken }, what = 'These figu
   if (!trouble || !value) return html`<${Notice} text=${trouble} />`;
   const age = duration(Math.max(1, Math.round((Date.now() - taken) / 1000)) * 1e6);
   return html`
-    <p class="notice">
-      <b role="status">Stale.</b> ${what} are ${age} old: <${Sentence} text=${trouble} />
-    </p>`;
+    <details class="notice" open=${trouble.length <= SHORT_TROUBLE}>
+      <summary><b role="status">Stale.</b> ${what} are ${age} old.</summary>
+      <${Sentence} text=${trouble} />
+    </details>`;
 }
 
 /** Shows a reading through its child, a function of the value. Stale figures lose their colour. */

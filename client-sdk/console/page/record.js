@@ -1,7 +1,7 @@
 // Shows the bytes of records. They become text nodes, and never markup.
 
 import { lines, useTask } from './api.js';
-import { bytes, count, moment, number } from './format.js';
+import { bytes, count, exactMoment, number } from './format.js';
 import { html, useState } from './libraries.js';
 import { Choice, Dialog, Notice, Waiting, closeDialog } from './parts.js';
 
@@ -96,7 +96,7 @@ export function WholeRecord({ topic, range, offset, view, onView, onClose }) {
   return html`
     <${Dialog} wide title="Offset ${number(offset)} of range ${range}" onClose=${onClose}>
       <div class="row">
-        <span class="muted grows">${record && moment(record.timestamp_ms)}</span>
+        <span class="muted grows">${record && exactMoment(record.timestamp_ms)}</span>
         <${Choice} label="Show as" options=${VIEWS} value=${view} onPick=${onView} />
         <button onClick=${closeDialog}>Close</button>
       </div>

@@ -18,6 +18,9 @@ export function Roll({ place: { topic, range = 0, segment } }) {
   const isWanted = (roll) => String(roll?.segment) === segment;
   const roll = segment ? [...rolls, kept.current].find(isWanted) : rolls.at(-1);
   kept.current = roll;
+  const none = range >= ranges
+    ? html`<${Empty} title="There is no range ${range}">The last one is ${ranges - 1}.<//>`
+    : absent(topic, segment);
   const rows = rolls.toReversed().map((it) => [
     html`<a href=${link('roll', { topic, range, segment: it.segment })} aria-current=${it === roll}>
       ${it.segment} → ${it.next}${it.by_recovery && ' (recovery)'}</a>`,
@@ -33,7 +36,7 @@ export function Roll({ place: { topic, range = 0, segment } }) {
         onPick=${(range) => go('roll', { topic, range })} />`}
     <//>
     <${Live} reading=${reading}>${() => html`
-      ${roll ? html`<${Story} roll=${roll} />` : absent(topic, segment)}
+      ${roll ? html`<${Story} roll=${roll} />` : none}
       ${rows.length > 0 && html`
         <${Card} title="Recent rolls"><${Table} heads=${heads} rows=${rows} words=${2} /><//>`}`}
     <//>`;

@@ -77,6 +77,8 @@ function Latency({ span, rolls, peak, onPeak }) {
   const busy = slots.filter(Boolean);
   const slowest = Math.max(0, ...busy.map((second) => second.slowest_us));
   const acks = sum(busy.map((second) => second.acks));
+  // A router times each try of an append anew, so a long stall shows only as a lack of acks.
+  const quietS = WINDOW_S - slots.findIndex(Boolean) - busy.length;
   useEffect(() => void onPeak(slowest), [slowest]);
   const marks = useMarks(span.topic, rolls, from).filter((mark) => mark.at <= from + WINDOW_S);
   const series = [
@@ -94,6 +96,7 @@ function Latency({ span, rolls, peak, onPeak }) {
             ['Mean', duration(sum(busy.map((second) => second.total_us)) / acks)],
             ['Acks', number(acks)],
             ['Rolls shown', number(marks.length)],
+            ...(quietS > 0 ? [['Idle or stalled', `${quietS} s`]] : []),
           ]} />
           <${Chart} times=${slots.map((_, at) => from + at + 0.5)} series=${series} marks=${marks}
             from=${from} to=${from + WINDOW_S} peak=${Math.max(peak, slowest)}
@@ -101,8 +104,8 @@ function Latency({ span, rolls, peak, onPeak }) {
         </div>`}
       ${acks === 0 && reading.value && html`
         <${Empty} title="No acks in the last minute"
-          command="seq 1000000 | seam produce ${span.topic}">
-          Write some records, and watch the head move.
+          command="seq 100000 | seam produce ${span.topic} && seam roll ${span.topic}">
+          Write some records, ask for a roll, and watch the head move.
         <//>`}
     <//>`;
 }

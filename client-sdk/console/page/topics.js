@@ -36,7 +36,10 @@ function list(all, filter, first) {
   ]);
   const heads = ['Topic', 'Ranges', 'Replicas', 'Sealed segments', 'Their size'];
   return html`
-    <${Card}><${Table} heads=${heads} rows=${rows} /><//>
+    <${Card}>
+      <${Table} heads=${heads} rows=${rows} />
+      <small>The sizes leave out the open segments. Each topic's page shows those.</small>
+    <//>
     <${Pager} first=${first} size=${PAGE} total=${topics.length}
       to=${(first) => link('topics', { filter, first })} />`;
 }

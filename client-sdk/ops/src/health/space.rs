@@ -55,10 +55,21 @@ pub fn disk_warnings<'a>(
         .collect()
 }
 
-/// Returns a line for each warning, and then the remedy.
+/// Returns a line for each low or full disk, and then the remedy. The disks that only fill share
+/// one line, because they often fill together and would bury other advice.
 pub fn disk_lines(disks: &[DiskWarning]) -> impl Iterator<Item = String> {
     let remedy = disks.first().map(|_| REMEDY.to_owned());
-    disks.iter().map(DiskWarning::line).chain(remedy)
+    let (mut filling, short): (Vec<_>, Vec<_>) =
+        disks.iter().partition(|disk| disk.level == SpaceLevel::Ok);
+    filling.sort_by_key(|disk| disk.full_in_s);
+    let filling = filling.split_first().map(|(soonest, others)| {
+        match Vec::from_iter(others.iter().map(|disk| &*disk.name))[..] {
+            [] => soonest.line(),
+            ref names => format!("{}; also filling: {}", soonest.line(), names.join(" ")),
+        }
+    });
+    let short = short.into_iter().map(DiskWarning::line);
+    short.chain(filling).chain(remedy)
 }
 
 impl DiskWarning {
@@ -102,5 +113,20 @@ mod tests {
         let lines = Vec::from_iter(disk_lines(&disk_warnings([], &nodes)));
         assert!(lines[0].contains("10 min at the present rate (largest topics: big 1"));
         assert_eq!(lines[1..], [REMEDY]);
+    }
+
+    #[test]
+    fn filling_disks_share_a_line_behind_the_low_ones() {
+        let mut nodes = [("later", 900), ("soon", 600), ("low", 700)].map(|(name, seconds)| {
+            let mut node = NodeInfo::default();
+            node.space.full_in_s = Some(seconds);
+            node.name = name.into();
+            node
+        });
+        nodes[2].space.level = SpaceLevel::Low;
+        let lines = Vec::from_iter(disk_lines(&disk_warnings([], &nodes)));
+        assert!(lines[0].starts_with("low: disk low"));
+        assert!(lines[1].starts_with("soon: ") && lines[1].ends_with("also filling: later"));
+        assert_eq!(lines[2..], [REMEDY]);
     }
 }

@@ -67,11 +67,12 @@ pub fn switched(stats: &RollStats) -> String {
     };
     let overrun = units::bytes_rough(stats.overrun_bytes);
     let ready = match stats.not_ready {
-        true => &format!("no successor was ready then: {overrun} written past the cap"),
-        false => "a ready successor stood by",
+        true => &format!("no successor was ready then: {overrun} written past the cap; "),
+        false if matches!(stats.switched_by, Some(Asked(_))) => "",
+        false => "a ready successor stood by; ",
     };
     let waited = units::count(stats.appends_waited, "append");
-    format!("switched {when}; {ready}; {waited} waited")
+    format!("switched {when}; {ready}{waited} waited")
 }
 
 fn recovered(recovery: &RecoveryStats) -> String {
