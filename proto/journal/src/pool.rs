@@ -68,6 +68,8 @@ pub(crate) struct FreeFiles {
     pub total: usize,
     /// The writer found no file, and could not create one.
     pub is_awaited: bool,
+    /// The zeroes in the spare that [`SpareFileLoop`] is filling; `None` if it fills none.
+    filled_bytes: Option<u64>,
     /// Creating a spare failed for lack of space, so the background work pauses before the next.
     is_full: bool,
     /// Tells [`SpareFileLoop`] to end.
@@ -107,7 +109,7 @@ pub(crate) struct Pool {
     pub free: Mutex<FreeFiles>,
     /// Wakes [`SpareFileLoop`].
     pub changed: Bell,
-    /// Wakes the writer when a file becomes ready.
+    /// Wakes the writer when a file becomes ready, or its next file has grown.
     pub supplied: Bell,
 }
 
@@ -146,6 +148,26 @@ impl Pool {
 
     pub fn ready_count(&self) -> usize {
         self.free.lock().ready.len()
+    }
+
+    /// Returns how far the writer may get in its file while the next one is still being filled, and
+    /// `None` otherwise. A writer that outran the zeroes would stall for a whole file (ADR 76).
+    ///
+    /// The first eighth is free, so that a light load never waits. The last eighth is left for the
+    /// entry that crosses the limit.
+    pub fn position_limit(&self) -> Option<u64> {
+        let free = self.free.lock();
+        let filled_bytes = free.filled_bytes.filter(|_| free.ready.is_empty())?;
+        Some(self.config.file_bytes / 8 + filled_bytes / 4 * 3)
+    }
+
+    /// Records the progress of [`SpareFileLoop`], for which the writer may wait.
+    fn note_filled(&self, bytes: Option<u64>) {
+        let mut free = self.free.lock();
+        free.filled_bytes = bytes;
+        if free.ready.is_empty() {
+            self.supplied.ring();
+        }
     }
 
     /// Takes a ready file for the writer, and wakes the loop that replaces it. If there is none,
@@ -354,9 +376,12 @@ impl Work for SpareFileLoop {
                 }
             }
         };
+        pool.note_filled(Some(filling.filled_bytes));
         let began = Instant::now();
         if let Some(made) = pool.fill(&mut filling).transpose() {
-            return next(pool.add_spare(&filling.name, made));
+            let added = pool.add_spare(&filling.name, made);
+            pool.note_filled(None);
+            return next(added);
         }
         self.filling = Some(filling);
         let pause = pool.config.fill_pause.max(began.elapsed() * PAUSE_PER_STEP);

@@ -42,7 +42,14 @@ impl Work for WriteLoop {
             self.writer.ledger.pinned_bytes(),
             self.queue.config.limit_bytes(),
         );
-        let next = match self.queue.take(pace.map_or(usize::MAX, Pace::group_bytes)) {
+        let group_bytes = pace.map_or(usize::MAX, Pace::group_bytes);
+        let batch = match self.writer.allowed_bytes() {
+            Some(0) if !self.queue.is_closed() => Some(Vec::new()),
+            allowed => self
+                .queue
+                .take(group_bytes.min(allowed.unwrap_or(usize::MAX))),
+        };
+        let next = match batch {
             Some(batch) if !batch.is_empty() => self.write(batch, pace).unwrap_or(Next::End),
             Some(_) if self.is_sync_due() => Next::Sync,
             Some(_) => return Next::Wait(self.sync_due),

@@ -111,6 +111,12 @@ impl GroupWriter {
         Ok(total - entries.len())
     }
 
+    /// Returns the bytes that are left before the pool's limit on the position, if it has one.
+    pub fn allowed_bytes(&self) -> Option<usize> {
+        let limit = self.ledger.pool.position_limit()?;
+        Some(limit.saturating_sub(self.active.as_ref()?.position) as usize)
+    }
+
     /// Closes the active file and starts the next. The new header is synced with the first group.
     /// Returns false if there is no room for a file.
     fn rotate(&mut self) -> io::Result<bool> {

@@ -6,4 +6,5 @@ mod corruption;
 mod crash;
 mod engine;
 mod full;
+mod growth;
 mod tampering;
