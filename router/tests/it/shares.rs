@@ -11,7 +11,7 @@ use seam_transport::quic::{self, QuicConfig};
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::ErrorCode;
 use seam_wire::frame::Frame;
-use seam_wire::msg::{TailFrom, ToRouter};
+use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
 
 async fn other_principal(world: &World) -> Connection {
     let tls = tls(&world.ca, "other", Role::Client);
@@ -70,12 +70,17 @@ async fn bare_headers_take_only_their_principals_memory() {
 async fn a_principal_with_all_its_tails_and_streams_keeps_no_other_out() {
     let world = World::start(|limits| (limits.memory_bytes, limits.tails) = (4 << 20, 1)).await;
     let mut open = vec![world.follower().await];
-    // The connection and 96 streams fill a quarter of the memory.
-    for _ in 1..96 {
-        open.push(world.producer().await);
-    }
-    let mut refused = world.open_produce("t", 0).await;
-    assert_eq!(refused.expect_error().await.code, ErrorCode::Overloaded);
+    // The connection and 96 streams fill a quarter of the memory. Bytes in QUIC's buffers count
+    // too, so the refusal may come a few streams earlier.
+    let refusal = loop {
+        let mut stream = world.open_produce("t", 0).await;
+        match stream.next().await.msg {
+            FromRouter::ProduceOpened { .. } if open.len() < 96 => open.push(stream),
+            FromRouter::Error { error } if open.len() >= 88 => break error,
+            other => panic!("after {} streams, the router says {other:?}", open.len()),
+        }
+    };
+    assert_eq!(refusal.code, ErrorCode::Overloaded);
     let other = other_principal(&world).await;
     TestStream::tail(&other, TailFrom::Earliest, true)
         .await
