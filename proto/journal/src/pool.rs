@@ -68,7 +68,7 @@ pub(crate) struct FreeFiles {
     pub total: usize,
     /// The writer found no file, and could not create one.
     pub is_awaited: bool,
-    /// The zeroes in the spare that [`SpareFileLoop`] is filling; `None` if it fills none.
+    /// How many bytes of a new file [`SpareFileLoop`] has zeroed; `None` while it creates no file.
     filled_bytes: Option<u64>,
     /// Creating a spare failed for lack of space, so the background work pauses before the next.
     is_full: bool,
@@ -109,7 +109,7 @@ pub(crate) struct Pool {
     pub free: Mutex<FreeFiles>,
     /// Wakes [`SpareFileLoop`].
     pub changed: Bell,
-    /// Wakes the writer when a file becomes ready, or its next file has grown.
+    /// Wakes the writer when a file becomes ready, or [`Pool::position_limit`] rises.
     pub supplied: Bell,
 }
 
@@ -150,11 +150,11 @@ impl Pool {
         self.free.lock().ready.len()
     }
 
-    /// Returns how far the writer may get in its file while the next one is still being filled, and
-    /// `None` otherwise. A writer that outran the zeroes would stall for a whole file (ADR 76).
+    /// Returns the byte position at which the writer must pause, while [`SpareFileLoop`] still
+    /// zeroes the next file. The writer would otherwise stall to create a file itself (ADR 76).
     ///
-    /// The first eighth is free, so that a light load never waits. The last eighth is left for the
-    /// entry that crosses the limit.
+    /// The limit starts at an eighth of the file, so that a light load does not wait. It ends at
+    /// seven eighths, because the writer may exceed it by one entry.
     pub fn position_limit(&self) -> Option<u64> {
         let free = self.free.lock();
         let filled_bytes = free.filled_bytes.filter(|_| free.ready.is_empty())?;

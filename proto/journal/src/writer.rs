@@ -111,7 +111,7 @@ impl GroupWriter {
         Ok(total - entries.len())
     }
 
-    /// Returns the bytes that are left before the pool's limit on the position, if it has one.
+    /// Returns how many bytes the writer may add before it must pause; `None` without a limit.
     pub fn allowed_bytes(&self) -> Option<usize> {
         let limit = self.ledger.pool.position_limit()?;
         Some(limit.saturating_sub(self.active.as_ref()?.position) as usize)

@@ -55,8 +55,8 @@ pub fn disk_warnings<'a>(
         .collect()
 }
 
-/// Returns a line for each low or full disk, and then the remedy. The disks that only fill share
-/// one line, because they often fill together and would bury other advice.
+/// Returns a line for each low or full disk, and then the remedy. Disks that still have room share
+/// one line, because many such warnings would hide more urgent advice.
 pub fn disk_lines(disks: &[DiskWarning]) -> impl Iterator<Item = String> {
     let remedy = disks.first().map(|_| REMEDY.to_owned());
     let (mut filling, short): (Vec<_>, Vec<_>) =

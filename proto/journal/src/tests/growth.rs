@@ -1,4 +1,4 @@
-//! Turns the two loops by hand, while a new journal creates its files under a flood of entries.
+//! Tests a new journal that gets entries faster than it creates files.
 
 use super::engine::open;
 use crate::pool::SpareFileLoop;

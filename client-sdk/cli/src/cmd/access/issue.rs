@@ -120,7 +120,7 @@ impl Issue {
         out.json_or_line(&value, text)
     }
 
-    /// A rule may come before its topic, but the name may also be misspelled.
+    /// Warns of names that may be misspelled. It refuses none: an admin may create the topic later.
     async fn warn_of_missing_topics(&self, admin: &Admin) -> Result<()> {
         let topics = admin.list_topics().await?;
         for name in BTreeSet::from_iter(self.produce.iter().chain(&self.consume)) {
