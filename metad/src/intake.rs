@@ -24,6 +24,8 @@ use std::time::Duration;
 use tonic::Status;
 use tonic::service::Routes;
 
+/// An estimate of the memory of a client's connection whose buffers and calls are all full.
+pub const CONNECTION_BYTES: usize = 256 << 10;
 /// An estimate of the memory of a call's task and headers.
 const CALL_BYTES: usize = 32 << 10;
 /// How long a client may take to send a request that it has begun.

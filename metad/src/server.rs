@@ -159,6 +159,8 @@ impl Metad {
         let routes = routes(config, &engine, &log, memory, &tls);
         let calls = registry.pool("calls", limits.memory_bytes / 8);
         let routes = crate::intake::guard(routes, engine.clone(), calls);
+        let connections = limits.memory_bytes / 8 / crate::intake::CONNECTION_BYTES;
+        let server = server.with_clients_in(registry.pool("connections", connections));
         let (stop_serving, stopped) = oneshot::channel::<()>();
         let serving = tokio::spawn(server.serve(routes, async move { drop(stopped.await) }));
         tasks.spawn(leadership::follow_leadership(engine.clone()));

@@ -9,6 +9,7 @@ mod access_report;
 mod brokers;
 mod config;
 mod ends;
+mod eviction;
 mod feeds;
 mod kafka;
 mod metadata;

@@ -45,6 +45,8 @@ seam_service::metric_struct! {
         pub tails_trimmed: Counter,
         /// Times that the router, short of memory, dropped what it had read ahead for a slow tail.
         pub tail_buffers_dropped: Counter,
+        /// Times that the router, close to its memory limit, closed the connections of a principal.
+        pub evictions: Counter,
         /// Connections refused because the peer is not a client.
         pub not_authorized: Counter,
         /// Produce streams closed because the client did not read its answers.

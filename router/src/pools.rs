@@ -10,6 +10,8 @@ const ADMIN_CALLS: usize = 64;
 
 /// The router's pools, or one principal's shares of them.
 pub struct Pools<T = Pool> {
+    /// The sum of the next six pools.
+    pub total: Arc<T>,
     /// The bytes of connections, and of what clients keep open: streams, cursors and Kafka groups.
     pub connections: Arc<T>,
     /// The bytes of native frames, from their header until their range takes them.
@@ -22,6 +24,8 @@ pub struct Pools<T = Pool> {
     pub reads: Arc<T>,
     /// The bytes of large messages that arrive from nodes, and of those that searches hold.
     pub feeds: Arc<T>,
+    /// The bytes that clients may have hidden in QUIC's buffers. They count while memory is short.
+    pub hidden: Arc<T>,
     pub tails: Arc<T>,
     pub admin_calls: Arc<T>,
     /// The blocking threads that decompress.
@@ -43,6 +47,8 @@ impl Pools {
             appends: pool("appends", limits.append_bytes(), 12),
             reads: pool("reads", sixteenths(8), 10),
             feeds: pool("feeds", sixteenths(4), 11),
+            total,
+            hidden: registry.pool("hidden", sixteenths(4)),
             tails: registry.pool("tails", limits.tails),
             admin_calls: registry.pool("admin_calls", ADMIN_CALLS),
             threads: registry.pool("threads", limits.decompress_turns()),
@@ -51,12 +57,14 @@ impl Pools {
 
     pub fn shares_of(&self, user: &Arc<str>) -> Arc<Pools<Share>> {
         Arc::new(Pools {
+            total: self.total.share(user),
             connections: self.connections.share(user),
             frames: self.frames.share(user),
             kafka: self.kafka.share(user),
             appends: self.appends.share(user),
             reads: self.reads.share(user),
             feeds: self.feeds.share(user),
+            hidden: self.hidden.share(user),
             tails: self.tails.share(user),
             admin_calls: self.admin_calls.share(user),
             threads: self.threads.share(user),

@@ -3,6 +3,7 @@
 use crate::brokers::BrokerList;
 use crate::config::RouterLimits;
 use crate::ends::KnownEnds;
+use crate::eviction::Evictions;
 use crate::feeds::Feeds;
 use crate::metadata::MetadataCache;
 use crate::metrics::{ErrorMetrics, RouterMetrics};
@@ -30,6 +31,7 @@ pub struct Router {
     pub clock: Clock,
     pub memory: MemoryLimit,
     pub pools: Pools,
+    pub evictions: Evictions,
     pub metadata: MetadataCache,
     pub access: PolicyCache,
     /// Empty if the updates do not come from metad.

@@ -55,6 +55,8 @@ impl Server {
         let reports = crate::access_report::run(server.router.clone(), metad.clone());
         server.tasks.spawn(pings);
         server.tasks.spawn(reports);
+        let evictions = crate::eviction::run(server.router.clone());
+        server.tasks.spawn(evictions);
         if let Some(list) = server.router.brokers.clone() {
             server.tasks.spawn(list.keep_registered(metad.clone()));
         }
@@ -85,7 +87,8 @@ impl Server {
     }
 
     /// Like `start`, with loaded certificates, and with `cluster` and `updates` in place of metad.
-    /// For Kafka clients, such a router is the only broker.
+    /// For Kafka clients, such a router is the only broker. It evicts nobody, because the memory of
+    /// its process may be that of other services.
     pub async fn start_with(
         config: RouterConfig,
         tls: TlsMaterial,
@@ -144,6 +147,7 @@ impl Server {
             clock: Clock::new(),
             memory: MemoryLimit::start(limits.memory_bytes, reaction, &registry),
             pools: Pools::new(limits, &registry),
+            evictions: Default::default(),
             metadata: Default::default(),
             access: PolicyCache::new(limits),
             metad: Default::default(),

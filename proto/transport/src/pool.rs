@@ -81,6 +81,14 @@ impl Pool {
         self.used.load(SeqCst)
     }
 
+    /// Returns each principal that has a share, with what it holds.
+    pub fn holders(&self) -> Vec<(Arc<str>, usize)> {
+        // Dropping a share takes this lock, so no share is upgraded under it.
+        let shares = Vec::from_iter(self.shares.lock().values().cloned());
+        let live = shares.iter().filter_map(Weak::upgrade);
+        live.map(|it| (it.user.clone(), it.held())).collect()
+    }
+
     /// Returns how often a principal was refused or had to wait.
     pub fn shortages(&self) -> u64 {
         self.shortages.load(SeqCst)

@@ -15,6 +15,7 @@ use kafka_core::guard::Head;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
 use seam_transport::tls::Lease;
+use seam_wire::ErrorCode;
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -52,7 +53,10 @@ pub async fn serve(
     };
     let end = tokio::select! {
         biased;
-        why = session.until_closed() => End::cut("revoked", why.detail),
+        why = session.until_closed() => {
+            let is_evicted = why.code == ErrorCode::Overloaded;
+            End::cut(if is_evicted { "memory" } else { "revoked" }, why.detail)
+        }
         end = until_distrusted(lease) => end,
         end = connection.serve_all() => end,
     };

@@ -9,10 +9,13 @@ use seam_wire::msg::FromRouter;
 use seam_wire::{ErrorCode, RangeId, WireError, batch};
 use std::pin::pin;
 use std::time::Duration;
+use tokio::time::timeout;
 
 /// A tail ends if its client has no room for a notice for this long, because the principal's other
 /// tails wait behind it meanwhile. The client then opens a new one.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
+/// An estimate of the memory of a notice, until its client acknowledges it.
+const NOTICE_BYTES: usize = 256;
 
 /// Writes `TailOpened` and the records to `client`. Returns the `TailEnd` or the error for the
 /// caller to send, or `None` if the client has left.
@@ -45,7 +48,8 @@ pub async fn serve(
                 };
                 noticed.set(meter.notice_after(notice));
                 let frame = throttled::for_tail(notice, is_0_1, offset).range(range);
-                let written = tokio::time::timeout(NOTICE_TIMEOUT, client.write(&frame));
+                let held = session.shares().reads.force(NOTICE_BYTES);
+                let written = timeout(NOTICE_TIMEOUT, client.write_holding(&frame, held));
                 Box::pin(written).await.ok()?.ok()?;
             }
         };

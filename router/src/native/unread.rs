@@ -6,14 +6,17 @@
 use super::intake::Intake;
 use crate::service::Session;
 use seam_transport::net::IS_SIMULATED;
+use seam_transport::pool::{Held, Share};
 use seam_transport::quic::{self, Connection, code};
 use seam_wire::ErrorCode;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 const ESTIMATE_EVERY: Duration = Duration::from_millis(250);
+/// An eviction may be near then, and it must find the right principal.
+const ESTIMATE_WHILE_SHORT_EVERY: Duration = Duration::from_millis(25);
 /// The router closes no connection that has fewer unread bytes.
-const FEW_BYTES: u64 = 64 << 10;
+const FEW_BYTES: usize = 64 << 10;
 /// Generous sizes of QUIC's own headers. With them, an error of the estimate fades.
 const PACKET_HEADER_BYTES: u64 = 48;
 const STREAM_HEADER_BYTES: u64 = 16;
@@ -23,10 +26,16 @@ pub async fn watch(session: &Session, connection: &Connection, intake: &Intake, 
     if IS_SIMULATED {
         return std::future::pending().await;
     }
-    let share = &session.shares().connections;
-    let (mut held, mut unread) = (share.force(0), Unread::default());
-    while (held.amount() as u64) < FEW_BYTES || share.room() > 0 {
-        sleep(ESTIMATE_EVERY).await;
+    let shares = session.shares();
+    let (mut likely, mut hidden) = (shares.connections.force(0), shares.hidden.force(0));
+    let fits = |held: &Held, share: &Share| held.amount() < FEW_BYTES || share.room() > 0;
+    let mut unread = Unread::default();
+    while fits(&likely, &shares.connections) && fits(&hidden, &shares.hidden) {
+        if session.is_memory_short() {
+            sleep(ESTIMATE_WHILE_SHORT_EVERY).await;
+        } else {
+            let _ = timeout(ESTIMATE_EVERY, session.memory_shortage()).await;
+        }
         let (read, stats) = (intake.read_bytes(), connection.stats());
         let totals = Totals {
             read,
@@ -34,7 +43,13 @@ pub async fn watch(session: &Session, connection: &Connection, intake: &Intake, 
             headers: stats.udp_rx.datagrams * PACKET_HEADER_BYTES
                 + stats.frame_rx.stream * STREAM_HEADER_BYTES,
         };
-        held.resize(unread.estimate(totals, window_bytes, session.is_memory_short()) as usize);
+        let (likely_bytes, hidden_bytes) = unread.estimate(totals, window_bytes);
+        likely.resize(likely_bytes as usize);
+        hidden.resize(if session.is_memory_short() {
+            hidden_bytes as usize
+        } else {
+            0
+        });
     }
     session.count_error(ErrorCode::Overloaded);
     quic::close(connection, code::OVERLOADED, &session.overloaded().detail);
@@ -56,18 +71,18 @@ struct Unread {
 }
 
 impl Unread {
-    /// Returns how many bytes QUIC likely keeps. While memory is short, returns how many it can
-    /// keep at most: a client may send pieces so small that they pass for headers.
-    fn estimate(&mut self, now: Totals, window_bytes: u64, is_memory_short: bool) -> u64 {
+    /// Returns how many bytes QUIC likely keeps, and how many more it can keep at most: a client
+    /// may send pieces so small that they pass for headers.
+    fn estimate(&mut self, now: Totals, window_bytes: u64) -> (u64, u64) {
         let before = std::mem::replace(&mut self.before, now);
         let arrived = (now.arrived - before.arrived).saturating_sub(now.headers - before.headers);
         let likely_bytes = (self.likely_bytes + arrived).saturating_sub(now.read - before.read);
         self.likely_bytes = likely_bytes.min(window_bytes);
-        if is_memory_short {
-            now.arrived.saturating_sub(now.read).min(window_bytes)
-        } else {
-            self.likely_bytes
-        }
+        let most_bytes = now.arrived.saturating_sub(now.read).min(window_bytes);
+        (
+            self.likely_bytes,
+            most_bytes.saturating_sub(self.likely_bytes),
+        )
     }
 }
 
@@ -76,15 +91,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_that_pass_for_headers_count_while_memory_is_short() {
+    fn pieces_that_pass_for_headers_count_as_hidden() {
         let totals = Totals {
             arrived: 900,
             headers: 900,
             read: 100,
         };
         let mut unread = Unread::default();
-        assert_eq!(unread.estimate(totals, 1_000, false), 0);
-        assert_eq!(unread.estimate(totals, 1_000, true), 800);
-        assert_eq!(unread.estimate(totals, 500, true), 500);
+        assert_eq!(unread.estimate(totals, 1_000), (0, 800));
+        assert_eq!(unread.estimate(totals, 500), (0, 500));
     }
 }

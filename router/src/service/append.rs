@@ -1,6 +1,7 @@
 //! Hands a client's verified batches to their range, which sends the answers.
 
 use super::grant::Grant;
+use super::unpack::UnpackError;
 use super::verify::{self, VerifiedBatch};
 use super::{Meter, RangeName, Session, off_thread};
 use crate::range::{ActiveRange, AnswerSink};
@@ -121,7 +122,7 @@ impl Appender {
         let (threads, throttle) = (&self.grant.shares().threads, &self.meter.throttle);
         let batch = verify::verify_native(&self.range, threads, throttle, payload).await;
         drop(turn);
-        let batch = batch.inspect_err(|error| self.count(error))?;
+        let batch = batch.map_err(|error| self.refusal::<WireError>(error))?;
         self.authorize(&batch)?;
         if self.grant.is_for_group() {
             self.admit_entries(batch.payload.clone()).await?;
@@ -140,7 +141,7 @@ impl Appender {
         let (threads, throttle) = (&self.grant.shares().threads, &self.meter.throttle);
         let batch = verify::verify_kafka(&self.range, threads, throttle, payload).await;
         drop(turn);
-        let batch = batch.inspect_err(|error| self.count(error))?;
+        let batch = batch.map_err(|error| self.refusal::<E>(error))?;
         self.authorize(&batch)?;
         Ok(batch)
     }
@@ -162,8 +163,14 @@ impl Appender {
         admitted.inspect_err(|error| router.errors.bad_batch(error.code))
     }
 
-    fn count(&self, error: &BatchError) {
-        self.range.router.errors.bad_batch(error.code());
+    /// Counts `error`, and converts it for the listener.
+    fn refusal<E: From<BatchError> + From<WireError>>(&self, error: UnpackError) -> E {
+        let (code, error) = match error {
+            UnpackError::Invalid(error) => (error.code(), error.into()),
+            UnpackError::TryLater(error) => (error.code, error.into()),
+        };
+        self.range.router.errors.bad_batch(code);
+        error
     }
 
     /// Waits for room in the range, and forwards `batch`. The sink gets the answer under `seq`,

@@ -90,9 +90,11 @@ impl Session {
     /// Waits until the listener must close the client's connection, and returns why. Cancel safe.
     pub async fn until_closed(&self) -> WireError {
         let access = &self.router.access;
-        access
-            .until_fails(|| self.check_login(&access.policy()))
-            .await
+        tokio::select! {
+            biased;
+            error = access.until_fails(|| self.check_login(&access.policy())) => error,
+            error = self.until_evicted() => error,
+        }
     }
 
     /// Fails if the client's user was deleted, or has another password now. Also fails while the

@@ -20,6 +20,7 @@ mod read;
 mod shares;
 mod times;
 mod topics;
+mod unpack;
 mod verify;
 
 pub use crate::brokers::BrokerList;

@@ -1,6 +1,7 @@
 //! Gives listeners the shares of a session's principal (ADR 69).
 
 use super::Session;
+use crate::eviction;
 use crate::pools::Pools;
 use seam_transport::pool::{Held, Share};
 use seam_wire::{ErrorCode, WireError};
@@ -26,6 +27,13 @@ impl Session {
             return Err(self.overloaded());
         }
         self.keep_open(bytes)
+    }
+
+    /// Waits until the router evicts the principal, and returns why. Cancel safe.
+    pub async fn until_evicted(&self) -> WireError {
+        let (user, router) = (&self.principal.user, &self.router);
+        router.evictions.until_evicted(user).await;
+        WireError::retry(ErrorCode::Overloaded, eviction::reason(router, user))
     }
 
     /// Returns the error for a principal without room. Logs the first one.

@@ -1,19 +1,17 @@
 //! Finds records by their producers' timestamps. There is no time index, so a search bisects the
 //! range by the headers of single batches, and then scans a bounded number of bytes (ADR 60).
 
-use super::{Meter, RangeName, Session, off_thread, offsets};
+use super::unpack::{UnpackError, unpack};
+use super::{Meter, RangeName, Session, offsets};
 use crate::feeds::{FeedItem, FeedReader, Position};
 use crate::quotas::bytes_worth;
-use crate::router::unavailable;
 use bytes::Bytes;
 use seam_group::seek::{Seek, SeekStep};
-use seam_transport::pool::Share;
-use seam_wire::batch::{BatchHeader, arrived_by_ms, records};
+use seam_wire::batch::{self, BatchHeader, BatchLimits, arrived_by_ms};
 use seam_wire::policy::Operation;
 use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::cmp::Reverse;
 use std::ops::Range;
-use std::sync::Arc;
 use tokio::time::Instant;
 
 /// A scan ends after it has read this much.
@@ -54,9 +52,9 @@ impl Session {
                 if header.gap.is_none() && header.max_timestamp_ms >= target_ms {
                     // The turn may take long, and the feed would read ahead meanwhile.
                     scan.feed = None;
-                    let times = decode(&self.shares.threads, meter, batch, rest.start).await?;
-                    if let Some(found) = times.iter().find(|it| it.timestamp_ms >= target_ms) {
-                        return Ok(Some(*found));
+                    let mut times = decode(self, meter, batch, rest.start).await?;
+                    if let Some(found) = times.find(|it| it.timestamp_ms >= target_ms) {
+                        return Ok(Some(found));
                     }
                 }
                 rest.start = header.next_offset();
@@ -93,8 +91,8 @@ impl Session {
         let Some((_, batch)) = best else {
             return Ok(None);
         };
-        let times = decode(&self.shares.threads, meter, batch, start).await?;
-        Ok(times.into_iter().rev().max_by_key(|it| it.timestamp_ms))
+        let times = decode(self, meter, batch, start).await?;
+        Ok(times.rev().max_by_key(|it| it.timestamp_ms))
     }
 }
 
@@ -139,28 +137,33 @@ async fn bisect(
 
 /// Returns the timestamps of the records of `batch` from the offset `from` on.
 async fn decode(
-    threads: &Arc<Share>,
+    session: &Session,
     meter: &Meter,
     batch: Bytes,
     from: Offset,
-) -> Result<Vec<TimedOffset>, WireError> {
+) -> Result<impl DoubleEndedIterator<Item = TimedOffset>, WireError> {
     let (_turn, throttle) = (meter.turn(0).await, meter.throttle.clone());
-    let decoded = off_thread(threads, move || -> Result<Vec<TimedOffset>, WireError> {
+    let (router, limits) = (&session.router, BatchLimits::of_stored());
+    let threads = &session.shares.threads;
+    let decoded = unpack(&router.memory, threads, limits, move |limits| {
         let began = Instant::now();
-        let all = records(&batch).map_err(|error| {
+        let times = batch::timestamps(&batch, limits);
+        throttle.charge(bytes_worth(began));
+        Ok((BatchHeader::parse(&batch)?.base_offset, times?))
+    });
+    let (base_offset, times) = decoded.await.map_err(|error| match error {
+        UnpackError::Invalid(error) => {
             let detail = format!("a stored batch at or after offset {from} is invalid: {error}");
             WireError::refused(ErrorCode::BadBatch, detail)
-        })?;
-        throttle.charge(bytes_worth(began));
-        let times = all.iter().map(|record| TimedOffset {
-            offset: record.offset,
-            timestamp_ms: record.timestamp_ms,
-        });
-        Ok(times.filter(|it| it.offset >= from).collect())
-    });
-    decoded
-        .await
-        .ok_or_else(|| unavailable("the router stops"))?
+        }
+        UnpackError::TryLater(error) => error,
+    })?;
+    let timed = move |(index, timestamp_ms): (usize, i64)| TimedOffset {
+        offset: base_offset.plus(index as u64),
+        timestamp_ms,
+    };
+    let all = times.into_iter().enumerate().map(timed);
+    Ok(all.filter(move |it| it.offset >= from))
 }
 
 /// Reads the batches that hold some committed offsets, up to [`SCAN_BYTES`].

@@ -2,10 +2,11 @@
 //!
 //! The router decompresses every batch, because all consumers must be able to read the log.
 
-use super::off_thread;
+use super::unpack::{UnpackError, unpack};
 use crate::quotas::bytes_worth;
 use crate::range::ActiveRange;
 use bytes::Bytes;
+use seam_service::memory_limit::MemoryLimit;
 use seam_service::throttle::Throttle;
 use seam_transport::pool::Share;
 use seam_wire::batch::{
@@ -45,15 +46,16 @@ pub async fn verify_native(
     threads: &Arc<Share>,
     throttle: &Arc<Throttle>,
     payload: Bytes,
-) -> Result<VerifiedBatch, BatchError> {
+) -> Result<VerifiedBatch, UnpackError> {
     // The check reports an invalid header.
     let codec = BatchHeader::parse(&payload).map_or(Codec::None, |header| header.compression);
     if !codec.is_native() {
-        return Err(BatchError::NotNative(codec));
+        return Err(BatchError::NotNative(codec).into());
     }
     let check: Check<BatchHeader> =
         |payload, limits, size| batch::verify_measured(payload, limits, size);
-    let producer = run(check, codec, &payload, limits_of(range), threads, throttle)
+    let (limits, memory) = (limits_of(range), &range.router.memory);
+    let producer = run(check, codec, &payload, limits, memory, threads, throttle)
         .await?
         .producer;
     Ok(VerifiedBatch { payload, producer })
@@ -66,7 +68,7 @@ pub async fn verify_kafka(
     threads: &Arc<Share>,
     throttle: &Arc<Throttle>,
     payload: Bytes,
-) -> Result<VerifiedBatch, BatchError> {
+) -> Result<VerifiedBatch, UnpackError> {
     let mut limits = limits_of(range);
     limits.max_batch_bytes = limits.max_batch_bytes.min(limits.max_record_bytes);
     limits.max_record_bytes = usize::MAX;
@@ -82,6 +84,7 @@ pub async fn verify_kafka(
         header.compression,
         &payload,
         limits,
+        &range.router.memory,
         threads,
         throttle,
     )
@@ -99,11 +102,12 @@ async fn run<T: Send + 'static>(
     codec: Codec,
     payload: &Bytes,
     limits: BatchLimits,
+    memory: &MemoryLimit,
     threads: &Arc<Share>,
     throttle: &Arc<Throttle>,
-) -> Result<T, BatchError> {
+) -> Result<T, UnpackError> {
     if codec == Codec::None {
-        return check(payload, &limits, &mut 0);
+        return Ok(check(payload, &limits, &mut 0)?);
     }
     let mut unpacked_bytes = 0usize;
     if payload.len() <= INLINE_BYTES && codec.stops_early(&payload[BATCH_HEADER_LEN..]) {
@@ -116,19 +120,18 @@ async fn run<T: Send + 'static>(
         let result = check(payload, &narrow, &mut unpacked_bytes);
         if !matches!(result, Err(BatchError::TooLarge { .. })) {
             throttle.charge(unpacked_bytes.saturating_sub(payload.len()) as u64);
-            return result;
+            return Ok(result?);
         }
     }
     let (payload, throttle) = (payload.clone(), throttle.clone());
-    let result = off_thread(threads, move || {
+    unpack(memory, threads, limits, move |limits| {
         let began = Instant::now();
-        let result = check(&payload, &limits, &mut unpacked_bytes);
+        let result = check(&payload, limits, &mut unpacked_bytes);
         let cost = bytes_worth(began).max(unpacked_bytes as u64);
         throttle.charge(cost.saturating_sub(payload.len() as u64));
         result
     })
-    .await;
-    result.ok_or_else(|| BatchError::Decompress("the router stops".to_owned()))?
+    .await
 }
 
 #[cfg(test)]
@@ -137,6 +140,10 @@ mod tests {
     use futures::FutureExt;
     use seam_transport::pool::Pool;
     use seam_wire::batch::{BatchBuilder, Compression};
+
+    fn plenty() -> MemoryLimit {
+        MemoryLimit::start(1 << 40, "", &seam_service::metrics::Registry::new("test"))
+    }
 
     async fn verify_zeros(bytes: usize, threads: &Arc<Share>) {
         let mut builder = BatchBuilder::new(Compression::Lz4, None);
@@ -147,11 +154,13 @@ mod tests {
         let check: Check<BatchHeader> =
             |payload, limits, size| batch::verify_measured(payload, limits, size);
         let unlimited = seam_service::throttle::Throttles::new(0).of(&"any".into(), None);
+        let memory = plenty();
         let verified = run(
             check,
             Codec::Lz4,
             &payload,
             BatchLimits::default(),
+            &memory,
             threads,
             &unlimited,
         );
@@ -180,7 +189,16 @@ mod tests {
         let (user, limits) = ("any".into(), BatchLimits::default());
         let throttle = seam_service::throttle::Throttles::new(0).of(&user, Some(1));
         let (payload, threads) = (vec![0; BATCH_HEADER_LEN].into(), Pool::new(1).share(&user));
-        let verified = run(slow, Codec::Gzip, &payload, limits, &threads, &throttle);
+        let memory = plenty();
+        let verified = run(
+            slow,
+            Codec::Gzip,
+            &payload,
+            limits,
+            &memory,
+            &threads,
+            &throttle,
+        );
         verified.await.expect("the check passes");
         assert!(throttle.delay().as_secs() > 30_000);
     }

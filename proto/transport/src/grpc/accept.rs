@@ -19,8 +19,6 @@ use tonic::transport::server::Connected;
 
 /// The most concurrent handshakes. A silent socket counts as one.
 const MAX_HANDSHAKES: usize = 1024;
-/// The most connections of one client principal. Those of services do not count.
-const MAX_CLIENT_CONNECTIONS: usize = 4096;
 /// The pause after a failed accept, which usually means that the process has no descriptor left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -32,7 +30,6 @@ pub(super) async fn accept_loop(
     sender: mpsc::Sender<io::Result<VerifiedConnection>>,
 ) {
     let places = Places::for_sockets(MAX_HANDSHAKES);
-    let clients = Pool::new(MAX_CLIENT_CONNECTIONS);
     loop {
         let accepted = tokio::select! {
             () = sender.closed() => return,
@@ -48,7 +45,7 @@ pub(super) async fn accept_loop(
         };
         let place = places.enter(addr.ip());
         let (tls, failures) = (server.tls.clone(), server.failures());
-        let (sender, killed, clients) = (sender.clone(), killed.clone(), clients.clone());
+        let (sender, killed, clients) = (sender.clone(), killed.clone(), server.clients.clone());
         let timeout = Duration::from_millis(server.config.connect_timeout_ms);
         tokio::spawn(async move {
             let opening = async {

@@ -4,6 +4,7 @@ use super::accept::accept_loop;
 use super::{GrpcConfig, GrpcError};
 use crate::handshake::HandshakeFailures;
 use crate::net::TcpListener;
+use crate::pool::Pool;
 use crate::tls::TlsMaterial;
 use std::io;
 use std::net::SocketAddr;
@@ -18,12 +19,16 @@ use tonic::transport::Server;
 const BACKLOG: usize = 64;
 /// The most calls that run on one connection. Further ones wait at their sender.
 const MAX_CALLS: u32 = 256;
+/// The default of the most connections of one client principal.
+const MAX_CLIENT_CONNECTIONS: usize = 4096;
 
 /// A bound listener that serves once `serve` is called.
 pub struct GrpcServer {
     pub(super) listener: TcpListener,
     pub(super) tls: TlsMaterial,
     pub(super) config: GrpcConfig,
+    /// Has one place for each connection of a client. Those of services do not count.
+    pub(super) clients: Arc<Pool>,
     failures: Arc<HandshakeFailures>,
 }
 
@@ -39,8 +44,15 @@ impl GrpcServer {
             listener: bound.map_err(|source| GrpcError::Bind { addr, source })?,
             tls: tls.clone(),
             config,
+            clients: Pool::new(MAX_CLIENT_CONNECTIONS),
             failures: Arc::default(),
         })
+    }
+
+    /// Lets each connection of a client take one place in `clients`, or be closed.
+    #[must_use]
+    pub fn with_clients_in(self, clients: Arc<Pool>) -> GrpcServer {
+        GrpcServer { clients, ..self }
     }
 
     /// Returns the bound address.

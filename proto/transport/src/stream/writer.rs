@@ -1,6 +1,7 @@
 //! Writes frames from the task that owns the stream, without copying their payloads.
 
 use super::StreamError;
+use crate::pool::Held;
 use crate::quic::SendStream;
 use quinn::VarInt;
 use seam_wire::frame::{EncodedFrame, Frame, Message};
@@ -32,6 +33,17 @@ impl FrameWriter {
     /// between the pieces of a large payload. Not cancel safe.
     pub async fn write<M: Message>(&mut self, frame: &Frame<M>) -> Result<(), StreamError> {
         self.write_paced(frame, |_| Duration::ZERO).await
+    }
+
+    /// Like `write`, for a frame without a payload. QUIC keeps `held` until the peer has
+    /// acknowledged the frame.
+    pub async fn write_holding<M: Message>(
+        &mut self,
+        frame: &Frame<M>,
+        held: Held,
+    ) -> Result<(), StreamError> {
+        let head = held.attach_to(frame.encode()?.head);
+        Ok(self.stream.write_all_chunks(&mut [head]).await?)
     }
 
     /// Like `write`, with a pause before each piece. `pause_before` is given the piece's size, at

@@ -1,6 +1,6 @@
 //! The compressions of a batch. Seamlog writes LZ4, and reads all of Kafka's with bounded memory.
 
-use super::error::{BatchError, check_limit};
+use super::error::{BatchError, DECOMPRESSED_BYTES, check_limit};
 use super::lz4;
 use crate::choice::{Choice, UnknownWord};
 use serde::{Deserialize, Serialize};
@@ -99,7 +99,7 @@ impl Codec {
 }
 
 pub(super) fn check_size(bytes: usize, max_bytes: usize) -> Result<(), BatchError> {
-    check_limit("bytes of decompressed records", bytes, max_bytes)
+    check_limit(DECOMPRESSED_BYTES, bytes, max_bytes)
 }
 
 /// Reads one or more gzip members.

@@ -4,6 +4,11 @@ use super::compress::Codec;
 use crate::error::{ErrorCode, WireError};
 use thiserror::Error;
 
+/// The `what` of a [`BatchError::TooLarge`] for `max_uncompressed_bytes`, after decompression.
+pub const DECOMPRESSED_BYTES: &str = "bytes of decompressed records";
+/// The `what` of a [`BatchError::TooLarge`] for `max_headers`.
+pub const FURTHER_HEADERS: &str = "further record headers of the batch";
+
 /// A batch is malformed, exceeds a limit, or cannot be built. None of its records was accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum BatchError {

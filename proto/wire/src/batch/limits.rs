@@ -38,3 +38,15 @@ impl Default for BatchLimits {
         }
     }
 }
+
+impl BatchLimits {
+    /// Returns the default limits, without those on the size of the batch and of a record: stored
+    /// batches must stay readable when these are lowered.
+    pub fn of_stored() -> Self {
+        BatchLimits {
+            max_batch_bytes: usize::MAX,
+            max_record_bytes: usize::MAX,
+            ..BatchLimits::default()
+        }
+    }
+}

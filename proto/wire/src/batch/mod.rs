@@ -56,7 +56,7 @@ mod varint;
 pub use arrival::{arrived_by_ms, with_arrival};
 pub use builder::BatchBuilder;
 pub use compress::{Codec, Compression};
-pub use error::BatchError;
+pub use error::{BatchError, DECOMPRESSED_BYTES, FURTHER_HEADERS};
 pub use export::for_kafka;
 pub use gap::{GAP_LEN, LOSS_GAP, gap};
 pub use header::{BATCH_HEADER_LEN, BatchHeader, ProducerStamp, is_sequence_after, sequence_after};
@@ -64,7 +64,8 @@ pub use limits::{
     BatchLimits, MAX_BATCH_BYTES, MAX_RECORD_BYTES, MAX_UNCOMPRESSED_BYTES, MAX_VALUE_BYTES,
 };
 pub use reader::{
-    DecodedRecord, records, verify, verify_and_mend, verify_crc, verify_measured, verify_with,
+    DecodedRecord, records, timestamps, verify, verify_and_mend, verify_crc, verify_measured,
+    verify_with,
 };
 pub use split::{headers, split};
 pub use stamp::{stamp_base_offset, stamp_producer, stamped};

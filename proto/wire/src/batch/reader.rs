@@ -1,6 +1,6 @@
 //! Verifies and decodes the records of a batch. Each limit is checked before memory is allocated.
 
-use super::error::{BatchError, check_limit};
+use super::error::{BatchError, FURTHER_HEADERS, check_limit};
 use super::header::{AT_ATTRIBUTES, BATCH_HEADER_LEN, BatchHeader};
 use super::limits::BatchLimits;
 use super::stamp::with_max_timestamp;
@@ -72,15 +72,10 @@ pub fn verify_and_mend(
     }
 }
 
-/// Verifies and decodes exactly one batch, and rejects a gap entry. Applies the default limits,
-/// except those on the size of the batch and of a record: stored batches must stay readable when
-/// these are lowered.
+/// Verifies and decodes exactly one batch within [`BatchLimits::of_stored`], and rejects a gap
+/// entry.
 pub fn records(batch: &Bytes) -> Result<Vec<DecodedRecord>, BatchError> {
-    let limits = BatchLimits {
-        max_batch_bytes: usize::MAX,
-        max_record_bytes: usize::MAX,
-        ..BatchLimits::default()
-    };
+    let limits = BatchLimits::of_stored();
     let (header, section) = unpack(batch, &limits, &mut 0)?;
     let section = match section {
         Cow::Borrowed(plain) => batch.slice_ref(plain),
@@ -103,6 +98,17 @@ pub fn records(batch: &Bytes) -> Result<Vec<DecodedRecord>, BatchError> {
                 .map(|(name, content)| ((*name).to_owned(), section.slice_ref(content)))
                 .collect(),
         });
+    })?;
+    Ok(out)
+}
+
+/// Verifies exactly one batch within `limits`, and returns the timestamps of its records in their
+/// order. It takes far less memory than [`records`].
+pub fn timestamps(batch: &[u8], limits: &BatchLimits) -> Result<Vec<i64>, BatchError> {
+    let (header, section) = unpack(batch, limits, &mut 0)?;
+    let mut out = Vec::new();
+    walk(&section, &header, limits, |raw, _| {
+        out.push(raw.timestamp_ms)
     })?;
     Ok(out)
 }
@@ -219,7 +225,7 @@ fn read_record<'s>(
     let value = take_nullable(input).ok_or(fault("value is truncated"))?;
     let count = take_i32(input).and_then(|count| usize::try_from(count).ok());
     let count = count.ok_or(fault("header count is invalid"))?;
-    check_limit("further record headers of the batch", count, headers_left)?;
+    check_limit(FURTHER_HEADERS, count, headers_left)?;
     for _ in 0..count {
         let name = take_nullable(input)
             .flatten()

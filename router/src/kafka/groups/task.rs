@@ -61,7 +61,7 @@ pub struct GroupTask<'a> {
 }
 
 impl<'a> GroupTask<'a> {
-    /// Serves the group until it is idle or falls to another router.
+    /// Serves the group until it is idle, falls to another router, or its payer is evicted.
     pub async fn run(
         groups: &'a Groups,
         name: &'a str,
@@ -93,7 +93,8 @@ impl<'a> GroupTask<'a> {
             tokio::select! {
                 biased;
                 () = groups.session.stop().cancelled() => {}
-                error = log.follow() => return Err(error.into()),
+                _ = task.payer.until_evicted() => return Ok(()),
+                followed = log.follow() => followed?,
                 _ = inbox.recv_many(&mut requests, INBOX_REQUESTS) => {}
                 Ok(()) = brokers.changed() => {}
                 () = tokio::time::sleep_until(clock.instant(wake_at)) => {}

@@ -21,6 +21,8 @@ pub struct FoldedLog {
     unfolded: IntoIter<LogItem>,
     /// The bytes that [`Self::fold_until`] has read, and that no client has paid for yet.
     pub unpaid_bytes: usize,
+    /// The bytes that [`Self::fold_next`] has read since its caller last reset this number.
+    pub followed_bytes: usize,
 }
 
 impl FoldedLog {
@@ -34,6 +36,7 @@ impl FoldedLog {
             replay: Replay::new(),
             unfolded: IntoIter::default(),
             unpaid_bytes: 0,
+            followed_bytes: 0,
         };
         if let Some(recent) = recent_start(&offsets) {
             let mut log = starting_at(recent);
@@ -87,11 +90,7 @@ impl FoldedLog {
                 return Err(unavailable("no node sends its records; see `seam status`"));
             };
             self.unfolded = items?.into_iter();
-            for item in self.unfolded.as_slice() {
-                if let LogItem::Record(record) = item {
-                    self.unpaid_bytes += record.value.as_ref().map_or(0, |value| value.len());
-                }
-            }
+            self.unpaid_bytes += value_bytes(self.unfolded.as_slice());
         }
     }
 
@@ -99,9 +98,18 @@ impl FoldedLog {
     pub async fn fold_next(&mut self) -> Result<(), WireError> {
         if self.unfolded.as_slice().is_empty() {
             self.unfolded = self.records.read().await?.into_iter();
+            self.followed_bytes += value_bytes(self.unfolded.as_slice());
         }
         fold_all(&mut self.replay, &mut self.unfolded, |_, _| ()).await
     }
+}
+
+fn value_bytes(items: &[LogItem]) -> usize {
+    let bytes = items.iter().map(|item| match item {
+        LogItem::Record(record) => record.value.as_ref().map_or(0, |value| value.len()),
+        LogItem::Gap(_) => 0,
+    });
+    bytes.sum()
 }
 
 /// Folds `items`, and lets other tasks run after each costly entry: a hostile member can put

@@ -15,6 +15,9 @@ use seam_transport::clock::unix_ms;
 use seam_wire::{ErrorCode, RangeId, WireError};
 use std::time::Duration;
 
+/// [`GroupLog::follow`] returns after it has folded this many bytes.
+const RECOUNT_BYTES: usize = 16 << 10;
+
 /// One group's log, read to its end.
 ///
 /// After an error or a cancelled call the caller must drop it and open the log again. Only
@@ -168,15 +171,16 @@ impl GroupLog {
         Ok(!self.state().members().is_empty())
     }
 
-    /// Folds what others write, until the log fails or this coordinator is superseded. Cancel safe.
-    pub async fn follow(&mut self) -> GroupLogError {
+    /// Folds what others write. Returns when the state may have grown so much that the caller must
+    /// count its memory again. Fails if this coordinator is superseded. Cancel safe.
+    pub async fn follow(&mut self) -> Result<(), GroupLogError> {
         loop {
-            if let Err(error) = self.check_fence() {
-                return error;
+            self.check_fence()?;
+            if self.log.followed_bytes >= RECOUNT_BYTES {
+                self.log.followed_bytes = 0;
+                return Ok(());
             }
-            if let Err(error) = self.log.fold_next().await {
-                return error.into();
-            }
+            self.log.fold_next().await?;
         }
     }
 

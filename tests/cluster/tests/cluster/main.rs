@@ -14,6 +14,7 @@ mod docs;
 mod explain;
 mod faults;
 mod full_disks;
+mod greedy_tenants;
 mod group_stories;
 mod groups;
 mod healing;

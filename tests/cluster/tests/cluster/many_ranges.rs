@@ -9,14 +9,7 @@ const MB: u64 = 1_000_000;
 
 /// Returns the processor time that the first service of `role` has used, in hundredths of a second.
 fn cpu_ticks(cluster: &Cluster, role: &str) -> u64 {
-    let processes = cluster.footprint.processes();
-    let process = processes
-        .iter()
-        .find(|line| line.contains(&format!("{role}-1.toml")));
-    let (dir, _) = process
-        .and_then(|line| line.split_once(':'))
-        .expect("the service runs");
-    let stat = std::fs::read_to_string(format!("{dir}/stat")).expect("the service runs");
+    let stat = cluster.footprint.proc_file(role, "stat");
     stat.split(' ')
         .skip(13)
         .take(2)

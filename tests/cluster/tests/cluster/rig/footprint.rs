@@ -31,6 +31,16 @@ impl Footprint {
         processes().filter_map(describe).collect()
     }
 
+    /// Reads the file `name` in the `/proc` directory of the first service of `role`.
+    pub fn proc_file(&self, role: &str, name: &str) -> String {
+        let (processes, settings) = (self.processes(), format!("{role}-1.toml"));
+        let process = processes.iter().find(|line| line.contains(&settings));
+        let (dir, _) = process
+            .and_then(|line| line.split_once(':'))
+            .expect("the service runs");
+        fs::read_to_string(format!("{dir}/{name}")).expect("the service runs")
+    }
+
     /// Returns the names of the cluster's network namespaces.
     pub fn networks(&self) -> Vec<String> {
         let entries = fs::read_dir(NETWORKS).into_iter().flatten().flatten();

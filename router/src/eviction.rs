@@ -1,0 +1,159 @@
+//! Keeps the router below `limits.memory_bytes` when its pools do not (ADR 77).
+//!
+//! The pools hold estimates, and several principals together may fill more than the limit. When the
+//! resident memory comes close to it, the router *evicts* the principals that hold most: it closes
+//! their connections, ends their Kafka groups' tasks, and keeps them out for a moment.
+
+use crate::router::Router;
+use seam_wire::access::Principal;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// How long an evicted principal stays out. The allocator returns its memory meanwhile.
+const STAY_OUT: Duration = Duration::from_secs(2);
+
+/// The evicted principals, each with the time at which it may return.
+#[derive(Default)]
+pub struct Evictions(watch::Sender<BTreeMap<Arc<str>, Instant>>);
+
+impl Evictions {
+    /// Waits until `user` is evicted. Cancel safe.
+    pub async fn until_evicted(&self, user: &str) {
+        let mut evicted = self.0.subscribe();
+        let found = evicted.wait_for(|it| it.contains_key(user)).await;
+        found.expect("`self` has the sender");
+    }
+}
+
+/// Returns the text that an evicted principal's clients get, and the log.
+pub fn reason(router: &Router, user: &str) -> String {
+    format!(
+        "{} is close to its memory limit, and {user} holds much of it; run fewer of its clients, \
+         or raise limits.memory_bytes",
+        router.name
+    )
+}
+
+/// Looks at each check of the resident memory. Never returns.
+pub async fn run(router: Arc<Router>) {
+    let (mut memory, evicted) = (router.memory.clone(), &router.evictions.0);
+    let mut judge = Judge::new(router.limits.memory_bytes);
+    // The router's own session has no connection to close.
+    let own = Principal::client(&router.name).user;
+    loop {
+        let (resident_bytes, now) = (memory.next_check().await, Instant::now());
+        // No connection waits for a principal's return, so this change wakes none.
+        evicted.send_if_modified(|all| {
+            all.retain(|_, until| *until > now);
+            false
+        });
+        let holders = || {
+            let mut holders = router.pools.total.holders();
+            holders.retain(|(user, _)| !evicted.borrow().contains_key(user) && *user != own);
+            holders
+        };
+        for (user, held_bytes) in judge.choose(resident_bytes, holders) {
+            router.metrics.evictions.inc();
+            if router.errors.is_first_of(&format!("evicted {user}")) {
+                let why = reason(&router, &user);
+                tracing::warn!(resident_bytes, held_bytes, "{why}; logged only once");
+            }
+            evicted.send_modify(|all| all.extend([(user, now + STAY_OUT)]));
+        }
+    }
+}
+
+/// A principal, and the bytes that it holds.
+type Holder = (Arc<str>, usize);
+
+/// Decides when to evict, and whom.
+struct Judge {
+    limit_bytes: usize,
+    /// The resident bytes at the last eviction, or 0 if they have been below the mark since.
+    evicted_at_bytes: usize,
+}
+
+impl Judge {
+    fn new(limit_bytes: usize) -> Self {
+        Judge {
+            limit_bytes,
+            evicted_at_bytes: 0,
+        }
+    }
+
+    /// Returns the principals to evict now. `holders` lists those that are not evicted yet.
+    fn choose(
+        &mut self,
+        resident_bytes: usize,
+        holders: impl FnOnce() -> Vec<Holder>,
+    ) -> Vec<Holder> {
+        if resident_bytes < self.limit_bytes / 16 * 15 {
+            self.evicted_at_bytes = 0;
+            return Vec::new();
+        }
+        // The allocator keeps freed memory for a while, so only growth shows that more must go.
+        if resident_bytes < self.evicted_at_bytes + self.limit_bytes / 128 {
+            return Vec::new();
+        }
+        let mut holders = holders();
+        let all_bytes: usize = holders.iter().map(|(_, bytes)| bytes).sum();
+        // Then metadata or evicted principals fill the memory, and no eviction would help.
+        if all_bytes < self.limit_bytes / 16 {
+            return Vec::new();
+        }
+        self.evicted_at_bytes = resident_bytes;
+        holders.sort_by_key(|(_, bytes)| Reverse(*bytes));
+        let mut freed_bytes = 0;
+        holders.retain(|(_, bytes)| {
+            let is_needed = freed_bytes < all_bytes / 2;
+            freed_bytes += bytes;
+            is_needed
+        });
+        holders
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the indexes in `held` of the principals that `judge` evicts.
+    fn evicted(judge: &mut Judge, resident_bytes: usize, held: &[usize]) -> Vec<usize> {
+        let named = |(index, bytes): (usize, &usize)| (index.to_string().into(), *bytes);
+        let chosen = judge.choose(resident_bytes, || {
+            held.iter().enumerate().map(named).collect()
+        });
+        let indexes = chosen
+            .iter()
+            .map(|(user, _)| user.parse().expect("a number"));
+        indexes.collect()
+    }
+
+    #[test]
+    fn the_largest_holders_go_until_they_have_freed_half() {
+        let judge = || Judge::new(1_280);
+        assert_eq!(evicted(&mut judge(), 1_199, &[5, 900]), [0; 0]);
+        assert_eq!(evicted(&mut judge(), 1_200, &[5, 900]), [1]);
+        assert_eq!(
+            evicted(&mut judge(), 1_200, &[5, 200, 300, 250, 150]),
+            [2, 3]
+        );
+    }
+
+    #[test]
+    fn nobody_goes_for_memory_that_clients_do_not_hold() {
+        assert_eq!(evicted(&mut Judge::new(1_280), 2_000, &[5, 70]), [0; 0]);
+    }
+
+    #[test]
+    fn more_go_only_if_memory_grows_on_or_comes_back() {
+        let judge = &mut Judge::new(1_280);
+        let mut count = |resident_bytes| evicted(judge, resident_bytes, &[300]).len();
+        let counts = [1_220, 1_229, 1_210, 1_230, 1_000, 1_200].map(&mut count);
+        assert_eq!(counts, [1, 0, 0, 1, 0, 1]);
+    }
+}
