@@ -1,4 +1,4 @@
-//! Keeps the router below `limits.memory_bytes` when its pools do not (ADR 77).
+//! Frees memory when the router comes close to `limits.memory_bytes` despite its pools (ADR 77).
 //!
 //! The pools hold estimates, and several principals together may fill more than the limit. When the
 //! resident memory comes close to it, the router *evicts* the principals that hold most: it closes
