@@ -6,6 +6,7 @@
 use super::{ChannelError, GrpcConfig, GrpcError, NoConnection, Peer};
 use crate::TlsMaterial;
 use crate::handshake::HandshakeFailures;
+use crate::pool::Pool;
 use crate::quic::{self, Acceptor, Connection, Endpoint, QuicConfig, RecvStream, SendStream};
 use bytes::Bytes;
 use http_body::{Body as _, Frame};
@@ -180,6 +181,12 @@ impl GrpcServer {
         let timeout = Duration::from_millis(config.connect_timeout_ms);
         let acceptor = Acceptor::new(endpoint.expect("no socket is bound"), timeout);
         Ok(GrpcServer { addr, acceptor })
+    }
+
+    /// Counts nothing, because a simulated connection has no buffers.
+    #[must_use]
+    pub fn with_clients_in(self, _clients: Arc<Pool>) -> GrpcServer {
+        self
     }
 
     pub fn local_addr(&self) -> std::io::Result<SocketAddr> {
