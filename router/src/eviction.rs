@@ -5,6 +5,7 @@
 //! their connections, ends their Kafka groups' tasks, and keeps them out for a moment.
 
 use crate::router::Router;
+use seam_service::memory_limit::Marks;
 use seam_wire::access::Principal;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -13,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// How long an evicted principal stays out. The allocator returns its memory meanwhile.
+/// How long an evicted principal stays out. Its memory goes back to the system meanwhile.
 const STAY_OUT: Duration = Duration::from_secs(2);
 
 /// The evicted principals, each with the time at which it may return.
@@ -72,7 +73,7 @@ type Holder = (Arc<str>, usize);
 
 /// Decides when to evict, and whom.
 struct Judge {
-    limit_bytes: usize,
+    marks: Marks,
     /// The resident bytes at the last eviction, or 0 if they have been below the mark since.
     evicted_at_bytes: usize,
 }
@@ -80,7 +81,7 @@ struct Judge {
 impl Judge {
     fn new(limit_bytes: usize) -> Self {
         Judge {
-            limit_bytes,
+            marks: Marks::of(limit_bytes),
             evicted_at_bytes: 0,
         }
     }
@@ -91,18 +92,18 @@ impl Judge {
         resident_bytes: usize,
         holders: impl FnOnce() -> Vec<Holder>,
     ) -> Vec<Holder> {
-        if resident_bytes < self.limit_bytes / 16 * 15 {
+        if resident_bytes < self.marks.critical_bytes {
             self.evicted_at_bytes = 0;
             return Vec::new();
         }
-        // The allocator keeps freed memory for a while, so only growth shows that more must go.
-        if resident_bytes < self.evicted_at_bytes + self.limit_bytes / 128 {
+        // QUIC keeps a closed connection for a while, so only growth shows that more must go.
+        if resident_bytes < self.evicted_at_bytes + self.marks.limit_bytes / 128 {
             return Vec::new();
         }
         let mut holders = holders();
         let all_bytes: usize = holders.iter().map(|(_, bytes)| bytes).sum();
         // Then metadata or evicted principals fill the memory, and no eviction would help.
-        if all_bytes < self.limit_bytes / 16 {
+        if all_bytes < self.marks.limit_bytes / 16 {
             return Vec::new();
         }
         self.evicted_at_bytes = resident_bytes;
@@ -121,11 +122,11 @@ impl Judge {
 mod tests {
     use super::*;
 
-    /// Returns the indexes in `held` of the principals that `judge` evicts.
-    fn evicted(judge: &mut Judge, resident_bytes: usize, held: &[usize]) -> Vec<usize> {
-        let named = |(index, bytes): (usize, &usize)| (index.to_string().into(), *bytes);
-        let chosen = judge.choose(resident_bytes, || {
-            held.iter().enumerate().map(named).collect()
+    /// Returns the indexes in `held_mib` of the principals that `judge` evicts.
+    fn evicted(judge: &mut Judge, resident_mib: usize, held_mib: &[usize]) -> Vec<usize> {
+        let named = |(index, mib): (usize, &usize)| (index.to_string().into(), mib << 20);
+        let chosen = judge.choose(resident_mib << 20, || {
+            held_mib.iter().enumerate().map(named).collect()
         });
         let indexes = chosen
             .iter()
@@ -135,7 +136,7 @@ mod tests {
 
     #[test]
     fn the_largest_holders_go_until_they_have_freed_half() {
-        let judge = || Judge::new(1_280);
+        let judge = || Judge::new(1_280 << 20);
         assert_eq!(evicted(&mut judge(), 1_199, &[5, 900]), [0; 0]);
         assert_eq!(evicted(&mut judge(), 1_200, &[5, 900]), [1]);
         assert_eq!(
@@ -146,13 +147,16 @@ mod tests {
 
     #[test]
     fn nobody_goes_for_memory_that_clients_do_not_hold() {
-        assert_eq!(evicted(&mut Judge::new(1_280), 2_000, &[5, 70]), [0; 0]);
+        assert_eq!(
+            evicted(&mut Judge::new(1_280 << 20), 2_000, &[5, 70]),
+            [0; 0]
+        );
     }
 
     #[test]
     fn more_go_only_if_memory_grows_on_or_comes_back() {
-        let judge = &mut Judge::new(1_280);
-        let mut count = |resident_bytes| evicted(judge, resident_bytes, &[300]).len();
+        let judge = &mut Judge::new(1_280 << 20);
+        let mut count = |resident_mib| evicted(judge, resident_mib, &[300]).len();
         let counts = [1_220, 1_229, 1_210, 1_230, 1_000, 1_200].map(&mut count);
         assert_eq!(counts, [1, 0, 0, 1, 0, 1]);
     }

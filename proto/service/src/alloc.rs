@@ -9,6 +9,11 @@ unsafe extern "C" {
     safe fn mi_collect(force: bool);
 }
 
+/// Gives free memory back to the system at once. mimalloc would wait a second for it to be reused.
+pub(crate) fn return_free_memory_now() {
+    mi_collect(true);
+}
+
 /// Starts a thread that gives free memory back to the system once a second. mimalloc does that only
 /// as a side effect of other calls, so a process that falls idle would keep its peak.
 ///

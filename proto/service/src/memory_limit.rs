@@ -11,7 +11,7 @@ use tokio::sync::watch;
 pub const MIN_MEMORY_BYTES: usize = 64 << 20;
 /// The next check comes before growth at this rate could make memory short.
 const FASTEST_GROWTH_BYTES_PER_MS: usize = 4 << 20;
-const MIN_PAUSE_MS: usize = 10;
+const MIN_PAUSE_MS: usize = 5;
 const MAX_PAUSE_MS: usize = 250;
 
 crate::metric_struct! {
@@ -20,12 +20,42 @@ crate::metric_struct! {
         memory_resident_bytes: Gauge,
         /// The setting limits.memory_bytes
         memory_limit_bytes: Gauge,
-        /// Times that this process came within a tenth of its memory limit
+        /// Times that this process came close to its memory limit
         memory_shortages: Counter,
     }
 }
 
-/// Tells whether memory is short: from nine tenths of the limit, until it falls below eight tenths.
+/// The resident bytes at which a service reacts.
+#[derive(Clone, Copy, Debug)]
+pub struct Marks {
+    pub limit_bytes: usize,
+    /// From here on, only giving up clients keeps a service within its limit.
+    pub critical_bytes: usize,
+    /// A shortage begins here.
+    short_bytes: usize,
+    /// A shortage ends below this.
+    relieved_bytes: usize,
+}
+
+impl Marks {
+    /// What a flood adds while a service reacts. That does not shrink with the limit.
+    const REACTION_BYTES: usize = 40 << 20;
+
+    /// Returns 15/16, 9/10 and 8/10 of a limit from 640 MiB on, and lower marks for a smaller one.
+    pub fn of(limit_bytes: usize) -> Self {
+        let reserve_bytes = Self::REACTION_BYTES.clamp(limit_bytes / 16, limit_bytes / 6);
+        let critical_bytes = limit_bytes - reserve_bytes;
+        let short_bytes = critical_bytes - limit_bytes / 80 * 3;
+        Marks {
+            limit_bytes,
+            critical_bytes,
+            short_bytes,
+            relieved_bytes: short_bytes - limit_bytes / 10,
+        }
+    }
+}
+
+/// Tells whether memory is short, by the [`Marks`] of the limit.
 #[derive(Clone, Debug)]
 pub struct MemoryLimit {
     limit_bytes: usize,
@@ -34,8 +64,8 @@ pub struct MemoryLimit {
 }
 
 impl MemoryLimit {
-    /// Starts a task that checks until all clones are dropped. It logs the first shortage, with
-    /// `reaction`: what the service does meanwhile.
+    /// Starts to check, until all clones are dropped. It logs the first shortage, with `reaction`:
+    /// what the service does meanwhile.
     pub fn start(limit_bytes: usize, reaction: &'static str, registry: &Registry) -> Self {
         let (short, resident) = (watch::Sender::new(false), watch::Sender::new(0));
         let limit = MemoryLimit {
@@ -46,13 +76,9 @@ impl MemoryLimit {
         let metrics = MemoryMetrics::new(registry);
         metrics.memory_limit_bytes.set(limit_bytes as i64);
         if !seam_transport::net::IS_SIMULATED {
-            tokio::spawn(keep_checking(
-                limit_bytes,
-                reaction,
-                short,
-                resident,
-                metrics,
-            ));
+            let (marks, checks) = (Marks::of(limit_bytes), resident.subscribe());
+            tokio::spawn(announce_shortages(marks, checks, short, reaction, metrics));
+            std::thread::spawn(move || keep_checking(marks, &resident));
         }
         limit
     }
@@ -83,39 +109,60 @@ impl MemoryLimit {
     }
 }
 
-async fn keep_checking(
-    limit_bytes: usize,
-    reaction: &str,
+/// Publishes the resident bytes until nobody listens. It runs on a thread, because a task would be
+/// late during a flood.
+fn keep_checking(marks: Marks, resident: &watch::Sender<usize>) {
+    let mut lowest_bytes = 0;
+    while !resident.is_closed() {
+        let Some(mut bytes) = resident_bytes() else {
+            tracing::warn!(
+                "cannot read /proc/self/status; limits.memory_bytes bounds only buffers"
+            );
+            return;
+        };
+        // What the service has freed must not count against it. Returning that takes time, so it
+        // happens only while the memory grows.
+        if bytes
+            >= marks
+                .short_bytes
+                .max(lowest_bytes + marks.limit_bytes / 128)
+        {
+            crate::alloc::return_free_memory_now();
+            bytes = resident_bytes().unwrap_or(bytes);
+            lowest_bytes = bytes;
+        }
+        lowest_bytes = lowest_bytes.min(bytes);
+        resident.send_replace(bytes);
+        let pause_ms = marks.short_bytes.saturating_sub(bytes) / FASTEST_GROWTH_BYTES_PER_MS;
+        let pause_ms = pause_ms.clamp(MIN_PAUSE_MS, MAX_PAUSE_MS);
+        std::thread::sleep(Duration::from_millis(pause_ms as u64));
+    }
+}
+
+/// Tells `short` what each check means. It runs as a task: tokio gives few turns to the tasks that
+/// another thread wakes, and thousands may wait for a shortage.
+async fn announce_shortages(
+    marks: Marks,
+    mut resident: watch::Receiver<usize>,
     short: watch::Sender<bool>,
-    resident: watch::Sender<usize>,
+    reaction: &str,
     metrics: MemoryMetrics,
 ) {
-    if resident_bytes().is_none() {
-        tracing::warn!("cannot read /proc/self/status; limits.memory_bytes bounds only buffers");
-    }
-    while !short.is_closed() {
-        let mut pause_ms = MAX_PAUSE_MS;
-        if let Some(bytes) = resident_bytes() {
-            metrics.memory_resident_bytes.set(bytes as i64);
-            resident.send_replace(bytes);
-            let was_short = *short.borrow();
-            let short_from_bytes = limit_bytes / 10 * if was_short { 8 } else { 9 };
-            let is_short = bytes >= short_from_bytes;
-            if is_short != was_short {
-                short.send_replace(is_short);
-                if is_short && metrics.memory_shortages.inc() == 0 {
-                    let remedy = "raise limits.memory_bytes";
-                    tracing::warn!(
-                        bytes,
-                        limit_bytes,
-                        "memory is short, so {reaction}; {remedy}"
-                    );
-                }
+    while resident.changed().await.is_ok() && !short.is_closed() {
+        let (bytes, was_short) = (*resident.borrow(), *short.borrow());
+        metrics.memory_resident_bytes.set(bytes as i64);
+        let is_short = bytes >= marks.short_bytes || (was_short && bytes >= marks.relieved_bytes);
+        if is_short != was_short {
+            short.send_replace(is_short);
+            if is_short && metrics.memory_shortages.inc() == 0 {
+                let (limit_bytes, remedy) = (marks.limit_bytes, "raise limits.memory_bytes");
+                tracing::warn!(
+                    bytes,
+                    limit_bytes,
+                    "memory is short, so {reaction}; {remedy}"
+                );
             }
-            pause_ms = short_from_bytes.saturating_sub(bytes) / FASTEST_GROWTH_BYTES_PER_MS;
         }
-        let pause_ms = pause_ms.clamp(MIN_PAUSE_MS, MAX_PAUSE_MS);
-        tokio::time::sleep(Duration::from_millis(pause_ms as u64)).await;
     }
 }
 
@@ -123,4 +170,20 @@ fn resident_bytes() -> Option<usize> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let kib = status.split_once("VmRSS:")?.1.split_whitespace().next()?;
     Some(kib.parse::<usize>().ok()? << 10)
+}
+
+#[test]
+fn a_small_limit_keeps_a_larger_part_in_reserve() {
+    let marks_mib = |limit_mib: usize| {
+        let marks = Marks::of(limit_mib << 20);
+        [
+            marks.relieved_bytes,
+            marks.short_bytes,
+            marks.critical_bytes,
+        ]
+        .map(|bytes| bytes >> 20)
+    };
+    assert_eq!(marks_mib(1_280), [1_024, 1_152, 1_200]);
+    assert_eq!(marks_mib(256), [180, 206, 216]);
+    assert_eq!(marks_mib(64), [44, 50, 53]);
 }

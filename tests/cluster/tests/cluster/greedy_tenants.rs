@@ -17,8 +17,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 
 const LIMIT_MIB: u64 = 256;
-/// A flood from many tenants still passes this small limit before the evictions act (ADR 77).
-const FLOOD_PEAK_MIB: u64 = LIMIT_MIB + 96;
 /// The topic that all tenants may write and read.
 const SHARED: &str = "shared";
 const SHARED_RECORDS: u64 = 200;
@@ -54,8 +52,8 @@ fn cluster_with(role: &str, tenants: usize) -> (Cluster, Vec<TlsMaterial>) {
     (cluster, tenants)
 }
 
-/// Runs `attack` beside a gentle load, and asserts that `role` never takes above `most_mib`.
-async fn withstands(cluster: &Cluster, role: &str, most_mib: u64, attack: impl Future) {
+/// Runs `attack` beside a gentle load, and asserts that `role` stays within its limit.
+async fn withstands(cluster: &Cluster, role: &str, attack: impl Future) {
     let (_topic, load) = cluster.load(100, 600.0).await;
     load.progress(10).await;
     let length = Duration::from_secs(short_or_full(10, 60));
@@ -67,14 +65,14 @@ async fn withstands(cluster: &Cluster, role: &str, most_mib: u64, attack: impl F
     let peak_kib: u64 = words.nth(1).expect("a peak").parse().expect("a number");
     let (peak_mib, evictions) = (peak_kib >> 10, cluster.metric(role, "evictions", ""));
     println!("{role}: {peak_mib} MiB, {evictions} evictions, longest ack {longest_ack_ms} ms");
-    assert!(peak_mib <= most_mib, "{role} took {peak_mib} MiB");
+    assert!(peak_mib <= LIMIT_MIB, "{role} took {peak_mib} MiB");
     assert!(peak_mib > LIMIT_MIB / 4, "the attack was too weak");
     let log = cluster.seam(&format!("dev logs {role} -n 10000"));
     let mut evicted = log.lines().filter(|it| it.contains("holds much of it"));
     assert_eq!(evicted.find(|it| !it.contains("CN=tenant-")), None);
 }
 
-async fn router_withstands(tenants: usize, attacks: &[Attack], most_mib: u64) {
+async fn router_withstands(tenants: usize, attacks: &[Attack]) {
     let (cluster, tenants) = cluster_with("router", tenants);
     let producer = cluster.client().producer(SHARED).build().await;
     let producer = producer.expect("a producer");
@@ -86,7 +84,7 @@ async fn router_withstands(tenants: usize, attacks: &[Attack], most_mib: u64) {
         let attacks = attacks.iter().cycle().take(CONNECTIONS);
         attacks.map(|attack| keep_attacking(tls, &addr, *attack))
     });
-    withstands(&cluster, "router", most_mib, join_all(clients)).await;
+    withstands(&cluster, "router", join_all(clients)).await;
 }
 
 /// Attacks on one connection, and dials again whenever the router closes it.
@@ -176,27 +174,22 @@ fn tail_from(offset: u64) -> Bytes {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_tenant_that_reads_no_tail_stays_within_a_routers_limit() {
-    router_withstands(1, &[UnreadTails], LIMIT_MIB).await;
+    router_withstands(1, &[UnreadTails]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tenants_that_read_no_tail_stay_near_a_routers_limit() {
-    router_withstands(8, &[UnreadTails], FLOOD_PEAK_MIB).await;
+async fn tenants_that_read_no_tail_stay_within_a_routers_limit() {
+    router_withstands(8, &[UnreadTails]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tenants_that_fill_quics_windows_stay_near_a_routers_limit() {
-    router_withstands(8, &[UnreadBytes], FLOOD_PEAK_MIB).await;
+async fn tenants_that_fill_quics_windows_stay_within_a_routers_limit() {
+    router_withstands(8, &[UnreadBytes]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tenants_that_try_everything_at_once_stay_near_a_routers_limit() {
-    router_withstands(
-        8,
-        &[UnreadTails, UnreadBytes, UnfinishedFrames, Bombs],
-        FLOOD_PEAK_MIB,
-    )
-    .await;
+async fn tenants_that_try_everything_at_once_stay_within_a_routers_limit() {
+    router_withstands(8, &[UnreadTails, UnreadBytes, UnfinishedFrames, Bombs]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -210,7 +203,7 @@ async fn tenants_that_hoard_connections_and_calls_stay_within_metads_limit() {
         }
         std::future::pending::<()>().await;
     });
-    withstands(&cluster, "metad", LIMIT_MIB, join_all(clients)).await;
+    withstands(&cluster, "metad", join_all(clients)).await;
 }
 
 /// Opens a connection to metad, begins as many calls as it allows, and reads no answer.
