@@ -160,7 +160,10 @@ fn config_of(texts: &BTreeMap<String, String>) -> Result<TopicConfig, Failure> {
 
 fn parse(unit: SettingUnit, text: &str) -> Result<Value, Box<dyn std::error::Error>> {
     Ok(match unit {
-        SettingUnit::Count => text.parse::<u64>()?.into(),
+        SettingUnit::Count => match text.parse::<u64>() {
+            Ok(count) => count.into(),
+            Err(_) => return Err(format!("'{text}' is no whole number").into()),
+        },
         SettingUnit::Bytes => units::parse_bytes(text)?.into(),
         SettingUnit::Millis => units::parse_millis(text)?.into(),
         SettingUnit::Word(_) => text.into(),
@@ -175,6 +178,8 @@ fn the_form_takes_what_the_flags_take() {
         4 << 20
     );
     assert_eq!(with("replicas", "5").expect("a count").ack_quorum, 3);
+    let refusal = with("ranges", "abc").expect_err("no count").text;
+    assert_eq!(refusal, "ranges: 'abc' is no whole number");
     for (flag, text) in [("replicas", "300"), ("max-age", "soon"), ("colour", "red")] {
         assert!(with(flag, text).expect_err(flag).text.starts_with(flag));
     }
