@@ -13,6 +13,8 @@ seam_service::metric_struct! {
         pub tails: Gauge,
         /// Bytes sent to tails
         pub tail_bytes: Counter,
+        /// Messages read again, because the node dropped them while their reader paused
+        pub tail_rereads: Counter,
         /// Pauses of readers of old records, in favour of appends
         pub old_read_pauses: Counter,
         /// Bytes a second that appends leave to background work; 0 for no limit

@@ -11,6 +11,7 @@ pub mod completions;
 pub mod config;
 pub mod counters;
 pub mod data_dir;
+pub mod delivery;
 pub mod entry;
 pub mod fill;
 pub mod handover;

@@ -6,13 +6,14 @@ use crate::appends;
 use crate::background::Background;
 use crate::config::SegdLimits;
 use crate::counters::NodeMetrics;
+use crate::delivery::TailShares;
 use crate::fill::Fills;
 use crate::health::NodeHealth;
 use crate::meta_backup::MetaBackup;
 use crate::node_loop::{Inbox, NodeEvent};
 use crate::store::Store;
 use crate::tails;
-use seam_service::memory_limit::MemoryLimit;
+use seam_transport::pool::Pool;
 use seam_transport::quic::{
     self, Accepted, Acceptor, Connection, Greeter, RecvStream, SendStream, code,
 };
@@ -37,7 +38,8 @@ pub struct StreamContext {
     pub fills: Arc<Fills>,
     pub counters: Arc<NodeMetrics>,
     pub limits: SegdLimits,
-    pub memory: MemoryLimit,
+    /// The bytes of the messages that tails read and send.
+    pub tail_pool: Arc<Pool>,
     /// Holds one permit for each further byte of payload that may wait for the node loop.
     pub queue_room: Arc<tokio::sync::Semaphore>,
     /// The most streams that a router may have open on one connection.
@@ -84,10 +86,11 @@ async fn serve_connection(accepted: Accepted, greeter: Greeter, shared: StreamCo
 
 async fn serve_router(connection: Connection, router: Principal, shared: StreamContext) {
     let mut streams = quic::IncomingStreams::new(connection, shared.max_streams);
+    let shares = TailShares::new(&shared.tail_pool, &router.name);
     while let Some((send, recv, open)) = streams.accept().await {
-        let (router, shared) = (router.clone(), shared.clone());
+        let (router, shares, shared) = (router.clone(), shares.clone(), shared.clone());
         tokio::spawn(async move {
-            router_stream(&router, send, recv, shared).await;
+            router_stream(&router, send, recv, &shares, shared).await;
             drop(open);
         });
     }
@@ -146,6 +149,7 @@ async fn router_stream(
     router: &Principal,
     send: SendStream,
     recv: RecvStream,
+    shares: &TailShares,
     shared: StreamContext,
 ) {
     let mut reader = FrameReader::new(recv);
@@ -159,7 +163,7 @@ async fn router_stream(
                     from,
                     until,
                 };
-                tails::serve(request, send, reader, shared).await;
+                tails::serve(request, send, reader, shares, shared).await;
             }
             ToSegd::Committed => tails::committed(frame.segment, send, shared).await,
             ToSegd::Ping => answer_ping(send, &shared).await,

@@ -179,9 +179,9 @@ impl Server {
         let backups = Arc::clone(&meta_backup).keep_fresh(config.limits.meta_backup_ms);
         let reaction = "this node caches no records";
         let memory = MemoryLimit::start(config.limits.memory_bytes, reaction, &registry);
-        let trim = Arc::clone(&store).keep_cache_trimmed(config.limits.clone(), memory.clone());
+        let trim = Arc::clone(&store).keep_cache_trimmed(config.limits.clone(), memory);
         let shared = StreamContext {
-            memory,
+            tail_pool: registry.pool("reads", config.limits.memory_bytes / 16),
             queue_room: Arc::new(tokio::sync::Semaphore::new(config.limits.input_bytes())),
             background,
             max_streams: config.quic.max_bidi_streams,

@@ -1,9 +1,9 @@
 //! Serves reads: streams a segment's committed batches to a router, following the segment as it
 //! grows, and answers queries for its committed end.
 
+use crate::delivery::{Delivery, TailShares};
 use crate::listen::StreamContext;
-use crate::store::{Published, ReadError, SegmentLog};
-use bytes::Bytes;
+use crate::store::{Published, ReadError};
 use seam_transport::quic::SendStream;
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::error::{ErrorCode, WireError};
@@ -11,16 +11,11 @@ use seam_wire::frame::Frame;
 use seam_wire::msg::{FromSegd, ToSegd};
 use seam_wire::{Offset, RangeId, SegmentId};
 use segd_core::io::Input;
-use segd_core::pace::Lane;
-use std::ops::Range;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
 /// How long a query for the committed end waits for a switch to be decided.
 const SWITCH_TIMEOUT: Duration = Duration::from_millis(100);
-/// The most bytes of records in one message while the node is short of memory.
-const SMALL_CHUNK_BYTES: usize = 16 << 10;
 
 /// What a router asks to read.
 #[derive(Clone, Copy)]
@@ -41,13 +36,14 @@ pub async fn serve(
     tail: TailRequest,
     send: SendStream,
     mut reader: FrameReader,
+    shares: &TailShares,
     shared: StreamContext,
 ) {
     let (stopped, mut writer) = (send.stopped(), FrameWriter::new(send));
     shared.counters.tails.inc();
     // A write may be cut short here, but only if the router has left or sent a bad frame.
     let outcome = tokio::select! {
-        outcome = follow(tail, &mut writer, &shared) => outcome,
+        outcome = follow(tail, &mut writer, shares, &shared) => outcome,
         _ = stopped => Ok(()),
         _ = until_reset(&mut reader) => Ok(()),
     };
@@ -82,6 +78,7 @@ async fn until_reset(reader: &mut FrameReader) {
 async fn follow(
     tail: TailRequest,
     writer: &mut FrameWriter,
+    shares: &TailShares,
     shared: &StreamContext,
 ) -> Result<(), WireError> {
     let (segment, from, until) = (tail.segment, tail.from, tail.until);
@@ -107,29 +104,22 @@ async fn follow(
         let detail = format!("{segment} starts at {start}, after the requested offset {next}");
         return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
     }
+    let delivery = Delivery {
+        segment,
+        log: &log,
+        shares,
+        shared,
+    };
     loop {
         let bounds = *published.borrow_and_update();
         // Stop reading a deleted segment, so that its file is closed and its space freed.
         check_not_deleted(segment, Some(next), &bounds)?;
         let end = until.unwrap_or(bounds.committed).min(bounds.committed);
         if next < end {
-            let is_old = !log.is_cached(next);
-            let (through, payload) = read(&log, next..end, is_old, shared)
-                .await
-                .map_err(|error| cannot_read(segment, &error))?;
-            next = through;
-            let records = Frame::new(FromSegd::Records { next })
-                .segment(segment)
-                .payload(payload)
-                .trace(fresh.take());
-            let written = if is_old {
-                let pause = |bytes| old_read_pause(bytes, shared);
-                writer.write_paced(&records, pause).await
-            } else {
-                writer.write(&records).await
-            };
-            if written.is_err() {
-                return Ok(());
+            let sent = delivery.send(writer, next..end, fresh.take()).await;
+            match sent.map_err(|error| cannot_read(segment, &error))? {
+                Some(through) => next = through,
+                None => return Ok(()),
             }
             if log.first_delivery() {
                 shared.inbox.push(Input::Delivered { segment });
@@ -216,41 +206,6 @@ fn cannot_read(segment: SegmentId, error: &ReadError) -> WireError {
         tracing::error!(%segment, %error, "cannot read a committed record from this replica");
     }
     WireError::retry(ErrorCode::Unavailable, error.to_string())
-}
-
-/// Reads the first chunk of `offsets`, and returns its end offset and its bytes. With `is_old` the
-/// records are not in the cache, and the read runs on a blocking thread.
-async fn read(
-    log: &Arc<SegmentLog>,
-    offsets: Range<Offset>,
-    is_old: bool,
-    shared: &StreamContext,
-) -> Result<(Offset, Bytes), ReadError> {
-    let (from, end) = (offsets.start, Some(offsets.end));
-    let mut max_bytes = shared.limits.tail_chunk_bytes as usize;
-    if shared.memory.is_short() {
-        max_bytes = max_bytes.min(SMALL_CHUNK_BYTES);
-    }
-    let (_, next, payload) = if is_old {
-        let log = Arc::clone(log);
-        match seam_work::blocking(move || log.read(from, end, max_bytes)).await {
-            Ok(outcome) => outcome?,
-            Err(panic) => std::panic::resume_unwind(panic.into_panic()),
-        }
-    } else {
-        log.read(from, end, max_bytes)?
-    };
-    shared.counters.tail_bytes.inc_by(payload.len() as u64);
-    Ok((next, payload))
-}
-
-/// Returns how long `bytes` of old records must wait, so that the node's appends go first.
-fn old_read_pause(bytes: usize, shared: &StreamContext) -> Duration {
-    let pause = shared.background.pause(Lane::Reads, bytes);
-    if !pause.is_zero() {
-        shared.counters.old_read_pauses.inc();
-    }
-    pause
 }
 
 /// Returns the segment's bounds. During a switch it waits for the decision, because the successor

@@ -51,12 +51,25 @@ impl FrameWriter {
     pub async fn write_paced<M: Message>(
         &mut self,
         frame: &Frame<M>,
-        mut pause_before: impl FnMut(usize) -> Duration,
+        pause_before: impl FnMut(usize) -> Duration,
     ) -> Result<(), StreamError> {
+        let written = self.write_or_release(frame.encode()?, pause_before, std::future::pending);
+        written.await.map(drop)
+    }
+
+    /// Like `write_paced`, but drops the payload if the peer takes nothing until `stall` ends. It
+    /// then waits until the peer reads again, and returns how many bytes at the payload's end are
+    /// missing. The caller must write those next, with an empty head.
+    pub async fn write_or_release<Stall: Future<Output = ()>>(
+        &mut self,
+        frame: EncodedFrame,
+        mut pause_before: impl FnMut(usize) -> Duration,
+        stall: impl Fn() -> Stall,
+    ) -> Result<usize, StreamError> {
         let EncodedFrame {
             mut head,
             mut payload,
-        } = frame.encode()?;
+        } = frame;
         let mut pause_left = Self::MAX_PAUSE;
         loop {
             let piece = payload.split_to(payload.len().min(PIECE_BYTES));
@@ -66,9 +79,24 @@ impl FrameWriter {
                 tokio::time::sleep(pause).await;
             }
             let mut chunks = [std::mem::take(&mut head), piece];
-            self.stream.write_all_chunks(&mut chunks).await?;
+            while chunks.iter().any(|chunk| !chunk.is_empty()) {
+                tokio::select! {
+                    biased;
+                    written = self.stream.write_chunks(&mut chunks) => written.map(drop)?,
+                    () = stall() => {
+                        // QUIC tells of new room only to a write, so one more byte is kept.
+                        let [head, piece] = chunks;
+                        let kept = piece.len().min(1);
+                        let probe = [&head[..], &piece[..kept]].concat();
+                        let missing = piece.len() - kept + payload.len();
+                        drop((piece, payload));
+                        self.stream.write_all(&probe).await?;
+                        return Ok(missing);
+                    }
+                }
+            }
             if payload.is_empty() {
-                return Ok(());
+                return Ok(0);
             }
             // This lets the runtime look at its sockets between the pieces.
             tokio::task::yield_now().await;

@@ -2,9 +2,10 @@
 
 use crate::world::{PATIENCE, Pair, eventually, expect_append, pair, read, soon};
 use bytes::Bytes;
+use seam_transport::pool::Pool;
 use seam_transport::quic::{QuicConfig, code};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError, open_bi, open_uni};
-use seam_wire::frame::{Frame, FrameError, HEADER_LEN, MAX_PAYLOAD_BYTES};
+use seam_wire::frame::{EncodedFrame, Frame, FrameError, HEADER_LEN, MAX_PAYLOAD_BYTES};
 use seam_wire::msg::{FromSegd, ToSegd};
 use seam_wire::{Epoch, Offset, RangeId, SegmentId, TraceContext};
 use std::sync::Arc;
@@ -283,4 +284,29 @@ async fn a_paced_frame_leaves_in_pieces_whose_pauses_share_one_limit() {
     let long = pauses.filter(|pause| *pause >= FrameWriter::MAX_PAUSE);
     assert!((1..32).contains(&long.count()), "{asked_at:?}");
     assert!(read(&mut pair.accept().await).await.unwrap() == Some(frame));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stalled_write_releases_its_payload_and_goes_on_where_it_stopped() {
+    let pair = pair(&QuicConfig::default().with_independent_streams(64 << 10)).await;
+    let mut writer = FrameWriter::new(open_uni(&pair.client, PATIENCE).await.unwrap());
+    let (pool, bytes) = (Pool::new(1), Bytes::from(pattern(1 << 20, 0)));
+    let held = pool.share(&"writer".into()).force(1);
+    let mut unsent = append(0, held.attach_to(bytes.clone())).encode().unwrap();
+    let frame = append(0, bytes.clone());
+    let writing = tokio::spawn(async move {
+        loop {
+            let written = writer.write_or_release(unsent, |_| Duration::ZERO, || async {});
+            let payload = bytes.slice(bytes.len() - written.await.unwrap()..);
+            if payload.is_empty() {
+                return;
+            }
+            let head = Bytes::new();
+            unsent = EncodedFrame { head, payload };
+        }
+    });
+    eventually("the payload is freed", || pool.used() == 0).await;
+    assert!(!writing.is_finished());
+    assert!(read(&mut pair.accept().await).await.unwrap() == Some(frame));
+    writing.await.unwrap();
 }

@@ -72,8 +72,9 @@ async fn withstands(cluster: &Cluster, role: &str, attack: impl Future) {
     assert_eq!(evicted.find(|it| !it.contains("CN=tenant-")), None);
 }
 
-async fn router_withstands(tenants: usize, attacks: &[Attack]) {
-    let (cluster, tenants) = cluster_with("router", tenants);
+/// Has `tenants` attack the router, and asserts that `role` stays within its limit.
+async fn attack_router(role: &str, tenants: usize, attacks: &[Attack]) -> Cluster {
+    let (cluster, tenants) = cluster_with(role, tenants);
     let producer = cluster.client().producer(SHARED).build().await;
     let producer = producer.expect("a producer");
     for _ in 0..SHARED_RECORDS {
@@ -84,7 +85,8 @@ async fn router_withstands(tenants: usize, attacks: &[Attack]) {
         let attacks = attacks.iter().cycle().take(CONNECTIONS);
         attacks.map(|attack| keep_attacking(tls, &addr, *attack))
     });
-    withstands(&cluster, "router", join_all(clients)).await;
+    withstands(&cluster, role, join_all(clients)).await;
+    cluster
 }
 
 /// Attacks on one connection, and dials again whenever the router closes it.
@@ -174,22 +176,34 @@ fn tail_from(offset: u64) -> Bytes {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_tenant_that_reads_no_tail_stays_within_a_routers_limit() {
-    router_withstands(1, &[UnreadTails]).await;
+    attack_router("router", 1, &[UnreadTails]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenants_that_read_no_tail_stay_within_a_routers_limit() {
-    router_withstands(8, &[UnreadTails]).await;
+    attack_router("router", 8, &[UnreadTails]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenants_that_fill_quics_windows_stay_within_a_routers_limit() {
-    router_withstands(8, &[UnreadBytes]).await;
+    attack_router("router", 8, &[UnreadBytes]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenants_that_try_everything_at_once_stay_within_a_routers_limit() {
-    router_withstands(8, &[UnreadTails, UnreadBytes, UnfinishedFrames, Bombs]).await;
+    attack_router(
+        "router",
+        8,
+        &[UnreadTails, UnreadBytes, UnfinishedFrames, Bombs],
+    )
+    .await;
+}
+
+/// Regression: a node kept a message for each paused tail, however many there were.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tenants_that_read_no_tail_stay_within_a_nodes_limit() {
+    let cluster = attack_router("segd", 1, &[UnreadTails]).await;
+    assert!(cluster.metric("segd", "tail_rereads", "") > 0.0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
