@@ -18,8 +18,8 @@ use std::time::Duration;
 
 /// A cached message up to this size needs no room, so a reader that keeps up does not wait.
 const SMALL_BYTES: usize = 16 << 10;
-/// An estimate of what a read of a file takes while it runs: its buffers and its thread.
-const READ_BYTES: usize = 1 << 20;
+/// What a running read of a file counts as. The allocator keeps that much for its thread.
+const READ_BYTES: usize = 4 << 20;
 /// A router that takes nothing of a message for this long counts as paused.
 const STALL: Duration = Duration::from_millis(100);
 
