@@ -13,6 +13,9 @@ const GROUP_WRITE_BYTES_PER_S: u64 = 1 << 20;
 const GROUP_READ_BYTES_PER_S: u64 = 8 << 20;
 /// What a request counts beside its own size. Each call to a node or to metad counts as much.
 pub const REQUEST_BYTES: usize = 8 << 10;
+/// What a tail counts as a request if its client leaves before the first records. A node has read
+/// a message for it, which the rate for reads never sees.
+pub const WASTED_READ_BYTES: usize = 8 * REQUEST_BYTES;
 /// A client that starts opens a stream for each of its ranges at once.
 const REQUEST_BURST_US: u64 = 10_000_000;
 

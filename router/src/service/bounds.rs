@@ -16,6 +16,8 @@ pub struct TailBounds {
     /// True if `until` is only the end of the sealed segments. The caller delivers them while it
     /// asks the head for the real end, so that an unreachable head does not hold them up.
     pub sealed_only: bool,
+    /// False if the tail starts at the committed end, so that no node has records for it yet.
+    pub may_lag: bool,
 }
 
 impl TailBounds {
@@ -59,6 +61,7 @@ impl TailBounds {
             start,
             until: (!follow).then_some(log.end),
             sealed_only: false,
+            may_lag: start < log.end,
         })
     }
 
@@ -86,6 +89,7 @@ impl TailBounds {
             start,
             until,
             sealed_only: !follow,
+            may_lag: true,
         })
     }
 }

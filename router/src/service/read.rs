@@ -4,6 +4,7 @@ use super::bounds::{TailBounds, explain};
 use super::grant::Grant;
 use super::{Meter, RangeName, Session, offsets};
 use crate::feeds::{FeedItem, FeedReader, Position, Records, SMALL_BYTES};
+use crate::quotas::WASTED_READ_BYTES;
 use crate::relay::SLOW_CLIENT;
 use crate::router::Router;
 use crate::topic_metrics::TopicMetrics;
@@ -49,6 +50,7 @@ impl Session {
             real_end,
             awaits_real_end: false,
             reserved: None,
+            payer: bounds.may_lag.then(|| self.requests()),
             tally: Tally::default(),
             _place: place,
         })
@@ -79,6 +81,8 @@ pub struct Tail<'a> {
     awaits_real_end: bool,
     /// The memory that the tail has waited for. It covers the next records.
     reserved: Option<Held>,
+    /// The meter that pays for the node's read, if the client leaves before its first records.
+    payer: Option<&'a Meter>,
     tally: Tally,
     _place: Held,
 }
@@ -125,7 +129,7 @@ impl Tail<'_> {
                     if let Err(error) = self.grant.check() {
                         return FeedItem::End(Err(error));
                     }
-                    self.position.next = records.next;
+                    (self.position.next, self.payer) = (records.next, None);
                     let bytes = records.payload.len() as u64;
                     self.router.metrics.tail_bytes.inc_by(bytes);
                     self.metrics.topic_tail_bytes.inc_by(bytes);
@@ -139,6 +143,7 @@ impl Tail<'_> {
                 None => self.feed = None,
             }
         };
+        self.payer = None;
         FeedItem::End(end.inspect_err(|error| count_failure(self.router, error)))
     }
 
@@ -213,6 +218,9 @@ impl Tail<'_> {
 impl Drop for Tail<'_> {
     fn drop(&mut self) {
         self.router.metrics.tails.dec();
+        if let Some(payer) = self.payer {
+            payer.charge(WASTED_READ_BYTES);
+        }
     }
 }
 

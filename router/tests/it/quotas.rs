@@ -101,3 +101,23 @@ async fn requests_without_records_wait_in_both_protocols() {
         }
     );
 }
+
+/// Regression: a client that only opened and closed tails made nodes read for free.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tail_that_leaves_before_its_first_records_delays_the_next_request() {
+    // Four streams pass at once at this rate.
+    let world = World::start(|limits| limits.request_bytes_per_s = 3_000).await;
+    set_rates(&world, None, Some(1)).await;
+    let mut producer = world.producer().await;
+    producer.commit(0, batch(1, 1_000, None)).await;
+    let mut served = world.follower().await;
+    after_notices(&mut served).await;
+    let mut waiting = world.follower().await;
+    expect_wait(&mut waiting).await;
+    drop(waiting);
+    world.await_metric("tails", 1).await;
+    tokio::join!(world.producer(), async {
+        world.await_metric("waits_for_quota", 2).await;
+        set_rates(&world, None, None).await;
+    });
+}
