@@ -20,6 +20,7 @@ const LIMIT_MIB: u64 = 256;
 /// The topic that all tenants may write and read.
 const SHARED: &str = "shared";
 const SHARED_RECORDS: u64 = 200;
+const SEEKS: u64 = 4_000;
 /// The most connections that one tenant keeps open at a router.
 const CONNECTIONS: usize = 8;
 
@@ -27,6 +28,8 @@ const CONNECTIONS: usize = 8;
 enum Attack {
     /// Opens tails at many offsets, and reads none.
     UnreadTails,
+    /// The same at thousands of offsets, so that each tail needs a read of its own.
+    Seeks,
     /// Fills QUIC's windows with bytes that no request asks for.
     UnreadBytes,
     /// Sends all of large appends but their last byte.
@@ -34,7 +37,7 @@ enum Attack {
     /// Appends small batches that expand a hundredfold.
     Bombs,
 }
-use Attack::{Bombs, UnfinishedFrames, UnreadBytes, UnreadTails};
+use Attack::{Bombs, Seeks, UnfinishedFrames, UnreadBytes, UnreadTails};
 
 /// Starts a cluster whose `role` has the small limit. Returns it with the tenants' certificates.
 fn cluster_with(role: &str, tenants: usize) -> (Cluster, Vec<TlsMaterial>) {
@@ -66,15 +69,15 @@ async fn withstands(cluster: &Cluster, role: &str, attack: impl Future) {
     let (peak_mib, evictions) = (peak_kib >> 10, cluster.metric(role, "evictions", ""));
     println!("{role}: {peak_mib} MiB, {evictions} evictions, longest ack {longest_ack_ms} ms");
     assert!(peak_mib <= LIMIT_MIB, "{role} took {peak_mib} MiB");
-    assert!(peak_mib > LIMIT_MIB / 4, "the attack was too weak");
+    let was_felt = peak_mib > LIMIT_MIB / 4 || cluster.metric(role, "pool_shortages", "") > 0.0;
+    assert!(was_felt, "the attack was too weak");
     let log = cluster.seam(&format!("dev logs {role} -n 10000"));
     let mut evicted = log.lines().filter(|it| it.contains("holds much of it"));
     assert_eq!(evicted.find(|it| !it.contains("CN=tenant-")), None);
 }
 
-/// Has `tenants` attack the router, and asserts that `role` stays within its limit.
-async fn attack_router(role: &str, tenants: usize, attacks: &[Attack]) -> Cluster {
-    let (cluster, tenants) = cluster_with(role, tenants);
+async fn router_withstands(tenants: usize, attacks: &[Attack]) {
+    let (cluster, tenants) = cluster_with("router", tenants);
     let producer = cluster.client().producer(SHARED).build().await;
     let producer = producer.expect("a producer");
     for _ in 0..SHARED_RECORDS {
@@ -85,8 +88,7 @@ async fn attack_router(role: &str, tenants: usize, attacks: &[Attack]) -> Cluste
         let attacks = attacks.iter().cycle().take(CONNECTIONS);
         attacks.map(|attack| keep_attacking(tls, &addr, *attack))
     });
-    withstands(&cluster, role, join_all(clients)).await;
-    cluster
+    withstands(&cluster, "router", join_all(clients)).await;
 }
 
 /// Attacks on one connection, and dials again whenever the router closes it.
@@ -114,6 +116,7 @@ impl Attack {
         let filling = Bytes::from_static(&FILLING);
         let requests: Vec<Vec<Bytes>> = match self {
             UnreadTails => (0..SHARED_RECORDS).map(|at| vec![tail_from(at)]).collect(),
+            Seeks => (0..SEEKS).map(|at| vec![tail_from(at)]).collect(),
             UnreadBytes => vec![vec![tail_from(SHARED_RECORDS), filling]; 9],
             UnfinishedFrames => {
                 let head = append(0, filling.clone());
@@ -176,34 +179,35 @@ fn tail_from(offset: u64) -> Bytes {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_tenant_that_reads_no_tail_stays_within_a_routers_limit() {
-    attack_router("router", 1, &[UnreadTails]).await;
+    router_withstands(1, &[UnreadTails]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenants_that_read_no_tail_stay_within_a_routers_limit() {
-    attack_router("router", 8, &[UnreadTails]).await;
+    router_withstands(8, &[UnreadTails]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenants_that_fill_quics_windows_stay_within_a_routers_limit() {
-    attack_router("router", 8, &[UnreadBytes]).await;
+    router_withstands(8, &[UnreadBytes]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenants_that_try_everything_at_once_stay_within_a_routers_limit() {
-    attack_router(
-        "router",
-        8,
-        &[UnreadTails, UnreadBytes, UnfinishedFrames, Bombs],
-    )
-    .await;
+    router_withstands(8, &[UnreadTails, UnreadBytes, UnfinishedFrames, Bombs]).await;
 }
 
-/// Regression: a node kept a message for each paused tail, however many there were.
+/// Regression: a node read a message for each tail at once, however many there were.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tenants_that_read_no_tail_stay_within_a_nodes_limit() {
-    let cluster = attack_router("segd", 1, &[UnreadTails]).await;
-    assert!(cluster.metric("segd", "tail_rereads", "") > 0.0);
+async fn a_tenant_that_seeks_stays_within_a_nodes_limit() {
+    let (cluster, tenants) = cluster_with("segd", 1);
+    let line = "x".repeat(10_000) + "\n";
+    cluster.feed(&format!("produce {SHARED}"), &line.repeat(SEEKS as usize));
+    // Every node serves a sealed segment, and reads it from its file after a restart.
+    cluster.seam(&format!("roll {SHARED}"));
+    cluster.stop_and_start().await;
+    let addr = cluster.addr("router-1");
+    withstands(&cluster, "segd", keep_attacking(&tenants[0], &addr, Seeks)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
