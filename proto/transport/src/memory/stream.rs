@@ -51,6 +51,13 @@ impl SendStream {
         }
     }
 
+    /// Writes all of `chunks` and leaves them empty, because these streams have no window.
+    pub async fn write_chunks(&mut self, chunks: &mut [Bytes]) -> Result<(), WriteError> {
+        self.write_all_chunks(chunks).await?;
+        chunks.fill(Bytes::new());
+        Ok(())
+    }
+
     pub fn finish(&mut self) -> Result<(), WriteError> {
         self.check_open()?;
         self.0.send(Signal::Finish(self.1));

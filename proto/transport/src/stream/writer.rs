@@ -90,7 +90,7 @@ impl FrameWriter {
                         let probe = [&head[..], &piece[..kept]].concat();
                         let missing = piece.len() - kept + payload.len();
                         drop((piece, payload));
-                        self.stream.write_all(&probe).await?;
+                        self.stream.write_all_chunks(&mut [probe.into()]).await?;
                         return Ok(missing);
                     }
                 }
