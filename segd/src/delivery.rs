@@ -78,11 +78,11 @@ impl Delivery<'_> {
                 Err(_) => return Ok(None),
             };
             counters.tail_rereads.inc();
-            // A read stops early only once it has half of its most bytes.
+            // Ask for twice the size, because a file read may stop at half of `max_bytes`.
             let again = self.read(from..next, 2 * bytes, !self.log.is_cached(from));
             let payload = match again.await {
                 Ok((end, all)) if end == next && all.len() == bytes => all.slice(bytes - missing..),
-                // The router opens a stream again that ends within a frame, and learns why then.
+                // Leave the frame unfinished. The router then opens a new tail at `from`.
                 Ok(_) | Err(_) => return Ok(None),
             };
             let head = Bytes::new();
@@ -91,7 +91,7 @@ impl Delivery<'_> {
     }
 
     /// Reads the first batches of `offsets`, and returns the offset after them and their bytes.
-    /// Waits for room in the pool, unless they are few and cached.
+    /// Waits for room in the pool, unless the batches are cached and fit into `SMALL_BYTES`.
     async fn read(
         &self,
         offsets: Range<Offset>,
@@ -135,8 +135,8 @@ impl Delivery<'_> {
         pause
     }
 
-    /// Ends when a message that waits for its router must give up its room. All that keep theirs
-    /// hold at most half of the limit together.
+    /// Returns after `STALL` if the pool is more than half full, and otherwise never. The caller
+    /// then drops its message, so paused readers keep at most half of the pool's limit.
     async fn stall(&self) {
         tokio::time::sleep(STALL).await;
         let pool = &self.shared.tail_pool;

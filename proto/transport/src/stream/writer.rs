@@ -84,7 +84,7 @@ impl FrameWriter {
                     biased;
                     written = self.stream.write_chunks(&mut chunks) => written.map(drop)?,
                     () = stall() => {
-                        // QUIC tells of new room only to a write, so one more byte is kept.
+                        // Keep one byte to write: that write returns when the peer reads again.
                         let [head, piece] = chunks;
                         let kept = piece.len().min(1);
                         let probe = [&head[..], &piece[..kept]].concat();

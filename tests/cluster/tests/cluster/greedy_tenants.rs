@@ -28,7 +28,7 @@ const CONNECTIONS: usize = 8;
 enum Attack {
     /// Opens tails at many offsets, and reads none.
     UnreadTails,
-    /// The same at thousands of offsets, so that each tail needs a read of its own.
+    /// Opens tails at thousands of offsets, so that a node must read a message for each.
     Seeks,
     /// Fills QUIC's windows with bytes that no request asks for.
     UnreadBytes,
