@@ -121,6 +121,9 @@ impl Cluster {
         let clocks = TimingConfig {
             node_suspect_ms: self.suspect_ms,
             ready_timeout_ms: self.ready_timeout_ms,
+            // A busy machine delays heartbeats. The leader must not order a recovery for that,
+            // because a fake node never carries one out.
+            node_late_heartbeats: 0,
             ..TimingConfig::default()
         };
         MetadConfig {

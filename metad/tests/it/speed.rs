@@ -30,13 +30,13 @@ async fn a_soft_mark_takes_one_commit_to_a_pushed_candidate() {
     let nodes = FakeNodes::start(&cluster, 5).await;
     let mut head = nodes.create_topic().await;
 
-    // Take the best of several rolls. A busy machine can delay a roll, but nothing can speed one
-    // up. Rolls without a delay show the machine's own share, which does not count.
-    let mut best = [(Duration::MAX, Duration::MAX); 2];
+    // Each round rolls once without a delay, which shows the machine's own share at that time, and
+    // once with it. A busy machine can spoil a round, so one good round is enough.
     let mut fewest = u64::MAX;
     let since = Instant::now();
     loop {
-        for (best, round_trip) in best.iter_mut().zip([Duration::ZERO, ROUND_TRIP]) {
+        let mut times = [(Duration::ZERO, Duration::ZERO); 2];
+        for (time, round_trip) in times.iter_mut().zip([Duration::ZERO, ROUND_TRIP]) {
             delay.store(round_trip.as_micros() as u64 / 2, Ordering::Relaxed);
             let leader = cluster.leader().await;
             let before = cluster.metric(leader, "proposals_total");
@@ -50,12 +50,12 @@ async fn a_soft_mark_takes_one_commit_to_a_pushed_candidate() {
             let to_ready = started.elapsed();
             let taken = cluster.metric(leader, "proposals_total") - before;
             fewest = fewest.min(taken);
-            *best = (best.0.min(to_planned), best.1.min(to_ready));
+            *time = (to_planned, to_ready);
             nodes.seal(&head, next.spec.id, 10).await;
             head = nodes.await_head(next.spec.id).await;
         }
 
-        let [near, far] = best;
+        let [near, far] = times;
         let (planned, ready) = (far.0.saturating_sub(near.0), far.1.saturating_sub(near.1));
         // Some rounds also commit the previous roll's measurements. Nothing waits for those.
         if planned < PLANNED_IN && ready < READY_IN && fewest <= 2 {
