@@ -27,6 +27,7 @@ exports.trials = {
     await tab.sees('.empty', '--group');
     await tab.open('topic?topic=absent');
     await tab.sees('.notice', 'absent');
+    assert.deepEqual(await tab.texts('.action'), []);
   },
 
   async 'the head fills and moves, and the latency shows reactive rolls'(tab, cluster) {

@@ -44,11 +44,12 @@ function list(all, filter, first) {
       to=${(first) => link('topics', { filter, first })} />`;
 }
 
-/** `ranges` is missing until the page knows it. The children stand beside the tabs. */
+/** The actions appear with `ranges`, which an absent topic lacks. Children follow the tabs. */
 export const TopicHeading = ({ topic, ranges, page, children }) => html`
   <${Heading} title=${topic}>
-    <${WriteRecord} topic=${topic} /><${RollTopic} topic=${topic} ranges=${ranges ?? 0} />
-    <${DeleteTopic} topic=${topic} />
+    ${ranges > 0 && html`
+      <${WriteRecord} topic=${topic} /><${RollTopic} topic=${topic} ranges=${ranges} />
+      <${DeleteTopic} topic=${topic} />`}
   <//>
   <div class="tabs">
     <nav aria-label="Pages of the topic">
