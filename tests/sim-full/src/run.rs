@@ -15,6 +15,7 @@ use seam_transport::net::simulated::{Luck, set_luck};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::future::pending;
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 use turmoil::Sim;
@@ -58,19 +59,21 @@ pub fn watch_panics() {
 /// Runs a plan on a new thread and waits for it. Call it only once in a process: libraries keep
 /// global random state, so a second run would not be repeatable.
 pub fn run(plan: &Plan) -> Outcome {
-    let plan = plan.clone();
+    // The folder gets its name outside the simulation. Inside, all runs would try the same names,
+    // and each collision could use up simulated random numbers.
+    let certificates = tempfile::tempdir().expect("the real machine has room for certificates");
+    let (plan, pki_dir) = (plan.clone(), certificates.path().join("pki"));
     let thread = std::thread::Builder::new()
         .name(format!("seed-{}", plan.seed))
         .stack_size(STACK_BYTES);
-    let run = thread.spawn(move || simulate(plan));
+    let run = thread.spawn(move || simulate(plan, &pki_dir));
     let outcome = run.expect("cannot start a thread").join();
     outcome.expect("the simulator itself panicked")
 }
 
-fn simulate(plan: Plan) -> Outcome {
+fn simulate(plan: Plan, pki_dir: &Path) -> Outcome {
     libc_hooks::simulate(plan.seed);
-    let certificates = tempfile::tempdir().expect("the real machine has room for certificates");
-    let pki = Pki::create(&certificates.path().join("pki")).expect("certificates can be issued");
+    let pki = Pki::create(pki_dir).expect("certificates can be issued");
     seed_network_and_disks(&plan);
     let mut sim = turmoil::Builder::new()
         .rng_seed(plan.seed)

@@ -38,13 +38,17 @@ fn plans_that_broke_a_rule_hold() {
     }
 }
 
-/// Two processes, each with its own TLS keys, print the same result.
+/// Five processes that run side by side, each with its own TLS keys, print the same result.
 #[test]
 fn a_seed_is_one_run_to_the_microsecond() {
     for seed in ["3", "11"] {
-        let first = sim_full(&["replay", seed]).stdout;
-        assert!(String::from_utf8_lossy(&first).contains("digest"));
-        assert_eq!(first, sim_full(&["replay", seed]).stdout);
+        let replay = move || String::from_utf8(sim_full(&["replay", seed]).stdout).expect("text");
+        let runs = [replay; 5].map(std::thread::spawn);
+        let [first, others @ ..] = runs.map(|run| run.join().expect("the replay ends"));
+        assert!(first.contains("digest"));
+        for other in others {
+            assert_eq!(first, other);
+        }
     }
 }
 
