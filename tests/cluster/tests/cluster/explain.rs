@@ -56,9 +56,10 @@ async fn rolls_and_recoveries_are_explained() {
     let recovery = async || cluster.explained().into_iter().find(is_recovery);
     let roll = &find("a recovery", recovery).await;
     check_timeline(roll, RECOVERY_PHASES);
-    // After a stall of its own, metad ignores broken sessions and waits for silence.
+    // After a stall of its own, metad ignores broken sessions and waits for missing heartbeats.
+    let causes = ["session-broken", "suspect", "silent"];
     let cause = text(&roll["recovery"]["cause"]);
-    assert!(["session-broken", "silent"].contains(&cause), "{roll:#}");
+    assert!(causes.contains(&cause), "{roll:#}");
     for name in ["detect", "appoint", "fence"] {
         assert!(took_us(roll, name) > 0, "{name}: {roll:#}");
     }

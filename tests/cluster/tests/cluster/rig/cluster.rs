@@ -9,9 +9,10 @@ use lab::{Lab, LabRole, Process, ProcessState, Progress, Signal};
 use parking_lot::{Mutex, MutexGuard};
 use seamlog::{Client, ClientConfig};
 use serde_json::Value;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::{fs, time::SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 /// The start of the names of the tests' directories. The pid of the test follows.
 const DIR_PREFIX: &str = "cluster-test-";
@@ -141,12 +142,12 @@ impl Cluster {
     /// panics after [`TIMEOUT`]. One request is not enough if the primary was about to roll by
     /// itself.
     pub async fn roll_until<T>(&self, look: impl Fn() -> Option<T>) -> T {
-        let mut polls = 0;
+        let mut next_request = Instant::now();
         let ask_and_look = async || {
-            if polls % 50 == 0 {
+            if Instant::now() >= next_request {
                 self.seam("roll events --no-wait");
+                next_request = Instant::now() + Duration::from_secs(5);
             }
-            polls += 1;
             look()
         };
         find("a manual roll", ask_and_look).await
