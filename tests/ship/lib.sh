@@ -98,6 +98,8 @@ check_access() {
 # probe_start CLIENT_TOML [PREFIX...]: starts a producer and a reader of the new topic $probe_topic
 # on the test bed, and returns when records flow. PREFIX, such as `nsenter`, runs each `seam`.
 probe_start() {
+    # Write out what the test bed has copied. Otherwise that delays the nodes' own syncs.
+    sync
     probe_topic=probe-${EPOCHREALTIME//[.,]/}
     probe_dir=$work/$probe_topic
     mkdir "$probe_dir" && touch "$probe_dir/writing"
