@@ -6,7 +6,9 @@ use crate::quotas::set_rates;
 use crate::world::{World, wait_for};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
-use kafka_protocol::messages::{DescribeGroupsRequest, JoinGroupRequest, SyncGroupRequest};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, DescribeGroupsRequest, JoinGroupRequest, SyncGroupRequest,
+};
 use seam_wire::meta::{MetaItem, TopicView};
 use seam_wire::{RangeId, TopicId};
 
@@ -61,7 +63,10 @@ async fn the_copies_in_unfinished_answers_stay_within_a_share() {
     let quick = DescribeGroupsRequest::default().with_groups(vec![group]);
     let mut others = Vec::new();
     for _ in 0..16 {
-        others.push(world.kafka().await);
+        // The router must admit each connection now, because a full share refuses new ones.
+        let mut other = world.kafka().await;
+        other.call(0, &ApiVersionsRequest::default()).await;
+        others.push(other);
     }
     wait_for("a refused copy", async || {
         for other in &mut others {
