@@ -98,7 +98,7 @@ check_access() {
 # probe_start CLIENT_TOML [PREFIX...]: starts a producer and a reader of the new topic $probe_topic
 # on the test bed, and returns when records flow. PREFIX, such as `nsenter`, runs each `seam`.
 probe_start() {
-    # Write out what the test bed has copied. Otherwise that delays the nodes' own syncs.
+    # Flush the files that the test bed has copied, so that the nodes' syncs do not wait for them.
     sync
     probe_topic=probe-${EPOCHREALTIME//[.,]/}
     probe_dir=$work/$probe_topic

@@ -59,8 +59,8 @@ pub fn watch_panics() {
 /// Runs a plan on a new thread and waits for it. Call it only once in a process: libraries keep
 /// global random state, so a second run would not be repeatable.
 pub fn run(plan: &Plan) -> Outcome {
-    // The folder gets its name outside the simulation. Inside, all runs would try the same names,
-    // and each collision could use up simulated random numbers.
+    // Create the folder before the simulation starts. Within it, parallel runs would pick the same
+    // random name, and a run that must pick again would no longer repeat its seed.
     let certificates = tempfile::tempdir().expect("the real machine has room for certificates");
     let (plan, pki_dir) = (plan.clone(), certificates.path().join("pki"));
     let thread = std::thread::Builder::new()

@@ -63,7 +63,8 @@ async fn the_copies_in_unfinished_answers_stay_within_a_share() {
     let quick = DescribeGroupsRequest::default().with_groups(vec![group]);
     let mut others = Vec::new();
     for _ in 0..16 {
-        // The router must admit each connection now, because a full share refuses new ones.
+        // An answer shows that the router has admitted the connection. The router refuses new
+        // ones once this client has used up its share of memory.
         let mut other = world.kafka().await;
         other.call(0, &ApiVersionsRequest::default()).await;
         others.push(other);
