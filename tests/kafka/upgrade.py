@@ -1,4 +1,4 @@
-"""Brings a cluster from the last release to the Kafka listener, with that release's clients."""
+"""Brings a cluster from release 0.1.0 to the Kafka listener, with that release's clients."""
 
 import contextlib
 import os
@@ -64,7 +64,7 @@ def old_consumer(cluster, earlier, topic, flags):
 
 def both_ways():
     earlier = EARLIER_DIR or Path(
-        run(HERE.parent / "scripts/upgrade", "--earlier", timeout_s=None).splitlines()[-1])
+        run(HERE.parent / "scripts/upgrade", "--build", "0.1.0", timeout_s=None).splitlines()[-1])
     with Cluster("--segd 3", earlier) as cluster:
         written = upgrade_under_load(cluster, earlier)
         bootstrap = cluster.listeners()

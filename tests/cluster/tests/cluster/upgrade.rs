@@ -5,7 +5,7 @@
 //! the test takes only the last two steps, from this build's programs in another folder.
 
 use crate::rig::{Background, Cluster, assert_contains, text, until};
-use seam_wire::codec::{NEWEST_LEVEL, OLDEST_LEVEL};
+use seam_wire::codec::NEWEST_LEVEL;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
@@ -53,7 +53,7 @@ fn assert_all_run(cluster: &Cluster, programs: &Path) -> String {
     version
 }
 
-/// Asserts that the upgraded cluster only warns, and tells whom `enforce` would lock out.
+/// Asserts that a cluster from 0.1.0 only warns, and tells whom `enforce` would lock out.
 fn assert_rules_come_last(cluster: &Cluster) {
     assert_eq!(cluster.json("access status")["mode"], "warn");
     assert_contains(&cluster.seam("status"), &["access enforce"]);
@@ -81,6 +81,8 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
         .unwrap_or_else(|| same_programs_elsewhere(&cluster, new));
     seam(&cluster, old, "dev up --segd 3", "");
     seam(&cluster, old, "topic create notes", "");
+    let level = || cluster.json("status")["format_level"].to_string();
+    let first_level = level();
     let seen = cluster.scratch().join("seen");
     let mut follow = cluster.program(old.join("seam"), "consume notes --follow");
     let _old_tail = Background::start(follow.stdout(fs::File::create(&seen).expect("created")));
@@ -133,14 +135,12 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
         }
         load.progress(RATE_PER_S).await;
         let version = assert_all_run(&cluster, programs);
-        let level = cluster.json("status")["format_level"].to_string();
-        let can_go_back = release.is_some() && step != "finish";
-        let expected = if can_go_back {
-            OLDEST_LEVEL
-        } else {
-            NEWEST_LEVEL
+        let expected = match step {
+            "finish" => NEWEST_LEVEL.to_string(),
+            _ => first_level.clone(),
         };
-        assert_eq!(level, expected.to_string(), "after the step {step}");
+        let level = level();
+        assert_eq!(level, expected, "after the step {step}");
         let (acked, ms) = (load.acked() - acked_before, load.take_longest_ack_ms());
         table += &format!("{step:<8} {version:<13} {level:>5} {acked:>7} {ms:>9} ms\n");
         longest_ms.push(ms);
@@ -153,7 +153,7 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
     println!(
         "\n{table}{sent} records were acked, and read once and in order; no client saw an error"
     );
-    if release.is_some() {
+    if seam(&cluster, old, "--version", "").starts_with("seam 0.1.") {
         assert_rules_come_last(&cluster);
     }
     let limit_ms = 2 * longest_ms[0] + ACK_SLACK_MS;
