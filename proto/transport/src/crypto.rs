@@ -7,7 +7,8 @@ use rustls::crypto::{CryptoProvider, ring};
 use std::sync::{Arc, OnceLock};
 
 /// Returns the provider. It has only TLS 1.3 suites and prefers AES-128-GCM, which QUIC requires
-/// and which costs least per byte.
+/// and which costs least per byte. It prefers X25519 for the key exchange, because rustls's own
+/// first choice changes between versions, and P-384 makes each handshake much slower.
 pub fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: OnceLock<Arc<CryptoProvider>> = OnceLock::new();
     Arc::clone(PROVIDER.get_or_init(|| {
@@ -16,9 +17,18 @@ pub fn provider() -> Arc<CryptoProvider> {
             ring::cipher_suite::TLS13_AES_256_GCM_SHA384,
             ring::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
         ];
+        let kx_groups = vec![
+            ring::kx_group::X25519,
+            ring::kx_group::SECP256R1,
+            ring::kx_group::SECP384R1,
+        ];
+        // rustls deprecates ring for its lack of a post-quantum key exchange. ADR 2 accepts that.
+        #[allow(deprecated)]
+        let defaults = ring::default_provider();
         Arc::new(CryptoProvider {
             cipher_suites,
-            ..ring::default_provider()
+            kx_groups,
+            ..defaults
         })
     }))
 }
@@ -26,4 +36,9 @@ pub fn provider() -> Arc<CryptoProvider> {
 /// Makes `provider()` the process default, for libraries that use it. Later calls do nothing.
 pub fn install_default() {
     let _ = CryptoProvider::install_default(CryptoProvider::clone(&provider()));
+}
+
+#[test]
+fn a_client_offers_x25519_whichever_group_rustls_prefers() {
+    assert_eq!(provider().kx_groups[0].name(), rustls::NamedGroup::X25519);
 }
