@@ -72,8 +72,10 @@ fn bind(
         settings.cid_generator(move || Box::new(HashedConnectionIdGenerator::from_key(id)));
     }
     let unbound = |source| EndpointError::Bind { addr, source };
-    let socket = net::udp(addr, config.socket_buffer_bytes).map_err(unbound)?;
-    let socket = Arc::new(JoiningSocket(socket));
+    let socket = Arc::new(JoiningSocket {
+        inner: net::udp(addr, config.socket_buffer_bytes).map_err(unbound)?,
+        max_datagram_bytes: settings.get_max_udp_payload_size() as usize,
+    });
     let made = Endpoint::new_with_abstract_socket(settings, server, socket.clone(), socket);
     let mut endpoint = made.map_err(unbound)?;
     endpoint.set_default_client_config(client);

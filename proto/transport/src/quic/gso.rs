@@ -3,6 +3,8 @@
 //! quinn passes at most ten datagrams to the kernel at once, which is 14 KiB on Ethernet. This
 //! module wraps quinn's socket and tasks. The socket collects such a *burst* and those that follow
 //! it, and the task sends them before it yields. No datagram waits for a timer or another task.
+//!
+//! The wrapper also keeps quinn from reserving more for a receive than the kernel can deliver.
 
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
@@ -19,6 +21,8 @@ use std::time::Instant;
 const BURST_DATAGRAMS: usize = 10;
 /// The most bytes in one system call. They must fit into one IP packet with its headers.
 const CALL_BYTES: usize = 65_000;
+/// The kernel joins received datagrams into messages of less than this size.
+const RECEIVED_BYTES: usize = 64 << 10;
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -82,7 +86,11 @@ impl Joined {
 
 /// Wraps a socket. An endpoint must use it both as its socket and as its runtime.
 #[derive(Clone, Debug)]
-pub(super) struct JoiningSocket(pub Arc<dyn AsyncUdpSocket>);
+pub(super) struct JoiningSocket {
+    pub inner: Arc<dyn AsyncUdpSocket>,
+    /// The size of the largest datagram that the endpoint accepts.
+    pub max_datagram_bytes: usize,
+}
 
 impl JoiningSocket {
     fn send_or_join(&self, unsent: &mut Option<Joined>, next: &Transmit<'_>) -> io::Result<()> {
@@ -93,7 +101,7 @@ impl JoiningSocket {
         self.flush(unsent)?;
         *unsent = Joined::begin(next);
         if unsent.is_none() {
-            self.0.try_send(next)?;
+            self.inner.try_send(next)?;
         }
         Ok(())
     }
@@ -103,7 +111,7 @@ impl JoiningSocket {
         if let Some(joined) = unsent.as_ref() {
             let mut all: Transmit<'_> = joined.head.clone();
             all.contents = &joined.contents;
-            self.0.try_send(&all)?;
+            self.inner.try_send(&all)?;
         }
         *unsent = None;
         Ok(())
@@ -127,7 +135,7 @@ impl JoiningSocket {
 
     /// Runs one of quinn's tasks, and sends its datagrams whenever it yields.
     async fn run(self, mut task: Task) {
-        let (mut poller, mut is_done) = (Arc::clone(&self.0).create_io_poller(), false);
+        let (mut poller, mut is_done) = (Arc::clone(&self.inner).create_io_poller(), false);
         let turns = poll_fn(move |cx| {
             is_done = is_done || task.as_mut().poll(cx).is_ready();
             // quinn yields after two bursts, and a system call has room for four.
@@ -155,11 +163,11 @@ impl AsyncUdpSocket for JoiningSocket {
         // quinn refuses a connection from the caller's task, which collects nothing.
         UNSENT
             .try_with(|unsent| self.send_or_join(&mut unsent.borrow_mut(), transmit))
-            .unwrap_or_else(|_| self.0.try_send(transmit))
+            .unwrap_or_else(|_| self.inner.try_send(transmit))
     }
 
     fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
-        Arc::clone(&self.0).create_io_poller()
+        Arc::clone(&self.inner).create_io_poller()
     }
 
     fn poll_recv(
@@ -168,23 +176,27 @@ impl AsyncUdpSocket for JoiningSocket {
         buffers: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
-        self.0.poll_recv(cx, buffers, meta)
+        self.inner.poll_recv(cx, buffers, meta)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.0.local_addr()
+        self.inner.local_addr()
     }
 
     fn max_transmit_segments(&self) -> usize {
-        self.0.max_transmit_segments()
+        self.inner.max_transmit_segments()
     }
 
+    /// quinn reserves this many of the largest datagrams for each of 32 messages. The kernel's own
+    /// limit of 64 would cost up to 13 MB for each endpoint, and a client that waits for a router
+    /// has a dozen. A message may still hold more datagrams, if they are smaller.
     fn max_receive_segments(&self) -> usize {
-        self.0.max_receive_segments()
+        let enough = RECEIVED_BYTES.div_ceil(self.max_datagram_bytes);
+        self.inner.max_receive_segments().min(enough)
     }
 
     fn may_fragment(&self) -> bool {
-        self.0.may_fragment()
+        self.inner.may_fragment()
     }
 }
 
@@ -274,7 +286,10 @@ mod tests {
             Arc::new(Kernel::default()),
             Arc::new(Mutex::new(Vec::<Datagram>::new())),
         );
-        let socket = JoiningSocket(kernel.clone());
+        let socket = JoiningSocket {
+            inner: kernel.clone(),
+            max_datagram_bytes: 1500,
+        };
         let (sender, noted) = (socket.clone(), sent.clone());
         let task = async move {
             for (index, (port, size, bytes)) in bursts.into_iter().enumerate() {
@@ -312,5 +327,40 @@ mod tests {
         assert_eq!(calls(vec![FULL, (1, 1500, 1500)]).await, [10, 1]);
         assert_eq!(calls(vec![FULL, (1, 1200, 12_000)]).await, [10, 10]);
         assert_eq!(calls(vec![FULL, (2, 1452, 14_520)]).await, [10, 10]);
+    }
+
+    #[tokio::test]
+    async fn a_receive_buffer_holds_the_largest_message_and_little_more() -> io::Result<()> {
+        let bind = || crate::net::udp(SocketAddr::from(([127, 0, 0, 1], 0)), 1 << 20);
+        for max_datagram_bytes in [1472, 6500] {
+            let (sender, inner) = (bind()?, bind()?);
+            let socket = JoiningSocket {
+                inner,
+                max_datagram_bytes,
+            };
+            let mut buffer = vec![0; max_datagram_bytes * socket.max_receive_segments()];
+            assert!(buffer.len() < RECEIVED_BYTES + max_datagram_bytes);
+
+            let contents = vec![7; 1200 * sender.max_transmit_segments().min(54)];
+            let mut poller = Arc::clone(&sender).create_io_poller();
+            poll_fn(|cx| poller.as_mut().poll_writable(cx)).await?;
+            sender.try_send(&Transmit {
+                destination: socket.local_addr()?,
+                ecn: None,
+                contents: &contents,
+                segment_size: Some(1200),
+                src_ip: None,
+            })?;
+            let (mut received, mut meta) = (Vec::new(), [RecvMeta::default()]);
+            while received.len() < contents.len() {
+                let next = poll_fn(|cx| {
+                    socket.poll_recv(cx, &mut [IoSliceMut::new(&mut buffer)], &mut meta)
+                });
+                tokio::time::timeout(std::time::Duration::from_secs(20), next).await??;
+                received.extend_from_slice(&buffer[..meta[0].len]);
+            }
+            assert!(received == contents);
+        }
+        Ok(())
     }
 }

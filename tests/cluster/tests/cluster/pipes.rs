@@ -68,7 +68,10 @@ fn a_peek_commits_nothing_and_a_member_in_a_pipe_names_it(cluster: &Cluster) {
     assert_eq!(cluster.seam("consume bills -g job --peek"), "1\n2\n3\n");
     assert!(!cluster.seam("group list").contains("job"));
     let said = cluster.run("consume bills -g job --count 1", "").stderr;
-    assert_contains(&String::from_utf8_lossy(&said), &["job commits", "--peek"]);
+    assert_contains(
+        &String::from_utf8_lossy(&said),
+        &["job commits", "after the |", "--peek"],
+    );
     assert_eq!(cluster.seam("consume bills -g job --peek --range 0"), "");
     assert_eq!(cluster.seam("consume bills -g job --peek"), "2\n3\n");
     assert_eq!(cluster.seam("consume bills -g job"), "2\n3\n");
@@ -101,7 +104,8 @@ fn pipes_survive_an_outage_in_little_memory(cluster: &Cluster) {
     listen(&mut hasty)("1 record written, 1 failed: line 2");
     assert_eq!(hasty.exit_code(), Some(1));
     listen(&mut patient)("waiting for 999 acks");
-    std::thread::sleep(Duration::from_secs(short_or_full(0, 70)));
+    // The outage lasts, because the client's memory peaks only after many dials have failed.
+    std::thread::sleep(Duration::from_secs(short_or_full(12, 70)));
 
     listen(&mut flooded)("acks");
     let status =

@@ -92,8 +92,8 @@ async fn show_all(
             Some(Ok(batch)) => {
                 if printed == 0 && is_pipe() {
                     eprintln!(
-                        "seam: {group} commits all records that the next command reads; \
-                         --peek shows them without a commit"
+                        "seam: the group {group} commits each record when the program after the | \
+                         reads it; to look without a commit, add --peek"
                     );
                 }
                 printed += show(batch, out).await?;
