@@ -37,7 +37,7 @@ impl Topology {
 
 impl Lab {
     /// Claims [`USUAL_ADDR`] if the topology gives it to a router, which must be stopped. Moves
-    /// that router to a free port if the address is taken.
+    /// that router to a free port if the address is taken, and says so on standard error.
     ///
     /// Keep the result until the router listens. It holds the UDP port of the same number, so that
     /// two clusters that start at once do not both find the address free.
@@ -53,6 +53,11 @@ impl Lab {
         }
         router.kafka = None;
         self.store_with_kafka_addrs(topology)?;
+        eprintln!(
+            "another process has {USUAL_ADDR}, so this cluster serves Kafka clients at {} from \
+             now on",
+            self.topology()?.kafka_addrs()[0]
+        );
         Ok(None)
     }
 

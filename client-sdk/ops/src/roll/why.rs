@@ -42,7 +42,11 @@ fn announced(figures: &Announcement) -> String {
     if figures.basis == Unmeasured {
         product += " (assumed: no roll was measured yet)";
     }
-    let minimum = format!("the minimum lead of a tenth, because {product} is only {lead}");
+    let small = match (figures.cause, figures.rate_per_s) {
+        (Bytes | Records, 0) => "the write rate was very low, or not measured yet".to_owned(),
+        _ => format!("{product} is only {lead}"),
+    };
+    let minimum = format!("the minimum lead of a tenth, because {small}");
     let reason = match figures.basis {
         Lead | Unmeasured if figures.lead >= figures.hard => {
             format!("at once, because {product} is {lead}, more than the whole segment")
@@ -134,6 +138,17 @@ mod tests {
             });
             assert!(text.contains(part), "{cause:?} {basis:?}: {text}");
         }
+    }
+
+    #[test]
+    fn a_rate_of_zero_is_explained_without_a_product() {
+        let text = announced(&Announcement {
+            basis: Floor,
+            rate_per_s: 0,
+            lead: 0,
+            ..FIGURES
+        });
+        assert!(text.ends_with("very low, or not measured yet"), "{text}");
     }
 
     #[test]

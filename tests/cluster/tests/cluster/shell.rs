@@ -1,7 +1,7 @@
 //! A user's view from the shell, through the `seam` command only: records over many segments, and
 //! processes that are killed, paused, restarted, added and removed.
 
-use crate::rig::{Background, Cluster, SMALL, array, assert_contains, number, until};
+use crate::rig::{Background, Cluster, SMALL, array, assert_contains, number, text, until};
 use lab::ProcessState;
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -93,6 +93,17 @@ fn records_come_back_in_order_over_rolls_crashes_and_restarts() {
     cluster.seam("dev down --wipe");
     assert!(!cluster.lab.root().exists());
     assert_eq!(cluster.footprint.all(), Vec::<String>::new());
+}
+
+#[test]
+fn a_cluster_says_why_it_leaves_kafkas_usual_port() {
+    let cluster = Cluster::not_started();
+    // If this fails, another process has the port, which serves as well.
+    let _holder = std::net::TcpListener::bind("127.0.0.1:9092");
+    let said = cluster.run(&format!("dev up {SMALL}"), "").stderr;
+    let addr = cluster.json("dev status")["kafka"].take();
+    let expected = ["another process has 127.0.0.1:9092", text(&addr)];
+    assert_contains(&String::from_utf8_lossy(&said), &expected);
 }
 
 #[test]
