@@ -5,7 +5,7 @@ import { useReading } from './api.js';
 import { Chart } from './chart.js';
 import { count, link, number, sum } from './format.js';
 import { html } from './libraries.js';
-import { Card, Empty, Figures, Heading, Live, NameFilter, Pager, Table } from './parts.js';
+import { Card, Empty, Figures, Heading, Live, NameFilter, Notice, Pager, Table } from './parts.js';
 
 const HISTORY_S = 900;
 /** The chart leaves a gap where nobody has looked for this long. */
@@ -16,9 +16,14 @@ const histories = new Map();
 
 const rangesOf = (group) =>
   group.topics.flatMap(({ topic, ranges }) => ranges.map((range) => ({ topic, ...range })));
-const lagOf = (group) => sum(rangesOf(group).map((range) => range.lag ?? 0));
 const protocolOf = ({ kafka_protocol_type: type }) => (type ? `Kafka (${type})` : 'Native');
 const compact = new Intl.NumberFormat('en-US', { notation: 'compact' }).format;
+
+/** Returns `null` if all `ranges` belong to deleted topics, which have no lag. */
+function lagOf(ranges) {
+  const known = ranges.filter((range) => range.lag !== null);
+  return ranges.length && !known.length ? null : sum(known.map((range) => range.lag));
+}
 
 /** Adds the group's lag to its history unless the reading is there already. Returns the history. */
 function remember(group, takenMs) {
@@ -26,7 +31,7 @@ function remember(group, takenMs) {
   const history = (histories.get(group.name) ?? []).filter(([then]) => then > at - HISTORY_S);
   const pause = at - (history.at(-1)?.[0] ?? 0);
   if (history.length && pause > GAP_S) history.push([at - 1, null]);
-  if (pause > 1) history.push([at, lagOf(group)]);
+  if (pause > 1) history.push([at, lagOf(rangesOf(group))]);
   histories.set(group.name, history);
   return history;
 }
@@ -38,8 +43,9 @@ export function Groups({ place: { filter, first = 0 } }) {
     if (group.trouble) return [name, '–', group.trouble, '–', '–'];
     remember(group, reading.taken);
     const topics = group.topics.map((it) => it.topic).join(', ');
-    return [name, protocolOf(group), topics, group.members.length, number(lagOf(group))];
+    return [name, protocolOf(group), topics, group.members.length, number(lagOf(rangesOf(group)))];
   };
+  const unreadable = reading.value?.unreadable;
   const none = filter ? html`<${Empty} title="No group matches">Shorten the filter.<//>` : html`
     <${Empty} title="No groups yet" command="seam consume events --group readers">
       The members of a group share a topic's ranges. The first member creates the group.
@@ -48,7 +54,9 @@ export function Groups({ place: { filter, first = 0 } }) {
     <${Heading} title="Groups" about=${reading.value && count(reading.value.total, 'group')}>
       <${NameFilter} page="groups" filter=${filter} />
     <//>
-    <${Live} reading=${reading}>${({ total, page, groups }) => (total === 0 ? none : html`
+    <${Notice} text=${unreadable > 0 && `The list lacks ${count(unreadable, 'group')}: a name with `
+      + "unusual characters is only in the group's log, which does not answer."} />
+    <${Live} reading=${reading}>${({ total, page, groups }) => (!total ? !unreadable && none : html`
       <${Card}>
         <${Table} heads=${['Group', 'Protocol', 'Topics', 'Members', 'Lag']} words=${3}
           rows=${groups.map(row)} />
@@ -62,12 +70,15 @@ export function Group({ place: { group: name, first = 0 } }) {
   const reading = useReading('group', { group: name });
   const group = reading.value;
   const about = group && `${protocolOf(group)} · generation ${group.generation}`;
+  const deleted = group?.topics.filter(({ ranges }) => lagOf(ranges) === null) ?? [];
   return html`
     <${Heading} title=${name} about=${about}>
       <${ResetGroup} group=${name} topics=${group?.topics.map((it) => it.topic) ?? []} />
       <${DeleteGroup} group=${name} />
     <//>
     <${Live} reading=${reading}>${() => html`
+      ${deleted.map(({ topic }) => html`
+        <${Notice} text="The topic ${topic} is deleted, so the group has no lag in it." />`)}
       <${Lag} group=${group} history=${remember(group, reading.taken)} />
       <${Members} group=${group} />
       <${Progress} group=${group} first=${Number(first)} />`}
@@ -79,7 +90,7 @@ function Lag({ group, history }) {
   const [to, peak] = [times.at(-1), Math.max(...values)];
   return html`
     <${Card} title="Lag" aside="Records that the group has not committed, while you have watched">
-      <${Figures} of=${[['Now', number(lagOf(group))], ['Highest', number(peak)]]} />
+      <${Figures} of=${[['Now', number(lagOf(rangesOf(group)))], ['Highest', number(peak)]]} />
       <${Chart} times=${times} series=${[{ label: 'lag', values }]} peak=${peak}
         from=${Math.min(times[0], to - 20)} to=${to} format=${compact} />
     <//>`;
@@ -89,7 +100,7 @@ function Members({ group }) {
   const ranges = rangesOf(group);
   const rows = group.members.map(({ id, label, topics }) => {
     const own = ranges.filter((range) => range.owner === id);
-    return [label, id, topics.join(', '), own.length, number(sum(own.map((it) => it.lag ?? 0)))];
+    return [label, id, topics.join(', '), own.length, number(lagOf(own))];
   });
   const heads = ['Member', 'Id', 'Topics', 'Ranges', 'Lag'];
   return html`

@@ -39,7 +39,7 @@ async fn find_groups(client: Client, selection: Selection) -> Result<Found, Fail
     let topics = admin.summarize_topics().await?;
     let mut rest_ms = 2_000 + topics.len() as u64;
     let topics = Vec::from_iter(topics.into_iter().map(|topic| topic.name));
-    let mut names = groups.among(topics).await;
+    let (mut names, unreadable) = groups.among(topics).await;
     names.retain(|name| name.contains(&selection.filter));
     let total = names.len();
     let names = Vec::from_iter(names.into_iter().skip(selection.first).take(PAGE));
@@ -54,7 +54,7 @@ async fn find_groups(client: Client, selection: Selection) -> Result<Found, Fail
         });
     }
     Ok(Found {
-        value: json!({ "total": total, "page": PAGE, "groups": rows }),
+        value: json!({ "total": total, "page": PAGE, "groups": rows, "unreadable": unreadable }),
         rest_ms,
     })
 }

@@ -24,32 +24,42 @@ impl Groups {
     pub async fn list(&self) -> Result<Vec<String>, Error> {
         let topics = self.client.admin().list_topics().await?;
         let topics = Vec::from_iter(topics.into_iter().map(|topic| topic.name));
-        Ok(self.among(topics).await)
+        Ok(self.among(topics).await.0)
     }
 
-    /// Like [`Self::list`], for a caller that has the names of all topics already.
+    /// Like [`Self::list`], for a caller that has the names of all topics already. Also returns
+    /// how many groups it has left out because their logs cannot be read.
     #[doc(hidden)]
-    pub async fn among(&self, mut topics: Vec<String>) -> Vec<String> {
+    pub async fn among(&self, mut topics: Vec<String>) -> (Vec<String>, u64) {
         let plain = topics.iter().filter_map(|topic| group_of(topic));
         let mut names = Vec::from_iter(plain.map(str::to_owned));
         topics.retain(|topic| is_hashed(topic));
+        let mut unreadable = 0;
         for some in topics.chunks(LOGS_AT_ONCE) {
             let reads = Vec::from_iter(some.iter().map(|log| self.name_in(log)));
-            names.extend(join_all(reads).await.into_iter().flatten());
+            for (log, read) in some.iter().zip(join_all(reads).await) {
+                match read {
+                    Ok(name) => names.extend(name),
+                    Err(why) => {
+                        tracing::warn!(%log, %why, "cannot read a group's name; the list lacks it");
+                        unreadable += 1;
+                    }
+                }
+            }
         }
         names.sort();
-        names
+        (names, unreadable)
     }
 
-    async fn name_in(&self, log: &str) -> Option<String> {
-        let why = match timeout(ATTEMPT_TIMEOUT, GroupLog::read_topic(&self.client, log)).await {
-            Ok(Ok(read)) => return read.state().name().map(str::to_owned),
-            Ok(Err(GroupAdminError::Unknown { .. })) => return None,
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => "no record came in time".to_owned(),
-        };
-        tracing::warn!(%log, %why, "cannot read the name of a group; the list lacks it");
-        None
+    /// Returns `None` if the group is gone, or if the client may not read its log.
+    async fn name_in(&self, log: &str) -> Result<Option<String>, String> {
+        match timeout(ATTEMPT_TIMEOUT, GroupLog::read_topic(&self.client, log)).await {
+            Ok(Ok(read)) => Ok(read.state().name().map(str::to_owned)),
+            Ok(Err(GroupAdminError::Unknown { .. })) => Ok(None),
+            Ok(Err(GroupAdminError::Cluster(error))) if is_refusal(&error) => Ok(None),
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(_) => Err("no record came in time".to_owned()),
+        }
     }
 
     /// Returns a group's members, and its owner, committed offset and lag in each range. Leaves out

@@ -5,7 +5,7 @@ use crate::consent::Consent;
 use crate::global::Global;
 use crate::output::{Out, or_dash, printable};
 use crate::session;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Subcommand;
 use seam_ops::{activity, reach::Tier};
 use seamlog::{GroupInfo, GroupMember, GroupRange, ResetTo};
@@ -93,11 +93,23 @@ impl GroupCommand {
         let groups = client.groups();
         match self {
             GroupCommand::List => {
-                let names = groups.list().await?;
+                let topics = client.admin().list_topics().await?;
+                let topics = Vec::from_iter(topics.into_iter().map(|topic| topic.name));
+                let (names, unreadable) = groups.among(topics).await;
                 if out.is_json() {
-                    return out.json(&names);
+                    out.json(&names)?;
+                } else {
+                    names
+                        .iter()
+                        .try_for_each(|name| out.line(printable(name)))?;
                 }
-                names.iter().try_for_each(|name| out.line(printable(name)))
+                ensure!(
+                    unreadable == 0,
+                    "the list lacks {}: a name with unusual characters is only in the group's \
+                     log, which does not answer; see `seam status`",
+                    crate::units::count(unreadable, "group")
+                );
+                Ok(())
             }
             GroupCommand::Describe { group } => describe(&groups.describe(&group).await?, out),
             GroupCommand::Reset {
