@@ -97,6 +97,25 @@ exports.trials = {
     await tab.shootForDocs('records');
   },
 
+  async 'ranges that end before an offset do not spoil its search'(tab, cluster) {
+    cluster.seam('topic create uneven --ranges 2');
+    cluster.seam('produce uneven --range 0', numbered(520));
+    cluster.seam('produce uneven --range 1', numbered(10));
+    await tab.open('records?topic=uneven&from=offset&at=500');
+    await tab.sees('h2', '20 records');
+    await tab.sees('.notice', 'end before 500: 1 of 2');
+  },
+
+  async 'a group has no lag in a deleted topic'(tab, cluster) {
+    cluster.seam('consume uneven --group orphans --count 1');
+    cluster.seam('topic delete uneven --yes');
+    await tab.open('group?group=orphans');
+    await tab.sees('.notice', 'uneven is deleted');
+    assert.equal((await tab.texts('.figures dd'))[0], '–');
+    await tab.shoot('deleted-topic');
+    cluster.seam('group delete orphans --yes');
+  },
+
   async 'groups of both protocols show their members and lag'(tab, cluster) {
     const brokers = [cluster.json('dev status').kafka];
     const kafka = new Kafka({ brokers, clientId: 'auditor', logLevel: logLevel.NOTHING });
@@ -162,6 +181,11 @@ exports.trials = {
     await until(async () => (await tab.texts('dialog')).length === 0);
     for (const key of ['Tab', 'Enter']) await keyboard.press(key);
     await tab.sees('h1', 'reactive');
+    await tab.open('topics?filter=react');
+    const typed = () => tab.page.$eval('[type=search]', (it) => it.value).catch(() => {});
+    await until(async () => await typed() === 'react');
+    await tab.press('Topics', '.top');
+    await until(async () => await typed() === '');
   },
 
   async 'each page fits a narrow dark window'(tab) {

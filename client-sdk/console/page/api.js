@@ -8,16 +8,19 @@ const READING_TIMEOUT_MS = 5000;
 /** What this console offers. app.js fills it before the first page. */
 export const session = {};
 
-/** Makes a request. It throws an error with a sentence for the user unless it succeeds. */
-export async function request(path, options) {
+/**
+ * Makes a request. It throws an error with a sentence for the user unless it succeeds. Without a
+ * `token` to try, it uses the stored one, and locks the page if that is wrong.
+ */
+export async function request(path, { token, ...options } = {}) {
   const headers = {
-    Authorization: `Bearer ${encodeURIComponent(localStorage.getItem('token'))}`,
+    Authorization: `Bearer ${encodeURIComponent(token ?? localStorage.getItem('token'))}`,
     'Content-Type': 'application/json',
   };
   const response = await fetch(`api/${path}`, { ...options, headers }).catch(() => {
     throw new Error('the console does not answer; check that `seam console` runs');
   });
-  if (response.status === 401) dispatchEvent(new Event('locked'));
+  if (response.status === 401 && !token) dispatchEvent(new Event('locked'));
   if (!response.ok) throw new Error(await response.text());
   return response;
 }

@@ -13,29 +13,48 @@ import { Topics } from './topics.js';
 
 const TOAST_MS = 5000;
 const SECTIONS = ['Cluster', 'Topics', 'Groups'];
-/** Each page by its name in links, with its section. */
+/** Each page by its name in links, with its section and the field that its link needs. */
 const PAGES = new Map([
   ['cluster', [Cluster, 'Cluster']],
   ['topics', [Topics, 'Topics']],
-  ['topic', [Topic, 'Topics']],
-  ['roll', [Roll, 'Topics']],
-  ['records', [Records, 'Topics']],
+  ['topic', [Topic, 'Topics', 'topic']],
+  ['roll', [Roll, 'Topics', 'topic']],
+  ['records', [Records, 'Topics', 'topic']],
   ['groups', [Groups, 'Groups']],
-  ['group', [Group, 'Groups']],
+  ['group', [Group, 'Groups', 'group']],
 ]);
 
-const Missing = () => html`<${Empty} title="No such page">Choose one of the links above.<//>`;
+/** What the fields of a link may hold. Errors quote them, so free text could forge advice. */
+const FORMS = [
+  [['topic', 'beside'], /^[\w.-]{1,249}$/],
+  [['first', 'range'], /^\d{1,9}$/],
+  [['segment', 'at'], /^\d{1,19}$/],
+  [['from'], /^(latest|earliest|offset|time)$/],
+  [['open'], /^\d{1,9}-\d{1,19}$/],
+  [['resume'], /^[\d{}":,]+$/],
+];
+
+const Missing = () => html`
+  <${Empty} title="No such page">The link is wrong or incomplete. Choose one of those above.<//>`;
+
+/** Returns the page of a link, its section, and its fields. A wrong link has no fields. */
+function follow(name, query) {
+  const place = Object.fromEntries([...new URLSearchParams(query)].filter(([, text]) => text));
+  const [Page, section, needed] = PAGES.get(name || 'cluster') ?? [];
+  const fits = ([fields, form]) => fields.every((it) => !place[it] || form.test(place[it]));
+  const isRight = Page && (!needed || place[needed]) && FORMS.every(fits);
+  return isRight ? [Page, section, place] : [Missing, undefined, {}];
+}
 
 function App() {
   const [hash, setHash] = useState(location.hash);
   useEvent('hashchange', () => setHash(location.hash));
   useEvent('keydown', focusFilter);
   const [name, query] = hash.slice(2).split('?');
-  const place = Object.fromEntries(new URLSearchParams(query));
-  const [Page, section] = PAGES.get(name || 'cluster') ?? [Missing];
+  const [Page, section, place] = follow(name, query);
   const subject = place.topic ?? place.group ?? section;
   useEffect(() => {
-    document.title = `${subject ?? name} · Seamlog`;
+    document.title = `${subject ?? 'No such page'} · Seamlog`;
     scrollTo(0, 0);
     // The focused link may have gone with the old page. Tab would then start at the header again.
     if (document.activeElement === document.body) {
@@ -77,8 +96,7 @@ function Toast() {
 function Locked({ why }) {
   const unlock = (event) => {
     event.preventDefault();
-    localStorage.setItem('token', event.target.token.value.split('token=').pop().trim());
-    start();
+    start(event.target.token.value.split('token=').pop().trim());
   };
   return html`
     <main class="locked">
@@ -86,7 +104,7 @@ function Locked({ why }) {
         <h1>The console needs its token</h1>
         <p class="muted">Open the address that <code>seam console</code> printed, or paste the
           ${' '}token. For a local cluster, <code>seam dev status</code> prints the address.</p>
-        <${Notice} text=${localStorage.getItem('token') && why} />
+        <${Notice} text=${why} />
         <input name="token" type="password" aria-label="Token" required autofocus />
         <button class="primary">Open</button>
       </form>
@@ -117,22 +135,25 @@ function switchTheme() {
 
 const show = (page) => render(page, document.getElementById('app'));
 
-async function start() {
-  try {
-    Object.assign(session, await (await request('session')).json());
-    show(html`<${App} />`);
-  } catch (error) {
-    show(html`<${Locked} why=${error.message} />`);
+/** Opens the console. An `offered` token replaces the stored one only if it works. */
+async function start(offered) {
+  let why;
+  for (const token of [offered, localStorage.getItem('token')].filter(Boolean)) {
+    try {
+      Object.assign(session, await (await request('session', { token })).json());
+      localStorage.setItem('token', token);
+      return show(html`<${App} />`);
+    } catch (error) {
+      why = error.message;
+    }
   }
+  show(html`<${Locked} why=${why} />`);
 }
 
 // The token leaves the address, so that a shared link does not carry it.
 const token = new URLSearchParams(location.search).get('token');
-if (token) {
-  localStorage.setItem('token', token);
-  history.replaceState(null, '', location.pathname + location.hash);
-}
+if (token) history.replaceState(null, '', location.pathname + location.hash);
 systemIsDark.addEventListener('change', applyTheme);
 addEventListener('locked', () => show(html`<${Locked} />`));
 applyTheme();
-start();
+start(token);

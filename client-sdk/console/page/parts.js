@@ -6,9 +6,12 @@ import { html, useLayoutEffect, useRef, useState } from './libraries.js';
 /** A reason with more characters than this stays folded, so that it leaves room for the figures. */
 const SHORT_TROUBLE = 120;
 
-/** Shows a sentence of the cluster, whose commands stand between backticks. */
-export const Sentence = ({ text }) =>
-  text.split('`').map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
+/**
+ * Shows a sentence of the cluster, whose commands stand between backticks. A name stands between
+ * double quotes and stays plain text, because anybody can give a group a name with backticks.
+ */
+export const Sentence = ({ text }) => text.split(/("(?:[^"\\]|\\.)*"|`[^`]*`)/)
+  .map((part, at) => (at % 2 && part[0] === '`' ? html`<code>${part.slice(1, -1)}</code>` : part));
 
 export const Notice = ({ text }) =>
   text && html`<p class="notice" role="status"><${Sentence} text=${text} /></p>`;
@@ -80,21 +83,32 @@ export function Table({ heads, rows, words = 1 }) {
 /** Links to the neighbouring parts of a long list. `to` makes a link from a first index. */
 export const Pager = ({ first, size, total, to }) => (total > size || first > 0) && html`
   <nav class="row pager" aria-label="Pages">
-    <span class="muted">${first + 1} to ${Math.min(first + size, total)} of ${number(total)}</span>
-    ${first > 0 && html`<a class="button" href=${to(Math.max(0, first - size))}>Previous</a>`}
+    <span class="muted">${first < total
+      ? `${first + 1} to ${Math.min(first + size, total)} of ${number(total)}`
+      : `The list has only ${number(total)}`}</span>
+    ${first > 0 && html`
+      <a class="button" href=${to(Math.max(0, Math.min(first, total) - size))}>Previous</a>`}
     ${first + size < total && html`<a class="button" href=${to(first + size)}>Next</a>`}
   </nav>`;
 
 /** Filters the list of `page` by name, and keeps the text in the link. */
-export function NameFilter({ page, filter }) {
-  const timer = useRef();
+export function NameFilter({ page, filter = '' }) {
+  const [input, timer] = [useRef(), useRef()];
+  const linked = useRef();
   useLayoutEffect(() => () => clearTimeout(timer.current), []);
-  const onInput = ({ target }) => {
+  // Only another link changes the text. The user may have typed on since the box made its own.
+  useLayoutEffect(() => {
+    if (filter !== linked.current) input.current.value = linked.current = filter;
+  }, [filter]);
+  const onInput = () => {
     clearTimeout(timer.current);
-    timer.current = setTimeout(() => location.replace(link(page, { filter: target.value })), 250);
+    timer.current = setTimeout(() => {
+      linked.current = input.current.value;
+      location.replace(link(page, { filter: linked.current }));
+    }, 250);
   };
-  return html`<input type="search" placeholder="Filter by name" aria-label="Filter by name"
-    defaultValue=${filter} onInput=${onInput} />`;
+  return html`<input ref=${input} type="search" placeholder="Filter by name"
+    aria-label="Filter by name" onInput=${onInput} />`;
 }
 
 /** A labelled choice between `options`, which are pairs of value and text. */

@@ -49,6 +49,20 @@ function useRecords(search, ranges, paused) {
   return shown.key === key ? shown : { rows: [] };
 }
 
+/** Says why records may not come. A live reader retries in silence, so only the survey shows it. */
+function doubtOf({ value, trouble }, topic) {
+  if (trouble) return `Records may be missing: ${trouble}.`;
+  if (value?.survey.routers.every((router) => router.error)) {
+    return 'No router answers, so no new records come.';
+  }
+  if (value?.stuck_topics.includes(topic)) {
+    return 'A range of this topic is stuck, so records may be missing. The page Cluster says why.';
+  }
+  // While many nodes are silent, metad recovers nothing, and so it calls no range stuck.
+  const silent = value?.survey.nodes?.filter((node) => node.state === 'silent').length;
+  if (silent) return `Records may be missing: metad hears nothing from ${count(silent, 'node')}.`;
+}
+
 export function Records({ place, cluster }) {
   const { topic, range, from = 'latest', at, filter, resume, view = 'text', open } = place;
   const topics = useReading('topics', {}, 10000).value;
@@ -58,9 +72,8 @@ export function Records({ place, cluster }) {
   const [isLive, key] = [from === 'latest', link('records', search)];
   const paused = pausedAt === key;
   const found = useRecords(search, ranges, paused);
-  // A live reader retries in silence, so only the survey shows that it has no router.
-  const isCutOff = cluster.value?.survey.routers.every((router) => router.error);
-  const error = found.error ?? (isCutOff ? 'No router answers, so no new records come.' : null);
+  const doubt = doubtOf(cluster, topic);
+  const [state, tone] = paused ? ['paused', 'none'] : doubt ? ['stale', 'warn'] : ['live', 'good'];
   const change = (fields) => go('records', { ...place, ...fields });
   const [openRange, openOffset] = open?.split('-').map(Number) ?? [];
   const onView = (view) => change({ view });
@@ -86,10 +99,10 @@ export function Records({ place, cluster }) {
         placeholder="Text in the key, the value or a header" />
       <button>Read</button>
     </form>
-    <${Notice} text=${error ?? found.note} />
+    <${Notice} text=${found.error ?? doubt ?? found.note} />
     <${Card} title=${isLive ? 'Latest arrivals' : count(found.rows.length, 'record')}
-      aside=${isLive && !error && html`
-        <${State} tone=${paused ? 'none' : 'good'}>${paused ? 'paused' : 'live'}<//>
+      aside=${isLive && !found.error && html`
+        <${State} tone=${tone}>${state}<//>
         <button class="plain" onClick=${() => setPausedAt(paused ? null : key)}>
           ${paused ? 'Resume' : 'Pause'}
         </button>`}>

@@ -59,6 +59,8 @@ function Ranges({ topic, first, named, ...scale }) {
       <${Trouble} reading=${chains} what="These chains" />
       ${config && html`<${Trouble} reading=${heads} what="The heads' figures" />`}
       ${!config && !chains.trouble && html`<${Waiting} />`}
+      ${config && ranges.length === 0 && html`
+        <${Empty} title="There is no range ${first}">The last one is ${config.ranges - 1}.<//>`}
       ${ranges.map((range, at) => html`
         <${Chain} key=${range.id} topic=${topic} range=${range} gauge=${heads.value?.[at]}
           stale=${chains.trouble} compact=${ranges.length > 2} />`)}

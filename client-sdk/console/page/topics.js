@@ -44,10 +44,13 @@ function list(all, filter, first) {
       to=${(first) => link('topics', { filter, first })} />`;
 }
 
-/** The actions appear with `ranges`, which an absent topic lacks. Children follow the tabs. */
+/**
+ * The actions appear with `ranges`, which an absent topic lacks, and never for the cluster's own
+ * topics. Children follow the tabs.
+ */
 export const TopicHeading = ({ topic, ranges, page, children }) => html`
   <${Heading} title=${topic}>
-    ${ranges > 0 && html`
+    ${ranges > 0 && !topic.startsWith('seam.') && html`
       <${WriteRecord} topic=${topic} /><${RollTopic} topic=${topic} ranges=${ranges} />
       <${DeleteTopic} topic=${topic} />`}
   <//>

@@ -4,7 +4,9 @@ use crate::console::Shared;
 use crate::failure::Failure;
 use crate::records::Position;
 use axum::Json;
+use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
+use seam_wire::batch::MAX_BATCH_BYTES;
 use seam_wire::topic::SettingUnit;
 use seam_wire::units;
 use seamlog::{Client, Record, ResetTo, TopicConfig};
@@ -52,11 +54,21 @@ pub enum Action {
 }
 
 /// Answers with a sentence about what has happened.
-pub async fn take(console: Shared, Json(action): Json<Action>) -> Result<String, Failure> {
+pub async fn take(
+    console: Shared,
+    body: Result<Json<Action>, JsonRejection>,
+) -> Result<String, Failure> {
     if console.options.read_only {
         let why = "this console runs with --read-only; make the change with the `seam` command";
         return Err(Failure::new(StatusCode::FORBIDDEN, why));
     }
+    let Json(action) = body.map_err(|rejection| match rejection.status() {
+        status @ StatusCode::PAYLOAD_TOO_LARGE => Failure::new(
+            status,
+            "the form has more than 2 MiB; write less, or use `seam produce`",
+        ),
+        status => Failure::new(status, rejection.body_text()),
+    })?;
     let done = Box::pin(carry_out(&console.client, action)).await?;
     console.readings.clear();
     Ok(done)
@@ -80,11 +92,9 @@ async fn carry_out(client: &Client, action: Action) -> Result<String, Failure> {
             for (name, content) in headers {
                 record = record.header(name, content);
             }
-            let producer = client.producer(topic).build().await?;
-            let ack = producer
-                .submit(record)
-                .await
-                .map_err(Failure::unavailable)?;
+            // A batch of the default size cannot hold the largest record.
+            let builder = client.producer(topic).max_batch_bytes(MAX_BATCH_BYTES);
+            let ack = builder.build().await?.submit(record).await?;
             format!("Wrote offset {} of range {}.", ack.offset, ack.range)
         }
         Action::Roll { topic, range } => {
@@ -147,7 +157,10 @@ fn config_of(texts: &BTreeMap<String, String>) -> Result<TopicConfig, Failure> {
             .as_u64()
             .is_some_and(|number| !setting.bounds.contains(&number))
         {
-            return Err(refuse(&setting.help()));
+            return Err(refuse(&format!(
+                "'{text}' is out of bounds. {}",
+                setting.help()
+            )));
         }
         fields.insert(setting.name.to_owned(), value);
     }
@@ -180,6 +193,8 @@ fn the_form_takes_what_the_flags_take() {
     assert_eq!(with("replicas", "5").expect("a count").ack_quorum, 3);
     let refusal = with("ranges", "abc").expect_err("no count").text;
     assert_eq!(refusal, "ranges: 'abc' is no whole number");
+    let refusal = with("ranges", "0").expect_err("too few").text;
+    assert!(refusal.starts_with("ranges: '0' is out of"), "{refusal}");
     for (flag, text) in [("replicas", "300"), ("max-age", "soon"), ("colour", "red")] {
         assert!(with(flag, text).expect_err(flag).text.starts_with(flag));
     }

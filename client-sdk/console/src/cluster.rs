@@ -9,6 +9,7 @@ use seam_wire::gauges::MAX_SPAN;
 use seam_wire::topic::{SettingUnit, TopicSetting};
 use seamlog::{Client, TopicConfig};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// The most lines of advice. A lost zone can give one for each range.
 const MAX_ADVICE: usize = 50;
@@ -53,9 +54,12 @@ async fn take_survey(client: Client) -> Result<Found, Failure> {
         advice.drain(..more);
         advice.push(format!("`seam status` prints {more} more lines"));
     }
-    survey.ranges.clear();
+    let stuck = survey.ranges.drain(..).filter(|it| it.stuck.is_some());
+    let stuck_topics = BTreeSet::from_iter(stuck.map(|range| range.topic));
     Ok(Found {
-        value: json!({ "survey": survey, "reasons": reasons, "advice": advice }),
+        value: json!({
+            "survey": survey, "reasons": reasons, "advice": advice, "stuck_topics": stuck_topics,
+        }),
         rest_ms: 2_000 + survey.range_count / 2,
     })
 }

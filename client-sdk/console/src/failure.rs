@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use seamlog::{ErrorCode, GroupAdminError};
+use seamlog::{ErrorCode, GroupAdminError, SendError};
 
 #[derive(Clone, Debug)]
 pub struct Failure {
@@ -39,6 +39,16 @@ impl From<seamlog::Error> for Failure {
         match statuses.into_iter().find(|row| Some(row.0) == code) {
             Some((_, status)) => Failure::new(status, error),
             None => Failure::unavailable(error),
+        }
+    }
+}
+
+impl From<SendError> for Failure {
+    fn from(error: SendError) -> Failure {
+        match (error.retryable, error.code) {
+            (true, _) => Failure::unavailable(error),
+            (false, ErrorCode::NotAuthorized) => Failure::new(StatusCode::FORBIDDEN, error),
+            (false, _) => Failure::invalid(error),
         }
     }
 }

@@ -75,7 +75,7 @@ fn text_of(headers: &HeaderMap, name: HeaderName) -> &str {
 
 fn host_of(authority: &str) -> Option<String> {
     let parsed: Authority = authority.parse().ok()?;
-    Some(parsed.host().to_ascii_lowercase())
+    (!authority.contains('@')).then(|| parsed.host().to_ascii_lowercase())
 }
 
 fn read_token(path: &Path) -> Result<String, StartError> {
@@ -119,6 +119,7 @@ mod tests {
             ("", None, false),
             ("0.0.0.0:1", None, false),
             ("localhost.evil.example", None, false),
+            ("evil.example@localhost", None, false),
             ("localhost:7", Some("http://localhost:8"), false),
             ("localhost:7", Some("null"), false),
         ] {

@@ -9,8 +9,9 @@ use axum::body::Body;
 use axum::extract::Query;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
+use futures::future::join_all;
 use memchr::memmem::Finder;
-use seamlog::{ConsumedRecord, Consumer, Offset, ReadFrom};
+use seamlog::{Client, ConsumedRecord, Consumer, Offset, ReadFrom};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -117,6 +118,7 @@ pub async fn read(console: Shared, Query(search): Query<Search>) -> Result<Respo
             .seek(*range, ReadFrom::Offset(*offset))
             .map_err(Failure::invalid)?;
     }
+    let note = skip_short_ranges(&console.queries, &search, &mut consumer).await?;
     let (lines, queue) = mpsc::channel::<Value>(16);
     tokio::spawn(async move {
         tokio::select! {
@@ -125,12 +127,39 @@ pub async fn read(console: Shared, Query(search): Query<Search>) -> Result<Respo
         }
         drop(permit);
     });
-    let body = ReceiverStream::new(queue).map(|line| Ok::<_, Infallible>(format!("{line}\n")));
+    let all = tokio_stream::iter(note).chain(ReceiverStream::new(queue));
+    let body = all.map(|line| Ok::<_, Infallible>(format!("{line}\n")));
     Ok((
         [(CONTENT_TYPE, "application/x-ndjson")],
         Body::from_stream(body),
     )
         .into_response())
+}
+
+/// In a search of several ranges from one offset, leaves out those that end before it, and returns
+/// a note about them. The consumer would fail as a whole, at whichever moment it meets one.
+async fn skip_short_ranges(
+    client: &Client,
+    search: &Search,
+    consumer: &mut Consumer,
+) -> Result<Option<Value>, Failure> {
+    let (ReadFrom::Offset(start), None, ranges @ 2..) =
+        (search.from.at(search.at)?, search.range, consumer.ranges())
+    else {
+        return Ok(None);
+    };
+    let queries = Vec::from_iter((0..ranges).map(|range| client.offsets(&search.topic, range)));
+    let mut short = 0;
+    for (range, ends) in (0..).zip(join_all(queries).await) {
+        if ends?.latest < start {
+            let skipped = consumer.seek(range, ReadFrom::Latest);
+            skipped.map_err(Failure::invalid)?;
+            short += 1;
+        }
+    }
+    let note =
+        format!("The page leaves out the ranges that end before {start}: {short} of {ranges}.");
+    Ok((short > 0).then(|| json!({ "note": note })))
 }
 
 /// Returns `None` if the page has left.
