@@ -103,7 +103,7 @@ exports.trials = {
     cluster.seam('produce uneven --range 1', numbered(10));
     await tab.open('records?topic=uneven&from=offset&at=500');
     await tab.sees('h2', '20 records');
-    await tab.sees('.notice', 'end before 500: 1 of 2');
+    await tab.sees('.notice', 'leaves out 1 of 2 ranges');
   },
 
   async 'a group has no lag in a deleted topic'(tab, cluster) {

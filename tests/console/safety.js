@@ -90,6 +90,7 @@ exports.trials = {
     await tab.open(`group?group=${forged}`);
     await tab.sees('.notice', 'evil.example');
     assert.deepEqual(await tab.texts('.notice code'), ['seam group list']);
+    assert.deepEqual(await tab.texts('h1'), ['Group']);
     for (const place of [`topic?topic=${forged}`, `records?topic=events&from=${forged}`, 'roll']) {
       await tab.page.goto('about:blank');
       await tab.open(place);
@@ -101,7 +102,7 @@ exports.trials = {
   async 'the largest record is written, and a larger one is refused for good'(_, cluster) {
     cluster.seam('topic create large');
     for (const [bytes, status] of [[1_048_565, 200], [1_048_566, 400]]) {
-      const write = { action: 'write', topic: 'large', value: 'x'.repeat(bytes), headers: [] };
+      const write = { action: 'write', topic: 'large', value: '\x01'.repeat(bytes), headers: [] };
       assert.equal(await statusOf(cluster.url, 'action', {}, write), status);
     }
   },
@@ -178,14 +179,17 @@ exports.trials = {
     await admin.setOffsets({ groupId: 'odd name', topic: 'events', partitions })
       .finally(() => admin.disconnect());
     assert.match(cluster.seam('group list'), /odd name/);
-    await tab.open('records?topic=events');
+    // This client may not ask for the cluster's health.
+    cluster.seam('access issue reader --consume events');
+    await tab.open('records?topic=events', await cluster.console('--config reader/client.toml'));
+    await tab.sees('.records > a');
     await tab.sees('.card .state', 'live');
     cluster.seam('dev pause segd');
     try {
-      await tab.sees('.notice', 'hears nothing from 3 nodes');
+      await tab.sees('.notice', 'the node that writes range 0 does not answer');
       await tab.sees('.card .state', 'stale');
       await tab.shoot('silent');
-      await tab.press('Groups', '.top');
+      await tab.open('groups');
       await tab.sees('.notice', 'The list lacks 1 group');
       assert.throws(() => cluster.seam('group list'), /the list lacks 1 group/);
     } finally {

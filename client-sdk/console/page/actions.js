@@ -68,9 +68,10 @@ export function PositionFields({ label, from, at }) {
   return html`
     <${Choice} label=${label} name="from" options=${POSITIONS} value=${kind} onPick=${setKind} />
     ${kind === 'offset' && html`
-      <input name="at" type="number" min="0" required aria-label="Offset" defaultValue=${given} />`}
+      <input name="at" type="number" min="0" max=${Number.MAX_SAFE_INTEGER} required
+        aria-label="Offset" defaultValue=${given} />`}
     ${kind === 'time' && html`<input name="at" type="datetime-local" step="1" required
-      aria-label="Local time" defaultValue=${local} />`}`;
+      min="1970-01-02T00:00" aria-label="Local time" defaultValue=${local} />`}`;
 }
 
 export const positionOf = ({ from, at }) =>

@@ -35,7 +35,9 @@ const FORMS = [
 ];
 
 const Missing = () => html`
-  <${Empty} title="No such page">The link is wrong or incomplete. Choose one of those above.<//>`;
+  <${Empty} title="No such page">
+    The link is wrong or incomplete. Go to Cluster, Topics or Groups at the top.
+  <//>`;
 
 /** Returns the page of a link, its section, and its fields. A wrong link has no fields. */
 function follow(name, query) {
@@ -97,6 +99,7 @@ function Locked({ why }) {
   const unlock = (event) => {
     event.preventDefault();
     start(event.target.token.value.split('token=').pop().trim());
+    event.target.reset();
   };
   return html`
     <main class="locked">

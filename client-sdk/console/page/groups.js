@@ -54,8 +54,8 @@ export function Groups({ place: { filter, first = 0 } }) {
     <${Heading} title="Groups" about=${reading.value && count(reading.value.total, 'group')}>
       <${NameFilter} page="groups" filter=${filter} />
     <//>
-    <${Notice} text=${unreadable > 0 && `The list lacks ${count(unreadable, 'group')}: a name with `
-      + "unusual characters is only in the group's log, which does not answer."} />
+    <${Notice} text=${unreadable > 0 && `The list lacks ${count(unreadable, 'group')}, because the `
+      + 'nodes that store the names do not answer. The page Cluster says why.'} />
     <${Live} reading=${reading}>${({ total, page, groups }) => (!total ? !unreadable && none : html`
       <${Card}>
         <${Table} heads=${['Group', 'Protocol', 'Topics', 'Members', 'Lag']} words=${3}
@@ -72,7 +72,7 @@ export function Group({ place: { group: name, first = 0 } }) {
   const about = group && `${protocolOf(group)} · generation ${group.generation}`;
   const deleted = group?.topics.filter(({ ranges }) => lagOf(ranges) === null) ?? [];
   return html`
-    <${Heading} title=${name} about=${about}>
+    <${Heading} title=${reading.trouble && !group ? 'Group' : name} about=${about}>
       <${ResetGroup} group=${name} topics=${group?.topics.map((it) => it.topic) ?? []} />
       <${DeleteGroup} group=${name} />
     <//>

@@ -1,9 +1,9 @@
 // The page Records: follows the live end of a topic, or pages through it from a position.
 
 import { PositionFields, positionOf } from './actions.js';
-import { lines, sleep, useReading, useTask } from './api.js';
+import { lines, session, sleep, useReading, useTask } from './api.js';
 import { bytes, count, go, link, moment, number } from './format.js';
-import { html, useMemo, useState } from './libraries.js';
+import { html, useMemo, useRef, useState } from './libraries.js';
 import { Card, Choice, Empty, Notice, State, Waiting, rangeOptions } from './parts.js';
 import { VIEWS, WholeRecord, preview } from './record.js';
 import { TopicHeading } from './topics.js';
@@ -13,6 +13,8 @@ const MAX_ROWS = 100;
 const BACKLOG = 30;
 const DRAW_PAUSE_MS = 200;
 const REOPEN_PAUSE_MS = 3000;
+/** A head may miss one query because it rolls, so only a longer silence counts. */
+const SILENT_HEAD_MS = 3000;
 const SAMPLED = 'Records come faster than this page shows them, so it skips some. To see all, '
   + 'read from an offset or a time.';
 
@@ -49,18 +51,23 @@ function useRecords(search, ranges, paused) {
   return shown.key === key ? shown : { rows: [] };
 }
 
-/** Says why records may not come. A live reader retries in silence, so only the survey shows it. */
-function doubtOf({ value, trouble }, topic) {
-  if (trouble) return `Records may be missing: ${trouble}.`;
-  if (value?.survey.routers.every((router) => router.error)) {
-    return 'No router answers, so no new records come.';
-  }
-  if (value?.stuck_topics.includes(topic)) {
+/**
+ * Says why records may be missing, because a live reader retries in silence. It asks the heads of
+ * the first ranges, which needs no metad. Only the survey covers the other ranges.
+ */
+function useDoubt(topic, range, cluster) {
+  const first = Number(range ?? 0);
+  const heads = useReading('heads', { topic, first, count: range ? 1 : session.span }, 2000);
+  const silent = heads.value?.indexOf(null) ?? -1;
+  const silentSince = useRef();
+  silentSince.current = silent < 0 ? undefined : silentSince.current ?? heads.taken;
+  if (heads.trouble) return `Records may be missing: ${heads.trouble}.`;
+  if (cluster.value?.stuck_topics.includes(topic) && !cluster.trouble) {
     return 'A range of this topic is stuck, so records may be missing. The page Cluster says why.';
   }
-  // While many nodes are silent, metad recovers nothing, and so it calls no range stuck.
-  const silent = value?.survey.nodes?.filter((node) => node.state === 'silent').length;
-  if (silent) return `Records may be missing: metad hears nothing from ${count(silent, 'node')}.`;
+  if (heads.taken - silentSince.current > SILENT_HEAD_MS) {
+    return `Records may be missing: the node that writes range ${first + silent} does not answer.`;
+  }
 }
 
 export function Records({ place, cluster }) {
@@ -72,7 +79,7 @@ export function Records({ place, cluster }) {
   const [isLive, key] = [from === 'latest', link('records', search)];
   const paused = pausedAt === key;
   const found = useRecords(search, ranges, paused);
-  const doubt = doubtOf(cluster, topic);
+  const doubt = useDoubt(topic, range, cluster);
   const [state, tone] = paused ? ['paused', 'none'] : doubt ? ['stale', 'warn'] : ['live', 'good'];
   const change = (fields) => go('records', { ...place, ...fields });
   const [openRange, openOffset] = open?.split('-').map(Number) ?? [];

@@ -65,7 +65,7 @@ pub async fn take(
     let Json(action) = body.map_err(|rejection| match rejection.status() {
         status @ StatusCode::PAYLOAD_TOO_LARGE => Failure::new(
             status,
-            "the form has more than 2 MiB; write less, or use `seam produce`",
+            "the record is too large for the console; write it with `seam produce`",
         ),
         status => Failure::new(status, rejection.body_text()),
     })?;

@@ -158,7 +158,7 @@ async fn skip_short_ranges(
         }
     }
     let note =
-        format!("The page leaves out the ranges that end before {start}: {short} of {ranges}.");
+        format!("This page leaves out {short} of {ranges} ranges, for lack of offset {start}.");
     Ok((short > 0).then(|| json!({ "note": note })))
 }
 

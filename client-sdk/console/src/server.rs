@@ -4,7 +4,7 @@ use crate::console::{Console, Options, StartError};
 use crate::guard::Guard;
 use crate::{actions, cluster, groups, page, records, topics};
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::HeaderValue;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
@@ -23,6 +23,8 @@ use tokio::net::TcpListener;
 const MAX_CONNECTIONS: usize = 256;
 /// The most bytes of a request's line and headers.
 const MAX_HEAD_BYTES: usize = 64 << 10;
+/// The most bytes of a request's body. JSON takes up to six for each byte of a record of 1 MiB.
+const MAX_BODY_BYTES: usize = 7 << 20;
 /// The pause after a failed accept, which usually means that no descriptor is left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -105,6 +107,7 @@ fn routes(console: Console, guard: Arc<Guard>) -> Router {
         .route("/api/groups", get(groups::list))
         .route("/api/group", get(groups::describe))
         .route("/api/action", post(actions::take))
+        .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .route_layer(from_fn_with_state(guard.clone(), with_token))
         .fallback(page::file)
         .layer(from_fn_with_state(guard, from_own_site))

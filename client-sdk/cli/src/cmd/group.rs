@@ -105,8 +105,8 @@ impl GroupCommand {
                 }
                 ensure!(
                     unreadable == 0,
-                    "the list lacks {}: a name with unusual characters is only in the group's \
-                     log, which does not answer; see `seam status`",
+                    "the list lacks {}, because the nodes that store the names do not answer; \
+                     see `seam status`",
                     crate::units::count(unreadable, "group")
                 );
                 Ok(())
