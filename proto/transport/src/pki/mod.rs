@@ -70,7 +70,7 @@ pub struct Authority {
 impl Authority {
     /// Makes a CA for ten years whose name starts with `title`. The caller stores the files.
     pub fn generate(title: &str) -> Result<(Authority, Issued), PkiError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         // Each CA gets its own name, so that a mix-up is reported as "unknown issuer".
         let tag = Fnv::default().write(key.public_key_raw()).finish() as u32;
         let name = format!("{title} {tag:08x}");
@@ -128,13 +128,30 @@ impl Authority {
     }
 
     fn sign(&self, name: &str, names: Vec<String>, expiry: SystemTime) -> Result<Issued, PkiError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let cert = leaf_params(name, names, expiry)?.signed_by(&key, &self.issuer)?;
         Ok(Issued {
             cert: cert.pem(),
             key: key.serialize_pem(),
         })
     }
+}
+
+#[cfg(not(feature = "sim-full"))]
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate()
+}
+
+/// Returns the simulator's next key, which is the same in every run and no secret. It is an Ed25519
+/// key, because ECDSA signatures vary in length: a handshake could then take one more datagram, and
+/// a seed would not repeat.
+#[cfg(feature = "sim-full")]
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    use std::sync::atomic::{AtomicU8, Ordering};
+    /// What precedes the 32 bytes of such a key in PKCS #8 (RFC 8410, section 7).
+    const PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
+    static NEXT: AtomicU8 = AtomicU8::new(0);
+    KeyPair::try_from([PREFIX, &[NEXT.fetch_add(1, Ordering::Relaxed); 32]].concat())
 }
 
 /// A CA whose key and certificates are in the folder `dir`.
