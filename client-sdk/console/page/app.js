@@ -24,7 +24,7 @@ const PAGES = new Map([
   ['group', [Group, 'Groups', 'group']],
 ]);
 
-/** What the fields of a link may hold. Errors quote them, so free text could forge advice. */
+/** The patterns of a link's fields. Errors quote the fields, so they may hold no free text. */
 const FORMS = [
   [['topic', 'beside'], /^[\w.-]{1,249}$/],
   [['first', 'range'], /^\d{1,9}$/],

@@ -96,7 +96,7 @@ export function NameFilter({ page, filter = '' }) {
   const [input, timer] = [useRef(), useRef()];
   const linked = useRef();
   useLayoutEffect(() => () => clearTimeout(timer.current), []);
-  // Only another link changes the text. The user may have typed on since the box made its own.
+  // Copy the link's filter into the box, unless the box set it: the user may have typed on since.
   useLayoutEffect(() => {
     if (filter !== linked.current) input.current.value = linked.current = filter;
   }, [filter]);

@@ -137,7 +137,7 @@ pub async fn read(console: Shared, Query(search): Query<Search>) -> Result<Respo
 }
 
 /// In a search of several ranges from one offset, leaves out those that end before it, and returns
-/// a note about them. The consumer would fail as a whole, at whichever moment it meets one.
+/// a note about them. Otherwise one such range would end the search of all ranges.
 async fn skip_short_ranges(
     client: &Client,
     search: &Search,

@@ -23,7 +23,8 @@ use tokio::net::TcpListener;
 const MAX_CONNECTIONS: usize = 256;
 /// The most bytes of a request's line and headers.
 const MAX_HEAD_BYTES: usize = 64 << 10;
-/// The most bytes of a request's body. JSON takes up to six for each byte of a record of 1 MiB.
+/// The most bytes of a request's body. It fits a record of 1 MiB, even if JSON escapes each of the
+/// record's bytes with six characters.
 const MAX_BODY_BYTES: usize = 7 << 20;
 /// The pause after a failed accept, which usually means that no descriptor is left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

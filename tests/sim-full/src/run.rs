@@ -59,8 +59,9 @@ pub fn watch_panics() {
 /// Runs a plan on a new thread and waits for it. Call it only once in a process: libraries keep
 /// global random state, so a second run would not be repeatable.
 pub fn run(plan: &Plan) -> Outcome {
-    // Create the folder before the simulation starts. Within it, parallel runs would pick the same
-    // random name, and a run that must pick again would no longer repeat its seed.
+    // Create the folder before the simulation starts. With simulated randomness, parallel runs pick
+    // the same name. A run that must pick another draws more random numbers, and so takes another
+    // course than its seed did before.
     let certificates = tempfile::tempdir().expect("the real machine has room for certificates");
     let (plan, pki_dir) = (plan.clone(), certificates.path().join("pki"));
     let thread = std::thread::Builder::new()

@@ -38,8 +38,8 @@ fn plans_that_broke_a_rule_hold() {
     }
 }
 
-/// Five processes that run side by side print the same result. Seed 3 once differed with the
-/// lengths of the handshakes' signatures.
+/// Five processes that run side by side print the same result. Seed 3 did not while the
+/// simulator drew its TLS keys at random.
 #[test]
 fn a_seed_is_one_run_to_the_microsecond() {
     for seed in ["3", "11"] {

@@ -4,7 +4,7 @@
 //! module wraps quinn's socket and tasks. The socket collects such a *burst* and those that follow
 //! it, and the task sends them before it yields. No datagram waits for a timer or another task.
 //!
-//! The wrapper also keeps quinn from reserving more for a receive than the kernel can deliver.
+//! The socket also limits quinn's receive buffers to the size that the kernel can fill.
 
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};

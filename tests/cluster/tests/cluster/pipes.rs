@@ -104,7 +104,7 @@ fn pipes_survive_an_outage_in_little_memory(cluster: &Cluster) {
     listen(&mut hasty)("1 record written, 1 failed: line 2");
     assert_eq!(hasty.exit_code(), Some(1));
     listen(&mut patient)("waiting for 999 acks");
-    // The outage lasts, because the client's memory peaks only after many dials have failed.
+    // Keep the router paused, because the client's memory peaks only after many dials have failed.
     std::thread::sleep(Duration::from_secs(short_or_full(12, 70)));
 
     listen(&mut flooded)("acks");

@@ -53,7 +53,8 @@ fn assert_all_run(cluster: &Cluster, programs: &Path) -> String {
     version
 }
 
-/// Asserts that a cluster from 0.1.0 only warns, and tells whom `enforce` would lock out.
+/// Asserts that a cluster from 0.1.0 still serves clients that no rule allows, and that `seam
+/// access enforce` names them before it locks them out.
 fn assert_rules_come_last(cluster: &Cluster) {
     assert_eq!(cluster.json("access status")["mode"], "warn");
     assert_contains(&cluster.seam("status"), &["access enforce"]);
