@@ -1,6 +1,7 @@
 //! The command line of `router`.
 
-use crate::{RouterConfig, Server};
+use crate::config::RouterConfig;
+use crate::server::Server;
 use anyhow::Context;
 use clap::Parser;
 use seam_service::settings::SettingsArgs;

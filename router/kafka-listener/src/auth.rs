@@ -1,6 +1,6 @@
 //! Runs a new connection's TLS handshake, if the listener has one, and finds out who the client is.
 
-use super::KafkaConfig;
+use super::config::KafkaConfig;
 use super::end::End;
 use super::frames::{self, Reader, Writer};
 use seam_service::metrics::Registry;

@@ -1,6 +1,5 @@
 //! The section `[kafka]` of `router.toml`.
 
-use super::requests::metadata::default_topic;
 use seam_service::settings::Mistakes;
 use seam_transport::config::advertised;
 use seam_transport::{TlsMaterial, TlsPaths};
@@ -8,6 +7,9 @@ use seam_wire::topic::TopicConfig;
 use serde::Deserialize;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+
+/// The ranges of a topic for which the client names no number.
+const DEFAULT_RANGES: u32 = 4;
 
 /// The settings of the listener for Kafka clients.
 #[derive(Clone, Debug, Deserialize)]
@@ -56,6 +58,16 @@ pub struct KafkaTls {
     pub key: PathBuf,
 }
 
+/// Returns the settings of a topic for which a Kafka client names none.
+pub fn default_topic(kafka: &KafkaConfig) -> TopicConfig {
+    TopicConfig {
+        ranges: DEFAULT_RANGES,
+        replicas: kafka.replicas,
+        ack_quorum: kafka.replicas / 2 + 1,
+        ..TopicConfig::default()
+    }
+}
+
 fn default_auto_create() -> bool {
     true
 }
@@ -66,7 +78,7 @@ fn default_replicas() -> u8 {
 
 impl KafkaConfig {
     /// Returns the `host:port` that clients dial.
-    pub(crate) fn advertised(&self) -> String {
+    pub fn advertised(&self) -> String {
         advertised(self.advertise.as_deref(), self.listen)
     }
 
@@ -94,7 +106,7 @@ impl KafkaConfig {
     }
 
     /// Adds all that is wrong with this section. `router` is the section `[tls]`.
-    pub(crate) fn check(&self, router: &TlsPaths, mistakes: &mut Mistakes) {
+    pub fn check(&self, router: &TlsPaths, mistakes: &mut Mistakes) {
         mistakes.listen("kafka.listen", self.listen);
         mistakes.dialable("kafka.advertise", &self.advertised());
         mistakes.require(

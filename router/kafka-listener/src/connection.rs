@@ -5,15 +5,16 @@
 
 use super::auth::until_distrusted;
 use super::budget::{Budget, Part, SMALL_BYTES};
+use super::charges::cost_of;
 use super::end::End;
 use super::frames::{Reader, Writer};
 use super::metrics::KafkaMetrics;
 use super::requests::{Context, Handlers, Produced, Reply};
-use crate::service::{Meter, REQUEST_BYTES};
 use futures::future::BoxFuture;
 use kafka_core::guard::Head;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
+use router_service::Meter;
 use seam_transport::tls::Lease;
 use seam_wire::ErrorCode;
 use std::collections::VecDeque;
@@ -103,7 +104,7 @@ impl Connection<'_> {
         let head = request.head();
         let key = head.api.key;
         self.metrics.count_request(key);
-        let cost = REQUEST_BYTES + request.memory_bytes();
+        let cost = cost_of(&request);
         if key != ApiKey::Produce {
             self.unanswered.shrink_to(0).await?;
             self.requests.pass(cost).await;
@@ -121,10 +122,9 @@ impl Connection<'_> {
             Err(end) = self.reader.until_request(), if waits => return Err(end),
         };
         if let Reply::AfterAcks(produced) | Reply::Never(produced) = &reply
-            && produced.paid_bytes < cost
+            && let Some(rest) = produced.written.rest_of(cost)
         {
-            let rest = self.requests.pass(cost - produced.paid_bytes);
-            self.unanswered.during(rest).await?;
+            self.unanswered.during(self.requests.pass(rest)).await?;
         }
         let answer: BoxFuture<'_, Result<(), End>> = match reply {
             Reply::Now(response) => {

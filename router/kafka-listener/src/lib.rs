@@ -1,11 +1,13 @@
-//! The listener for Kafka's protocol, over TCP or TLS (ADR 57). Like `native`, it calls only
-//! `service`. Its decisions are in the crate `kafka-core`.
+//! The listener for Kafka's protocol, over TCP or TLS (ADR 57). It translates requests into calls
+//! of `router-service`. Its decisions are in the crate `kafka-core`.
 //!
 //! `listen` accepts a client, and `auth` or `login` finds out who it is. `connection` takes its
-//! requests from `frames`, and passes each to its handler in `requests`.
+//! requests from `frames`, and passes each to its handler in `requests`. `charges` counts them
+//! against their quota, and `budget` against their memory.
 
 mod auth;
 mod budget;
+mod charges;
 mod config;
 mod connection;
 mod end;

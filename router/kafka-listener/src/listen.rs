@@ -4,15 +4,16 @@
 //! it is a broker. Until then the kernel refuses clients, and they try their next address.
 
 use super::budget::SMALL_BYTES;
+use super::config::{KafkaConfig, default_topic};
 use super::end::End;
 use super::frames::{self, Reader, Writer};
 use super::groups::Groups;
 use super::metrics::KafkaMetrics;
 use super::requests::Context;
-use super::requests::metadata::default_topic;
-use super::{KafkaConfig, auth, connection, login};
-use crate::service::{Service, Session};
+use super::{auth, connection, login};
 use anyhow::Context as _;
+use futures::future::BoxFuture;
+use router_service::{Service, Session};
 use seam_service::metrics::Registry;
 use seam_transport::places::{Place, Places, Queue};
 use seam_transport::tls::Lease;
@@ -79,7 +80,12 @@ impl Listener {
     }
 
     /// Serves clients until it is dropped. The open connections go on until the router stops.
-    pub async fn run(self, service: Service) {
+    /// The box keeps the listener's code in this crate.
+    pub fn run(self, service: Service) -> BoxFuture<'static, ()> {
+        Box::pin(self.accept_all(service))
+    }
+
+    async fn accept_all(self, service: Service) {
         let own = service.own_session();
         let metrics = KafkaMetrics::new(&self.registry);
         service.until_broker().await;

@@ -5,7 +5,6 @@
 
 use super::end::End;
 use super::frames::{Reader, Writer};
-use crate::service::{Service, Session};
 use bytes::Bytes;
 use kafka_core::apis::{self, Request};
 use kafka_core::guard::{Guarded, Head};
@@ -13,6 +12,7 @@ use kafka_core::sasl::{ClientFinal, ClientFirst, LoginError, Plain, server_final
 use kafka_protocol::ResponseError::{SaslAuthenticationFailed, UnsupportedSaslMechanism};
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use kafka_protocol::protocol::StrBytes;
+use router_service::{Service, Session};
 use seam_transport::places::Queue;
 use seam_transport::scram::{self, Hash};
 use seam_wire::policy::{User, check_user_name};

@@ -1,8 +1,8 @@
 //! Turns the service's refusals into Kafka's errors.
 
-use crate::service::Session;
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
+use router_service::Session;
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;
 use seam_wire::{ErrorCode, WireError};

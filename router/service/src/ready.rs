@@ -1,30 +1,42 @@
 //! Decides whether this router is ready (ADR 52).
 
-use crate::nodes::NodeConnections;
-use crate::router::Router;
+use crate::cluster::nodes::NodeConnections;
+use crate::cluster::state::Cluster;
+use crate::tenants::state::Tenants;
 use seam_service::ready::Readiness;
 use seam_wire::codec::LEVEL_OF_0_2;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-impl Router {
+pub struct ReadyCheck {
+    pub cluster: Arc<Cluster>,
+    pub tenants: Arc<Tenants>,
+    /// Set once [`Self::readiness`] has said yes.
+    pub was_ready: AtomicBool,
+}
+
+impl ReadyCheck {
     /// A router is ready from when it has first reached all live nodes until it stops. Otherwise
     /// one lost node would take all routers out of their load balancer. It is not ready while its
     /// rules are too old.
     pub fn readiness(&self) -> Readiness {
-        if self.stop.is_cancelled() {
+        if self.cluster.process.stop.is_cancelled() {
             return Err("this router is stopping".to_owned());
         }
-        self.access.check_age().map_err(|error| error.detail)?;
+        self.tenants
+            .access
+            .check_age()
+            .map_err(|error| error.detail)?;
         if self.was_ready.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let chains = self.metadata.read();
+        let chains = self.cluster.metadata.read();
         if chains.live_nodes().next().is_none() {
             return Err("this router waits for metad to name a live node".to_owned());
         }
         for node in chains.live_nodes() {
             let reaches = |links: &NodeConnections| links.is_connected(node.id);
-            if !reaches(&self.nodes) || !reaches(&self.tail_nodes) {
+            if !reaches(&self.cluster.nodes) || !reaches(&self.cluster.tail_nodes) {
                 let (name, addr) = (&node.name, &node.addr);
                 return Err(format!("this router has not reached {name} at {addr} yet"));
             }
@@ -38,10 +50,11 @@ impl Router {
 
     /// The listener stays closed below format level 3, and an upgrade must not wait for it.
     fn awaits_kafka_listener(&self) -> bool {
-        if self.brokers.is_none() || self.kafka_listens.load(Ordering::Relaxed) {
+        let brokers = self.cluster.brokers.as_ref();
+        if brokers.is_none_or(|list| list.listens.load(Ordering::Relaxed)) {
             return false;
         }
-        let metad = self.metad.get();
+        let metad = self.cluster.metad.get();
         metad.is_none_or(|metad| *metad.format_level().borrow() >= LEVEL_OF_0_2)
     }
 }

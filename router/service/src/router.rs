@@ -1,67 +1,173 @@
-//! The state that all tasks of a router share.
+//! Assembles the parts of the service, runs their tasks, and stops them. No part sees this whole.
 
-use crate::brokers::BrokerList;
-use crate::config::RouterLimits;
-use crate::ends::KnownEnds;
-use crate::eviction::Evictions;
-use crate::feeds::Feeds;
-use crate::metadata::MetadataCache;
-use crate::metrics::{ErrorMetrics, RouterMetrics};
-use crate::nodes::NodeConnections;
-use crate::policy_cache::PolicyCache;
-use crate::pools::Pools;
-use crate::ranges::ActiveRanges;
-use crate::shared_call::SharedCalls;
-use crate::topic_metrics::TopicLabels;
-use seam_service::memory_limit::MemoryLimit;
-use seam_transport::clock::Clock;
-use seam_transport::cluster::KnownCluster;
+use crate::append::ranges::ActiveRanges;
+use crate::cluster::brokers::BrokerList;
+use crate::cluster::nodes::NodeConnections;
+use crate::cluster::pings;
+use crate::cluster::state::Cluster;
+use crate::process::limits::RouterLimits;
+use crate::process::state::Process;
+use crate::read::state::Reads;
+use crate::ready::ReadyCheck;
+use crate::session::service::Service;
+use crate::status;
+use crate::tenants::state::Tenants;
+use crate::tenants::{access_report, policy_age};
+use futures::stream::{BoxStream, StreamExt};
+use seam_service::metrics::Registry;
+use seam_service::ready::Readiness;
 use seam_transport::meta_client::MetaClient;
-use seam_wire::admin::TopicInfo;
-use seam_wire::{ErrorCode, WireError};
-use std::sync::{Arc, OnceLock};
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use seam_transport::quic::Dialer;
+use seam_wire::meta::MetaUpdate;
+use seam_wire::routers::RouterRegistration;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
 
-pub struct Router {
+/// What a [`Router`] is made from.
+pub struct Setup {
     /// The name in this router's certificate.
     pub name: String,
-    /// The router learns it from metad, before it learns of any node.
-    pub cluster: KnownCluster,
     pub limits: RouterLimits,
-    pub clock: Clock,
-    pub memory: MemoryLimit,
-    pub pools: Pools,
-    pub evictions: Evictions,
-    pub metadata: MetadataCache,
-    pub access: PolicyCache,
-    /// Empty if the updates do not come from metad.
-    pub metad: OnceLock<MetaClient>,
     /// `None` if this router has no Kafka listener.
-    pub brokers: Option<Arc<BrokerList>>,
-    /// The ranges that clients produce to.
-    pub ranges: ActiveRanges,
-    /// The connections to segd nodes that carry appends and queries.
-    pub nodes: NodeConnections,
-    /// The connections to segd nodes that carry tails.
-    pub tail_nodes: NodeConnections,
-    pub feeds: Feeds,
-    pub ends: KnownEnds,
-    /// Asks metad's leader for the heads of a topic. The answer is `None` if the call fails.
-    pub heads: Arc<SharedCalls<Option<Arc<TopicInfo>>>>,
-    pub metrics: RouterMetrics,
-    pub errors: ErrorMetrics,
-    pub topics: TopicLabels,
-    /// Cancelled when the router shuts down.
-    pub stop: CancellationToken,
-    /// Set once the Kafka listener accepts clients.
-    pub kafka_listens: std::sync::atomic::AtomicBool,
-    /// Set once [`Router::readiness`] has said yes.
-    pub was_ready: std::sync::atomic::AtomicBool,
-    /// The tasks of all client streams. A shutdown waits for them to send their last answers.
-    pub streams: TaskTracker,
+    pub registration: Option<RouterRegistration>,
+    /// Dials segd nodes for appends and queries.
+    pub dialer: Dialer,
+    /// Dials segd nodes for tails.
+    pub tail_dialer: Dialer,
+    /// How long a request waits for a node to allow another stream.
+    pub open_timeout: Duration,
 }
 
-/// Returns a retryable `Unavailable` error with `cause` as its text.
-pub fn unavailable(cause: impl ToString) -> WireError {
-    WireError::retry(ErrorCode::Unavailable, cause.to_string())
+/// The program's handle on a router without its listeners.
+pub struct Router {
+    service: Service,
+    ready: ReadyCheck,
+}
+
+impl Router {
+    /// Creates a router that has no metadata yet, and shows its metrics in `registry`.
+    pub fn new(setup: Setup, registry: &Registry) -> Arc<Router> {
+        let process = Arc::new(Process::new(setup.name, setup.limits, registry));
+        let tenants = Arc::new(Tenants::new(process.clone(), registry));
+        let list = |own| Arc::new(BrokerList::new(own, process.stop.clone()));
+        let connections =
+            |dialer| NodeConnections::new(dialer, &process.limits, setup.open_timeout);
+        let cluster = Arc::new(Cluster {
+            identity: setup.dialer.cluster.clone(),
+            metadata: Default::default(),
+            metad: Default::default(),
+            brokers: setup.registration.map(list),
+            nodes: connections(setup.dialer),
+            tail_nodes: connections(setup.tail_dialer),
+            process,
+        });
+        let router = Arc::new(Router {
+            service: Service {
+                tenants: tenants.clone(),
+                cluster: cluster.clone(),
+                ranges: Arc::new(ActiveRanges::new(cluster.clone())),
+                reads: Arc::new(Reads::new(cluster.clone())),
+            },
+            ready: ReadyCheck {
+                cluster,
+                tenants,
+                was_ready: Default::default(),
+            },
+        });
+        // The router owns the registry, so the registry must not own the router.
+        let weak = Arc::downgrade(&router);
+        registry.on_scrape(move || {
+            if let Some(router) = weak.upgrade() {
+                status::refresh_gauges(&router.service.cluster, &router.service.ranges);
+            }
+        });
+        router
+    }
+
+    /// Adds the tasks that apply `updates`, write the audit and close idle ranges.
+    pub fn start(&self, updates: BoxStream<'static, MetaUpdate>, tasks: &mut JoinSet<()>) {
+        let Service {
+            tenants,
+            cluster,
+            ranges,
+            ..
+        } = self.service();
+        let idle = Duration::from_millis(cluster.process.limits.range_idle_ms);
+        tasks.spawn(apply_updates(tenants.clone(), cluster, updates));
+        tasks.spawn(async move { tenants.access.audit.run().await });
+        tasks.spawn(async move { ranges.sweep(idle).await });
+    }
+
+    /// Adds the tasks that call `metad`, and the one that evicts. `max_age` is `access.max_age_ms`.
+    pub fn join_cluster(&self, metad: MetaClient, max_age: Duration, tasks: &mut JoinSet<()>) {
+        let (tenants, cluster) = (&self.service.tenants, &self.service.cluster);
+        tasks.spawn(pings::run(cluster.clone(), metad.clone()));
+        tasks.spawn(access_report::run(tenants.clone(), metad.clone()));
+        tasks.spawn(tenants.clone().evict());
+        if let Some(list) = self.brokers() {
+            tasks.spawn(list.keep_registered(metad.clone()));
+        }
+        if !max_age.is_zero() {
+            tasks.spawn(policy_age::run(tenants.clone(), metad.clone(), max_age));
+        }
+        cluster.metad.get_or_init(|| metad);
+    }
+
+    /// Returns a handle for a listener.
+    pub fn service(&self) -> Service {
+        self.service.clone()
+    }
+
+    /// Returns `None` before [`Self::join_cluster`].
+    pub fn metad(&self) -> Option<&MetaClient> {
+        self.service.cluster.metad.get()
+    }
+
+    /// Returns `None` if this router has no Kafka listener.
+    pub fn brokers(&self) -> Option<Arc<BrokerList>> {
+        self.service.cluster.brokers.clone()
+    }
+
+    /// Returns the answer of `/readyz`.
+    pub fn readiness(&self) -> Readiness {
+        self.ready.readiness()
+    }
+
+    /// Returns the JSON document of `/status`.
+    pub fn status(&self) -> String {
+        status::document(&self.service.cluster, &self.service.ranges)
+    }
+
+    /// Ends `tasks`, waits up to `limits.drain_ms` for the outstanding answers, and closes the
+    /// connections to the nodes.
+    pub async fn shutdown(&self, tasks: &mut JoinSet<()>) {
+        let (cluster, process) = (&self.service.cluster, &self.service.cluster.process);
+        process.stop.cancel();
+        tasks.shutdown().await;
+        process.streams.close();
+        let drain = Duration::from_millis(process.limits.drain_ms);
+        let drained = tokio::time::timeout(drain, process.streams.wait()).await;
+        if drained.is_err() {
+            let streams = process.streams.len();
+            tracing::info!(streams, "closing streams that did not drain in time");
+        }
+        self.service.ranges.close_if(|_| true);
+        cluster.nodes.close();
+        cluster.tail_nodes.close();
+    }
+}
+
+async fn apply_updates(
+    tenants: Arc<Tenants>,
+    cluster: Arc<Cluster>,
+    mut updates: BoxStream<'static, MetaUpdate>,
+) {
+    while let Some(update) = updates.next().await {
+        // The rules go first, so that no client meets a new topic under older rules.
+        if update.version > cluster.metadata.read().version() {
+            tenants.access.follow(&update);
+        }
+        cluster.follow(update);
+    }
 }

@@ -1,8 +1,8 @@
 //! Serves a stream that carries one admin call.
 
-use super::finish;
-use crate::service::{AdminAnswer, Session, off_thread};
+use super::finish::finish;
 use bytes::Bytes;
+use router_service::{AdminAnswer, Session, off_thread};
 use seam_grpc::{AdminMessage, MAX_REQUEST_BYTES, request_memory_bytes};
 use seam_transport::pool::Held;
 use seam_transport::stream::FrameWriter;

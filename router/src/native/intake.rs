@@ -1,6 +1,6 @@
 //! Reads the frames of one connection within its principal's shares of memory (ADR 69).
 
-use crate::service::Session;
+use router_service::Session;
 use seam_transport::pool::Held;
 use seam_transport::stream::{FrameReader, StreamError};
 use seam_wire::frame::{Frame, HEADER_LEN, MAX_CLIENT_MESSAGE_BYTES};

@@ -1,9 +1,10 @@
 //! The listener for Seamlog's own protocol: frames over QUIC. It accepts the connections of
 //! clients, and dispatches each stream by its first frame.
 //!
-//! It only translates between frames and calls of `service`, which checks every request.
+//! It only translates between frames and calls of the service, which checks every request.
 
 mod admin;
+mod finish;
 mod intake;
 mod peers;
 mod produce;
@@ -13,10 +14,11 @@ mod unread;
 
 pub use peers::dial_peers;
 
-use crate::service::{REQUEST_BYTES, RangeName, Service, Session};
 use bytes::Bytes;
+use finish::finish;
 use futures::FutureExt;
 use intake::{CONNECTION_BYTES, Intake, STREAM_BYTES};
+use router_service::{Paid, RangeName, Service, Session};
 use seam_grpc::MAX_REQUEST_BYTES;
 use seam_transport::net::IS_SIMULATED;
 use seam_transport::quic::{
@@ -29,8 +31,6 @@ use seam_wire::{ErrorCode, WireError};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long the router waits for a client to receive a stream's last message.
-const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 /// An estimate of the memory of a refused stream, until its client acknowledges the refusal.
 const REFUSAL_BYTES: usize = 512;
 
@@ -85,13 +85,13 @@ async fn serve_connection(
     let (is_0_1, intake) = (!quic::both_greet(connection), Arc::<Intake>::default());
     let serve_streams = async {
         while let Some((mut send, recv, open)) = streams.accept().await {
-            session.requests().pass(REQUEST_BYTES).await;
+            let paid = session.pay_for_call().await;
             match session.keep_open(STREAM_BYTES) {
                 Ok(held) => {
                     let (serving, intake) = (session.clone(), intake.clone());
                     session.tasks().spawn(async move {
                         let received = send.stopped();
-                        serve_stream(&serving, &intake, is_0_1, send, recv).await;
+                        serve_stream(&serving, paid, &intake, is_0_1, send, recv).await;
                         // QUIC keeps the stream until the client acknowledges all of it.
                         if !IS_SIMULATED {
                             let _ = serving.stop().run_until_cancelled(received).await;
@@ -129,6 +129,7 @@ async fn serve_connection(
 /// `is_0_1` says that the client runs release 0.1.0.
 async fn serve_stream(
     session: &Session,
+    paid: Paid,
     intake: &Intake,
     is_0_1: bool,
     send: SendStream,
@@ -164,7 +165,7 @@ async fn serve_stream(
             follow,
         }) => {
             let name = RangeName::new(topic, topic_id, range_index);
-            match session.read(name, from, follow).await {
+            match session.read(paid, name, from, follow).await {
                 Ok(tail) => tail::serve(session, is_0_1, tail, &mut writer).await?,
                 Err(error) => Err(error),
             }
@@ -175,7 +176,7 @@ async fn serve_stream(
             range_index,
         }) => {
             let name = RangeName::new(topic, topic_id, range_index);
-            let found = session.offsets(name).await;
+            let found = session.offsets(paid, name).await;
             found.map(|(range, log)| FromRouter::Offsets {
                 range,
                 earliest: log.start,
@@ -187,23 +188,22 @@ async fn serve_stream(
             found.map(|(id, ranges)| FromRouter::TopicFound { id, ranges })
         }
         Ok(ToRouter::HeadGauges { span }) => {
-            let found = session.head_gauges(&span).await;
+            let found = session.head_gauges(paid, &span).await;
             found.map(|heads| FromRouter::HeadGauges { heads })
         }
         Ok(ToRouter::AckLatency { span }) => {
             let found = session.ack_latency(&span);
             found.map(|report| FromRouter::AckLatency { report })
         }
-        // The calls are boxed, or the task of every stream would have their size.
         Ok(ToRouter::Admin { timeout_ms }) => match admin::decode(session, payload).await {
             Ok((request, _held)) => {
-                let call = Box::pin(session.admin(request, Duration::from_millis(timeout_ms)));
+                let call = session.admin(request, Duration::from_millis(timeout_ms));
                 Err(admin::serve(call, &mut writer).await?)
             }
             Err(error) => Err(error),
         },
         Ok(ToRouter::MetadStatus { timeout_ms }) => {
-            let call = Box::pin(session.metad_status(Duration::from_millis(timeout_ms)));
+            let call = session.metad_status(Duration::from_millis(timeout_ms));
             Err(admin::serve(call, &mut writer).await?)
         }
         Ok(ToRouter::Append { .. }) => {
@@ -220,12 +220,4 @@ async fn serve_stream(
     });
     writer.write(&Frame::new(last)).await.ok()?;
     finish(&mut writer).await
-}
-
-/// Ends a stream, and waits briefly until the client has it all. Returns `None` if it was broken.
-async fn finish(writer: &mut FrameWriter) -> Option<()> {
-    writer.finish().ok()?;
-    // A shutdown closes the connection after this task, which drops whatever has not arrived.
-    let _ = tokio::time::timeout(LAST_MESSAGE_TIMEOUT, writer.stopped()).await;
-    Some(())
 }

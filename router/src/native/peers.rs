@@ -3,7 +3,7 @@
 //! Each router dials all others, and both ends of a connection send heartbeats. A router that
 //! starts is therefore seen at once, and one that stops says so by closing its connections.
 
-use crate::service::BrokerList;
+use router_service::BrokerList;
 use seam_transport::quic::{self, Connection, Dialer, code};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
 use seam_wire::frame::Frame;

@@ -2,7 +2,7 @@
 
 use super::intake::Intake;
 use super::throttled;
-use crate::service::{Answer, AnswerSink, Appender, Session, SinkError, WritableRange};
+use router_service::{Answer, AnswerSink, Appender, Session, SinkError, WritableRange};
 use seam_transport::quic::{SendStream, code};
 use seam_transport::stream::{FrameReader, FrameSender, TrySendError, spawn_writer};
 use seam_wire::frame::{Frame, MAX_PAYLOAD_BYTES};

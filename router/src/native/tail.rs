@@ -1,7 +1,7 @@
 //! Writes a tail's records to the client's stream.
 
 use super::throttled;
-use crate::service::{FeedItem, Notice, Records, Session, Tail};
+use router_service::{FeedItem, Notice, Records, Session, Tail};
 use seam_transport::stream::FrameWriter;
 use seam_transport::telemetry::OpenSpan;
 use seam_wire::frame::Frame;

@@ -2,7 +2,7 @@
 //!
 //! Release 0.1.0 cannot decode `Throttled`. It gets messages that only restart its timers.
 
-use crate::service::{Meter, Notice};
+use router_service::{Meter, Notice};
 use seam_transport::stream::FrameSender;
 use seam_wire::frame::Frame;
 use seam_wire::msg::FromRouter;

@@ -4,7 +4,7 @@
 //! what it keeps, so the router compares what has arrived with what the streams have read.
 
 use super::intake::Intake;
-use crate::service::Session;
+use router_service::Session;
 use seam_transport::net::IS_SIMULATED;
 use seam_transport::pool::{Held, Share};
 use seam_transport::quic::{self, Connection, code};

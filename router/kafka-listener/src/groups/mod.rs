@@ -7,12 +7,11 @@ mod task;
 pub use request::{Commits, Copied, Reply, Request};
 
 use super::refusal::{forbidden, require};
-use crate::service::{REQUEST_BYTES, Session};
 use kafka_core::group::Outcome;
 use kafka_protocol::error::ResponseError;
 use parking_lot::Mutex;
+use router_service::Session;
 use seam_group::kafka::MAX_NAME_BYTES;
-use seam_transport::pool::Held;
 use seam_wire::RangeId;
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;
@@ -20,20 +19,15 @@ use seam_wire::topic::TopicConfig;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
-use task::{GroupTask, task_bytes};
+use task::{GroupTask, INBOX_REQUESTS, QueuedRequest, coordinates, task_bytes};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
 
-/// The most requests that wait for one group's task. Clients repeat further ones.
-const INBOX_REQUESTS: usize = 4096;
 /// The delay between a change of the live routers and the next pass of [`Groups::adopt`].
 const ADOPT_AFTER: Duration = Duration::from_secs(10);
 /// The shortest time between two warnings. Clients repeat a failed request at once.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
-
-/// A request with the session of its client, and the memory that it holds until its task has it.
-type QueuedRequest = (Session, Request, Held);
 
 /// The groups that this router coordinates.
 pub struct Groups {
@@ -84,7 +78,7 @@ impl Groups {
         require(session, operation, group).map_err(|refusal| refusal.0)?;
         // One Kafka request can name thousands of groups, unless it comes from a member.
         if operation != Operation::Read {
-            session.requests().pass(REQUEST_BYTES).await;
+            session.pay_for_call().await;
         }
         let waits = matches!(request, Request::Join(..) | Request::Sync(..));
         self.send(session, name, request)?;
@@ -97,7 +91,9 @@ impl Groups {
         };
         match answer {
             Ok(outcome) => outcome,
-            Err(_) if self.coordinates(name) => Err(ResponseError::CoordinatorNotAvailable),
+            Err(_) if coordinates(&self.session, name) => {
+                Err(ResponseError::CoordinatorNotAvailable)
+            }
             Err(_) => Err(ResponseError::NotCoordinator),
         }
     }
@@ -116,16 +112,12 @@ impl Groups {
         Ok(names)
     }
 
-    fn coordinates(&self, name: &str) -> bool {
-        !self.session.stop().is_cancelled() && self.session.brokers().coordinates(name)
-    }
-
     fn send(self: &Arc<Self>, client: &Session, name: &str, request: Request) -> Outcome<()> {
         if name.len() > MAX_NAME_BYTES || (name.is_empty() && matches!(request, Request::Join(..)))
         {
             return Err(ResponseError::InvalidGroupId);
         }
-        if !self.coordinates(name) {
+        if !coordinates(&self.session, name) {
             return Err(ResponseError::NotCoordinator);
         }
         let mut inboxes = self.inboxes.lock();
@@ -133,7 +125,7 @@ impl Groups {
         let bytes = request.memory_bytes() + if is_new { task_bytes(name) } else { 0 };
         // A heartbeat counts as 0 bytes, so members stay when their principal is out of memory.
         let held = match bytes {
-            0 => Ok(client.shares().connections.force(0)),
+            0 => Ok(client.keep_empty()),
             _ => client.keep_open(bytes),
         };
         let held = held.map_err(|_| ResponseError::CoordinatorLoadInProgress)?;
@@ -152,12 +144,13 @@ impl Groups {
     /// Runs the group's task. If it ends while requests wait, restarts it from the group's log.
     async fn serve(self: Arc<Self>, name: String, mut inbox: mpsc::Receiver<QueuedRequest>) {
         loop {
-            if let Err(error) = GroupTask::run(&self, &name, &mut inbox).await {
+            if let Err(error) = GroupTask::run(&self.session, &self.model, &name, &mut inbox).await
+            {
                 self.warn(&name, &error.to_string());
             }
             // Senders hold this lock, so no request arrives between the check and the removal.
             let mut inboxes = self.inboxes.lock();
-            if inbox.is_empty() || !self.coordinates(&name) {
+            if inbox.is_empty() || !coordinates(&self.session, &name) {
                 inboxes.remove(&name);
                 return;
             }

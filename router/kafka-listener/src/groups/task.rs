@@ -5,23 +5,33 @@
 
 use super::commits::{commit_outcome, commits_of};
 use super::request::{Copied, Reply, Request, answer};
-use super::{Groups, INBOX_REQUESTS, QueuedRequest};
-use crate::service::{GroupLog, GroupLogError, Session};
 use kafka_core::group::{
     Coordinator, Description, GroupState, JoinAnswer, Outcome, Output, Synced,
 };
 use kafka_protocol::error::ResponseError;
+use router_service::{GroupLog, GroupLogError, Session};
 use seam_group::kafka::{CONSUMER_PROTOCOL, KafkaChange, KafkaMember, Round, TopicPlaces};
 use seam_group::state::{FoldOutcome, Group};
 use seam_transport::clock::Clock;
 use seam_transport::pool::Held;
 use seam_wire::Tick;
 use seam_wire::policy::Operation;
+use seam_wire::topic::TopicConfig;
 use std::collections::BTreeSet;
 use tokio::sync::mpsc;
 
 /// How long the task keeps a group without members open after its last use.
 const LINGER_MS: u64 = 60_000;
+/// The most requests that wait for one group's task. Clients repeat further ones.
+pub const INBOX_REQUESTS: usize = 4096;
+
+/// A request with the session of its client, and the memory that it holds until its task has it.
+pub type QueuedRequest = (Session, Request, Held);
+
+/// Returns whether the router of the session `own` must serve the group `name` now.
+pub fn coordinates(own: &Session, name: &str) -> bool {
+    !own.stop().is_cancelled() && own.brokers().coordinates(name)
+}
 
 /// Estimates the memory of an empty group's task, with its log's streams and its copies of `name`.
 pub fn task_bytes(name: &str) -> usize {
@@ -40,7 +50,10 @@ pub enum TaskError {
 }
 
 pub struct GroupTask<'a> {
-    groups: &'a Groups,
+    /// The router's own session.
+    own: &'a Session,
+    /// A new log gets as many copies as a topic with these settings.
+    model: &'a TopicConfig,
     name: &'a str,
     clock: Clock,
     /// `None` while the group does not exist. The coordinator is empty then.
@@ -63,13 +76,15 @@ pub struct GroupTask<'a> {
 impl<'a> GroupTask<'a> {
     /// Serves the group until it is idle, falls to another router, or its payer is evicted.
     pub async fn run(
-        groups: &'a Groups,
+        own: &'a Session,
+        model: &'a TopicConfig,
         name: &'a str,
         inbox: &mut mpsc::Receiver<QueuedRequest>,
     ) -> Result<(), TaskError> {
         let clock = Clock::new();
         let mut task = GroupTask {
-            groups,
+            own,
+            model,
             name,
             clock,
             log: None,
@@ -79,12 +94,12 @@ impl<'a> GroupTask<'a> {
             idle_at: Tick(0),
             had_members: false,
             held: None,
-            payer: groups.session.clone(),
+            payer: own.clone(),
         };
-        let mut brokers = groups.session.watch_brokers();
+        let mut brokers = own.watch_brokers();
         let mut requests = Vec::new();
         inbox.recv_many(&mut requests, INBOX_REQUESTS).await;
-        while groups.coordinates(name) {
+        while coordinates(own, name) {
             task.step(std::mem::take(&mut requests)).await?;
             let (Some(wake_at), Some(log)) = (task.wake_at(), task.log.as_mut()) else {
                 return task.delete_if_unused().await;
@@ -92,7 +107,7 @@ impl<'a> GroupTask<'a> {
             // The inbox comes before the timer: a heartbeat that waited for a write still counts.
             tokio::select! {
                 biased;
-                () = groups.session.stop().cancelled() => {}
+                () = own.stop().cancelled() => {}
                 _ = task.payer.until_evicted() => return Ok(()),
                 followed = log.follow() => followed?,
                 _ = inbox.recv_many(&mut requests, INBOX_REQUESTS) => {}
@@ -126,7 +141,7 @@ impl<'a> GroupTask<'a> {
         let received_at = self.clock.now();
         match &mut self.log {
             None => {
-                let own = &self.groups.session;
+                let own = self.own;
                 let client = requests.first().map_or(own, |it| &it.0);
                 let log = own.open_group(client, self.name).await?;
                 self.start_from(log);
@@ -152,8 +167,8 @@ impl<'a> GroupTask<'a> {
                 self.payer = client.clone();
             }
             if self.log.is_none() && request.creates_group() {
-                let Groups { session, model, .. } = self.groups;
-                let log = session.create_group(&client, self.name, model).await?;
+                let (own, model) = (self.own, self.model);
+                let log = own.create_group(&client, self.name, model).await?;
                 self.start_from(Some(log));
             }
             self.take(&client, request).await?;
@@ -216,7 +231,7 @@ impl<'a> GroupTask<'a> {
             },
             Request::FetchCommits(reply) => {
                 self.flush().await?;
-                let (own, state) = (&self.groups.session, self.state());
+                let (own, state) = (self.own, self.state());
                 let commits = || state.map(|it| commits_of(own, it)).unwrap_or_default();
                 let bytes = state.map_or(0, Group::memory_bytes);
                 answer(reply, copy_for(client, bytes, commits));
@@ -355,7 +370,7 @@ impl<'a> GroupTask<'a> {
         if self.had_members
             && let Some(log) = self.log.filter(|it| is_unused(it.state()))
         {
-            log.delete(&self.groups.session).await?;
+            log.delete(self.own).await?;
         }
         Ok(())
     }

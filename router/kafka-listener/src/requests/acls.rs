@@ -2,9 +2,8 @@
 //!
 //! metad decides each call again. The check here keeps a refused client's work away from it.
 
-use super::Context;
-use crate::kafka::refusal::{Refusal, require, status};
-use crate::service::Session;
+use super::context::Context;
+use crate::refusal::{Refusal, require, status};
 use kafka_core::acls;
 use kafka_protocol::ResponseError::{ClusterAuthorizationFailed, InvalidRequest};
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
@@ -14,6 +13,7 @@ use kafka_protocol::messages::{
     CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse,
     DescribeAclsRequest, DescribeAclsResponse,
 };
+use router_service::Session;
 use seam_wire::access::Resource;
 use seam_wire::admin::request::{ChangePolicy, ListRules};
 use seam_wire::policy::{InvalidPolicy, MAX_CHANGES, Operation, PolicyChange, Rule, RuleFilter};

@@ -1,11 +1,11 @@
 //! `Fetch`: the shell around a connection's [`Fetcher`]. It opens the cursors, and waits on them.
 
-use crate::kafka::budget::Part;
-use crate::service::{Cursor, Meter, News, RangeName, Session};
+use crate::budget::Part;
 use bytes::Bytes;
 use kafka_core::fetch::{self, Fetch, Fetcher, Progress, Topic};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
+use router_service::{Cursor, Meter, News, RangeName, Session};
 use seam_transport::pool::Held;
 use seam_wire::batch::for_kafka;
 use seam_wire::topic::validate_user_name;
@@ -46,7 +46,7 @@ impl Fetches {
         Fetches {
             fetcher,
             news: Arc::default(),
-            held: session.shares().connections.force(0),
+            held: session.keep_empty(),
             meter: session.fetch_meter(),
             _closer: AbortOnDropHandle::new(closer),
         }

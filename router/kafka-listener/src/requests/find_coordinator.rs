@@ -1,7 +1,7 @@
 //! Answers FindCoordinator with the router of each group. Transactions have no coordinator.
 
-use super::Context;
-use crate::kafka::refusal::{Refusal, require};
+use super::context::Context;
+use crate::refusal::{Refusal, require};
 use kafka_core::leaders::Brokers;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;

@@ -1,9 +1,9 @@
 //! Gives an idempotent producer one of its principal's ids, and refuses transactions.
 
-use crate::kafka::refusal::forbidden;
-use crate::service::Session;
+use crate::refusal::forbidden;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
+use router_service::Session;
 use seam_wire::access::Resource;
 
 /// A client that names its old id gets a new one too, and starts again at sequence 0.

@@ -1,15 +1,15 @@
 //! `ListOffsets`: the log start, the committed end, or the offset of a timestamp.
 
-use crate::service::{REQUEST_BYTES, RangeName, Session, TimedOffset};
+use crate::charges::each_item;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, TopicName};
+use router_service::{Paid, RangeName, Session, TimedOffset};
 use seam_wire::topic::validate_user_name;
 use seam_wire::{ErrorCode, Offset, WireError};
 use std::collections::BTreeMap;
-use tokio::task::JoinSet;
 
 // The timestamps with a special meaning.
 const LATEST: i64 = -1;
@@ -17,9 +17,6 @@ const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_IN_OBJECT_STORAGE: i64 = -5;
-
-/// The most partitions that one request looks up at a time. A search holds a read from a node.
-const AT_ONCE: usize = 16;
 
 type Found = Result<Option<TimedOffset>, ResponseError>;
 
@@ -34,22 +31,16 @@ pub async fn serve(session: &Session, request: ListOffsetsRequest) -> ListOffset
                 .or_insert(Some(partition.timestamp));
         }
     }
-    let mut found: BTreeMap<(TopicName, i32), Found> = BTreeMap::new();
-    let (mut waiting, mut running) = (asked.into_iter(), JoinSet::new());
-    loop {
-        for ((topic, index), timestamp) in waiting.by_ref().take(AT_ONCE - running.len()) {
-            let session = session.clone();
-            running.spawn(async move {
-                let result = look_up(&session, topic.as_str(), index, timestamp).await;
-                ((topic, index), result)
-            });
-        }
-        // A task fails only if the runtime ends.
-        let Some(Ok((partition, result))) = running.join_next().await else {
-            break;
-        };
-        found.insert(partition, result);
-    }
+    let found = each_item(
+        session,
+        asked,
+        |session, paid, (partition, timestamp)| async move {
+            let result =
+                look_up(&session, paid, partition.0.as_str(), partition.1, timestamp).await;
+            (partition, result)
+        },
+    );
+    let found = BTreeMap::from_iter(found.await);
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
             let index = partition.partition_index;
@@ -66,8 +57,13 @@ pub async fn serve(session: &Session, request: ListOffsetsRequest) -> ListOffset
     ListOffsetsResponse::default().with_topics(topics.collect())
 }
 
-async fn look_up(session: &Session, topic: &str, index: i32, timestamp: Option<i64>) -> Found {
-    session.requests().pass(REQUEST_BYTES).await;
+async fn look_up(
+    session: &Session,
+    paid: Paid,
+    topic: &str,
+    index: i32,
+    timestamp: Option<i64>,
+) -> Found {
     let timestamp = timestamp.ok_or(ResponseError::InvalidRequest)?;
     let index = u32::try_from(index)
         .ok()
@@ -84,11 +80,14 @@ async fn look_up(session: &Session, topic: &str, index: i32, timestamp: Option<i
         })
     };
     let found = match timestamp {
-        0.. => session.first_since(name, timestamp).await,
-        LATEST => session.offsets(name).await.map(|(_, log)| untimed(log.end)),
+        0.. => session.first_since(paid, name, timestamp).await,
+        LATEST => session
+            .offsets(paid, name)
+            .await
+            .map(|(_, log)| untimed(log.end)),
         EARLIEST | EARLIEST_LOCAL => session.earliest(name).map(untimed),
         LATEST_IN_OBJECT_STORAGE => session.earliest(name).map(|_| None),
-        MAX_TIMESTAMP => session.max_timestamp(name).await,
+        MAX_TIMESTAMP => session.max_timestamp(paid, name).await,
         _ => return Err(ResponseError::UnsupportedVersion),
     };
     found.map_err(|error| {

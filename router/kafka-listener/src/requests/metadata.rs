@@ -3,10 +3,9 @@
 //! Both read the router's own state, so they work while metad is down. Metadata also creates the
 //! unknown topics that a client names, if the client and the settings allow it.
 
-use super::Context;
-use crate::kafka::KafkaConfig;
-use crate::kafka::refusal::require;
-use crate::service::Session;
+use super::context::Context;
+use crate::config::default_topic;
+use crate::refusal::require;
 use futures::future::join_all;
 use kafka_core::leaders::Brokers;
 use kafka_protocol::error::ResponseError;
@@ -20,19 +19,18 @@ use kafka_protocol::messages::{
     TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
+use router_service::Session;
 use seam_wire::ErrorCode;
 use seam_wire::access::Resource;
 use seam_wire::meta::TopicView;
 use seam_wire::policy::Operation;
-use seam_wire::topic::{TopicConfig, is_internal, validate_name};
+use seam_wire::topic::{is_internal, validate_name};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
-/// The ranges of a topic for which the client names no number.
-const DEFAULT_RANGES: u32 = 4;
 /// How long one request waits for its new topics. The client asks again for those that take longer.
 const CREATE_WAIT: Duration = Duration::from_secs(1);
 /// The most topics that one request creates at the same time.
@@ -42,16 +40,6 @@ const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The values of DescribeCluster's `endpoint_type`.
 const BROKER_ENDPOINTS: i8 = 1;
 const CONTROLLER_ENDPOINTS: i8 = 2;
-
-/// Returns the settings of a topic for which a Kafka client names none.
-pub fn default_topic(kafka: &KafkaConfig) -> TopicConfig {
-    TopicConfig {
-        ranges: DEFAULT_RANGES,
-        replicas: kafka.replicas,
-        ack_quorum: kafka.replicas / 2 + 1,
-        ..TopicConfig::default()
-    }
-}
 
 pub async fn metadata(cx: &Context, request: MetadataRequest) -> MetadataResponse {
     let (session, brokers) = (&cx.session, cx.session.brokers());

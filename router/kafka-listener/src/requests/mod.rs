@@ -1,43 +1,28 @@
 //! Passes each request to its handler.
 
 mod acls;
+mod context;
 mod fetch;
 mod find_coordinator;
 mod groups;
 mod init_producer_id;
 mod list_offsets;
-pub mod metadata;
+mod metadata;
 mod produce;
 mod sasl;
 mod topics;
 
+pub use context::Context;
 pub use produce::Produced;
 
-use crate::kafka::KafkaConfig;
-use crate::kafka::budget::Part;
-use crate::kafka::frames::Response;
-use crate::kafka::groups::Groups;
-use crate::service::Session;
+use crate::budget::Part;
+use crate::frames::Response;
 use fetch::Fetches;
 use futures::future::BoxFuture;
 use kafka_core::apis::{self, Request};
 use kafka_protocol::messages::RequestHeader;
 use produce::Producing;
 use std::future::ready;
-use std::net::SocketAddr;
-use std::sync::Arc;
-
-/// What a handler knows beside its request.
-pub struct Context {
-    pub session: Session,
-    pub config: Arc<KafkaConfig>,
-    pub groups: Arc<Groups>,
-    pub peer: SocketAddr,
-    /// The version of the request and of its answer.
-    pub version: i16,
-    /// The name that the client gives itself in the request. It proves nothing.
-    pub client_id: String,
-}
 
 /// When a request gets its answer.
 pub enum Reply {

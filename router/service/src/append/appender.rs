@@ -1,11 +1,15 @@
 //! Hands a client's verified batches to their range, which sends the answers.
 
-use super::grant::Grant;
-use super::unpack::UnpackError;
+use super::range::{ActiveRange, AnswerSink};
+use super::ranges::ActiveRanges;
 use super::verify::{self, VerifiedBatch};
-use super::{Meter, RangeName, Session, off_thread};
-use crate::range::{ActiveRange, AnswerSink};
-use crate::router::{Router, unavailable};
+use crate::cluster::range_name::RangeName;
+use crate::process::error::unavailable;
+use crate::tenants::client::Client;
+use crate::tenants::grant::Grant;
+use crate::tenants::meter::Meter;
+use crate::tenants::shares::off_thread;
+use crate::tenants::unpack::UnpackError;
 use bytes::Bytes;
 use router_core::forwarder::{ClientAppend, ClientStream, Input, ProducerSeq};
 use seam_group::state::admit_batch;
@@ -22,38 +26,38 @@ const INLINE_ENTRY_BYTES: usize = 16 << 10;
 /// A smaller batch counts as this many bytes against a quota: its cost does not shrink with it.
 const MIN_CHARGED_BYTES: usize = 1 << 10;
 
-impl Session {
-    /// Finds a range to append to. Fails if the client may not write to the topic, or the range is
-    /// unknown.
-    pub fn writable(&self, name: RangeName) -> Result<WritableRange<'_>, WireError> {
-        let (router, (id, grant)) = (&self.router, self.grant(Operation::Write, name)?);
-        let meter = self.write_meter(&grant);
-        Ok(WritableRange {
-            router,
-            id,
-            grant,
-            meter,
-        })
-    }
-}
-
 /// A range that the client may append to.
 pub struct WritableRange<'a> {
-    router: &'a Arc<Router>,
+    ranges: &'a ActiveRanges,
     id: RangeId,
     grant: Grant,
     meter: Meter,
 }
 
-impl WritableRange<'_> {
+impl<'a> WritableRange<'a> {
+    pub(crate) fn find(
+        ranges: &'a ActiveRanges,
+        client: &Client,
+        name: RangeName,
+    ) -> Result<Self, WireError> {
+        let (id, grant) = client.grant(&ranges.cluster.metadata, Operation::Write, name)?;
+        let meter = grant.write_meter();
+        Ok(WritableRange {
+            ranges,
+            id,
+            grant,
+            meter,
+        })
+    }
+
     pub fn id(&self) -> RangeId {
         self.id
     }
 
     /// Adds the client to the range, which gives the outcome of each append to `answers`.
     pub fn open(self, answers: Box<dyn AnswerSink>) -> Appender {
-        let (range, client) = self.router.ranges.join(self.router, self.id, answers);
-        self.router.metrics.produce_streams.inc();
+        let (range, client) = self.ranges.join(self.id, answers);
+        range.cluster.process.metrics.produce_streams.inc();
         Appender {
             range,
             client,
@@ -79,7 +83,7 @@ impl Appender {
 
     /// Returns the first offset that the range keeps, or `None` if it has no segment.
     pub fn log_start(&self) -> Option<Offset> {
-        self.range.router.metadata.read().earliest(self.range.id)
+        self.range.cluster.metadata.read().earliest(self.range.id)
     }
 
     pub fn meter(&self) -> &Meter {
@@ -87,7 +91,7 @@ impl Appender {
     }
 
     pub fn is_topic_deleted(&self) -> bool {
-        self.range.router.metadata.read().deleted(self.range.id)
+        self.range.cluster.metadata.read().deleted(self.range.id)
     }
 
     /// Fails if the client may no longer write to the topic.
@@ -148,8 +152,8 @@ impl Appender {
 
     /// Refuses a batch for a group's log that no member could have written.
     async fn admit_entries(&self, payload: Bytes) -> Result<(), WireError> {
-        let router = &self.range.router;
-        let level = router
+        let cluster = &self.range.cluster;
+        let level = cluster
             .metad
             .get()
             .map_or(0, |metad| *metad.format_level().borrow());
@@ -160,7 +164,7 @@ impl Appender {
             let done = Box::pin(off_thread(&self.grant.shares().threads, admit)).await;
             done.ok_or_else(|| unavailable("the router stops"))?
         };
-        admitted.inspect_err(|error| router.errors.bad_batch(error.code))
+        admitted.inspect_err(|error| cluster.process.errors.bad_batch(error.code))
     }
 
     /// Counts `error`, and converts it for the listener.
@@ -169,7 +173,7 @@ impl Appender {
             UnpackError::Invalid(error) => (error.code(), error.into()),
             UnpackError::TryLater(error) => (error.code, error.into()),
         };
-        self.range.router.errors.bad_batch(code);
+        self.range.cluster.process.errors.bad_batch(code);
         error
     }
 
@@ -183,10 +187,10 @@ impl Appender {
         timeout_ms: Option<u64>,
         trace: Option<TraceContext>,
     ) {
-        let (range, router) = (&self.range, &self.range.router);
+        let (range, process) = (&self.range, &self.range.cluster.process);
         let VerifiedBatch { payload, producer } = batch;
         let bytes = payload.len() as u64;
-        router.metrics.append_bytes.inc_by(bytes);
+        process.metrics.append_bytes.inc_by(bytes);
         range.metrics.topic_append_bytes.inc_by(bytes);
         let mut append = ClientAppend {
             client: self.client,
@@ -197,7 +201,7 @@ impl Appender {
                 base_sequence,
             }),
             payload,
-            received: router.clock.now(),
+            received: process.clock.now(),
             deadline: Default::default(),
             trace,
         };
@@ -205,10 +209,10 @@ impl Appender {
         range.wait_for_room(&append, share).await;
         let held = share.force(append.payload.len() + APPEND_BYTES);
         append.payload = held.attach_to(append.payload);
-        let most_ms = router.limits.append_deadline_ms;
+        let most_ms = process.limits.append_deadline_ms;
         let timeout_ms = timeout_ms.map_or(most_ms, |ms| ms.min(most_ms));
         let timeout_us = timeout_ms.saturating_mul(1_000);
-        append.deadline = router.clock.now().after_us(timeout_us);
+        append.deadline = process.clock.now().after_us(timeout_us);
         range.step(Input::Append(append), None);
     }
 
@@ -226,6 +230,6 @@ impl Appender {
 
 impl Drop for Appender {
     fn drop(&mut self) {
-        self.range.router.metrics.produce_streams.dec();
+        self.range.cluster.process.metrics.produce_streams.dec();
     }
 }

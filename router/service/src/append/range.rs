@@ -3,12 +3,12 @@
 //! Any task may step the core. It carries out the effects under the same lock and without waiting,
 //! so that they keep the core's order.
 
-use crate::recent_acks::RecentAcks;
-use crate::replica::ReplicaAddress;
-use crate::router::Router;
-use crate::topic_metrics::TopicMetrics;
-use crate::traces::AppendSpans;
-use crate::upstream::UpstreamSender;
+use super::recent_acks::RecentAcks;
+use super::spans::AppendSpans;
+use super::upstream::{UpstreamOwner, UpstreamSender};
+use crate::cluster::replica::ReplicaAddress;
+use crate::cluster::state::Cluster;
+use crate::process::topic_metrics::TopicMetrics;
 use parking_lot::Mutex;
 use router_core::forwarder::{
     ClientAppend, ClientStream, Effect, Input, RangeForwarder, UpstreamId,
@@ -30,7 +30,7 @@ use tokio_util::sync::CancellationToken;
 /// A range that clients of this router produce to.
 pub struct ActiveRange {
     pub id: RangeId,
-    pub router: Arc<Router>,
+    pub cluster: Arc<Cluster>,
     pub metrics: Arc<TopicMetrics>,
     state: Mutex<RangeState>,
     /// Wakes the appends that wait because the range is at its in-flight limit.
@@ -106,21 +106,24 @@ pub struct RangeStatus {
 
 impl ActiveRange {
     /// Creates the range and spawns the task that gives it ticks and metadata changes.
-    pub fn start(id: RangeId, router: Arc<Router>) -> Arc<Self> {
-        let core = RangeForwarder::new(id, router.limits.forwarder());
+    pub fn start(id: RangeId, cluster: Arc<Cluster>) -> Arc<Self> {
+        let core = RangeForwarder::new(id, cluster.process.limits.forwarder());
         let state = RangeState {
-            runner: Runner::new(core, router.clock),
+            runner: Runner::new(core, cluster.process.clock),
             clients: HashMap::new(),
             upstreams: HashMap::new(),
             idle_since: None,
             spans: AppendSpans::default(),
             acks: RecentAcks::default(),
         };
-        let metrics = router.topics.of(router.metadata.read().topic_name(id));
+        let metrics = cluster
+            .process
+            .topics
+            .of(cluster.metadata.read().topic_name(id));
         let range = Arc::new(ActiveRange {
             id,
             metrics,
-            router,
+            cluster,
             state: Mutex::new(state),
             room: Notify::new(),
             closed: CancellationToken::new(),
@@ -130,7 +133,7 @@ impl ActiveRange {
     }
 
     async fn run(self: Arc<Self>) {
-        let mut metadata = self.router.metadata.subscribe(self.id);
+        let mut metadata = self.cluster.metadata.subscribe(self.id);
         metadata.mark_changed();
         let alarm = self.state.lock().runner.alarm.clone();
         loop {
@@ -161,12 +164,15 @@ impl ActiveRange {
         }
         let core = &state.runner.machine;
         let (inflight, before) = (core.inflight_batches(), core.counters());
-        state.runner.step(input, &self.router.metadata.read());
+        state.runner.step(input, &self.cluster.metadata.read());
         while let Some(effect) = state.runner.next_effect() {
             self.carry_out(state, effect, trace);
         }
         let core = &state.runner.machine;
-        self.router.metrics.add_forwarder(&before, &core.counters());
+        self.cluster
+            .process
+            .metrics
+            .add_forwarder(&before, &core.counters());
         if core.inflight_batches() < inflight {
             self.room.notify_waiters();
         }
@@ -186,7 +192,8 @@ impl ActiveRange {
                     segment,
                     node,
                 };
-                let upstream = UpstreamSender::open(self.clone(), up, primary);
+                let upstream =
+                    UpstreamSender::open(self.cluster.clone(), self.clone(), up, primary);
                 state.upstreams.insert(up, upstream);
                 return;
             }
@@ -217,7 +224,7 @@ impl ActiveRange {
             Effect::FailClient { client, seq, error } => {
                 self.metrics.topic_append_failures.inc();
                 if error.is_unknown_producer() {
-                    self.router.metrics.unknown_producers.inc();
+                    self.cluster.process.metrics.unknown_producers.inc();
                 }
                 (client, seq, Err(error))
             }
@@ -240,21 +247,11 @@ impl ActiveRange {
         client.unanswered = client.unanswered.saturating_sub(1);
         let sent = client.answers.try_send(answer);
         if let Err(SinkError::Full) = sent {
-            self.router.metrics.slow_clients.inc();
+            self.cluster.process.metrics.slow_clients.inc();
         }
         if sent.is_err() || (client.finished && client.unanswered == 0) {
             state.clients.remove(&id);
         }
-    }
-
-    /// Calls `action` on the append stream `up` under the range's lock. Returns `None`, without the
-    /// call, if that stream is closed.
-    pub fn with_upstream<T>(
-        &self,
-        up: UpstreamId,
-        action: impl FnOnce(&mut UpstreamSender) -> T,
-    ) -> Option<T> {
-        self.state.lock().upstreams.get_mut(&up).map(action)
     }
 
     /// Adds a client's produce stream, and resets the range's idle time.
@@ -274,12 +271,13 @@ impl ActiveRange {
     pub async fn wait_for_room(&self, append: &ClientAppend, writer: &Share) {
         let must_wait = || {
             let core = &mut self.state.lock().runner.machine;
-            core.limit_inflight_bytes(self.router.limits.range_bytes(writer.load()));
+            core.limit_inflight_bytes(self.cluster.process.limits.range_bytes(writer.load()));
             !core.has_room(append.payload.len()) && !core.follows_refused(append)
         };
         if must_wait() {
-            self.router.metrics.waits_for_room.inc();
-            let give_up = Instant::now() + Duration::from_millis(self.router.limits.room_wait_ms);
+            self.cluster.process.metrics.waits_for_room.inc();
+            let give_up =
+                Instant::now() + Duration::from_millis(self.cluster.process.limits.room_wait_ms);
             // `freed` is created before each check, so that it misses no notification.
             let mut freed = self.room.notified();
             while must_wait() && timeout_at(give_up, freed).await.is_ok() {
@@ -301,7 +299,7 @@ impl ActiveRange {
     /// Returns true if the range has been unused for `idle`, or is unused and its topic is deleted.
     /// The idle time starts with the first call that finds the range unused.
     pub fn has_expired(&self, idle: Duration) -> bool {
-        let deleted = self.router.metadata.read().deleted(self.id);
+        let deleted = self.cluster.metadata.read().deleted(self.id);
         let state = &mut *self.state.lock();
         let unused = state.clients.is_empty() && state.runner.machine.inflight_batches() == 0;
         unused && (deleted || state.idle_since.get_or_insert_with(Instant::now).elapsed() >= idle)
@@ -332,5 +330,19 @@ impl ActiveRange {
         let mut state = self.state.lock();
         state.upstreams.clear();
         state.clients.clear();
+    }
+}
+
+impl UpstreamOwner for ActiveRange {
+    fn take(self: &Arc<Self>, input: Input, trace: Option<TraceContext>) {
+        self.step(input, trace);
+    }
+
+    fn with_upstream<T>(
+        &self,
+        up: UpstreamId,
+        action: impl FnOnce(&mut UpstreamSender) -> T,
+    ) -> Option<T> {
+        self.state.lock().upstreams.get_mut(&up).map(action)
     }
 }

@@ -1,7 +1,7 @@
 //! The table of the ranges that clients of this router produce to.
 
-use crate::range::{ActiveRange, AnswerSink, RangeStatus};
-use crate::router::Router;
+use super::range::{ActiveRange, AnswerSink, RangeStatus};
+use crate::cluster::state::Cluster;
 use parking_lot::Mutex;
 use router_core::forwarder::ClientStream;
 use seam_wire::RangeId;
@@ -10,25 +10,32 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-#[derive(Default)]
 pub struct ActiveRanges {
+    pub(super) cluster: Arc<Cluster>,
     ranges: Mutex<BTreeMap<RangeId, Arc<ActiveRange>>>,
     /// The number of the next `ClientStream`.
     next_client: AtomicU64,
 }
 
 impl ActiveRanges {
+    pub fn new(cluster: Arc<Cluster>) -> Self {
+        ActiveRanges {
+            cluster,
+            ranges: Mutex::default(),
+            next_client: AtomicU64::new(0),
+        }
+    }
+
     /// Adds a client to `range`, which starts if needed. Returns the range and the client's new id.
     pub fn join(
         &self,
-        router: &Arc<Router>,
         range: RangeId,
         answers: Box<dyn AnswerSink>,
     ) -> (Arc<ActiveRange>, ClientStream) {
         let id = ClientStream(self.next_client.fetch_add(1, Ordering::Relaxed));
         // Hold the lock until the client has joined, or `sweep` could close the range first.
         let mut ranges = self.ranges.lock();
-        let start = || ActiveRange::start(range, router.clone());
+        let start = || ActiveRange::start(range, self.cluster.clone());
         let range = ranges.entry(range).or_insert_with(start);
         range.join(id, answers);
         (range.clone(), id)

@@ -1,8 +1,7 @@
-//! Records the router's spans in the traces of rolls and of sampled appends.
+//! Records the router's spans in the traces of sampled appends.
 
 use router_core::forwarder::{ClientAppend, ClientStream};
 use seam_transport::telemetry::OpenSpan;
-use seam_wire::{SegmentId, TraceContext};
 use std::collections::HashMap;
 use tokio::time::Instant;
 
@@ -37,19 +36,4 @@ impl AppendSpans {
     pub fn end_all(&mut self, client: ClientStream) {
         self.0.retain(|(owner, _), _| *owner != client);
     }
-}
-
-/// Records a span about `segment` from `since` until now, and returns its context. Records nothing
-/// and returns `None` without a sampled `parent`.
-pub fn record_span(
-    name: &'static str,
-    parent: Option<TraceContext>,
-    since: Instant,
-    segment: SegmentId,
-) -> Option<TraceContext> {
-    let mut span = OpenSpan::child(name, &parent?, since.into_std())?;
-    let context = span.context();
-    span.attribute("segment", segment);
-    span.end();
-    Some(context)
 }

@@ -1,14 +1,14 @@
 //! Runs an upstream: the append stream from one range of this router to a segment's primary.
 
-use crate::range::ActiveRange;
-use crate::replica::ReplicaAddress;
-use crate::router::unavailable;
-use crate::traces::record_span;
+use crate::cluster::replica::ReplicaAddress;
+use crate::cluster::state::Cluster;
+use crate::process::error::unavailable;
+use crate::process::traces::record_span;
 use router_core::forwarder::{Input, UpstreamId};
 use seam_transport::stream::{FrameSender, StreamError, WriterLimits, spawn_writer_with};
-use seam_wire::WireError;
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromSegd, ToSegd};
+use seam_wire::{TraceContext, WireError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -18,6 +18,20 @@ use tokio_util::task::AbortOnDropHandle;
 const REASON_TIMEOUT: Duration = Duration::from_secs(2);
 /// An upper bound on the bytes that a frame adds to its batch.
 const FRAME_OVERHEAD_BYTES: usize = 256;
+
+/// What an upstream needs of its range.
+pub trait UpstreamOwner: Send + Sync + 'static {
+    /// Takes an answer or the break of a stream. Answers to clients carry `trace`.
+    fn take(self: &Arc<Self>, input: Input, trace: Option<TraceContext>);
+
+    /// Calls `action` on the append stream `up` under the range's lock. Returns `None`, without the
+    /// call, if that stream is closed.
+    fn with_upstream<T>(
+        &self,
+        up: UpstreamId,
+        action: impl FnOnce(&mut UpstreamSender) -> T,
+    ) -> Option<T>;
+}
 
 /// The sending end of an upstream. Dropping it closes the stream.
 pub struct UpstreamSender {
@@ -35,13 +49,18 @@ pub struct UpstreamSender {
 impl UpstreamSender {
     /// Spawns the task that opens a stream to `primary`, and returns at once. The task gives
     /// `range` each answer under the id `up`, and `UpstreamBroken` when the stream fails or ends.
-    pub fn open(range: Arc<ActiveRange>, up: UpstreamId, primary: ReplicaAddress) -> Self {
+    pub fn open(
+        cluster: Arc<Cluster>,
+        range: Arc<impl UpstreamOwner>,
+        up: UpstreamId,
+        primary: ReplicaAddress,
+    ) -> Self {
         let reader = tokio::spawn(async move {
-            if let Err(error) = read_answers(&range, up, primary).await {
+            if let Err(error) = read_answers(&cluster, &range, up, primary).await {
                 let ReplicaAddress { segment, node, .. } = primary;
                 tracing::debug!(%segment, %node, %error, "an append stream broke");
             }
-            range.step(Input::UpstreamBroken { up }, None);
+            range.take(Input::UpstreamBroken { up }, None);
         });
         UpstreamSender {
             sender: None,
@@ -71,13 +90,14 @@ impl UpstreamSender {
 }
 
 async fn read_answers(
-    range: &Arc<ActiveRange>,
+    cluster: &Cluster,
+    range: &Arc<impl UpstreamOwner>,
     up: UpstreamId,
     primary: ReplicaAddress,
 ) -> Result<(), WireError> {
-    let (router, limits, segment) = (&range.router, &range.router.limits, primary.segment);
-    let (opened_at, roll_trace) = (Instant::now(), router.metadata.read().roll_trace(segment));
-    let (send, mut reader) = router.nodes.open(primary.node).await?;
+    let (limits, segment) = (&cluster.process.limits, primary.segment);
+    let (opened_at, roll_trace) = (Instant::now(), cluster.metadata.read().roll_trace(segment));
+    let (send, mut reader) = cluster.nodes.open(primary.node).await?;
     let frames = limits.range_inflight_batches + 2;
     let bytes = limits.range_bytes(0).max(limits.max_batch_bytes);
     let bytes = u32::try_from(bytes + frames * FRAME_OVERHEAD_BYTES).unwrap_or(u32::MAX);
@@ -96,13 +116,13 @@ async fn read_answers(
             read = reader.read::<FromSegd>() => read,
             // After `Moved` the primary stops reading but still sends acks.
             () = &mut stopped, if !moved => {
-                router.metrics.stopped_without_moved.inc();
+                cluster.process.metrics.stopped_without_moved.inc();
                 return Err(unavailable("the primary stopped the stream without a reason"));
             }
         };
         if let Err(error @ StreamError::Frame(_)) = &read {
             let peer = primary.node.to_string();
-            router.errors.bad_frame(&peer, "segd", error);
+            cluster.process.errors.bad_frame(&peer, "segd", error);
         }
         let Some(Frame { msg, trace, .. }) = read.map_err(unavailable)? else {
             return Ok(());
@@ -116,7 +136,7 @@ async fn read_answers(
             let since = sent.flatten().unwrap_or(arrived);
             ack_trace = record_span("router.first_ack", trace, since, segment);
         }
-        range.step(Input::FromSegd { up, msg }, ack_trace);
+        range.take(Input::FromSegd { up, msg }, ack_trace);
         if is_move {
             moved = true;
             record_span("router.moved", trace, arrived, segment);

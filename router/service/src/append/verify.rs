@@ -2,9 +2,9 @@
 //!
 //! The router decompresses every batch, because all consumers must be able to read the log.
 
-use super::unpack::{UnpackError, unpack};
-use crate::quotas::bytes_worth;
-use crate::range::ActiveRange;
+use super::range::ActiveRange;
+use crate::tenants::quotas::bytes_worth;
+use crate::tenants::unpack::{UnpackError, unpack};
 use bytes::Bytes;
 use seam_service::memory_limit::MemoryLimit;
 use seam_service::throttle::Throttle;
@@ -26,14 +26,14 @@ const MAX_INLINE_RECORD_BYTES: usize = 256 << 10;
 
 /// A batch that may enter the log.
 pub struct VerifiedBatch {
-    pub(super) payload: Bytes,
-    pub(super) producer: Option<ProducerStamp>,
+    pub(crate) payload: Bytes,
+    pub(crate) producer: Option<ProducerStamp>,
 }
 
 /// Returns the present limits of `range`. The forwarder refuses the batches of a deleted topic.
 fn limits_of(range: &ActiveRange) -> BatchLimits {
-    let mut limits = range.router.limits.batch();
-    if let Some(topic) = range.router.metadata.read().topic_of(range.id) {
+    let mut limits = range.cluster.process.limits.batch();
+    if let Some(topic) = range.cluster.metadata.read().topic_of(range.id) {
         limits.max_record_bytes = topic.config.max_record_bytes as usize;
         limits.needs_keys = topic.config.cleanup.needs_keys();
     }
@@ -54,7 +54,7 @@ pub async fn verify_native(
     }
     let check: Check<BatchHeader> =
         |payload, limits, size| batch::verify_measured(payload, limits, size);
-    let (limits, memory) = (limits_of(range), &range.router.memory);
+    let (limits, memory) = (limits_of(range), &range.cluster.process.memory);
     let producer = run(check, codec, &payload, limits, memory, threads, throttle)
         .await?
         .producer;
@@ -84,7 +84,7 @@ pub async fn verify_kafka(
         header.compression,
         &payload,
         limits,
-        &range.router.memory,
+        &range.cluster.process.memory,
         threads,
         throttle,
     )

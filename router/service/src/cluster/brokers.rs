@@ -1,7 +1,7 @@
 //! Registers this router with metad, and keeps the list of live routers that Kafka clients get as
 //! their brokers (ADR 58).
 //!
-//! A registered router is live while it has a link to this one. `native::peers` keeps the links.
+//! A registered router is live while the native listener has a link to it.
 
 use kafka_core::leaders::Brokers;
 use parking_lot::Mutex;
@@ -10,6 +10,7 @@ use seam_wire::admin::request::RegisterRouter;
 use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::routers::{RouterRegistration, RouterView};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -30,6 +31,8 @@ pub struct BrokerList {
     /// This router has the id 0 in it until it is registered.
     live: watch::Sender<Arc<Brokers>>,
     stop: CancellationToken,
+    /// Set once this router's Kafka listener accepts clients.
+    pub(crate) listens: AtomicBool,
 }
 
 /// Counts another router as live until it is dropped.
@@ -50,13 +53,14 @@ impl Drop for Link<'_> {
 
 impl BrokerList {
     /// Creates the list of the router `own`, whose shutdown cancels `stop`.
-    pub fn new(own: RouterRegistration, stop: CancellationToken) -> Self {
+    pub(crate) fn new(own: RouterRegistration, stop: CancellationToken) -> Self {
         BrokerList {
             live: watch::Sender::new(Arc::new(Brokers::new(own.with_id(0), []))),
             own,
             registry: watch::Sender::new(None),
             links: Mutex::default(),
             stop,
+            listens: AtomicBool::new(false),
         }
     }
 
@@ -70,7 +74,7 @@ impl BrokerList {
     }
 
     /// Follows the live routers.
-    pub fn live(&self) -> watch::Receiver<Arc<Brokers>> {
+    pub(crate) fn live(&self) -> watch::Receiver<Arc<Brokers>> {
         self.live.subscribe()
     }
 
@@ -79,7 +83,7 @@ impl BrokerList {
         self.registry.subscribe()
     }
 
-    pub fn set_registry(&self, routers: Vec<RouterView>) {
+    pub(crate) fn set_registry(&self, routers: Vec<RouterView>) {
         self.registry.send_replace(Some(routers));
         self.publish(&self.links.lock());
     }
@@ -130,7 +134,7 @@ impl BrokerList {
 
     /// Like [`Self::until_registered`], and then gives the other routers time to answer. Otherwise
     /// the first clients would be told that this router leads all ranges and groups.
-    pub async fn until_settled(&self) {
+    pub(crate) async fn until_settled(&self) {
         self.until_registered().await;
         let registered = self.registry.borrow().as_ref().map_or(0, Vec::len);
         let mut live = self.live();
@@ -143,7 +147,7 @@ impl BrokerList {
 
     /// Registers this router once the format level allows it, and again if an operator removes it
     /// while it runs. A router whose entry is right needs no leader of metad. Never returns.
-    pub async fn keep_registered(self: Arc<Self>, metad: MetaClient) {
+    pub(crate) async fn keep_registered(self: Arc<Self>, metad: MetaClient) {
         let (mut level, mut registry) = (metad.format_level(), self.registry());
         let _ = registry.wait_for(Option::is_some).await;
         if *level.borrow() < LEVEL_OF_0_2 {

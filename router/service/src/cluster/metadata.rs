@@ -1,7 +1,7 @@
 //! Shares the router's copy of the metadata among its tasks, and wakes them when it changes.
 //! While metad is unreachable, the router keeps working from the last copy.
 
-use crate::metrics::RouterMetrics;
+use crate::process::metrics::RouterMetrics;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use router_core::{Chains, Changes};
 use seam_wire::meta::MetaUpdate;

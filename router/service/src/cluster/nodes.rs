@@ -3,8 +3,10 @@
 //! The router has two such sets: one for appends and queries, and one for tails. Records that a
 //! paused client leaves unread thus use no flow-control window that acks need.
 
-use crate::RouterConfig;
-use crate::router::{Router, unavailable};
+use super::metadata::MetadataCache;
+use crate::process::error::unavailable;
+use crate::process::limits::RouterLimits;
+use crate::process::state::Process;
 use parking_lot::Mutex;
 use seam_transport::quic;
 use seam_transport::quic::{Connection, Dialer, SendStream};
@@ -64,12 +66,12 @@ pub struct LinkStatus {
 
 impl NodeConnections {
     /// Creates a set without connections. `update` dials the nodes with `dialer`.
-    pub fn new(dialer: Dialer, config: &RouterConfig) -> Self {
+    pub fn new(dialer: Dialer, limits: &RouterLimits, open_timeout: Duration) -> Self {
         NodeConnections {
             dialer,
             links: Mutex::default(),
-            connect_wait: Duration::from_millis(config.limits.node_wait_ms),
-            open_timeout: config.quic.open_timeout(),
+            connect_wait: Duration::from_millis(limits.node_wait_ms),
+            open_timeout,
         }
     }
 
@@ -135,15 +137,15 @@ impl NodeConnections {
 
     /// Starts to dial the live or draining nodes that are new, restarted or moved. Drops the link
     /// to a dead node unless it is still connected.
-    pub fn update(&self, router: &Arc<Router>) {
-        let (chains, mut links) = (router.metadata.read(), self.links.lock());
+    pub fn update(&self, metadata: &MetadataCache, process: &Arc<Process>) {
+        let (chains, mut links) = (metadata.read(), self.links.lock());
         // Keep a working connection to a dead node: it may be cut off from metad only.
         links.retain(|id, link| chains.is_alive(*id) || link.connection.borrow().is_some());
-        let process = |node: &NodeView| (node.name.clone(), node.addr.clone(), node.incarnation);
+        let identity = |node: &NodeView| (node.name.clone(), node.addr.clone(), node.incarnation);
         for node in chains.live_nodes() {
-            if links.get(&node.id).map(|link| process(&link.node)) != Some(process(node)) {
+            if links.get(&node.id).map(|link| identity(&link.node)) != Some(identity(node)) {
                 let (sender, connection) = watch::channel(None);
-                let dialer = dial(self.dialer.clone(), node.clone(), sender, router.clone());
+                let dialer = dial(self.dialer.clone(), node.clone(), sender, process.clone());
                 let link = NodeLink {
                     node: node.clone(),
                     connection,
@@ -160,11 +162,11 @@ async fn dial(
     dialer: Dialer,
     NodeView { name, addr, .. }: NodeView,
     current: watch::Sender<Option<Connection>>,
-    router: Arc<Router>,
+    process: Arc<Process>,
 ) {
     let (mut backoff, mut logged) = (BACKOFF, None);
     loop {
-        router.metrics.segd_dials.inc();
+        process.metrics.segd_dials.inc();
         backoff = (backoff * 2).min(BACKOFF_MAX);
         match dialer.connect(&addr, &name, DIAL_TIMEOUT).await {
             Ok((connection, _guard)) => {
@@ -181,7 +183,7 @@ async fn dial(
                 logged = None;
             }
             Err(error) => {
-                router.metrics.segd_dial_failures.inc();
+                process.metrics.segd_dial_failures.inc();
                 let kind = error.is_other_cluster();
                 if logged.replace(kind) != Some(kind) {
                     tracing::warn!(node = %name, %error, "cannot connect; retrying");

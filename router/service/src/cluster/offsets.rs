@@ -1,11 +1,10 @@
 //! Finds a range's log start in the metadata, and asks the head's primary for the committed end.
 
-use super::{RangeName, Session};
-use crate::replica::ReplicaAddress;
-use crate::router::{Router, unavailable};
+use super::replica::ReplicaAddress;
+use super::state::Cluster;
+use crate::process::error::unavailable;
 use router_core::Chains;
 use seam_wire::meta::BeginRight;
-use seam_wire::policy::Operation;
 use seam_wire::{Offset, RangeId, WireError};
 use std::ops::Range;
 use std::time::Duration;
@@ -13,28 +12,11 @@ use tokio::time::{Instant, timeout_at};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-impl Session {
-    /// Returns a range's id, and its offsets from the log start to the committed end. Fails if the
-    /// client may not describe the topic, the range is unknown, or its head does not answer.
-    pub async fn offsets(&self, name: RangeName) -> Result<(RangeId, Range<Offset>), WireError> {
-        let range = self.resolve(Operation::Describe, name)?;
-        Ok((range, readable(&self.router, range).await?))
-    }
-
-    /// Returns a range's log start, which is 0 before its first segment. Asks no node. Fails if the
-    /// client may not describe the topic or the range is unknown.
-    pub fn earliest(&self, name: RangeName) -> Result<Offset, WireError> {
-        let range = self.resolve(Operation::Describe, name)?;
-        let start = self.router.metadata.read().earliest(range);
-        Ok(start.unwrap_or_default())
-    }
-}
-
 /// Returns the offsets from the log start to the committed end; empty if retention has passed that
 /// end meanwhile. Fails as [`latest`] does.
-pub async fn readable(router: &Router, range: RangeId) -> Result<Range<Offset>, WireError> {
-    let end = latest(router, range).await?;
-    let start = router.metadata.read().earliest(range);
+pub async fn readable(cluster: &Cluster, range: RangeId) -> Result<Range<Offset>, WireError> {
+    let end = latest(cluster, range).await?;
+    let start = cluster.metadata.read().earliest(range);
     let start = start.ok_or_else(|| no_segment(range))?;
     Ok(start..end.max(start))
 }
@@ -45,10 +27,10 @@ fn no_segment(range: RangeId) -> WireError {
 
 /// Returns the committed end of `range` as of some moment during the call. Retries for
 /// `limits.query_ms`, then fails with an error that names the head and its nodes.
-pub async fn latest(router: &Router, range: RangeId) -> Result<Offset, WireError> {
-    let deadline = Instant::now() + router.limits.query();
+pub async fn latest(cluster: &Cluster, range: RangeId) -> Result<Offset, WireError> {
+    let deadline = Instant::now() + cluster.process.limits.query();
     let mut error = no_segment(range);
-    while let Ok(result) = timeout_at(deadline, ask_current_head(router, range)).await {
+    while let Ok(result) = timeout_at(deadline, ask_current_head(cluster, range)).await {
         match result {
             Ok(Some(end)) => return Ok(end),
             Ok(None) => {}
@@ -59,7 +41,7 @@ pub async fn latest(router: &Router, range: RangeId) -> Result<Offset, WireError
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
-    let chains = router.metadata.read();
+    let chains = cluster.metadata.read();
     if let Some(head) = chains.head(range).map(|head| chains.describe(head)) {
         let why = format!("the end of {range} is unknown because its head does not answer");
         error.detail = format!("{why}: {head}; {}", error.detail);
@@ -69,31 +51,31 @@ pub async fn latest(router: &Router, range: RangeId) -> Result<Offset, WireError
 
 /// Like [`ask_head`], but returns `None` as soon as a recovery has ended the head that it asked
 /// first, whose primary may never answer.
-async fn ask_current_head(router: &Router, range: RangeId) -> Result<Option<Offset>, WireError> {
-    let mut changes = router.metadata.subscribe(range);
-    let head = router.metadata.read().head(range);
+async fn ask_current_head(cluster: &Cluster, range: RangeId) -> Result<Option<Offset>, WireError> {
+    let mut changes = cluster.metadata.subscribe(range);
+    let head = cluster.metadata.read().head(range);
     let is_recovered = |(): &()| {
-        let chains = router.metadata.read();
+        let chains = cluster.metadata.read();
         let view = head.and_then(|head| chains.segment(head));
         view.is_some_and(|view| view.recovery.is_some() && view.state.decision().is_some())
     };
     tokio::select! {
         biased;
-        answer = ask_head(router, range) => answer,
+        answer = ask_head(cluster, range) => answer,
         _ = changes.wait_for(is_recovered) => Ok(None),
     }
 }
 
 /// Asks metad's head, then each successor that metad has not recorded yet. Returns `None` if the
 /// metadata lacks one of these segments.
-async fn ask_head(router: &Router, range: RangeId) -> Result<Option<Offset>, WireError> {
+async fn ask_head(cluster: &Cluster, range: RangeId) -> Result<Option<Offset>, WireError> {
     let (mut head, mut floor, mut owes_gap) = {
-        let chains = router.metadata.read();
+        let chains = cluster.metadata.read();
         let floor = chains.decided_end(range);
         let owes_gap = chains.head_starts_with_gap(range, floor);
         (chains.head(range), floor, owes_gap)
     };
-    let primary = |segment| router.metadata.read().primary(segment);
+    let primary = |segment| cluster.metadata.read().primary(segment);
     while let Some((segment, node)) = head.zip(head.and_then(primary)) {
         let replica = ReplicaAddress {
             range,
@@ -101,15 +83,15 @@ async fn ask_head(router: &Router, range: RangeId) -> Result<Option<Offset>, Wir
             node,
         };
         let view = |chains: &Chains| Some(chains.segment(segment)?.spec.begin_right);
-        owes_gap |= matches!(view(&router.metadata.read()), Some(BeginRight::Loss(_)));
-        let decision = match replica.committed(router).await? {
+        owes_gap |= matches!(view(&cluster.metadata.read()), Some(BeginRight::Loss(_)));
+        let decision = match replica.committed(&cluster.nodes).await? {
             // An accepted loss lowers the end below offsets that readers have seen, until its gap
             // entry is committed.
             (committed, None) if owes_gap && committed <= floor => {
                 return Err(unavailable("the gap of an accepted loss is being written"));
             }
             (committed, None) => return Ok(Some(committed.max(floor))),
-            (_, Some(end)) => replica.decision(router, end).await?,
+            (_, Some(end)) => replica.decision(cluster, end).await?,
         };
         owes_gap &= decision.end == floor;
         (head, floor) = (Some(decision.next), decision.end);

@@ -1,7 +1,7 @@
 //! Pings the live nodes while clients use this router. Tails avoid a node that is silent or does
 //! not keep up, and metad learns of a silent one, so that it moves the node's primaries.
 
-use crate::router::Router;
+use super::state::Cluster;
 use router_core::reach::Reach;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::NodeId;
@@ -13,27 +13,28 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 /// Runs a round every `limits.ping_ms`. Returns at once if that is 0, and otherwise never.
-pub async fn run(router: Arc<Router>, metad: MetaClient) {
+pub async fn run(cluster: Arc<Cluster>, metad: MetaClient) {
     let (mut pings, mut reports) = (JoinSet::new(), JoinSet::new());
     let (mut reach, mut logged) = (Reach::default(), Vec::new());
-    let period = Duration::from_millis(router.limits.ping_ms);
+    let period = Duration::from_millis(cluster.process.limits.ping_ms);
     while !period.is_zero() {
         tokio::time::sleep(period).await;
         while let Some(Ok((node, answer))) = pings.try_join_next() {
             reach.end_ping(node, answer);
         }
         let mut nodes = BTreeSet::new();
-        if !router.streams.is_empty() {
-            nodes.extend(router.metadata.read().live_nodes().map(|node| node.id));
+        if !cluster.process.streams.is_empty() {
+            nodes.extend(cluster.metadata.read().live_nodes().map(|node| node.id));
         }
         for node in reach.begin_round(&nodes) {
-            let router = router.clone();
+            let cluster = cluster.clone();
             pings.spawn(async move {
-                let answer = tokio::time::timeout(router.limits.query(), ping(&router, node));
+                let answer =
+                    tokio::time::timeout(cluster.process.limits.query(), ping(&cluster, node));
                 (node, answer.await.ok().flatten())
             });
         }
-        router.metadata.avoid(reach.avoided());
+        cluster.metadata.avoid(reach.avoided());
 
         let silent = reach.unreachable();
         for node in silent.iter().filter(|node| !logged.contains(*node)) {
@@ -51,8 +52,8 @@ pub async fn run(router: Arc<Router>, metad: MetaClient) {
 }
 
 /// Returns whether `node` keeps up, or `None` if it gave no answer.
-async fn ping(router: &Router, node: NodeId) -> Option<bool> {
-    let request = router.nodes.request(node, Frame::new(ToSegd::Ping));
+async fn ping(cluster: &Cluster, node: NodeId) -> Option<bool> {
+    let request = cluster.nodes.request(node, Frame::new(ToSegd::Ping));
     let answer = request.await.ok()?.read::<FromSegd>().await.ok()??;
     Some(answer.msg == FromSegd::Pong { keeps_up: true })
 }

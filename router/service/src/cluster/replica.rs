@@ -1,6 +1,8 @@
 //! Addresses one replica of a segment, and asks it how far the segment reaches.
 
-use crate::router::{Router, unavailable};
+use super::nodes::NodeConnections;
+use super::state::Cluster;
+use crate::process::error::unavailable;
 use seam_transport::stream::FrameReader;
 use seam_wire::frame::Frame;
 use seam_wire::gauges::HeadGauge;
@@ -23,32 +25,35 @@ impl ReplicaAddress {
 
     /// Asks the replica for its committed end and, if decided, the segment's final end. The caller
     /// must bound the wait.
-    pub async fn committed(&self, router: &Router) -> Result<(Offset, Option<Offset>), WireError> {
+    pub async fn committed(
+        &self,
+        nodes: &NodeConnections,
+    ) -> Result<(Offset, Option<Offset>), WireError> {
         let request = self.frame(ToSegd::Committed);
-        match next_answer(&mut router.nodes.request(self.node, request).await?).await? {
+        match next_answer(&mut nodes.request(self.node, request).await?).await? {
             FromSegd::Committed { committed, end, .. } => Ok((committed, end)),
             other => Err(self.unexpected(&other)),
         }
     }
 
     /// Asks the primary how full its segment is. The caller must bound the wait.
-    pub async fn gauge(&self, router: &Router) -> Result<Option<HeadGauge>, WireError> {
+    pub async fn gauge(&self, nodes: &NodeConnections) -> Result<Option<HeadGauge>, WireError> {
         let request = self.frame(ToSegd::Gauge);
-        match next_answer(&mut router.nodes.request(self.node, request).await?).await? {
+        match next_answer(&mut nodes.request(self.node, request).await?).await? {
             FromSegd::Gauge { gauge } => Ok(gauge),
             other => Err(self.unexpected(&other)),
         }
     }
 
     /// Finds the successor of a segment that is decided to end at `end`.
-    pub async fn decision(&self, router: &Router, end: Offset) -> Result<Decision, WireError> {
-        if let Some(recorded) = router.metadata.read().decision(self.segment) {
+    pub async fn decision(&self, cluster: &Cluster, end: Offset) -> Result<Decision, WireError> {
+        if let Some(recorded) = cluster.metadata.read().decision(self.segment) {
             return Ok(recorded);
         }
         // A tail at the end gets `TailOpened` and then `End`, which names the successor.
         let from = Some(end);
         let request = self.frame(ToSegd::TailOpen { from, until: None });
-        let mut answers = router.nodes.request(self.node, request).await?;
+        let mut answers = cluster.nodes.request(self.node, request).await?;
         next_answer(&mut answers).await?;
         match next_answer(&mut answers).await? {
             FromSegd::End { end, next } => Ok(Decision { end, next }),

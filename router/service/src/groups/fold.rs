@@ -1,10 +1,11 @@
 //! Reads a group's log, and keeps the state that follows from it.
 
-use super::STEP_LIMIT;
-use crate::feeds::SMALL_BYTES;
-use crate::own_log::{LogItem, OwnLog};
-use crate::router::unavailable;
-use crate::service::{Session, offsets};
+use super::failure::STEP_LIMIT;
+use super::own_log::{LogItem, OwnLog};
+use crate::cluster::offsets;
+use crate::process::error::unavailable;
+use crate::read::feeds::SMALL_BYTES;
+use crate::session::handle::Session;
 use seam_group::entry::{Action, GroupEntry};
 use seam_group::log::recent_start;
 use seam_group::replay::{LogRecord, Replay};
@@ -29,10 +30,10 @@ impl FoldedLog {
     /// Folds the log in `range` at least up to its present committed end. Fails with
     /// `Overloaded` if `payer` has no room for the replay.
     pub async fn read(payer: &Session, range: RangeId) -> Result<Self, WireError> {
-        let router = &payer.router;
-        let offsets = offsets::readable(router, range).await?;
+        let (ranges, feeds, share) = (&payer.ranges, &payer.reads.feeds, &payer.shares().feeds);
+        let offsets = offsets::readable(&payer.cluster, range).await?;
         let starting_at = |start| FoldedLog {
-            records: OwnLog::new(router.clone(), payer.shares.feeds.clone(), range, start),
+            records: OwnLog::new(ranges.clone(), feeds.clone(), share.clone(), range, start),
             replay: Replay::new(),
             unfolded: IntoIter::default(),
             unpaid_bytes: 0,
@@ -56,12 +57,12 @@ impl FoldedLog {
     }
 
     async fn replay_until(&mut self, end: Offset, payer: &Session) -> Result<(), WireError> {
-        let mut held = payer.shares.connections.force(0);
+        let mut held = payer.keep_empty();
         while self.records.offset() < end {
             let next = self.records.offset().plus(1);
             self.fold_until(next, |_, _| ()).await?;
             payer
-                .requests
+                .requests()
                 .charge(std::mem::take(&mut self.unpaid_bytes));
             let bytes = self.replay.memory_bytes();
             if bytes > held.amount().max(SMALL_BYTES) {

@@ -3,10 +3,12 @@
 //! A change counts only once the coordinator has read it back and the fold has applied it. So a
 //! coordinator that is cut off or superseded confirms nothing.
 
+use super::failure::{GroupLogError, STEP_LIMIT};
 use super::fold::FoldedLog;
 use super::upkeep::Upkeep;
-use super::{GroupLogError, STEP_LIMIT};
-use crate::service::{Session, offsets};
+use crate::cluster::offsets;
+use crate::session::handle::Session;
+use futures::future::BoxFuture;
 use seam_group::entry::{GroupEntry, Writer};
 use seam_group::kafka::KafkaChange;
 use seam_group::log::{SNAPSHOT_BYTES, SNAPSHOT_RECORDS, is_plain_name, topic_of};
@@ -32,7 +34,7 @@ pub struct GroupLog {
 }
 
 impl GroupLog {
-    pub(super) async fn open(
+    pub(crate) async fn open(
         session: &Session,
         payer: &Session,
         name: &str,
@@ -66,12 +68,19 @@ impl GroupLog {
         /// An entry goes to three nodes, and the router reads it back.
         const TRANSFERS: usize = 4;
         let bytes = std::mem::take(&mut self.log.unpaid_bytes);
-        payer.requests.charge(TRANSFERS * bytes);
+        payer.requests().charge(TRANSFERS * bytes);
     }
 
     /// Appends `changes` in order and reads them back. Returns the outcome of each: `Applied`,
     /// `OtherKind`, `Full`, or `Stale` for a commit in a topic that was created again.
-    pub async fn write(
+    pub fn write(
+        &mut self,
+        changes: Vec<KafkaChange>,
+    ) -> BoxFuture<'_, Result<Vec<FoldOutcome>, GroupLogError>> {
+        Box::pin(self.write_changes(changes))
+    }
+
+    async fn write_changes(
         &mut self,
         changes: Vec<KafkaChange>,
     ) -> Result<Vec<FoldOutcome>, GroupLogError> {
@@ -151,37 +160,43 @@ impl GroupLog {
     }
 
     /// Reads up to the committed end, so that the state shows what others wrote before the call.
-    pub async fn refresh(&mut self) -> Result<(), GroupLogError> {
-        let (router, range) = (&self.session.router, self.log.records.range());
-        if router.metadata.read().deleted(range) {
-            return Err(GroupLogError::Superseded);
-        }
-        let end = offsets::latest(router, range).await?;
-        self.log.fold_until(end, |_, _| ()).await?;
-        self.check_fence()
+    pub fn refresh(&mut self) -> BoxFuture<'_, Result<(), GroupLogError>> {
+        Box::pin(async move {
+            let (cluster, range) = (&self.session.cluster, self.log.records.range());
+            if cluster.metadata.read().deleted(range) {
+                return Err(GroupLogError::Superseded);
+            }
+            let end = offsets::latest(cluster, range).await?;
+            self.log.fold_until(end, |_, _| ()).await?;
+            self.check_fence()
+        })
     }
 
     /// Evicts the native members whose session has timed out, and returns whether others are left.
-    pub async fn has_native_members(&mut self) -> Result<bool, GroupLogError> {
-        if !self.state().members().is_empty() {
-            self.refresh().await?;
-            let evictions = self.log.replay.overdue_evictions(unix_ms() as i64);
-            self.append(evictions).await?;
-        }
-        Ok(!self.state().members().is_empty())
+    pub fn has_native_members(&mut self) -> BoxFuture<'_, Result<bool, GroupLogError>> {
+        Box::pin(async move {
+            if !self.state().members().is_empty() {
+                self.refresh().await?;
+                let evictions = self.log.replay.overdue_evictions(unix_ms() as i64);
+                self.append(evictions).await?;
+            }
+            Ok(!self.state().members().is_empty())
+        })
     }
 
     /// Folds what others write. Returns when the state may have grown so much that the caller must
     /// count its memory again. Fails if this coordinator is superseded. Cancel safe.
-    pub async fn follow(&mut self) -> Result<(), GroupLogError> {
-        loop {
-            self.check_fence()?;
-            if self.log.followed_bytes >= RECOUNT_BYTES {
-                self.log.followed_bytes = 0;
-                return Ok(());
+    pub fn follow(&mut self) -> BoxFuture<'_, Result<(), GroupLogError>> {
+        Box::pin(async move {
+            loop {
+                self.check_fence()?;
+                if self.log.followed_bytes >= RECOUNT_BYTES {
+                    self.log.followed_bytes = 0;
+                    return Ok(());
+                }
+                self.log.fold_next().await?;
             }
-            self.log.fold_next().await?;
-        }
+        })
     }
 
     /// Returns how often a group with members must write, so that its log does not expire.
@@ -191,22 +206,24 @@ impl GroupLog {
 
     /// Deletes the log. Fails as `Superseded` if the log has entries that the caller has not seen,
     /// because it judged the group without them. The caller has checked that `client` may.
-    pub async fn delete(mut self, client: &Session) -> Result<(), GroupLogError> {
-        let seen = self.state().next();
-        self.refresh().await?;
-        if self.state().next() != seen {
-            return Err(GroupLogError::Superseded);
-        }
-        let topic = topic_of(&self.name);
-        // metad cannot tell which group a hashed log belongs to, so it could refuse the client.
-        let author = if is_plain_name(&self.name) {
-            client
-        } else {
-            &self.session
-        };
-        match author.delete_topic(&topic, STEP_LIMIT).await {
-            Err(error) if error.code != ErrorCode::UnknownTopic => Err(error.into()),
-            Ok(()) | Err(_) => Ok(()),
-        }
+    pub fn delete(mut self, client: &Session) -> BoxFuture<'_, Result<(), GroupLogError>> {
+        Box::pin(async move {
+            let seen = self.state().next();
+            self.refresh().await?;
+            if self.state().next() != seen {
+                return Err(GroupLogError::Superseded);
+            }
+            let topic = topic_of(&self.name);
+            // metad cannot tell which group a hashed log belongs to, and could refuse the client.
+            let author = if is_plain_name(&self.name) {
+                client
+            } else {
+                &self.session
+            };
+            match author.delete_topic(&topic, STEP_LIMIT).await {
+                Err(error) if error.code != ErrorCode::UnknownTopic => Err(error.into()),
+                Ok(()) | Err(_) => Ok(()),
+            }
+        })
     }
 }

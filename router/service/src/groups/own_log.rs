@@ -1,10 +1,12 @@
 //! Lets the router itself append to a range and read it, on the paths that clients' records take.
 //!
-//! It checks no permission and does not know what the records mean. `service` does both.
+//! It checks no permission and does not know what the records mean. Its callers do both.
 
-use crate::feeds::{FeedItem, FeedReader, Position};
-use crate::range::{Answer, AnswerSink, SinkError};
-use crate::router::{Router, unavailable};
+use crate::append::range::{Answer, AnswerSink, SinkError};
+use crate::append::ranges::ActiveRanges;
+use crate::process::error::unavailable;
+use crate::read::feeds::{FeedItem, FeedReader, Feeds, Position};
+use crate::read::relay::join_feed;
 use bytes::Bytes;
 use router_core::forwarder::{ClientAppend, Input, ProducerSeq};
 use seam_transport::clock::unix_ms;
@@ -18,7 +20,8 @@ use tokio::sync::mpsc;
 
 /// One idempotent producer and one reader of a range.
 pub struct OwnLog {
-    router: Arc<Router>,
+    ranges: Arc<ActiveRanges>,
+    feeds: Arc<Feeds>,
     /// The share of the pool `feeds` that the reader uses.
     share: Arc<Share>,
     position: Position,
@@ -45,10 +48,17 @@ impl AnswerSink for OneAnswer {
 
 impl OwnLog {
     /// The reader starts with the batch that holds `next`. Nothing is sent before the first call.
-    pub fn new(router: Arc<Router>, share: Arc<Share>, range: RangeId, next: Offset) -> Self {
+    pub fn new(
+        ranges: Arc<ActiveRanges>,
+        feeds: Arc<Feeds>,
+        share: Arc<Share>,
+        range: RangeId,
+        next: Offset,
+    ) -> Self {
         let until = None;
         OwnLog {
-            router,
+            ranges,
+            feeds,
             share,
             position: Position { range, next, until },
             feed: None,
@@ -83,10 +93,10 @@ impl OwnLog {
         let count = values.len() as u32;
         self.producer.base_sequence = batch::sequence_after(producer.base_sequence, count);
 
-        let (router, (sink, mut answers)) = (&self.router, mpsc::channel(1));
+        let (sink, mut answers) = mpsc::channel(1);
         let sink = Box::new(OneAnswer(sink));
-        let (range, client) = router.ranges.join(router, self.position.range, sink);
-        let received = router.clock.now();
+        let (range, client) = self.ranges.join(self.position.range, sink);
+        let received = range.cluster.process.clock.now();
         let append = ClientAppend {
             client,
             seq: 0,
@@ -120,7 +130,7 @@ impl OwnLog {
     /// Waits for the next committed batches, and returns what they hold. Cancel safe.
     pub async fn read(&mut self) -> Result<Vec<LogItem>, WireError> {
         loop {
-            let join = || FeedReader::join(&self.router, self.position, &self.share);
+            let join = || join_feed(&self.feeds, self.position, &self.share);
             match self.feed.get_or_insert_with(join).next().await {
                 Some(FeedItem::Records(records)) => {
                     self.position.next = records.next;

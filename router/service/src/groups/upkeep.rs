@@ -1,8 +1,8 @@
 //! Keeps a group's log as safe as the topics that it has commits in, free of deleted topics, and
 //! from expiring. Nothing here makes a commit wait for metad.
 
-use super::STEP_LIMIT;
-use crate::service::Session;
+use super::failure::STEP_LIMIT;
+use crate::session::handle::Session;
 use seam_group::ensure::KAFKA_EXPIRE_MS;
 use seam_group::entry::{GroupEntry, Subscription};
 use seam_group::kafka::{KafkaChange, TopicPlaces};
@@ -82,7 +82,7 @@ impl Upkeep {
     }
 
     fn needed_raise(&self, changes: &[KafkaChange]) -> Option<AlterTopic> {
-        let chains = self.session.router.metadata.read();
+        let chains = self.session.cluster.metadata.read();
         let log = chains.topic_of(self.log)?;
         let mut wanted = log.config.clone();
         for topic in topics_of(changes) {
@@ -98,7 +98,7 @@ impl Upkeep {
 
     /// Returns a day, or less if an operator or a native member has shortened the log's expiry.
     pub fn alive_interval(&self) -> Duration {
-        let chains = self.session.router.metadata.read();
+        let chains = self.session.cluster.metadata.read();
         let set_ms = chains.topic_of(self.log).map(|log| log.config.expire_ms);
         let shorter_ms = set_ms.filter(|ms| (1..KAFKA_EXPIRE_MS).contains(ms));
         let interval_ms = shorter_ms.unwrap_or(KAFKA_EXPIRE_MS) / WRITES_PER_EXPIRY;

@@ -1,7 +1,10 @@
 //! Turns a client's `earliest`, `latest` or offset into the offsets where its tail starts and ends.
 
-use super::{Session, offsets};
-use crate::router::{Router, unavailable};
+use super::state::Reads;
+use crate::cluster::offsets;
+use crate::cluster::state::Cluster;
+use crate::process::error::unavailable;
+use crate::tenants::client::Client;
 use router_core::Chains;
 use seam_wire::admin::{RangeInfo, request};
 use seam_wire::msg::TailFrom;
@@ -29,18 +32,19 @@ impl TailBounds {
     /// reach the head. Only metad's leader can confirm that an offset is above the end; without
     /// that, the error is a retryable `Unavailable`.
     pub async fn find(
-        session: &Session,
+        reads: &Reads,
+        client: &Client,
         range: RangeId,
         from: TailFrom,
         follow: bool,
     ) -> Result<Self, WireError> {
-        let router = &session.router;
-        if let Some(bounds) = Self::from_metadata(&router.metadata.read(), range, from, follow) {
+        let cluster = &reads.cluster;
+        if let Some(bounds) = Self::from_metadata(&cluster.metadata.read(), range, from, follow) {
             return Ok(bounds);
         }
-        let head = router.metadata.read().head(range);
-        let log = offsets::readable(router, range).await;
-        let log = log.map_err(|error| explain(router, range, from, error))?;
+        let head = cluster.metadata.read().head(range);
+        let log = offsets::readable(cluster, range).await;
+        let log = log.map_err(|error| explain(cluster, range, from, error))?;
         let start = match from {
             TailFrom::Earliest => log.start,
             TailFrom::Latest => log.end,
@@ -51,7 +55,7 @@ impl TailBounds {
         }
         if start > log.end {
             let detail = format!("offset {start} is outside of {}..={}", log.start, log.end);
-            if !is_still_head(session, range, head).await {
+            if !is_still_head(reads, client, range, head).await {
                 let doubt = "but metad does not confirm that this end is current";
                 return Err(unavailable(format!("{detail}, {doubt}; try again shortly")));
             }
@@ -96,17 +100,22 @@ impl TailBounds {
 
 /// Returns whether metad's leader says in time that `head` is the range's head, and that no
 /// recovery has begun. Otherwise an old primary may have answered, whose committed end is stale.
-async fn is_still_head(session: &Session, range: RangeId, head: Option<SegmentId>) -> bool {
-    let router = &session.router;
-    let Some(metad) = router.metad.get() else {
+async fn is_still_head(
+    reads: &Reads,
+    client: &Client,
+    range: RangeId,
+    head: Option<SegmentId>,
+) -> bool {
+    let cluster = &reads.cluster;
+    let Some(metad) = cluster.metad.get() else {
         return true;
     };
-    let Some(topic) = router.metadata.read().topic_name(range).map(str::to_owned) else {
+    let Some(topic) = cluster.metadata.read().topic_name(range).map(str::to_owned) else {
         return false;
     };
-    let (metad, limit) = (metad.clone(), router.limits.query());
-    let turns = session.shares.admin_calls.clone();
-    let answer = router.heads.ask(topic.clone(), move || {
+    let (metad, limit) = (metad.clone(), cluster.process.limits.query());
+    let turns = client.shares().admin_calls.clone();
+    let answer = reads.heads.ask(topic.clone(), move || {
         let (metad, turns, name) = (metad.within(limit), turns.clone(), topic.clone());
         async move {
             let _turn = turns.take(1).await;
@@ -127,8 +136,8 @@ async fn is_still_head(session: &Session, range: RangeId, head: Option<SegmentId
 
 /// Replaces a retryable `error` of a query for the committed end with `NoCopy`, if `from` lies in a
 /// head that is under recovery or has only dead nodes. Never does so for `Latest`.
-pub fn explain(router: &Router, range: RangeId, from: TailFrom, error: WireError) -> WireError {
-    let chains = router.metadata.read();
+pub fn explain(cluster: &Cluster, range: RangeId, from: TailFrom, error: WireError) -> WireError {
+    let chains = cluster.metadata.read();
     let wanted = match from {
         TailFrom::Earliest => chains.earliest(range),
         TailFrom::Latest => None,

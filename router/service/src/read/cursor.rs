@@ -1,16 +1,20 @@
 //! A *cursor* is a tail for a client that pulls: it stays open between the client's requests, and
 //! a task reads ahead for the next one (ADR 60). An idle cursor has no timer and asks no node.
 
-use super::grant::Grant;
-use super::{RangeName, Session, offsets};
-use crate::ends::KnownEnd;
-use crate::feeds::FeedItem;
-use crate::quotas::REQUEST_BYTES;
-use crate::router::Router;
+use super::ends::KnownEnd;
+use super::feeds::FeedItem;
+use super::state::Reads;
+use super::tail::Tail;
+use crate::cluster::offsets;
+use crate::cluster::range_name::RangeName;
+use crate::cluster::state::Cluster;
+use crate::tenants::client::Client;
+use crate::tenants::grant::Grant;
+use crate::tenants::quotas::REQUEST_BYTES;
 use bytes::Bytes;
 use kafka_core::fetch::Progress;
 use parking_lot::Mutex;
-use seam_transport::clock::Clock;
+use seam_service::memory_limit::MemoryLimit;
 use seam_transport::pool::Held;
 use seam_wire::batch::BatchHeader;
 use seam_wire::msg::TailFrom;
@@ -31,63 +35,6 @@ const END_PAUSE: Duration = Duration::from_millis(100);
 const WAITING_END_PAUSE: Duration = Duration::from_secs(1);
 /// An estimate of the memory of a cursor without records.
 const CURSOR_BYTES: usize = 8 << 10;
-
-impl Session {
-    /// Opens a cursor at `from` without waiting for a node. It notifies `news` when it has more
-    /// records, has learnt the end or a new log start, or has failed.
-    ///
-    /// # Errors
-    /// Fails if the client may not read the topic, the range is unknown, or the principal has no
-    /// room. [`Cursor::progress`] reports the other errors of [`Session::read`].
-    pub fn cursor(
-        &self,
-        name: RangeName,
-        from: Offset,
-        news: Arc<News>,
-    ) -> Result<Cursor, WireError> {
-        let (range, grant) = self.grant(Operation::Read, name.clone())?;
-        let _held = self.keep_open(CURSOR_BYTES)?;
-        self.requests.charge(REQUEST_BYTES);
-        let buffer = Buffer {
-            next: from,
-            ..Buffer::default()
-        };
-        let shared = Arc::new(Shared {
-            router: self.router.clone(),
-            range,
-            grant,
-            end: self.router.ends.of(range),
-            buffer: Mutex::new(buffer),
-            room: Notify::new(),
-            news,
-        });
-        let task = tokio::spawn(shared.clone().run(self.clone(), name, from));
-        Ok(Cursor {
-            next: from,
-            limit_bytes: 0,
-            idle: Mutex::default(),
-            end: shared.end.clone(),
-            news: shared.news.clone(),
-            shared,
-            _held,
-            _task: AbortOnDropHandle::new(task),
-        })
-    }
-
-    /// Returns the clock that all tasks of the router share.
-    pub fn clock(&self) -> Clock {
-        self.router.clock
-    }
-
-    /// Waits until the router is near `limits.memory_bytes`. Cancel safe.
-    pub async fn memory_shortage(&self) {
-        self.router.memory.shortage().await;
-    }
-
-    pub fn is_memory_short(&self) -> bool {
-        self.router.memory.is_short()
-    }
-}
 
 /// Tells a client's task that one of its cursors has changed.
 #[derive(Default)]
@@ -119,6 +66,47 @@ pub struct Cursor {
 }
 
 impl Cursor {
+    pub(crate) fn open(
+        reads: &Arc<Reads>,
+        client: &Client,
+        name: RangeName,
+        from: Offset,
+        news: Arc<News>,
+    ) -> Result<Cursor, WireError> {
+        let (range, grant) =
+            client.grant(&reads.cluster.metadata, Operation::Read, name.clone())?;
+        let _held = client.keep_open(CURSOR_BYTES)?;
+        client.requests().charge(REQUEST_BYTES);
+        let buffer = Buffer {
+            next: from,
+            ..Buffer::default()
+        };
+        let shared = Arc::new(Shared {
+            cluster: reads.cluster.clone(),
+            range,
+            grant,
+            end: reads.ends.of(range),
+            buffer: Mutex::new(buffer),
+            room: Notify::new(),
+            news,
+        });
+        let task = tokio::spawn(
+            shared
+                .clone()
+                .run(reads.clone(), client.clone(), name, from),
+        );
+        Ok(Cursor {
+            next: from,
+            limit_bytes: 0,
+            idle: Mutex::default(),
+            end: shared.end.clone(),
+            news: shared.news.clone(),
+            shared,
+            _held,
+            _task: AbortOnDropHandle::new(task),
+        })
+    }
+
     /// Returns the first offset that the client has not taken.
     pub fn offset(&self) -> Offset {
         self.next
@@ -160,7 +148,7 @@ impl Cursor {
             start,
             end: buffer.knows_end.then_some(end),
             bytes: buffer.bytes,
-            is_full: buffer.is_full(&self.shared.router),
+            is_full: buffer.is_full(&self.shared.cluster.process.memory),
         })
     }
 
@@ -195,8 +183,8 @@ struct Buffer {
 
 impl Buffer {
     /// While memory is short, a cursor holds only one message, as a native tail does.
-    fn is_full(&self, router: &Router) -> bool {
-        self.bytes > 0 && (self.bytes >= self.limit_bytes || router.memory.is_short())
+    fn is_full(&self, memory: &MemoryLimit) -> bool {
+        self.bytes > 0 && (self.bytes >= self.limit_bytes || memory.is_short())
     }
 
     fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Vec<Bytes> {
@@ -225,7 +213,7 @@ impl Buffer {
 
 /// What a cursor shares with its task.
 struct Shared {
-    router: Arc<Router>,
+    cluster: Arc<Cluster>,
     range: RangeId,
     grant: Grant,
     end: Arc<KnownEnd>,
@@ -236,13 +224,19 @@ struct Shared {
 }
 
 impl Shared {
-    async fn run(self: Arc<Self>, session: Session, name: RangeName, from: Offset) {
+    async fn run(
+        self: Arc<Self>,
+        reads: Arc<Reads>,
+        client: Client,
+        name: RangeName,
+        from: Offset,
+    ) {
         let error = tokio::select! {
             biased;
             error = self.grant.until_revoked() => error,
             error = self.until_deleted() => error,
             never = self.learn_end() => match never {},
-            error = self.fill(&session, name, from) => error,
+            error = self.fill(&reads, &client, name, from) => error,
         };
         self.publish(|buffer| buffer.error = Some(error));
     }
@@ -254,13 +248,13 @@ impl Shared {
     }
 
     fn is_full(&self) -> bool {
-        self.buffer.lock().is_full(&self.router)
+        self.buffer.lock().is_full(&self.cluster.process.memory)
     }
 
     /// Returns the log start. Fails if the topic or the cursor's offset is deleted.
     fn log_start(&self) -> Result<Offset, WireError> {
         let next = self.buffer.lock().next;
-        let chains = self.router.metadata.read();
+        let chains = self.cluster.metadata.read();
         if chains.deleted(self.range) {
             return Err(chains.topic_deleted(self.range));
         }
@@ -273,7 +267,7 @@ impl Shared {
 
     /// Waits until [`Self::log_start`] fails. A tail notices that only when its stream breaks.
     async fn until_deleted(&self) -> WireError {
-        let mut changes = self.router.metadata.subscribe(self.range);
+        let mut changes = self.cluster.metadata.subscribe(self.range);
         let mut known = None;
         loop {
             match self.log_start() {
@@ -287,9 +281,16 @@ impl Shared {
     }
 
     /// Moves records from a tail into the buffer until the tail fails.
-    async fn fill(&self, session: &Session, name: RangeName, from: Offset) -> WireError {
+    async fn fill(
+        &self,
+        reads: &Reads,
+        client: &Client,
+        name: RangeName,
+        from: Offset,
+    ) -> WireError {
+        let from = TailFrom::Offset(from);
         // The box frees the large state of the first query, which each idle cursor would keep.
-        let mut tail = match Box::pin(session.read(name, TailFrom::Offset(from), true)).await {
+        let mut tail = match Box::pin(Tail::open(reads, client, name, from, true)).await {
             Ok(tail) => tail,
             Err(error) => return error,
         };
@@ -328,7 +329,7 @@ impl Shared {
     /// because its client expects all that was acknowledged before it came. Never returns.
     async fn learn_end(&self) -> Infallible {
         loop {
-            if let Ok(end) = Box::pin(offsets::latest(&self.router, self.range)).await {
+            if let Ok(end) = Box::pin(offsets::latest(&self.cluster, self.range)).await {
                 self.end.raise(end);
                 self.publish(|buffer| buffer.knows_end = true);
                 return std::future::pending().await;
@@ -343,9 +344,9 @@ impl Shared {
         let Some(turn) = self.end.turn_to_ask() else {
             return;
         };
-        let (router, range, known) = (self.router.clone(), self.range, self.end.clone());
+        let (cluster, range, known) = (self.cluster.clone(), self.range, self.end.clone());
         tokio::spawn(async move {
-            if let Ok(end) = offsets::latest(&router, range).await {
+            if let Ok(end) = offsets::latest(&cluster, range).await {
                 known.raise(end);
             }
             sleep(END_PAUSE).await;

@@ -10,8 +10,7 @@
 //! A large message needs room in one reader's share of the pool `feeds` while it arrives. Without
 //! room the feed closes its streams, because the node would fill their windows, and waits.
 
-use crate::relay::{RelayEnd, relay};
-use crate::router::Router;
+use crate::cluster::state::Cluster;
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
@@ -53,8 +52,10 @@ pub enum FeedItem {
 }
 
 /// The readers of all feeds of a router, by position. A feed has no entry while it sends.
-#[derive(Default)]
-pub struct Feeds(Mutex<BTreeMap<Position, Audience>>);
+pub struct Feeds {
+    pub(super) cluster: Arc<Cluster>,
+    audiences: Mutex<BTreeMap<Position, Audience>>,
+}
 
 struct Audience {
     readers: Vec<ReaderQueue>,
@@ -71,10 +72,17 @@ struct ReaderQueue {
 }
 
 impl Feeds {
+    pub fn new(cluster: Arc<Cluster>) -> Self {
+        Feeds {
+            cluster,
+            audiences: Mutex::default(),
+        }
+    }
+
     /// Gives `readers` to the feed at `position`. If there is none, the feed with this `demand`
     /// takes that place, and the result is true.
     fn seat(&self, position: Position, readers: Vec<ReaderQueue>, demand: &Arc<Notify>) -> bool {
-        match self.0.lock().entry(position) {
+        match self.audiences.lock().entry(position) {
             Entry::Occupied(mut other) => {
                 let other = other.get_mut();
                 // Readers that come and go on an idle range must not pile up.
@@ -101,28 +109,25 @@ pub struct FeedReader {
 }
 
 impl FeedReader {
-    /// Joins the feed at `position`, and starts one if there is none. `share` is the reader's share
-    /// of the pool `feeds`.
-    pub fn join(router: &Arc<Router>, position: Position, share: &Arc<Share>) -> Self {
+    /// Joins the feed at `position`. If there is none, also returns one that the caller must run.
+    pub(super) fn new(
+        feeds: &Arc<Feeds>,
+        position: Position,
+        share: &Arc<Share>,
+    ) -> (Self, Option<Feed>) {
         let ((sender, items), backlog) = (mpsc::unbounded_channel(), Arc::<AtomicU64>::default());
         let queue = ReaderQueue {
             items: sender,
             backlog: backlog.clone(),
             share: share.clone(),
         };
-        let mut feed = Feed {
-            router: router.clone(),
+        let feed = Feed {
+            feeds: feeds.clone(),
             position,
             demand: Arc::default(),
         };
-        if router.feeds.seat(position, vec![queue], &feed.demand) {
-            tokio::spawn(async move {
-                feed.router.metrics.feeds.inc();
-                feed.run().await;
-                feed.router.metrics.feeds.dec();
-            });
-        }
-        FeedReader { items, backlog }
+        let is_new = feeds.seat(position, vec![queue], &feed.demand);
+        (FeedReader { items, backlog }, is_new.then_some(feed))
     }
 
     /// Returns the next item, or `None` if the feed has dropped this reader. Cancel safe.
@@ -140,40 +145,22 @@ impl FeedReader {
 
 /// The relay's end of a feed.
 pub struct Feed {
-    pub router: Arc<Router>,
+    pub feeds: Arc<Feeds>,
     pub position: Position,
     /// Notified when a reader has taken all its records, and when one joins.
     demand: Arc<Notify>,
 }
 
 impl Feed {
-    async fn run(&mut self) {
-        let mut reserved = None;
-        loop {
-            match relay(self, reserved.take()).await {
-                RelayEnd::Ended(end) => {
-                    self.send_to_all(FeedItem::End(end), 0);
-                    return;
-                }
-                RelayEnd::Deserted => return,
-                RelayEnd::NoRoom { bytes } => tokio::select! {
-                    biased;
-                    () = self.deserted() => return,
-                    held = self.until_room(bytes) => reserved = Some(held),
-                },
-            }
-        }
-    }
-
     /// Returns the first part that `take` gets of a reader's share.
     pub fn take_room(&self, take: impl Fn(&Arc<Share>) -> Option<Held>) -> Option<Held> {
-        let feeds = self.router.feeds.0.lock();
+        let feeds = self.feeds.audiences.lock();
         let readers = &feeds.get(&self.position)?.readers;
         readers.iter().find_map(|reader| take(&reader.share))
     }
 
     /// Takes `bytes` from the first reader that has room, so that no principal waits for another.
-    async fn until_room(&self, bytes: usize) -> Held {
+    pub async fn until_room(&self, bytes: usize) -> Held {
         let (mut asked, mut takes) = (Vec::<Arc<Share>>::new(), FuturesUnordered::new());
         loop {
             let newcomers = self.shares_besides(&asked);
@@ -191,7 +178,7 @@ impl Feed {
 
     /// Returns each share of a reader once, except the `known` ones.
     fn shares_besides(&self, known: &[Arc<Share>]) -> Vec<Arc<Share>> {
-        let (feeds, mut found) = (self.router.feeds.0.lock(), Vec::<Arc<Share>>::new());
+        let (feeds, mut found) = (self.feeds.audiences.lock(), Vec::<Arc<Share>>::new());
         let audience = feeds.get(&self.position).into_iter();
         for ReaderQueue { share, .. } in audience.flat_map(|it| &it.readers) {
             if !known.iter().chain(&found).any(|it| Arc::ptr_eq(it, share)) {
@@ -207,7 +194,7 @@ impl Feed {
         let (next, bytes) = (records.next, records.payload.len() as u64);
         let readers = self.send_to_all(FeedItem::Records(Arc::new(records)), bytes);
         self.position.next = next;
-        let feeds = &self.router.feeds;
+        let feeds = &self.feeds;
         if readers.is_empty() || !feeds.seat(self.position, readers, &self.demand) {
             return false;
         }
@@ -218,12 +205,17 @@ impl Feed {
         }
     }
 
+    /// Tells the readers why the feed ends.
+    pub fn end(&self, end: Result<Offset, WireError>) {
+        self.send_to_all(FeedItem::End(end), 0);
+    }
+
     /// Removes the feed's entry, and returns the readers that were sent `item`.
     fn send_to_all(&self, item: FeedItem, bytes: u64) -> Vec<ReaderQueue> {
-        let audience = self.router.feeds.0.lock().remove(&self.position);
+        let audience = self.feeds.audiences.lock().remove(&self.position);
         let mut readers = audience.expect("a running feed has an entry").readers;
         readers.retain(|ReaderQueue { items, backlog, .. }| {
-            backlog.fetch_add(bytes, Relaxed) <= self.router.limits.tail_window_bytes
+            backlog.fetch_add(bytes, Relaxed) <= self.feeds.cluster.process.limits.tail_window_bytes
                 && items.send((item.clone(), self.demand.clone())).is_ok()
         });
         readers
@@ -238,7 +230,7 @@ impl Feed {
 
     /// Returns the queue of a reader that has not left. Removes the feed's entry if there is none.
     fn any_reader(&self) -> Option<mpsc::UnboundedSender<(FeedItem, Arc<Notify>)>> {
-        let mut feeds = self.router.feeds.0.lock();
+        let mut feeds = self.feeds.audiences.lock();
         let readers = &mut feeds.get_mut(&self.position)?.readers;
         while readers.pop_if(|last| last.items.is_closed()).is_some() {}
         let reader = readers.last().map(|last| last.items.clone());

@@ -1,12 +1,13 @@
 //! The shell around one [`TailRelay`]: it reads from segd only as fast as its feed takes records. A
 //! slow feed thus stops only its own streams, each with `limits.tail_window_bytes` buffered.
 
-use crate::feeds::{Feed, Position, Records, SMALL_BYTES};
-use crate::replica::ReplicaAddress;
-use crate::router::{Router, unavailable};
-use crate::traces::record_span;
+use super::feeds::{Feed, FeedReader, Feeds, Position, Records, SMALL_BYTES};
+use crate::cluster::replica::ReplicaAddress;
+use crate::cluster::state::Cluster;
+use crate::process::error::unavailable;
+use crate::process::traces::record_span;
 use router_core::tail::{Effect, Input, TailRelay, TailStream};
-use seam_transport::pool::Held;
+use seam_transport::pool::{Held, Share};
 use seam_transport::runner::Runner;
 use seam_transport::stream::FrameReader;
 use seam_wire::frame::Frame;
@@ -26,7 +27,7 @@ pub const SLOW_CLIENT: Duration = Duration::from_millis(100);
 static NEXT_ROTATION: AtomicU64 = AtomicU64::new(0);
 
 /// Why a relay has stopped.
-pub enum RelayEnd {
+enum RelayEnd {
     /// The exclusive end that a bounded tail has reached, or why the relay has failed.
     Ended(Result<Offset, WireError>),
     /// Nobody reads from it any more.
@@ -38,17 +39,46 @@ pub enum RelayEnd {
 /// A new stream from segd and its first frame, or `None` if it ended without one.
 type OpenResult = Result<(FrameReader, Option<Frame<FromSegd>>), WireError>;
 
+/// Joins the feed at `position`, and starts one if there is none. `share` is the reader's share
+/// of the pool `feeds`.
+pub fn join_feed(feeds: &Arc<Feeds>, position: Position, share: &Arc<Share>) -> FeedReader {
+    let (reader, new) = FeedReader::new(feeds, position, share);
+    if let Some(mut feed) = new {
+        tokio::spawn(async move {
+            feed.feeds.cluster.process.metrics.feeds.inc();
+            run_feed(&mut feed).await;
+            feed.feeds.cluster.process.metrics.feeds.dec();
+        });
+    }
+    reader
+}
+
+async fn run_feed(feed: &mut Feed) {
+    let mut reserved = None;
+    loop {
+        match relay(feed, reserved.take()).await {
+            RelayEnd::Ended(end) => return feed.end(end),
+            RelayEnd::Deserted => return,
+            RelayEnd::NoRoom { bytes } => tokio::select! {
+                biased;
+                () = feed.deserted() => return,
+                held = feed.until_room(bytes) => reserved = Some(held),
+            },
+        }
+    }
+}
+
 /// Delivers the records from the position of `feed` on. Fails if the core gives up or the router
 /// stops. `reserved` covers the first message.
-pub async fn relay(feed: &mut Feed, reserved: Option<Held>) -> RelayEnd {
-    let (router, Position { range, next, until }) = (&feed.router.clone(), feed.position);
+async fn relay(feed: &mut Feed, reserved: Option<Held>) -> RelayEnd {
+    let (cluster, Position { range, next, until }) = (&feed.feeds.cluster.clone(), feed.position);
     let rotation = NEXT_ROTATION.fetch_add(1, Ordering::Relaxed);
-    let settings = router.limits.tail(until.is_some());
+    let settings = cluster.process.limits.tail(until.is_some());
     let core = TailRelay::new(range, next, until, rotation, settings);
     let relay = RelayLoop {
-        router,
+        cluster,
         range,
-        runner: Runner::new(core, router.clock),
+        runner: Runner::new(core, cluster.process.clock),
         feed,
         readers: BTreeMap::new(),
         opening: JoinSet::new(),
@@ -61,7 +91,7 @@ pub async fn relay(feed: &mut Feed, reserved: Option<Held>) -> RelayEnd {
 }
 
 struct RelayLoop<'a> {
-    router: &'a Arc<Router>,
+    cluster: &'a Arc<Cluster>,
     range: RangeId,
     runner: Runner<TailRelay>,
     feed: &'a mut Feed,
@@ -84,7 +114,7 @@ impl RelayLoop<'_> {
     async fn run(mut self, mut held: Option<Held>) -> RelayEnd {
         // A relay that has had room passes those that wait, or each message would cost a stream.
         let mut had_room = held.is_some();
-        let mut metadata = self.router.metadata.subscribe(self.range);
+        let mut metadata = self.cluster.metadata.subscribe(self.range);
         self.step(Input::ChainChanged);
         loop {
             while let Some(effect) = self.runner.next_effect() {
@@ -129,7 +159,7 @@ impl RelayLoop<'_> {
                 _ = metadata.changed() => self.step(Input::ChainChanged),
                 () = self.runner.alarm.rings() => self.on_alarm(),
                 () = self.feed.deserted() => return RelayEnd::Deserted,
-                () = self.router.stop.cancelled() => {
+                () = self.cluster.process.stop.cancelled() => {
                     let error = unavailable("this router is stopping; use another one");
                     return RelayEnd::Ended(Err(error));
                 }
@@ -140,9 +170,12 @@ impl RelayLoop<'_> {
     fn step(&mut self, input: Input) {
         let core = &self.runner.machine;
         let (range, segment, before) = (self.range, core.segment(), core.counters());
-        self.runner.step(input, &self.router.metadata.read());
+        self.runner.step(input, &self.cluster.metadata.read());
         let core = &self.runner.machine;
-        self.router.metrics.add_relay(&before, &core.counters());
+        self.cluster
+            .process
+            .metrics
+            .add_relay(&before, &core.counters());
         if core.counters().stuck != before.stuck {
             let next = core.next_offset();
             tracing::warn!(%range, ?segment, %next, "a tail misses committed records; reopening");
@@ -205,7 +238,7 @@ impl RelayLoop<'_> {
                 node,
                 from,
             } => {
-                let opened = open(self.router.clone(), replica(segment, node), from);
+                let opened = open(self.cluster.clone(), replica(segment, node), from);
                 let task = self.opening.spawn(async move { (stream, opened.await) });
                 self.aborts.insert(stream, task);
             }
@@ -216,9 +249,13 @@ impl RelayLoop<'_> {
                 }
             }
             Effect::AskEnd { segment, node } => {
-                let (router, replica) = (self.router.clone(), replica(segment, node));
+                let (cluster, replica) = (self.cluster.clone(), replica(segment, node));
                 self.queries.spawn(async move {
-                    let answer = timeout(router.limits.query(), replica.committed(&router)).await;
+                    let answer = timeout(
+                        cluster.process.limits.query(),
+                        replica.committed(&cluster.nodes),
+                    )
+                    .await;
                     let bounds = answer.ok().and_then(Result::ok);
                     Input::Committed { segment, bounds }
                 });
@@ -245,11 +282,11 @@ impl RelayLoop<'_> {
 }
 
 /// Opens a tail stream and reads its first frame. `from` is `None` for a candidate.
-async fn open(router: Arc<Router>, replica: ReplicaAddress, from: Option<Offset>) -> OpenResult {
-    let trace = router.metadata.read().roll_trace(replica.segment);
+async fn open(cluster: Arc<Cluster>, replica: ReplicaAddress, from: Option<Offset>) -> OpenResult {
+    let trace = cluster.metadata.read().roll_trace(replica.segment);
     let since = Instant::now();
     let request = replica.frame(ToSegd::TailOpen { from, until: None });
-    let mut reader = router.tail_nodes.request(replica.node, request).await?;
+    let mut reader = cluster.tail_nodes.request(replica.node, request).await?;
     let first = reader.read().await.map_err(unavailable)?;
     if from.is_none() && first.is_some() {
         record_span("router.open_tail", trace, since, replica.segment);

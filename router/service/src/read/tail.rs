@@ -1,13 +1,17 @@
 //! Gives a client the records of a range in order, from whichever feed has them.
 
 use super::bounds::{TailBounds, explain};
-use super::grant::Grant;
-use super::{Meter, RangeName, Session, offsets};
-use crate::feeds::{FeedItem, FeedReader, Position, Records, SMALL_BYTES};
-use crate::quotas::WASTED_READ_BYTES;
-use crate::relay::SLOW_CLIENT;
-use crate::router::Router;
-use crate::topic_metrics::TopicMetrics;
+use super::feeds::{FeedItem, FeedReader, Feeds, Position, Records, SMALL_BYTES};
+use super::relay::{SLOW_CLIENT, join_feed};
+use super::state::Reads;
+use crate::cluster::offsets;
+use crate::cluster::range_name::RangeName;
+use crate::cluster::state::Cluster;
+use crate::process::topic_metrics::TopicMetrics;
+use crate::tenants::client::Client;
+use crate::tenants::grant::Grant;
+use crate::tenants::meter::Meter;
+use crate::tenants::quotas::WASTED_READ_BYTES;
 use seam_transport::pool::{Held, Tally};
 use seam_wire::msg::TailFrom;
 use seam_wire::policy::Operation;
@@ -16,59 +20,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use tokio_util::task::AbortOnDropHandle;
 
-impl Session {
-    /// Opens a tail. With `follow` it goes on past the present committed end.
-    ///
-    /// # Errors
-    /// Fails if the client may not read the topic or the range is unknown, with `Overloaded` if
-    /// `limits.tails` tails are open, and as [`TailBounds::find`] does.
-    pub async fn read(
-        &self,
-        name: RangeName,
-        from: TailFrom,
-        follow: bool,
-    ) -> Result<Tail<'_>, WireError> {
-        let (router, (range, grant)) = (&self.router, self.grant(Operation::Read, name)?);
-        router.metrics.tails_opened.inc();
-        let place = self.tail_place()?;
-        let bounds = TailBounds::find(self, range, from, follow).await;
-        let bounds = bounds.inspect_err(|error| count_failure(router, error))?;
-        let real_end = bounds.sealed_only.then(|| {
-            let router = router.clone();
-            let query = async move { offsets::latest(&router, range).await };
-            AbortOnDropHandle::new(tokio::spawn(query))
-        });
-        let (next, until) = (bounds.start, bounds.until);
-        router.metrics.tails.inc();
-        Ok(Tail {
-            router,
-            meter: Arc::new(self.read_meter(&grant)),
-            grant: Arc::new(grant),
-            metrics: router.topics.of(router.metadata.read().topic_name(range)),
-            position: Position { range, next, until },
-            feed: None,
-            real_end,
-            awaits_real_end: false,
-            reserved: None,
-            payer: bounds.may_lag.then(|| self.requests()),
-            tally: Tally::default(),
-            _place: place,
-        })
-    }
-
-    /// Takes one of the `limits.tails` places, or fails with `Overloaded`.
-    pub(super) fn tail_place(&self) -> Result<Held, WireError> {
-        self.shares.tails.try_take(1).ok_or_else(|| {
-            let name = &self.router.name;
-            let detail = format!("{name} has reached limits.tails; use another router");
-            WireError::retry(ErrorCode::Overloaded, detail)
-        })
-    }
-}
-
 /// One client's read of one range. It counts against `limits.tails` until it is dropped.
 pub struct Tail<'a> {
-    router: &'a Arc<Router>,
+    cluster: &'a Cluster,
+    feeds: &'a Arc<Feeds>,
     grant: Arc<Grant>,
     meter: Arc<Meter>,
     metrics: Arc<TopicMetrics>,
@@ -87,7 +42,47 @@ pub struct Tail<'a> {
     _place: Held,
 }
 
-impl Tail<'_> {
+impl<'a> Tail<'a> {
+    pub(crate) async fn open(
+        reads: &'a Reads,
+        client: &'a Client,
+        name: RangeName,
+        from: TailFrom,
+        follow: bool,
+    ) -> Result<Self, WireError> {
+        let cluster = &reads.cluster;
+        let (range, grant) = client.grant(&cluster.metadata, Operation::Read, name)?;
+        cluster.process.metrics.tails_opened.inc();
+        let place = client.tail_place()?;
+        let bounds = TailBounds::find(reads, client, range, from, follow).await;
+        let bounds = bounds.inspect_err(|error| count_failure(cluster, error))?;
+        let real_end = bounds.sealed_only.then(|| {
+            let cluster = cluster.clone();
+            let query = async move { offsets::latest(&cluster, range).await };
+            AbortOnDropHandle::new(tokio::spawn(query))
+        });
+        let (next, until) = (bounds.start, bounds.until);
+        cluster.process.metrics.tails.inc();
+        Ok(Tail {
+            cluster,
+            feeds: &reads.feeds,
+            meter: Arc::new(grant.read_meter()),
+            grant: Arc::new(grant),
+            metrics: cluster
+                .process
+                .topics
+                .of(cluster.metadata.read().topic_name(range)),
+            position: Position { range, next, until },
+            feed: None,
+            real_end,
+            awaits_real_end: false,
+            reserved: None,
+            payer: bounds.may_lag.then(|| client.requests()),
+            tally: Tally::default(),
+            _place: place,
+        })
+    }
+
     pub fn range(&self) -> RangeId {
         self.position.range
     }
@@ -116,7 +111,7 @@ impl Tail<'_> {
             {
                 break Err(error);
             }
-            let join = || FeedReader::join(self.router, self.position, &self.grant.shares().feeds);
+            let join = || join_feed(self.feeds, self.position, &self.grant.shares().feeds);
             match self.feed.get_or_insert_with(join).next().await {
                 Some(FeedItem::Records(records)) => {
                     let Some(records) = self.hold(records).await else {
@@ -131,7 +126,7 @@ impl Tail<'_> {
                     }
                     (self.position.next, self.payer) = (records.next, None);
                     let bytes = records.payload.len() as u64;
-                    self.router.metrics.tail_bytes.inc_by(bytes);
+                    self.cluster.process.metrics.tail_bytes.inc_by(bytes);
                     self.metrics.topic_tail_bytes.inc_by(bytes);
                     return FeedItem::Records(records);
                 }
@@ -144,7 +139,7 @@ impl Tail<'_> {
             }
         };
         self.payer = None;
-        FeedItem::End(end.inspect_err(|error| count_failure(self.router, error)))
+        FeedItem::End(end.inspect_err(|error| count_failure(self.cluster, error)))
     }
 
     /// Counts `records` against the principal until its client has taken them. Without room it
@@ -181,8 +176,8 @@ impl Tail<'_> {
         tokio::select! {
             biased;
             _ = &mut turn => self.feed = feed,
-            _ = self.router.memory.shortage() => {
-                self.router.metrics.tail_buffers_dropped.inc();
+            _ = self.cluster.process.memory.shortage() => {
+                self.cluster.process.metrics.tail_buffers_dropped.inc();
                 drop(feed);
                 drop(turn.await);
             }
@@ -199,7 +194,7 @@ impl Tail<'_> {
             let detail = format!("the query for the end of {range} failed: {error}");
             WireError::retry(ErrorCode::Internal, detail)
         })?;
-        let end = end.map_err(|why| explain(self.router, range, TailFrom::Offset(next), why))?;
+        let end = end.map_err(|why| explain(self.cluster, range, TailFrom::Offset(next), why))?;
         self.position.until = Some(end.max(next));
         Ok(())
     }
@@ -208,8 +203,8 @@ impl Tail<'_> {
     /// The listener polls this while it waits for the client to take records. Never returns.
     pub async fn free_memory_if_slow(&mut self) -> Infallible {
         tokio::time::sleep(SLOW_CLIENT).await;
-        self.router.memory.shortage().await;
-        self.router.metrics.tail_buffers_dropped.inc();
+        self.cluster.process.memory.shortage().await;
+        self.cluster.process.metrics.tail_buffers_dropped.inc();
         self.feed = None;
         std::future::pending().await
     }
@@ -217,17 +212,17 @@ impl Tail<'_> {
 
 impl Drop for Tail<'_> {
     fn drop(&mut self) {
-        self.router.metrics.tails.dec();
+        self.cluster.process.metrics.tails.dec();
         if let Some(payer) = self.payer {
             payer.charge(WASTED_READ_BYTES);
         }
     }
 }
 
-fn count_failure(router: &Router, error: &WireError) {
+fn count_failure(cluster: &Cluster, error: &WireError) {
     if let ErrorCode::Trimmed { .. } = error.code {
-        router.metrics.tails_trimmed.inc();
+        cluster.process.metrics.tails_trimmed.inc();
     } else {
-        router.metrics.tails_failed.inc();
+        cluster.process.metrics.tails_failed.inc();
     }
 }

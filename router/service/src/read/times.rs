@@ -1,10 +1,14 @@
 //! Finds records by their producers' timestamps. There is no time index, so a search bisects the
 //! range by the headers of single batches, and then scans a bounded number of bytes (ADR 60).
 
-use super::unpack::{UnpackError, unpack};
-use super::{Meter, RangeName, Session, offsets};
-use crate::feeds::{FeedItem, FeedReader, Position};
-use crate::quotas::bytes_worth;
+use super::feeds::{FeedItem, FeedReader, Feeds, Position};
+use super::relay::join_feed;
+use crate::cluster::offsets;
+use crate::cluster::range_name::RangeName;
+use crate::tenants::client::Client;
+use crate::tenants::meter::Meter;
+use crate::tenants::quotas::bytes_worth;
+use crate::tenants::unpack::{UnpackError, unpack};
 use bytes::Bytes;
 use seam_group::seek::{Seek, SeekStep};
 use seam_wire::batch::{self, BatchHeader, BatchLimits, arrived_by_ms};
@@ -12,6 +16,7 @@ use seam_wire::policy::Operation;
 use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::cmp::Reverse;
 use std::ops::Range;
+use std::sync::Arc;
 use tokio::time::Instant;
 
 /// A scan ends after it has read this much.
@@ -24,23 +29,31 @@ pub struct TimedOffset {
     pub timestamp_ms: i64,
 }
 
-impl Session {
+/// One client's search by time.
+#[derive(Clone, Copy)]
+pub struct Search<'a> {
+    pub feeds: &'a Arc<Feeds>,
+    pub client: &'a Client,
+}
+
+impl Search<'_> {
     /// Returns the first record whose timestamp is at least `target_ms`, or `None` if there is
     /// none. Among timestamps that are out of order, it may miss one that lies ahead of its
     /// record's arrival, or more than [`SCAN_BYTES`] after the first arrival at `target_ms`.
     ///
     /// # Errors
-    /// Fails as [`Session::offsets`] does, or as a tail does.
+    /// Fails if the client may not describe the topic, or as a tail does.
     pub async fn first_since(
-        &self,
+        self,
         name: RangeName,
         target_ms: i64,
     ) -> Result<Option<TimedOffset>, WireError> {
-        let meter = &self.fetch_meter();
+        let meter = &self.client.fetch_meter();
         drop(meter.turn(0).await);
-        let (router, range) = (&self.router, self.resolve(Operation::Describe, name)?);
-        let _place = self.tail_place()?;
-        let mut rest = offsets::readable(router, range).await?;
+        let (client, cluster) = (self.client, &self.feeds.cluster);
+        let range = client.resolve(&cluster.metadata, Operation::Describe, name)?;
+        let _place = client.tail_place()?;
+        let mut rest = offsets::readable(cluster, range).await?;
         for by in [Time::ArrivalOrTimestamp, Time::Timestamp] {
             let seek = Seek {
                 target_ms,
@@ -64,13 +77,14 @@ impl Session {
     }
 
     /// Returns the first record with the largest timestamp in about the newest [`SCAN_BYTES`], or
-    /// `None` if the range is empty. Fails as [`Session::first_since`] does.
-    pub async fn max_timestamp(&self, name: RangeName) -> Result<Option<TimedOffset>, WireError> {
-        let meter = &self.fetch_meter();
+    /// `None` if the range is empty. Fails as [`Self::first_since`] does.
+    pub async fn max_timestamp(self, name: RangeName) -> Result<Option<TimedOffset>, WireError> {
+        let meter = &self.client.fetch_meter();
         drop(meter.turn(0).await);
-        let (router, range) = (&self.router, self.resolve(Operation::Describe, name)?);
-        let _place = self.tail_place()?;
-        let Range { start, mut end } = offsets::readable(router, range).await?;
+        let (client, cluster) = (self.client, &self.feeds.cluster);
+        let range = client.resolve(&cluster.metadata, Operation::Describe, name)?;
+        let _place = client.tail_place()?;
+        let Range { start, mut end } = offsets::readable(cluster, range).await?;
         let mut best: Option<((i64, Reverse<Offset>), Bytes)> = None;
         let (mut span, mut bytes) = (1u64, 0);
         // Tails read only forwards, so the search goes back in windows that double.
@@ -107,7 +121,7 @@ enum Time {
 
 /// Returns the offset at which the time of the batches reaches the target of `seek`.
 async fn bisect(
-    session: &Session,
+    search: Search<'_>,
     meter: &Meter,
     range: RangeId,
     mut seek: Seek,
@@ -118,7 +132,7 @@ async fn bisect(
             SeekStep::Read(at) => at,
             SeekStep::Found(at) => return Ok(at),
         };
-        let mut scan = Scan::new(session, meter, range, at..seek.offsets.end);
+        let mut scan = Scan::new(search, meter, range, at..seek.offsets.end);
         let (mut read, mut time_ms) = (at..at, i64::MAX);
         // A gap entry has no time, so it counts as a part of the batch after it.
         while let Some((header, batch)) = scan.next().await? {
@@ -137,15 +151,15 @@ async fn bisect(
 
 /// Returns the timestamps of the records of `batch` from the offset `from` on.
 async fn decode(
-    session: &Session,
+    search: Search<'_>,
     meter: &Meter,
     batch: Bytes,
     from: Offset,
 ) -> Result<impl DoubleEndedIterator<Item = TimedOffset>, WireError> {
     let (_turn, throttle) = (meter.turn(0).await, meter.throttle.clone());
-    let (router, limits) = (&session.router, BatchLimits::of_stored());
-    let threads = &session.shares.threads;
-    let decoded = unpack(&router.memory, threads, limits, move |limits| {
+    let (cluster, limits) = (&search.feeds.cluster, BatchLimits::of_stored());
+    let threads = &search.client.shares().threads;
+    let decoded = unpack(&cluster.process.memory, threads, limits, move |limits| {
         let began = Instant::now();
         let times = batch::timestamps(&batch, limits);
         throttle.charge(bytes_worth(began));
@@ -168,7 +182,7 @@ async fn decode(
 
 /// Reads the batches that hold some committed offsets, up to [`SCAN_BYTES`].
 struct Scan<'a> {
-    session: &'a Session,
+    search: Search<'a>,
     /// Each batch counts as a read, so the principal's next search waits.
     meter: &'a Meter,
     position: Position,
@@ -180,10 +194,10 @@ struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    fn new(session: &'a Session, meter: &'a Meter, range: RangeId, offsets: Range<Offset>) -> Self {
+    fn new(search: Search<'a>, meter: &'a Meter, range: RangeId, offsets: Range<Offset>) -> Self {
         let (next, until) = (offsets.start, Some(offsets.end));
         Scan {
-            session,
+            search,
             meter,
             position: Position { range, next, until },
             feed: None,
@@ -196,7 +210,7 @@ impl<'a> Scan<'a> {
         if self.bytes >= SCAN_BYTES {
             return Ok(None);
         }
-        let (session, share) = (self.session, &self.session.shares.feeds);
+        let (search, share) = (self.search, &self.search.client.shares().feeds);
         while self.unread.is_empty() {
             // Even an empty slice may keep its message's part.
             self.unread = Bytes::new();
@@ -207,12 +221,12 @@ impl<'a> Scan<'a> {
             {
                 return Ok(None);
             }
-            let join = || FeedReader::join(&session.router, self.position, share);
+            let join = || join_feed(search.feeds, self.position, share);
             match self.feed.get_or_insert_with(join).next().await {
                 Some(FeedItem::Records(records)) => {
                     // A search keeps a batch while it reads on, so it must leave room for feeds.
                     if share.held() > share.room() {
-                        return Err(session.overloaded());
+                        return Err(search.client.overloaded());
                     }
                     let held = share.force(records.payload.len());
                     self.unread = held.attach_to(records.payload.clone());

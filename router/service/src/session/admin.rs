@@ -3,9 +3,9 @@
 //! metad permits and logs each call as that client's. The router only limits how many run at once,
 //! because they share its connections to metad with the watch.
 
-use super::Session;
-use crate::quotas::REQUEST_BYTES;
-use crate::router::unavailable;
+use super::handle::Session;
+use crate::process::error::unavailable;
+use futures::future::BoxFuture;
 use seam_grpc::{AdminMessage, StatusRequest};
 use seam_transport::meta_client::{MetaClient, MetaError};
 use seam_wire::admin::AdminRequest;
@@ -14,9 +14,6 @@ use seam_wire::{ErrorCode, WireError};
 use std::time::Duration;
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout};
-
-/// The most calls and unsent answers of one session, so that it cannot keep the others waiting.
-pub(super) const ADMIN_CALLS_PER_SESSION: usize = 16;
 
 /// metad's answer. It counts against the session's limit, so keep it until you have sent it.
 pub struct AdminAnswer<'s> {
@@ -31,22 +28,25 @@ impl Session {
     ///
     /// Fails with metad's refusal, with `Overloaded` if the call got no turn, or with
     /// `DeadlineExceeded`. The error says whether metad may have carried out the request.
-    pub async fn admin(
+    pub fn admin(
         &self,
         request: AdminRequest,
         limit: Duration,
-    ) -> Result<AdminAnswer<'_>, WireError> {
+    ) -> BoxFuture<'_, Result<AdminAnswer<'_>, WireError>> {
         let call = |metad: MetaClient| async move { metad.admin_encoded(request).await };
-        self.forward_to_metad(limit, call).await
+        Box::pin(self.forward_to_metad(limit, call))
     }
 
     /// Like [`Self::admin`], for the `StatusResponse` of one member: the leader, if it is known.
-    pub async fn metad_status(&self, limit: Duration) -> Result<AdminAnswer<'_>, WireError> {
+    pub fn metad_status(
+        &self,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<AdminAnswer<'_>, WireError>> {
         let call = |metad: MetaClient| async move {
             let status = metad.status(StatusRequest {}).await;
             status.map(|status| AdminMessage::pack(&status))
         };
-        self.forward_to_metad(limit, call).await
+        Box::pin(self.forward_to_metad(limit, call))
     }
 
     async fn forward_to_metad<F>(
@@ -57,33 +57,33 @@ impl Session {
     where
         F: Future<Output = Result<AdminMessage, MetaError>>,
     {
-        let (router, started) = (&self.router, Instant::now());
-        let starting = || unavailable(format!("{} is starting; try again", router.name));
-        let metad = router.metad.get().ok_or_else(starting)?;
+        let (cluster, started) = (&self.cluster, Instant::now());
+        let starting = || unavailable(format!("{} is starting; try again", cluster.process.name));
+        let metad = cluster.metad.get().ok_or_else(starting)?;
         let turns = async {
             let own = self.admin_turns.acquire().await.ok()?;
-            self.requests.pass(REQUEST_BYTES).await;
-            Some((own, self.shares.admin_calls.take(1).await))
+            self.pay_for_call().await;
+            Some((own, self.shares().admin_calls.take(1).await))
         };
         let Ok(Some((own, _shared))) = timeout(limit, turns).await else {
-            let name = &router.name;
+            let name = &cluster.process.name;
             let detail = format!("{name} has too many admin calls waiting; check that metad is up");
             return Err(WireError::retry(ErrorCode::Overloaded, detail));
         };
-        if self.shares.connections.is_overdrawn() {
+        if self.shares().connections.is_overdrawn() {
             return Err(self.overloaded());
         }
         let left = limit.saturating_sub(started.elapsed());
         let caller = if self.is_own() {
             metad.within(left)
         } else {
-            metad.on_behalf_of(&self.principal, left)
+            metad.on_behalf_of(self.principal(), left)
         };
         // metad knows the client's name, and not whether its password still holds.
-        self.check_login(&router.access.policy())?;
+        self.check_login()?;
         let answer = call(caller).await;
-        let mut message = answer.map_err(|error| explain(error, &router.name, metad))?;
-        let unsent = self.shares.connections.force(message.body.len());
+        let mut message = answer.map_err(|error| explain(error, &cluster.process.name, metad))?;
+        let unsent = self.shares().connections.force(message.body.len());
         message.body = unsent.attach_to(message.body);
         Ok(AdminAnswer {
             message,

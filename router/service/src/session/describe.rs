@@ -2,21 +2,23 @@
 //!
 //! Only a router with a Kafka listener knows of brokers. The calls for them panic in any other.
 
-use super::{BrokerList, Service, Session};
-use crate::router::Router;
+use super::handle::Session;
+use super::service::Service;
+use crate::cluster::brokers::BrokerList;
+use crate::cluster::state::Cluster;
 use kafka_core::leaders::Brokers;
 use seam_wire::access::{Action, Principal, Resource, permit};
 use seam_wire::identity::ClusterId;
 use seam_wire::meta::TopicView;
 use seam_wire::policy::Operation;
 use seam_wire::topic::is_internal;
-use seam_wire::{TopicId, WireError};
+use seam_wire::{ErrorCode, TopicId, WireError};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::watch;
 
-fn broker_list(router: &Router) -> &BrokerList {
-    let list = router.brokers.as_deref();
+fn broker_list(cluster: &Cluster) -> &BrokerList {
+    let list = cluster.brokers.as_deref();
     list.expect("only a router with [kafka] has a Kafka listener")
 }
 
@@ -25,18 +27,20 @@ impl Service {
     /// this one serves Kafka clients.
     pub fn admit_peer(&self, principal: &Principal) -> Option<Arc<BrokerList>> {
         permit(principal, Action::ActAsRouter, Resource::Cluster).ok()?;
-        self.router.brokers.clone()
+        self.cluster.brokers.clone()
     }
 
     /// Waits until the router has its metadata and its broker id, and has tried the other routers.
     /// That needs format level 3.
     pub async fn until_broker(&self) {
-        broker_list(&self.router).until_settled().await;
+        broker_list(&self.cluster).until_settled().await;
     }
 
     /// Notes that the Kafka listener accepts clients. The router's readiness waits for that.
     pub fn note_kafka_listens(&self) {
-        self.router.kafka_listens.store(true, Ordering::Relaxed);
+        broker_list(&self.cluster)
+            .listens
+            .store(true, Ordering::Relaxed);
     }
 }
 
@@ -48,12 +52,12 @@ impl Session {
 
     /// Follows the live routers.
     pub fn watch_brokers(&self) -> watch::Receiver<Arc<Brokers>> {
-        broker_list(&self.router).live()
+        broker_list(&self.cluster).live()
     }
 
     /// Returns the cluster's id. The router learns it with its first metadata; before, it is 0.
     pub fn cluster_id(&self) -> ClusterId {
-        self.router.cluster.id().unwrap_or_default()
+        self.cluster.identity.id().unwrap_or_default()
     }
 
     /// Returns the topic's UUID: the cluster's id, and then the topic's.
@@ -63,20 +67,37 @@ impl Session {
 
     /// Returns the topic with this UUID, if it is among [`Self::visible_topics`].
     pub fn topic_by_uuid(&self, uuid: u128) -> Option<TopicView> {
-        let (id, chains) = (TopicId(uuid as u64), self.router.metadata.read());
+        let (id, chains) = (TopicId(uuid as u64), self.cluster.metadata.read());
         let topic = chains.topic_by_id(id)?;
         (self.topic_uuid(id) == uuid && self.sees(topic)).then(|| topic.clone())
+    }
+
+    /// Returns the id and the number of ranges of the topic that has this name now. Fails if the
+    /// client may not describe it, or the router does not know it.
+    pub fn find_topic(&self, topic: &str) -> Result<(TopicId, u32), WireError> {
+        self.check(Operation::Describe, Resource::Topic(topic))?;
+        let chains = self.cluster.metadata.read();
+        let found = chains.find_topic(topic, None)?;
+        Ok((found.id, found.ranges.len() as u32))
+    }
+
+    /// Whether the router knows that this topic was deleted. One that is only unknown may be newer
+    /// than the router's metadata.
+    pub fn is_topic_deleted(&self, name: &str, id: TopicId) -> bool {
+        let chains = self.cluster.metadata.read();
+        let found = chains.find_topic(name, Some(id));
+        found.is_err_and(|error| error.code == ErrorCode::TopicDeleted)
     }
 
     /// Returns a topic with its ranges and settings, if the client may do `operation` on it.
     pub fn topic_view(&self, operation: Operation, name: &str) -> Result<TopicView, WireError> {
         self.check(operation, Resource::Topic(name))?;
-        self.router.metadata.read().find_topic(name, None).cloned()
+        self.cluster.metadata.read().find_topic(name, None).cloned()
     }
 
     /// Returns the topics that the client may describe, by name, without Seamlog's own.
     pub fn visible_topics(&self) -> Vec<TopicView> {
-        let chains = self.router.metadata.read();
+        let chains = self.cluster.metadata.read();
         Vec::from_iter(
             chains
                 .current_topics()

@@ -1,8 +1,10 @@
 //! Tells a client that may describe a topic how full its heads are, and how long its acks take.
 
-use super::Session;
-use crate::replica::ReplicaAddress;
-use crate::router::Router;
+use super::handle::Session;
+use crate::cluster::replica::ReplicaAddress;
+use crate::cluster::state::Cluster;
+use crate::tenants::charges::Paid;
+use futures::future::BoxFuture;
 use seam_wire::access::Resource;
 use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::gauges::{AckReport, HeadGauge, RangeSpan, sum_by_second};
@@ -17,45 +19,51 @@ const GAUGE_TIMEOUT: Duration = Duration::from_millis(300);
 impl Session {
     /// Asks the primaries in turn, so that a client's stream takes one stream to a node at most.
     /// Fails below format level 3, where a node may not know the question.
-    pub async fn head_gauges(&self, span: &RangeSpan) -> Result<Vec<Option<HeadGauge>>, WireError> {
-        let ranges = self.resolve_span(span)?;
-        let metad = self.router.metad.get();
-        if metad.is_some_and(|metad| *metad.format_level().borrow() < LEVEL_OF_0_2) {
-            let why = "nodes tell their heads' fill only after `seam cluster finish-upgrade`";
-            return Err(WireError::refused(ErrorCode::InvalidArgument, why));
-        }
-        let mut heads = Vec::new();
-        for range in ranges {
-            heads.push(gauge(&self.router, range).await);
-        }
-        Ok(heads)
+    pub fn head_gauges<'a>(
+        &'a self,
+        _: Paid,
+        span: &'a RangeSpan,
+    ) -> BoxFuture<'a, Result<Vec<Option<HeadGauge>>, WireError>> {
+        Box::pin(async move {
+            let ranges = self.resolve_span(span)?;
+            let metad = self.cluster.metad.get();
+            if metad.is_some_and(|metad| *metad.format_level().borrow() < LEVEL_OF_0_2) {
+                let why = "nodes tell their heads' fill only after `seam cluster finish-upgrade`";
+                return Err(WireError::refused(ErrorCode::InvalidArgument, why));
+            }
+            let mut heads = Vec::new();
+            for range in ranges {
+                heads.push(gauge(&self.cluster, range).await);
+            }
+            Ok(heads)
+        })
     }
 
     /// Sums up this router's recent acks for the ranges in `span`, whoever has produced.
     pub fn ack_latency(&self, span: &RangeSpan) -> Result<AckReport, WireError> {
         let unix_ms = seam_transport::clock::unix_ms();
         let ids = self.resolve_span(span)?.into_iter();
-        let active = ids.filter_map(|id| self.router.ranges.get(id));
+        let active = ids.filter_map(|id| self.ranges.get(id));
         let seconds = sum_by_second(active.flat_map(|it| it.recent_acks(unix_ms)).collect());
         Ok(AckReport { unix_ms, seconds })
     }
 
     fn resolve_span(&self, span: &RangeSpan) -> Result<Vec<RangeId>, WireError> {
         self.check(Operation::Describe, Resource::Topic(&span.topic))?;
-        let chains = self.router.metadata.read();
+        let chains = self.cluster.metadata.read();
         Ok(span.pick(&chains.find_topic(&span.topic, None)?.ranges))
     }
 }
 
-async fn gauge(router: &Router, range: RangeId) -> Option<HeadGauge> {
-    let segment = router.metadata.read().head(range)?;
-    let node = router.metadata.read().primary(segment)?;
+async fn gauge(cluster: &Cluster, range: RangeId) -> Option<HeadGauge> {
+    let segment = cluster.metadata.read().head(range)?;
+    let node = cluster.metadata.read().primary(segment)?;
     let primary = ReplicaAddress {
         range,
         segment,
         node,
     };
-    timeout(GAUGE_TIMEOUT, primary.gauge(router))
+    timeout(GAUGE_TIMEOUT, primary.gauge(&cluster.nodes))
         .await
         .ok()?
         .ok()?

@@ -1,89 +1,81 @@
-//! What a router does for its clients, whichever protocol they speak (ADR 42).
-//!
-//! A listener trades each client's principal for a [`Session`], and makes all requests through it.
-//! The session checks permissions, batches and limits, so no listener can omit a check. This module
-//! knows no frames and no streams, and its calls run in the listener's task. A cursor has its own.
+//! A session joins one client with the parts of the router, and passes each what it needs.
 
-mod access;
-mod admin;
-mod append;
-mod bounds;
-mod cluster;
-mod cursor;
-mod gauges;
-mod grant;
-mod groups;
-mod login;
-mod meter;
-mod offsets;
-mod read;
-mod shares;
-mod times;
-mod topics;
-mod unpack;
-mod verify;
-
-pub use crate::brokers::BrokerList;
-pub use crate::feeds::{FeedItem, Records};
-pub use crate::quotas::REQUEST_BYTES;
-pub use crate::range::{Answer, AnswerSink, SinkError};
-pub use access::{RangeName, Service};
-pub use admin::AdminAnswer;
-pub use append::{Appender, WritableRange};
-pub use cursor::{Cursor, News};
-pub use groups::{GroupLog, GroupLogError};
-pub use meter::{Meter, Notice};
-pub use read::Tail;
-pub use shares::off_thread;
-pub use times::TimedOffset;
-
-use crate::config::RouterLimits;
-use crate::pools::Pools;
-use crate::router::Router;
-use seam_transport::pool::Share;
-use seam_wire::ErrorCode;
-use seam_wire::access::Principal;
+use crate::append::ranges::ActiveRanges;
+use crate::cluster::range_name::RangeName;
+use crate::cluster::state::Cluster;
+use crate::process::limits::RouterLimits;
+use crate::read::state::Reads;
+use crate::tenants::client::Client;
+use seam_transport::clock::Clock;
+use seam_wire::policy::Operation;
+use seam_wire::{ErrorCode, RangeId, WireError};
 use std::fmt::Display;
+use std::ops::Deref;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-/// One client's access to the router. Cheap to clone.
+/// One client's access to the router. It has the methods of its [`Client`] too. Cheap to clone.
 #[derive(Clone)]
 pub struct Session {
-    router: Arc<Router>,
-    principal: Principal,
-    shares: Arc<Pools<Share>>,
-    requests: Arc<Meter>,
-    /// `None` in the router's own session.
-    login: Option<Arc<login::Login>>,
-    /// Holds one permit for each further admin call that the client may make.
-    admin_turns: Arc<Semaphore>,
+    pub(super) client: Client,
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) ranges: Arc<ActiveRanges>,
+    pub(crate) reads: Arc<Reads>,
+}
+
+impl Deref for Session {
+    type Target = Client;
+
+    fn deref(&self) -> &Client {
+        &self.client
+    }
 }
 
 impl Session {
     pub fn limits(&self) -> &RouterLimits {
-        &self.router.limits
+        &self.cluster.process.limits
     }
 
     /// Returns the token that a shutdown cancels. The listener must then read no more appends.
     pub fn stop(&self) -> &CancellationToken {
-        &self.router.stop
+        &self.cluster.process.stop
     }
 
     /// Returns the tracker for the tasks that serve requests. A shutdown waits for these tasks.
     pub fn tasks(&self) -> &TaskTracker {
-        &self.router.streams
+        &self.cluster.process.streams
     }
 
     /// Counts that the client broke its protocol, with `reason` as the label. Logs the first time.
     pub fn count_violation(&self, reason: &'static str, detail: &dyn Display) {
-        let name = &self.principal.name;
-        self.router.errors.bad_frame(name, reason, detail);
+        let name = &self.principal().name;
+        self.cluster.process.errors.bad_frame(name, reason, detail);
     }
 
     /// Counts a request that the listener refused or ended with an error.
     pub fn count_error(&self, code: ErrorCode) {
-        self.router.errors.stream_error(code);
+        self.cluster.process.errors.stream_error(code);
+    }
+
+    /// Returns the clock that all tasks of the router share.
+    pub fn clock(&self) -> Clock {
+        self.cluster.process.clock
+    }
+
+    /// Returns a session with this one's rights, whose work and memory count against `payer`.
+    pub fn paid_by(&self, payer: &Session) -> Session {
+        Session {
+            client: self.client.paid_by(payer),
+            ..payer.clone()
+        }
+    }
+
+    /// Returns the id of a range, if the client may do `operation` on its topic.
+    pub(crate) fn resolve(
+        &self,
+        operation: Operation,
+        name: RangeName,
+    ) -> Result<RangeId, WireError> {
+        self.client.resolve(&self.cluster.metadata, operation, name)
     }
 }

@@ -1,28 +1,31 @@
-//! Starts a session for each client that a listener has verified, and tells when it must end.
+//! Starts a session for each client that a listener has verified.
 
-use super::admin::ADMIN_CALLS_PER_SESSION;
-use super::{Meter, Service, Session};
-use crate::quotas::Traffic;
+use super::handle::Session;
+use crate::append::ranges::ActiveRanges;
+use crate::cluster::state::Cluster;
+use crate::read::state::Reads;
+use crate::tenants::client::{Client, Login};
+use crate::tenants::state::Tenants;
 use seam_service::audit::Source;
 use seam_wire::access::{Action, Denied, Principal, Resource, permit};
 use seam_wire::policy::{Policy, User};
-use seam_wire::{ErrorCode, WireError};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 
-/// How a client got its session.
-pub(super) struct Login {
-    addr: SocketAddr,
-    /// The verifiers that the client's password matched. `None` if it gave no password.
-    user: Option<User>,
+/// A listener's handle on the router.
+#[derive(Clone)]
+pub struct Service {
+    pub(crate) tenants: Arc<Tenants>,
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) ranges: Arc<ActiveRanges>,
+    pub(crate) reads: Arc<Reads>,
 }
 
 impl Service {
     /// Starts the router's own session, for work that belongs to no single client. It passes every
     /// check of this router. metad lets it change nothing but the logs of groups.
     pub fn own_session(&self) -> Session {
-        self.session(Principal::client(&self.router.name), None)
+        self.session(Principal::client(&self.cluster.process.name), None)
     }
 
     /// Starts a session for the holder of a verified certificate, or for an anonymous client. After
@@ -31,7 +34,7 @@ impl Service {
         let is_anonymous = principal == Principal::anonymous();
         let mechanism = if is_anonymous { "none" } else { "certificate" };
         if let Err(denied) = permit(&principal, Action::UseRouter, Resource::Cluster) {
-            self.router.metrics.not_authorized.inc();
+            self.cluster.process.metrics.not_authorized.inc();
             self.audit_login(&principal, addr, mechanism, Some(&denied.to_string()));
             return Err(denied);
         }
@@ -53,7 +56,7 @@ impl Service {
 
     /// Calls `read` with the policy. Updates wait for it, so it must be quick.
     pub fn with_policy<T>(&self, read: impl FnOnce(&Policy) -> T) -> T {
-        read(&self.router.access.policy())
+        read(&self.tenants.access.policy())
     }
 
     fn audit_login(
@@ -66,74 +69,17 @@ impl Service {
         let source = Source {
             principal: &who.user,
             addr: Some(addr),
-            router: Some(&self.router.name),
+            router: Some(&self.cluster.process.name),
         };
-        self.router.access.audit.login(source, mechanism, failure);
+        self.tenants.access.audit.login(source, mechanism, failure);
     }
 
     fn session(&self, principal: Principal, login: Option<Login>) -> Session {
-        let (router, user) = (&self.router, &principal.user);
-        let shares = router.pools.shares_of(user);
-        let requests = Meter::new(router, user, Traffic::Request, &shares.connections);
         Session {
-            router: router.clone(),
-            shares,
-            requests: Arc::new(requests),
-            principal,
-            login: login.map(Arc::new),
-            admin_turns: Arc::new(Semaphore::new(ADMIN_CALLS_PER_SESSION)),
-        }
-    }
-}
-
-impl Session {
-    /// Waits until the listener must close the client's connection, and returns why. Cancel safe.
-    pub async fn until_closed(&self) -> WireError {
-        let access = &self.router.access;
-        tokio::select! {
-            biased;
-            error = access.until_fails(|| self.check_login(&access.policy())) => error,
-            error = self.until_evicted() => error,
-        }
-    }
-
-    /// Fails if the client's user was deleted, or has another password now. Also fails while the
-    /// router cannot know that, because its rules are too old.
-    pub(super) fn check_login(&self, policy: &Policy) -> Result<(), WireError> {
-        self.router.access.check_age()?;
-        let user = self.login.as_ref().and_then(|login| login.user.as_ref());
-        if user.is_none_or(|user| policy.user(&user.name) == Some(user)) {
-            return Ok(());
-        }
-        let who = &self.principal.user;
-        let why = format!("{who} was deleted or has a new password; log in again");
-        self.router
-            .access
-            .audit
-            .refusal(self.source(), "stay logged in", &why, true);
-        Err(WireError::refused(ErrorCode::NotAuthorized, why))
-    }
-
-    /// Returns a session with this one's rights, whose work and memory count against `payer`.
-    pub fn paid_by(&self, payer: &Session) -> Session {
-        Session {
-            principal: self.principal.clone(),
-            login: self.login.clone(),
-            ..payer.clone()
-        }
-    }
-
-    /// Whether this is the [router's own](Service::own_session) session.
-    pub(super) fn is_own(&self) -> bool {
-        self.login.is_none()
-    }
-
-    /// Names the client for the audit.
-    pub(super) fn source(&self) -> Source<'_> {
-        Source {
-            principal: &self.principal.user,
-            addr: self.login.as_ref().map(|login| login.addr),
-            router: Some(&self.router.name),
+            client: Client::new(&self.tenants, principal, login),
+            cluster: self.cluster.clone(),
+            ranges: self.ranges.clone(),
+            reads: self.reads.clone(),
         }
     }
 }

@@ -3,8 +3,10 @@
 //! The client's next request to this router therefore sees it. Each call fails as
 //! [`Session::admin`] does, or with `DeadlineExceeded` if the change does not show within `limit`.
 
-use super::{RangeName, Session, offsets};
-use futures::future::join_all;
+use super::handle::Session;
+use crate::cluster::offsets;
+use crate::cluster::range_name::RangeName;
+use futures::future::{BoxFuture, join_all};
 use router_core::Chains;
 use seam_wire::admin::TopicInfo;
 use seam_wire::admin::request::{self, Request};
@@ -30,42 +32,46 @@ struct NewStart {
 impl Session {
     /// Returns the number of segd nodes, which bounds the replicas of a topic.
     pub fn node_count(&self) -> usize {
-        self.router.metadata.read().node_count()
+        self.cluster.metadata.read().node_count()
     }
 
     /// Creates a topic, and waits until each range has a segment.
-    pub async fn create_topic(
-        &self,
-        name: &str,
+    pub fn create_topic<'a>(
+        &'a self,
+        name: &'a str,
         config: TopicConfig,
         limit: Duration,
-    ) -> Result<TopicId, WireError> {
-        let (name, by) = (name.to_owned(), Instant::now() + limit);
-        let topic = self
-            .call_metad(request::CreateTopic { name, config }, limit)
-            .await?;
-        self.until_shown(by, |chains| is_open(chains, &topic))
-            .await?;
-        Ok(TopicId(topic.id))
+    ) -> BoxFuture<'a, Result<TopicId, WireError>> {
+        Box::pin(async move {
+            let (name, by) = (name.to_owned(), Instant::now() + limit);
+            let topic = self
+                .call_metad(request::CreateTopic { name, config }, limit)
+                .await?;
+            self.until_shown(by, |chains| is_open(chains, &topic))
+                .await?;
+            Ok(TopicId(topic.id))
+        })
     }
 
     /// Gives a topic `total` ranges, and waits until each has a segment.
-    pub async fn add_ranges(
-        &self,
-        name: &str,
+    pub fn add_ranges<'a>(
+        &'a self,
+        name: &'a str,
         total: u32,
         limit: Duration,
-    ) -> Result<(), WireError> {
-        let (name, by) = (name.to_owned(), Instant::now() + limit);
-        let topic = self
-            .call_metad(request::AddRanges { name, total }, limit)
-            .await?;
-        self.until_shown(by, |chains| is_open(chains, &topic)).await
+    ) -> BoxFuture<'a, Result<(), WireError>> {
+        Box::pin(async move {
+            let (name, by) = (name.to_owned(), Instant::now() + limit);
+            let topic = self
+                .call_metad(request::AddRanges { name, total }, limit)
+                .await?;
+            self.until_shown(by, |chains| is_open(chains, &topic)).await
+        })
     }
 
     /// Returns once the topic of `range` has more ranges than it was created with.
     pub async fn until_topic_has_grown(&self, range: RangeId) {
-        let metadata = &self.router.metadata;
+        let metadata = &self.cluster.metadata;
         let has_grown = |(): &()| {
             let chains = metadata.read();
             let topic = chains.topic_of(range);
@@ -77,64 +83,73 @@ impl Session {
     }
 
     /// Changes the settings of the topic that the router knew as `old`.
-    pub async fn alter_topic(
-        &self,
-        old: &TopicView,
+    pub fn alter_topic<'a>(
+        &'a self,
+        old: &'a TopicView,
         patch: AlterTopic,
         limit: Duration,
-    ) -> Result<(), WireError> {
-        let (name, by) = (old.name.clone(), Instant::now() + limit);
-        let new = self
-            .call_metad(request::AlterTopic { name, patch }, limit)
-            .await?;
-        // Any change of the topic counts, because another may overwrite ours between two polls.
-        let is_shown = |chains: &Chains| {
-            new.config == old.config || chains.find_topic(&old.name, None).ok() != Some(old)
-        };
-        self.until_shown(by, is_shown).await
+    ) -> BoxFuture<'a, Result<(), WireError>> {
+        Box::pin(async move {
+            let (name, by) = (old.name.clone(), Instant::now() + limit);
+            let new = self
+                .call_metad(request::AlterTopic { name, patch }, limit)
+                .await?;
+            // Any change of the topic counts, because another may overwrite ours between two polls.
+            let is_shown = |chains: &Chains| {
+                new.config == old.config || chains.find_topic(&old.name, None).ok() != Some(old)
+            };
+            self.until_shown(by, is_shown).await
+        })
     }
 
     /// Deletes a topic with all its records.
-    pub async fn delete_topic(&self, name: &str, limit: Duration) -> Result<(), WireError> {
-        let by = Instant::now() + limit;
-        let id_in = |chains: &Chains| chains.find_topic(name, None).ok().map(|topic| topic.id);
-        let known = id_in(&self.router.metadata.read());
-        let delete = request::DeleteTopic { name: name.into() };
-        self.call_metad(delete, limit).await?;
-        self.until_shown(by, |chains| known.is_none() || id_in(chains) != known)
-            .await
+    pub fn delete_topic<'a>(
+        &'a self,
+        name: &'a str,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<(), WireError>> {
+        Box::pin(async move {
+            let by = Instant::now() + limit;
+            let id_in = |chains: &Chains| chains.find_topic(name, None).ok().map(|topic| topic.id);
+            let known = id_in(&self.cluster.metadata.read());
+            let delete = request::DeleteTopic { name: name.into() };
+            self.call_metad(delete, limit).await?;
+            self.until_shown(by, |chains| known.is_none() || id_in(chains) != known)
+                .await
+        })
     }
 
     /// Deletes the records below an offset, or all with `None`, in each of the `wanted` ranges.
     /// Returns their new log starts. Both maps go by range index. A range fails alone if it is
     /// unknown, its head does not answer, or the offset lies beyond its end (`OffsetOutOfRange`).
-    pub async fn delete_records(
-        &self,
-        topic: &TopicView,
-        wanted: &BTreeMap<u32, Option<Offset>>,
+    pub fn delete_records<'a>(
+        &'a self,
+        topic: &'a TopicView,
+        wanted: &'a BTreeMap<u32, Option<Offset>>,
         limit: Duration,
-    ) -> BTreeMap<u32, Result<Offset, WireError>> {
-        let by = Instant::now() + limit;
-        let checks = Vec::from_iter(
-            wanted
-                .iter()
-                .map(|(&index, &before)| self.check_start(topic, index, before)),
-        );
-        let checked = join_all(checks).await;
-        let checked = Vec::from_iter(wanted.keys().copied().zip(checked));
-        let rising =
-            Vec::from_iter(checked.iter().filter_map(|(index, new)| {
+    ) -> BoxFuture<'a, BTreeMap<u32, Result<Offset, WireError>>> {
+        Box::pin(async move {
+            let by = Instant::now() + limit;
+            let checks = Vec::from_iter(
+                wanted
+                    .iter()
+                    .map(|(&index, &before)| self.check_start(topic, index, before)),
+            );
+            let checked = join_all(checks).await;
+            let checked = Vec::from_iter(wanted.keys().copied().zip(checked));
+            let rising = Vec::from_iter(checked.iter().filter_map(|(index, new)| {
                 Some((*index, new.as_ref().ok().filter(|new| new.rises)?))
             }));
-        let raised = self.raise_starts(topic, rising, by).await;
-        let outcome = |new: NewStart| match &raised {
-            Err(error) if new.rises => Err(error.clone()),
-            Ok(()) | Err(_) => Ok(new.start),
-        };
-        let checked = checked.into_iter();
-        checked
-            .map(|(index, new)| (index, new.and_then(outcome)))
-            .collect()
+            let raised = self.raise_starts(topic, rising, by).await;
+            let outcome = |new: NewStart| match &raised {
+                Err(error) if new.rises => Err(error.clone()),
+                Ok(()) | Err(_) => Ok(new.start),
+            };
+            let checked = checked.into_iter();
+            checked
+                .map(|(index, new)| (index, new.and_then(outcome)))
+                .collect()
+        })
     }
 
     async fn check_start(
@@ -145,7 +160,7 @@ impl Session {
     ) -> Result<NewStart, WireError> {
         let name = RangeName::new(topic.name.clone(), Some(topic.id), index);
         let range = self.resolve(Operation::Delete, name)?;
-        let log = offsets::readable(&self.router, range).await?;
+        let log = offsets::readable(&self.cluster, range).await?;
         let start = before.unwrap_or(log.end).max(log.start);
         if start > log.end {
             let detail = format!("offset {start} is too high; give {} or less", log.end);
@@ -200,12 +215,12 @@ impl Session {
         decoded.map_err(|status| WireError::unknown(ErrorCode::Internal, status.message()))
     }
 
-    pub(super) async fn until_shown(
+    pub(crate) async fn until_shown(
         &self,
         by: Instant,
         is_shown: impl Fn(&Chains) -> bool,
     ) -> Result<(), WireError> {
-        while !is_shown(&self.router.metadata.read()) {
+        while !is_shown(&self.cluster.metadata.read()) {
             if Instant::now() >= by {
                 let detail = "metad has made the change, but it is not in effect yet; run \
                               `seam status`";

@@ -3,8 +3,8 @@
 //! A change of the policy waits for these reports (ADR 70). The leader keeps them in memory only,
 //! so the router repeats them.
 
-use crate::policy_cache::PolicyCache;
-use crate::router::Router;
+use super::policy_cache::PolicyCache;
+use super::state::Tenants;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::admin::request::ReportAccess;
 use seam_wire::policy::{Mode, REPORT_EVERY_MS, RouterReport};
@@ -16,21 +16,21 @@ use tokio::time::Instant;
 const RECHECK_EVERY: Duration = Duration::from_secs(3600);
 
 /// Reports after each change, and at an interval. Never returns.
-pub async fn run(router: Arc<Router>, metad: MetaClient) {
-    let mut changes = router.access.changes();
+pub async fn run(tenants: Arc<Tenants>, metad: MetaClient) {
+    let mut changes = tenants.access.changes();
     let mut rechecked_at = Instant::now();
     loop {
-        recheck_if_due(&router.access, &mut rechecked_at, Instant::now());
+        recheck_if_due(&tenants.access, &mut rechecked_at, Instant::now());
         // metad of release 0.1.0 does not know the report.
-        if router.access.policy().mode() == Mode::Off {
+        if tenants.access.policy().mode() == Mode::Off {
             changes.changed().await.expect("the cache keeps the sender");
             continue;
         }
-        let version = router.access.policy().version();
+        let version = tenants.access.policy().version();
         let report = RouterReport {
-            router: router.name.clone(),
+            router: tenants.process.name.clone(),
             version,
-            would_refuse: router.access.audit.would_refuse(),
+            would_refuse: tenants.access.audit.would_refuse(),
         };
         if let Err(error) = metad.admin(ReportAccess { report }).await {
             tracing::debug!(%error, "metad did not get this router's version of the policy");

@@ -1,46 +1,61 @@
-//! Checks a client's permissions, and looks up the topics and ranges that it names.
+//! A client that has logged in: who it is, what it may do, and when it must leave.
 //!
 //! Each look-up asks the policy first, so a refusal does not reveal whether a topic exists.
 
-use super::Session;
-use crate::router::Router;
+use super::eviction;
+use super::meter::Meter;
+use super::pools::Pools;
+use super::quotas::Traffic;
+use super::state::Tenants;
+use crate::cluster::metadata::MetadataCache;
+use crate::cluster::range_name::RangeName;
+use seam_service::audit::Source;
+use seam_transport::pool::Share;
 use seam_wire::access::{Principal, Resource};
-use seam_wire::policy::{Operation, Policy, Verdict};
-use seam_wire::{ProducerId, RangeId, TopicId, WireError};
+use seam_wire::policy::{Operation, Policy, User, Verdict};
+use seam_wire::{ErrorCode, ProducerId, RangeId, WireError};
+use std::net::SocketAddr;
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 
-/// A listener's handle on the router.
-pub struct Service {
-    pub(super) router: Arc<Router>,
+/// The most calls and unsent answers of one session, so that it cannot keep the others waiting.
+const ADMIN_CALLS_PER_SESSION: usize = 16;
+
+/// How a client got its session.
+pub(crate) struct Login {
+    pub addr: SocketAddr,
+    /// The verifiers that the client's password matched. `None` if it gave no password.
+    pub user: Option<User>,
 }
 
-impl Service {
-    pub fn new(router: Arc<Router>) -> Self {
-        Service { router }
-    }
-}
-
-/// A range as a client names it.
+/// One client's rights, and the accounts that its work counts against. Cheap to clone.
 #[derive(Clone)]
-pub struct RangeName {
-    pub(super) topic: String,
-    topic_id: Option<TopicId>,
-    index: u32,
+pub struct Client {
+    pub(super) tenants: Arc<Tenants>,
+    pub(super) principal: Principal,
+    pub(super) shares: Arc<Pools<Share>>,
+    pub(super) requests: Arc<Meter>,
+    /// `None` in the router's own session.
+    login: Option<Arc<Login>>,
+    /// Holds one permit for each further admin call that the client may make.
+    pub(crate) admin_turns: Arc<Semaphore>,
 }
 
-impl RangeName {
-    /// Names the range at `index`, from 0, of `topic`. With a `topic_id`, another topic of the same
-    /// name does not match.
-    pub fn new(topic: String, topic_id: Option<TopicId>, index: u32) -> Self {
-        RangeName {
-            topic,
-            topic_id,
-            index,
+impl Client {
+    pub(crate) fn new(tenants: &Arc<Tenants>, principal: Principal, login: Option<Login>) -> Self {
+        let user = &principal.user;
+        let shares = tenants.pools.shares_of(user);
+        let requests = Meter::new(tenants, user, Traffic::Request, &shares.connections);
+        Client {
+            tenants: tenants.clone(),
+            shares,
+            requests: Arc::new(requests),
+            principal,
+            login: login.map(Arc::new),
+            admin_turns: Arc::new(Semaphore::new(ADMIN_CALLS_PER_SESSION)),
         }
     }
-}
 
-impl Session {
     pub fn principal(&self) -> &Principal {
         &self.principal
     }
@@ -62,7 +77,7 @@ impl Session {
     /// Waits until [`Self::check`] fails. Cancel safe.
     pub async fn until_refused(&self, operation: Operation, resource: Resource<'_>) -> WireError {
         let check = || self.check(operation, resource);
-        self.router.access.until_fails(check).await
+        self.tenants.access.until_fails(check).await
     }
 
     /// Draws one of the client's producer ids. Fails if the client may write to no topic.
@@ -78,33 +93,89 @@ impl Session {
         if self.is_own() {
             return Ok(Verdict::Allowed);
         }
-        let policy = self.router.access.current_policy()?;
-        self.check_login(&policy)?;
+        let policy = self.tenants.access.current_policy()?;
+        self.check_login_in(&policy)?;
         Ok(decide(&policy))
     }
 
     fn settle(&self, decide: impl FnOnce(&Policy) -> Verdict) -> Result<(), WireError> {
         let verdict = self.verdict(decide)?;
-        Ok(self.router.access.audit.settle(self.source(), verdict)?)
-    }
-
-    /// Returns the id and the number of ranges of the topic that has this name now. Fails if the
-    /// client may not describe it, or the router does not know it.
-    pub fn find_topic(&self, topic: &str) -> Result<(TopicId, u32), WireError> {
-        self.check(Operation::Describe, Resource::Topic(topic))?;
-        let chains = self.router.metadata.read();
-        let found = chains.find_topic(topic, None)?;
-        Ok((found.id, found.ranges.len() as u32))
+        Ok(self.tenants.access.audit.settle(self.source(), verdict)?)
     }
 
     /// Returns the id of a range, if the client may do `operation` on its topic.
-    pub(super) fn resolve(
+    pub(crate) fn resolve(
         &self,
+        metadata: &MetadataCache,
         operation: Operation,
         name: RangeName,
     ) -> Result<RangeId, WireError> {
         self.check(operation, Resource::Topic(&name.topic))?;
-        let chains = self.router.metadata.read();
+        let chains = metadata.read();
         chains.resolve(&name.topic, name.topic_id, name.index)
+    }
+
+    /// Waits until the listener must close the client's connection, and returns why. Cancel safe.
+    pub async fn until_closed(&self) -> WireError {
+        let access = &self.tenants.access;
+        tokio::select! {
+            biased;
+            error = access.until_fails(|| self.check_login()) => error,
+            error = self.until_evicted() => error,
+        }
+    }
+
+    /// Fails if the client's user was deleted, or has another password now. Also fails while the
+    /// router cannot know that, because its rules are too old.
+    pub(crate) fn check_login(&self) -> Result<(), WireError> {
+        self.check_login_in(&self.tenants.access.policy())
+    }
+
+    fn check_login_in(&self, policy: &Policy) -> Result<(), WireError> {
+        self.tenants.access.check_age()?;
+        let user = self.login.as_ref().and_then(|login| login.user.as_ref());
+        if user.is_none_or(|user| policy.user(&user.name) == Some(user)) {
+            return Ok(());
+        }
+        let who = &self.principal.user;
+        let why = format!("{who} was deleted or has a new password; log in again");
+        self.tenants
+            .access
+            .audit
+            .refusal(self.source(), "stay logged in", &why, true);
+        Err(WireError::refused(ErrorCode::NotAuthorized, why))
+    }
+
+    /// Returns a client with this one's rights, whose work and memory count against `payer`.
+    pub(crate) fn paid_by(&self, payer: &Client) -> Client {
+        Client {
+            principal: self.principal.clone(),
+            login: self.login.clone(),
+            ..payer.clone()
+        }
+    }
+
+    /// Whether this is the router's own session.
+    pub(crate) fn is_own(&self) -> bool {
+        self.login.is_none()
+    }
+
+    /// Names the client for the audit.
+    pub(crate) fn source(&self) -> Source<'_> {
+        Source {
+            principal: &self.principal.user,
+            addr: self.login.as_ref().map(|login| login.addr),
+            router: Some(&self.tenants.process.name),
+        }
+    }
+
+    /// Waits until the router evicts the principal, and returns why. Cancel safe.
+    pub async fn until_evicted(&self) -> WireError {
+        let (user, tenants) = (&self.principal.user, &self.tenants);
+        tenants.evictions.until_evicted(user).await;
+        WireError::retry(
+            ErrorCode::Overloaded,
+            eviction::reason(&tenants.process, user),
+        )
     }
 }

@@ -4,7 +4,8 @@
 //! resident memory comes close to it, the router *evicts* the principals that hold most: it closes
 //! their connections, ends their Kafka groups' tasks, and keeps them out for a moment.
 
-use crate::router::Router;
+use super::pools::Pools;
+use crate::process::state::Process;
 use seam_service::memory_limit::Marks;
 use seam_wire::access::Principal;
 use std::cmp::Reverse;
@@ -31,20 +32,20 @@ impl Evictions {
 }
 
 /// Returns the text that an evicted principal's clients get, and the log.
-pub fn reason(router: &Router, user: &str) -> String {
+pub fn reason(process: &Process, user: &str) -> String {
     format!(
         "{} is close to its memory limit, and {user} holds much of it; run fewer of its clients, \
          or raise limits.memory_bytes",
-        router.name
+        process.name
     )
 }
 
 /// Looks at each check of the resident memory. Never returns.
-pub async fn run(router: Arc<Router>) {
-    let (mut memory, evicted) = (router.memory.clone(), &router.evictions.0);
-    let mut judge = Judge::new(router.limits.memory_bytes);
+pub async fn run(process: &Process, pools: &Pools, evictions: &Evictions) {
+    let (mut memory, evicted) = (process.memory.clone(), &evictions.0);
+    let mut judge = Judge::new(process.limits.memory_bytes);
     // The router's own session has no connection to close.
-    let own = Principal::client(&router.name).user;
+    let own = Principal::client(&process.name).user;
     loop {
         let (resident_bytes, now) = (memory.next_check().await, Instant::now());
         // No connection waits for a principal's return, so this change wakes none.
@@ -53,14 +54,14 @@ pub async fn run(router: Arc<Router>) {
             false
         });
         let holders = || {
-            let mut holders = router.pools.total.holders();
+            let mut holders = pools.total.holders();
             holders.retain(|(user, _)| !evicted.borrow().contains_key(user) && *user != own);
             holders
         };
         for (user, held_bytes) in judge.choose(resident_bytes, holders) {
-            router.metrics.evictions.inc();
-            if router.errors.is_first_of(&format!("evicted {user}")) {
-                let why = reason(&router, &user);
+            process.metrics.evictions.inc();
+            if process.errors.is_first_of(&format!("evicted {user}")) {
+                let why = reason(process, &user);
                 tracing::warn!(resident_bytes, held_bytes, "{why}; logged only once");
             }
             evicted.send_modify(|all| all.extend([(user, now + STAY_OUT)]));

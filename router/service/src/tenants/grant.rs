@@ -2,8 +2,12 @@
 //!
 //! It asks the policy again only after a change, so a batch costs no look-up.
 
-use super::{RangeName, Session};
-use crate::pools::Pools;
+use super::client::Client;
+use super::meter::Meter;
+use super::pools::Pools;
+use super::quotas::Traffic;
+use crate::cluster::metadata::MetadataCache;
+use crate::cluster::range_name::RangeName;
 use seam_transport::pool::Share;
 use seam_wire::access::Resource;
 use seam_wire::policy::{Mode, Operation};
@@ -11,17 +15,18 @@ use seam_wire::topic::is_internal;
 use seam_wire::{ErrorCode, ProducerId, RangeId, WireError};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-impl Session {
+impl Client {
     /// Like [`Self::resolve`], for a stream that stays open.
-    pub(super) fn grant(
+    pub(crate) fn grant(
         &self,
+        metadata: &MetadataCache,
         operation: Operation,
         name: RangeName,
     ) -> Result<(RangeId, Grant), WireError> {
-        let (revision, topic) = (self.router.access.revision(), name.topic.clone());
-        let range = self.resolve(operation, name)?;
+        let (revision, topic) = (self.tenants.access.revision(), name.topic.clone());
+        let range = self.resolve(metadata, operation, name)?;
         let grant = Grant {
-            session: self.clone(),
+            client: self.clone(),
             operation,
             topic,
             checked_in: AtomicU64::new(revision),
@@ -33,12 +38,12 @@ impl Session {
 }
 
 pub struct Grant {
-    session: Session,
+    client: Client,
     operation: Operation,
     topic: String,
     /// The revision in which the policy last allowed the operation.
     checked_in: AtomicU64,
-    /// One of the producer ids of the session's principal.
+    /// One of the producer ids of the client's principal.
     own_id: ProducerId,
     /// The revision in which the mode last allowed the ids of others, or 0.
     tolerates_ids_in: AtomicU64,
@@ -46,14 +51,32 @@ pub struct Grant {
 
 impl Grant {
     pub fn shares(&self) -> &Pools<Share> {
-        self.session.shares()
+        self.client.shares()
     }
 
-    /// Fails as [`Session::check`] does, if the client has lost the permission.
+    pub fn write_meter(&self) -> Meter {
+        let traffic = if self.is_for_group() {
+            Traffic::GroupWrite
+        } else {
+            Traffic::Write
+        };
+        self.client.meter(traffic, &self.shares().frames)
+    }
+
+    pub fn read_meter(&self) -> Meter {
+        let traffic = if self.is_for_group() {
+            Traffic::GroupRead
+        } else {
+            Traffic::Read
+        };
+        self.client.meter(traffic, &self.shares().reads)
+    }
+
+    /// Fails as [`Client::check`] does, if the client has lost the permission.
     pub fn check(&self) -> Result<(), WireError> {
         let resource = Resource::Topic(&self.topic);
         self.once_per_revision(&self.checked_in, || {
-            self.session.check(self.operation, resource)
+            self.client.check(self.operation, resource)
         })
     }
 
@@ -64,8 +87,8 @@ impl Grant {
 
     /// Waits until [`Self::check`] fails. Cancel safe.
     pub async fn until_revoked(&self) -> WireError {
-        self.session
-            .router
+        self.client
+            .tenants
             .access
             .until_fails(|| self.check())
             .await
@@ -81,7 +104,7 @@ impl Grant {
     }
 
     fn judge_foreign_id(&self) -> Result<(), WireError> {
-        let (session, access) = (&self.session, &self.session.router.access);
+        let (client, access) = (&self.client, &self.client.tenants.access);
         let is_enforced = match access.policy().mode() {
             Mode::Off => return Ok(()),
             Mode::Warn => false,
@@ -90,11 +113,11 @@ impl Grant {
         let why = format!(
             "{} may not write under a producer id that is not its own; start the producer again, \
              and update it if it uses seamlog 0.1.0",
-            session.principal.user
+            client.principal.user
         );
         access
             .audit
-            .refusal(session.source(), "write", &why, is_enforced);
+            .refusal(client.source(), "write", &why, is_enforced);
         if is_enforced {
             return Err(WireError::refused(ErrorCode::NotAuthorized, why));
         }
@@ -107,7 +130,7 @@ impl Grant {
         passed_in: &AtomicU64,
         check: impl FnOnce() -> Result<(), WireError>,
     ) -> Result<(), WireError> {
-        let revision = self.session.router.access.revision();
+        let revision = self.client.tenants.access.revision();
         if passed_in.load(Ordering::Relaxed) != revision {
             check()?;
             passed_in.store(revision, Ordering::Relaxed);

@@ -2,10 +2,9 @@
 //!
 //! It makes the stream wait, and says so to the listener, which tells the client.
 
-use super::Session;
-use super::grant::Grant;
-use crate::quotas::Traffic;
-use crate::router::Router;
+use super::quotas::Traffic;
+use super::state::Tenants;
+use crate::process::state::Process;
 use seam_service::throttle::{Throttle, Turn};
 use seam_transport::pool::Share;
 use std::sync::Arc;
@@ -17,47 +16,6 @@ const NOTICE_MS: u32 = 250;
 /// The longest pause that a client is asked to make. It then notices a raised quota.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 
-impl Session {
-    pub(super) fn write_meter(&self, grant: &Grant) -> Meter {
-        let traffic = if grant.is_for_group() {
-            Traffic::GroupWrite
-        } else {
-            Traffic::Write
-        };
-        self.meter(traffic, &self.shares.frames)
-    }
-
-    pub(super) fn read_meter(&self, grant: &Grant) -> Meter {
-        let traffic = if grant.is_for_group() {
-            Traffic::GroupRead
-        } else {
-            Traffic::Read
-        };
-        self.meter(traffic, &self.shares.reads)
-    }
-
-    /// Returns a meter that tells how long the client should pause its reads of topics.
-    pub fn fetch_meter(&self) -> Meter {
-        self.meter(Traffic::Read, &self.shares.reads)
-    }
-
-    /// Waits until a coordinator may write `bytes` to a group's log for the client.
-    pub async fn wait_for_group_quota(&self, bytes: usize) {
-        let meter = self.meter(Traffic::GroupWrite, &self.shares.kafka);
-        meter.pass(bytes).await;
-    }
-
-    /// Returns the meter for requests and for the work that they cause. Without it, a flood of
-    /// queries would take the processors that a quota keeps free.
-    pub fn requests(&self) -> &Meter {
-        &self.requests
-    }
-
-    fn meter(&self, traffic: Traffic, memory: &Arc<Share>) -> Meter {
-        Meter::new(&self.router, &self.principal.user, traffic, memory)
-    }
-}
-
 /// What a client should know about its quota.
 #[derive(Clone, Copy, Default)]
 pub struct Notice {
@@ -67,8 +25,8 @@ pub struct Notice {
 }
 
 pub struct Meter {
-    router: Arc<Router>,
-    pub(super) throttle: Arc<Throttle>,
+    process: Arc<Process>,
+    pub(crate) throttle: Arc<Throttle>,
     /// The memory that the principal's waiting batches hold. Its other streams may wait for that.
     memory: Arc<Share>,
     /// True while the stream waits for its turn.
@@ -76,15 +34,15 @@ pub struct Meter {
 }
 
 impl Meter {
-    pub(super) fn new(
-        router: &Arc<Router>,
+    pub(crate) fn new(
+        tenants: &Tenants,
         user: &Arc<str>,
         traffic: Traffic,
         memory: &Arc<Share>,
     ) -> Meter {
-        let access = &router.access;
+        let access = &tenants.access;
         Meter {
-            router: router.clone(),
+            process: tenants.process.clone(),
             throttle: access.quotas.throttle(&access.policy(), user, traffic),
             memory: memory.clone(),
             waits: AtomicBool::new(false),
@@ -102,16 +60,16 @@ impl Meter {
     }
 
     /// Waits until `bytes` may pass. Returns `None` if there is no quota, or the router stops.
-    pub(super) async fn turn(&self, bytes: usize) -> Option<Turn<'_>> {
+    pub(crate) async fn turn(&self, bytes: usize) -> Option<Turn<'_>> {
         self.throttle.rate()?;
         if let Some(turn) = self.throttle.try_turn(bytes as u64) {
             return Some(turn);
         }
-        self.router.metrics.waits_for_quota.inc();
+        self.process.metrics.waits_for_quota.inc();
         self.waits.store(true, Relaxed);
         // The wait is boxed, or the task of every stream would have its size.
         let turn = Box::pin(
-            self.router
+            self.process
                 .stop
                 .run_until_cancelled(self.throttle.turn(bytes as u64)),
         )

@@ -3,8 +3,8 @@
 //! Only metad's leader can confirm the policy. A member that is cut off together with the router
 //! would keep the watch alive.
 
-use crate::policy_cache::PolicyCache;
-use crate::router::Router;
+use super::policy_cache::PolicyCache;
+use super::state::Tenants;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::admin::request::PolicyVersion;
 use seam_wire::policy::Mode;
@@ -16,8 +16,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// Never returns.
-pub async fn run(router: Arc<Router>, metad: MetaClient, max_age: Duration) {
-    let (access, metad) = (&router.access, &metad);
+pub async fn run(tenants: Arc<Tenants>, metad: MetaClient, max_age: Duration) {
+    let (access, metad) = (&tenants.access, &metad);
     let is_current = move || async move {
         // There are no rules yet, and the leader may run a release that cannot answer.
         if access.policy().mode() == Mode::Off {

@@ -1,10 +1,10 @@
 //! Holds the router's copy of the policy, and tells open streams when it changes (ADR 71).
 //!
-//! It decides nothing. `service` asks the policy, and records the outcome in the audit.
+//! It decides nothing. `client` asks the policy, and records the outcome in the audit.
 
-use crate::config::RouterLimits;
-use crate::quotas::Quotas;
-use crate::router::unavailable;
+use super::quotas::Quotas;
+use crate::process::error::unavailable;
+use crate::process::limits::RouterLimits;
 use parking_lot::{RwLock, RwLockReadGuard};
 use seam_service::audit::Audit;
 use seam_wire::WireError;

@@ -1,6 +1,6 @@
 //! Lists what the clients of a router share, and how much of it one principal may hold (ADR 69).
 
-use crate::config::RouterLimits;
+use crate::process::limits::RouterLimits;
 use seam_service::metrics::Registry;
 use seam_transport::pool::{Pool, Share};
 use std::sync::Arc;
@@ -23,17 +23,17 @@ pub struct Pools<T = Pool> {
     /// The bytes of records that tails have read and clients have not taken.
     pub reads: Arc<T>,
     /// The bytes of large messages that arrive from nodes, and of those that searches hold.
-    pub feeds: Arc<T>,
+    pub(crate) feeds: Arc<T>,
     /// The bytes that clients may have hidden in QUIC's buffers. They count while memory is short.
     pub hidden: Arc<T>,
-    pub tails: Arc<T>,
-    pub admin_calls: Arc<T>,
+    pub(crate) tails: Arc<T>,
+    pub(crate) admin_calls: Arc<T>,
     /// The blocking threads that decompress.
     pub threads: Arc<T>,
 }
 
 impl Pools {
-    pub fn new(limits: &RouterLimits, registry: &Registry) -> Self {
+    pub(crate) fn new(limits: &RouterLimits, registry: &Registry) -> Self {
         let sixteenths = |count: usize| limits.memory_bytes / 16 * count;
         let total = registry.pool("total", sixteenths(13));
         // As a principal's total grows, its readers wait first, and its connections fail last.
@@ -55,7 +55,7 @@ impl Pools {
         }
     }
 
-    pub fn shares_of(&self, user: &Arc<str>) -> Arc<Pools<Share>> {
+    pub(crate) fn shares_of(&self, user: &Arc<str>) -> Arc<Pools<Share>> {
         Arc::new(Pools {
             total: self.total.share(user),
             connections: self.connections.share(user),

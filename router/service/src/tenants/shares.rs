@@ -1,13 +1,12 @@
-//! Gives listeners the shares of a session's principal (ADR 69).
+//! Gives listeners the shares of a client's principal (ADR 69).
 
-use super::Session;
-use crate::eviction;
-use crate::pools::Pools;
+use super::client::Client;
+use super::pools::Pools;
 use seam_transport::pool::{Held, Share};
 use seam_wire::{ErrorCode, WireError};
 use std::sync::Arc;
 
-impl Session {
+impl Client {
     pub fn shares(&self) -> &Pools<Share> {
         &self.shares
     }
@@ -17,6 +16,11 @@ impl Session {
     pub fn keep_open(&self, bytes: usize) -> Result<Held, WireError> {
         let held = self.shares.connections.try_take(bytes);
         held.ok_or_else(|| self.overloaded())
+    }
+
+    /// Like [`Self::keep_open`] for no bytes, which never fails. The holder resizes it later.
+    pub fn keep_empty(&self) -> Held {
+        self.shares.connections.force(0)
     }
 
     /// Like [`Self::keep_open`], for a new connection or a replay. It leaves the last eighth of
@@ -29,22 +33,33 @@ impl Session {
         self.keep_open(bytes)
     }
 
-    /// Waits until the router evicts the principal, and returns why. Cancel safe.
-    pub async fn until_evicted(&self) -> WireError {
-        let (user, router) = (&self.principal.user, &self.router);
-        router.evictions.until_evicted(user).await;
-        WireError::retry(ErrorCode::Overloaded, eviction::reason(router, user))
+    /// Waits until the router is near `limits.memory_bytes`. Cancel safe.
+    pub async fn memory_shortage(&self) {
+        self.tenants.process.memory.shortage().await;
+    }
+
+    pub fn is_memory_short(&self) -> bool {
+        self.tenants.process.memory.is_short()
+    }
+
+    /// Takes one of the `limits.tails` places, or fails with `Overloaded`.
+    pub(crate) fn tail_place(&self) -> Result<Held, WireError> {
+        self.shares.tails.try_take(1).ok_or_else(|| {
+            let name = &self.tenants.process.name;
+            let detail = format!("{name} has reached limits.tails; use another router");
+            WireError::retry(ErrorCode::Overloaded, detail)
+        })
     }
 
     /// Returns the error for a principal without room. Logs the first one.
     pub fn overloaded(&self) -> WireError {
-        let (user, router) = (&self.principal.user, &self.router);
+        let (user, process) = (&self.principal.user, &self.tenants.process);
         let detail = format!(
             "{user} has used up its share of the memory of {}; close some of its clients, or raise \
              limits.memory_bytes",
-            router.name
+            process.name
         );
-        if router.errors.is_first_of(user) {
+        if process.errors.is_first_of(user) {
             tracing::warn!("{detail}; logged only once");
         }
         WireError::retry(ErrorCode::Overloaded, detail)

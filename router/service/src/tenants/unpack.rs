@@ -2,8 +2,8 @@
 //!
 //! A few kilobytes can expand to many megabytes sooner than the router could evict their sender.
 
-use super::off_thread;
-use crate::router::unavailable;
+use super::shares::off_thread;
+use crate::process::error::unavailable;
 use seam_service::memory_limit::MemoryLimit;
 use seam_transport::pool::Share;
 use seam_wire::batch::{BatchError, BatchLimits, DECOMPRESSED_BYTES, FURTHER_HEADERS};

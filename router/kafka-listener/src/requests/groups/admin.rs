@@ -1,8 +1,8 @@
 //! Answers ListGroups, DescribeGroups and DeleteGroups, for the groups that fall to this router.
 
-use super::{Context, code, hold, text};
-use crate::kafka::groups::{Copied, Reply, Request};
-use crate::service::Session;
+use super::convert::{code, hold, text};
+use crate::groups::{Copied, Reply, Request};
+use crate::requests::context::Context;
 use kafka_core::acls::Numbered;
 use kafka_core::group::{Description, Outcome, metadata_for};
 use kafka_protocol::ResponseError;
@@ -13,6 +13,7 @@ use kafka_protocol::messages::{
     DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
     GroupId, ListGroupsRequest, ListGroupsResponse,
 };
+use router_service::Session;
 use seam_transport::pool::Held;
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;

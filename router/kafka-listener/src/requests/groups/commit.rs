@@ -1,9 +1,10 @@
 //! Answers OffsetCommit and OffsetDelete. A wrong partition gets its own error, and all others
 //! change together.
 
-use super::{Context, code, identity};
-use crate::kafka::groups::Request;
-use crate::kafka::refusal::{Refusal, require};
+use super::convert::{code, identity};
+use crate::groups::Request;
+use crate::refusal::{Refusal, require};
+use crate::requests::context::Context;
 use kafka_core::group::Outcome;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::offset_commit_response::{

@@ -3,9 +3,10 @@
 //! A group or a commit that a request repeats is answered once, so that a small request cannot ask
 //! for a huge answer.
 
-use super::{Context, code, hold, text};
-use crate::kafka::groups::{Commits, Request};
-use crate::kafka::refusal::require;
+use super::convert::{code, hold, text};
+use crate::groups::{Commits, Request};
+use crate::refusal::require;
+use crate::requests::context::Context;
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,

@@ -3,8 +3,9 @@
 //! It copies the bytes that a group keeps, because a slice would keep its whole frame in memory.
 //! A join and a sync drop their request before they wait, because the budget does not count it.
 
-use super::{Context, code, identity, text};
-use crate::kafka::groups::Request;
+use super::convert::{code, identity, text};
+use crate::groups::Request;
+use crate::requests::context::Context;
 use bytes::Bytes;
 use kafka_core::group::{Join, JoinAnswer, Joined, SyncRequest, metadata_for};
 use kafka_protocol::error::ResponseError;

@@ -3,7 +3,7 @@
 
 mod partition;
 
-use crate::service::{REQUEST_BYTES, RangeName, Session};
+use crate::charges::Written;
 use kafka_core::produce::{Failure, Resend};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::PartitionProduceData;
@@ -13,6 +13,7 @@ use kafka_protocol::messages::produce_response::{
 use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use partition::{Ack, Acks, Partition};
+use router_service::{RangeName, Session};
 use seam_wire::batch::BatchHeader;
 use seam_wire::topic::validate_user_name;
 use std::collections::HashMap;
@@ -25,8 +26,6 @@ const MAX_RECORD_ERRORS: usize = 10_000;
 const MIN_TIMEOUT_MS: u64 = 5_000;
 /// An estimate of the memory of a partition that a connection has written to.
 const PARTITION_BYTES: usize = 1 << 10;
-/// A batch covers this much of the request around it, so that a usual Produce costs no more.
-const ENVELOPE_BYTES: usize = REQUEST_BYTES + (2 << 10);
 
 /// The partitions that one connection has written to.
 #[derive(Default)]
@@ -43,8 +42,7 @@ pub struct Produced {
     topics: Vec<(TopicName, Vec<SentBatch>)>,
     /// How long the client should pause for its quota.
     pause_ms: u16,
-    /// How much of the request's cost its batches cover, which have counted as writes.
-    pub paid_bytes: usize,
+    pub written: Written,
 }
 
 struct SentBatch {
@@ -67,7 +65,7 @@ impl Producing {
     /// Verifies and forwards every batch. Waits for room in the ranges, but for no ack.
     pub async fn send(&mut self, session: &Session, request: ProduceRequest) -> Produced {
         let acks = admit(session, &request);
-        let (mut pause_ms, mut paid_bytes) = (0, 0);
+        let (mut pause_ms, mut written) = (0, Written::default());
         let mut record_errors_left = MAX_RECORD_ERRORS;
         let mut topics = Vec::with_capacity(request.topic_data.len());
         for topic in request.topic_data {
@@ -95,7 +93,7 @@ impl Producing {
                 }
                 if let Some(partition) = &sent.partition {
                     pause_ms = partition.appender.meter().pause_ms();
-                    paid_bytes += bytes + ENVELOPE_BYTES;
+                    written.add_batch(bytes);
                 }
                 batches.push(sent);
                 tokio::task::coop::consume_budget().await;
@@ -105,7 +103,7 @@ impl Producing {
         Produced {
             topics,
             pause_ms,
-            paid_bytes,
+            written,
         }
     }
 

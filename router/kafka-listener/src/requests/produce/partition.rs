@@ -1,10 +1,10 @@
 //! One connection's appends to one partition. It pairs each batch with the range's answer.
 
-use crate::service::{Answer, AnswerSink, Appender, SinkError, WritableRange};
 use bytes::Bytes;
 use kafka_core::produce::{Failure, Resend};
 use kafka_protocol::ResponseError;
 use parking_lot::Mutex;
+use router_service::{Answer, AnswerSink, Appender, SinkError, WritableRange};
 use seam_transport::pool::Held;
 use seam_wire::Offset;
 use seam_wire::batch::ProducerStamp;

@@ -4,8 +4,7 @@ use super::{
     DEFAULT_TIMEOUT_MS, Deadline, Named, Refusal, TOPIC_RESOURCE, TOPICS_AT_ONCE, distinct, find,
     status,
 };
-use crate::kafka::requests::Context;
-use crate::service::Session;
+use crate::requests::context::Context;
 use futures::future::join_all;
 use kafka_core::configs::{self, Edit};
 use kafka_protocol::ResponseError::{InvalidConfig, InvalidRequest};
@@ -14,6 +13,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 };
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
+use router_service::Session;
 use seam_wire::policy::Operation;
 use seam_wire::topic::AlterTopic;
 use std::collections::BTreeMap;

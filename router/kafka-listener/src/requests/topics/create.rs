@@ -1,8 +1,8 @@
 //! Answers `CreateTopics`. metad places the replicas, so an assignment gives only their number.
 
 use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, require, status};
-use crate::kafka::requests::Context;
-use crate::kafka::requests::metadata::default_topic;
+use crate::config::default_topic;
+use crate::requests::context::Context;
 use futures::future::join_all;
 use kafka_core::configs::{self, Edit};
 use kafka_protocol::ResponseError::{

@@ -1,13 +1,13 @@
 //! Answers `CreatePartitions`. metad places the new ranges, whichever brokers the client assigns.
 
 use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, find, status};
-use crate::kafka::requests::Context;
-use crate::service::Session;
+use crate::requests::context::Context;
 use futures::future::join_all;
 use kafka_protocol::ResponseError::{InvalidPartitions, InvalidReplicaAssignment};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
+use router_service::Session;
 use seam_wire::policy::Operation;
 use tokio::task::coop::consume_budget;
 

@@ -1,13 +1,13 @@
 //! Answers `DeleteTopics`, which names each topic by its name or, from version 6 on, by its id.
 
 use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, require, require_visible, status};
-use crate::kafka::requests::Context;
-use crate::service::Session;
+use crate::requests::context::Context;
 use futures::future::join_all;
 use kafka_protocol::ResponseError::{InvalidRequest, UnknownTopicId};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, TopicName};
+use router_service::Session;
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;
 use tokio::task::coop::consume_budget;

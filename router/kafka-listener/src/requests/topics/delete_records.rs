@@ -1,8 +1,7 @@
 //! Answers `DeleteRecords`, with one command of metad for each topic.
 
 use super::{Deadline, Refusal, TOPICS_AT_ONCE, find};
-use crate::kafka::requests::Context;
-use crate::service::Session;
+use crate::requests::context::Context;
 use futures::future::join_all;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_records_request::{
@@ -12,6 +11,7 @@ use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use router_service::Session;
 use seam_wire::Offset;
 use seam_wire::meta::TopicView;
 use seam_wire::policy::Operation;

@@ -1,8 +1,8 @@
 //! Answers `DescribeConfigs` for topics and for this broker, from the router's own metadata.
 
 use super::{BROKER_RESOURCE, Refusal, TOPIC_RESOURCE, distinct, find, require, status};
-use crate::kafka::requests::Context;
-use crate::kafka::requests::metadata::default_topic;
+use crate::config::default_topic;
+use crate::requests::context::Context;
 use kafka_core::configs::{self, Entry, Source};
 use kafka_protocol::ResponseError::InvalidRequest;
 use kafka_protocol::messages::describe_configs_response::{

@@ -9,9 +9,9 @@ pub mod delete;
 pub mod delete_records;
 pub mod describe_configs;
 
-use crate::kafka::refusal::{Refusal, require, status};
-use crate::service::Session;
+use crate::refusal::{Refusal, require, status};
 use kafka_protocol::ResponseError;
+use router_service::Session;
 use seam_wire::meta::TopicView;
 use seam_wire::policy::Operation;
 use seam_wire::topic::validate_user_name;

@@ -1,0 +1,19 @@
+//! The context of one request.
+
+use crate::config::KafkaConfig;
+use crate::groups::Groups;
+use router_service::Session;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// What a handler knows beside its request.
+pub struct Context {
+    pub session: Session,
+    pub config: Arc<KafkaConfig>,
+    pub groups: Arc<Groups>,
+    pub peer: SocketAddr,
+    /// The version of the request and of its answer.
+    pub version: i16,
+    /// The name that the client gives itself in the request. It proves nothing.
+    pub client_id: String,
+}

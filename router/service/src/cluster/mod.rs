@@ -1,0 +1,10 @@
+//! The rest of the cluster as this router sees it: the metadata, the nodes and the other routers.
+
+pub mod brokers;
+pub mod metadata;
+pub mod nodes;
+pub mod offsets;
+pub mod pings;
+pub mod range_name;
+pub mod replica;
+pub mod state;

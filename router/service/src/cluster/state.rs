@@ -1,0 +1,40 @@
+//! What a router knows of its cluster, and how it reaches the other processes.
+
+use super::brokers::BrokerList;
+use super::metadata::MetadataCache;
+use super::nodes::NodeConnections;
+use crate::process::state::Process;
+use seam_transport::cluster::KnownCluster;
+use seam_transport::meta_client::MetaClient;
+use seam_wire::meta::MetaUpdate;
+use std::sync::{Arc, OnceLock};
+
+pub struct Cluster {
+    pub process: Arc<Process>,
+    /// The router learns it from metad, before it learns of any node.
+    pub identity: KnownCluster,
+    pub metadata: MetadataCache,
+    /// Empty if the updates do not come from metad.
+    pub metad: OnceLock<MetaClient>,
+    /// `None` if this router has no Kafka listener.
+    pub brokers: Option<Arc<BrokerList>>,
+    /// The connections to segd nodes that carry appends and queries.
+    pub nodes: NodeConnections,
+    /// The connections to segd nodes that carry tails.
+    pub tail_nodes: NodeConnections,
+}
+
+impl Cluster {
+    /// Applies an update from metad, dials new nodes, and wakes the tasks that it concerns.
+    pub fn follow(&self, update: MetaUpdate) {
+        let changes = self.metadata.apply(update, &self.process.metrics);
+        if changes.nodes {
+            self.nodes.update(&self.metadata, &self.process);
+            self.tail_nodes.update(&self.metadata, &self.process);
+        }
+        self.metadata.notify(&changes);
+        if let (Some(list), Some(routers)) = (&self.brokers, changes.routers) {
+            list.set_registry(routers);
+        }
+    }
+}

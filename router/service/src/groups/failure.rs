@@ -1,0 +1,26 @@
+//! When and how the work on a group's log fails.
+
+use seam_wire::{ErrorCode, WireError};
+use std::time::Duration;
+
+/// The time limit of each step: a call to metad, an append, or the wait for the next records.
+pub const STEP_LIMIT: Duration = Duration::from_secs(5);
+
+/// Why a coordinator cannot go on with a log. It must drop its state and open the log again.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum GroupLogError {
+    #[error("another router or an operator has changed or deleted the group")]
+    Superseded,
+    /// A write that fails so may still apply.
+    #[error("the group's log is unavailable: {0}")]
+    Unavailable(WireError),
+}
+
+impl From<WireError> for GroupLogError {
+    fn from(error: WireError) -> Self {
+        if error.code == ErrorCode::TopicDeleted {
+            return GroupLogError::Superseded;
+        }
+        GroupLogError::Unavailable(error)
+    }
+}

@@ -1,0 +1,43 @@
+//! What a router does for its clients, whichever protocol they speak (ADR 42, ADR 80).
+//!
+//! A listener trades each client's principal for a [`Session`], and makes all requests through it.
+//! The session checks permissions, batches and limits, so no listener can omit a check. This crate
+//! knows no client's frames, and its calls run in the listener's task. A cursor has its own.
+//!
+//! Each folder uses only those before it: `process`, `cluster`, `tenants`, `append` and `read`,
+//! `session`, `groups`. [`Router`] assembles them.
+//!
+//! A large call that no batch passes returns a boxed future. Each crate that awaits an `async fn`
+//! would compile it again.
+
+mod append;
+mod cluster;
+mod groups;
+mod process;
+mod read;
+mod ready;
+mod router;
+mod session;
+mod status;
+mod tenants;
+
+pub use append::appender::{Appender, WritableRange};
+pub use append::range::{Answer, AnswerSink, SinkError};
+pub use cluster::brokers::BrokerList;
+pub use cluster::range_name::RangeName;
+pub use groups::failure::GroupLogError;
+pub use groups::log::GroupLog;
+pub use process::limits::RouterLimits;
+pub use read::cursor::{Cursor, News};
+pub use read::feeds::{FeedItem, Records};
+pub use read::tail::Tail;
+pub use read::times::TimedOffset;
+pub use router::{Router, Setup};
+pub use session::admin::AdminAnswer;
+pub use session::handle::Session;
+pub use session::service::Service;
+pub use tenants::charges::Paid;
+pub use tenants::client::Client;
+pub use tenants::meter::{Meter, Notice};
+pub use tenants::quotas::REQUEST_BYTES;
+pub use tenants::shares::off_thread;

@@ -1,0 +1,8 @@
+//! The error for a failure that may pass.
+
+use seam_wire::{ErrorCode, WireError};
+
+/// Returns a retryable `Unavailable` error with `cause` as its text.
+pub fn unavailable(cause: impl ToString) -> WireError {
+    WireError::retry(ErrorCode::Unavailable, cause.to_string())
+}

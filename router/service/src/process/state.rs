@@ -1,0 +1,45 @@
+//! What every part of a router may use. It knows no client and no node.
+
+use super::limits::RouterLimits;
+use super::metrics::{ErrorMetrics, RouterMetrics};
+use super::topic_metrics::TopicLabels;
+use seam_service::memory_limit::MemoryLimit;
+use seam_service::metrics::Registry;
+use seam_transport::clock::Clock;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+pub struct Process {
+    /// The name in this router's certificate.
+    pub name: String,
+    pub limits: RouterLimits,
+    pub clock: Clock,
+    pub memory: MemoryLimit,
+    pub metrics: RouterMetrics,
+    pub errors: ErrorMetrics,
+    pub topics: TopicLabels,
+    /// Cancelled when the router shuts down.
+    pub stop: CancellationToken,
+    /// The tasks of all client streams. A shutdown waits for them to send their last answers.
+    pub streams: TaskTracker,
+}
+
+impl Process {
+    pub fn new(name: String, limits: RouterLimits, registry: &Registry) -> Self {
+        let reaction = "this router reads nothing ahead for slow readers";
+        Process {
+            name,
+            clock: Clock::new(),
+            memory: MemoryLimit::start(limits.memory_bytes, reaction, registry),
+            metrics: RouterMetrics::new(registry),
+            errors: ErrorMetrics {
+                registry: registry.clone(),
+                logged_peers: Default::default(),
+            },
+            topics: TopicLabels::new(registry, limits.metric_topics),
+            stop: CancellationToken::new(),
+            streams: TaskTracker::new(),
+            limits,
+        }
+    }
+}

@@ -1,0 +1,12 @@
+//! Brings records from the nodes. They pass `relay` and `feeds`, and then a `tail` or a search in
+//! `times`. A `cursor` keeps a tail open for a client that pulls.
+
+mod bounds;
+pub mod cursor;
+mod ends;
+pub mod feeds;
+pub mod relay;
+mod shared_call;
+pub mod state;
+pub mod tail;
+pub mod times;

@@ -1,0 +1,102 @@
+//! Opens a client's appends and reads, and looks up offsets for it.
+
+use super::handle::Session;
+use crate::append::appender::WritableRange;
+use crate::cluster::offsets;
+use crate::cluster::range_name::RangeName;
+use crate::read::cursor::{Cursor, News};
+use crate::read::tail::Tail;
+use crate::read::times::{Search, TimedOffset};
+use crate::tenants::charges::Paid;
+use futures::future::BoxFuture;
+use seam_wire::msg::TailFrom;
+use seam_wire::policy::Operation;
+use seam_wire::{Offset, RangeId, WireError};
+use std::ops::Range;
+use std::sync::Arc;
+
+impl Session {
+    /// Finds a range to append to. Fails if the client may not write to the topic, or the range is
+    /// unknown.
+    pub fn writable(&self, name: RangeName) -> Result<WritableRange<'_>, WireError> {
+        WritableRange::find(&self.ranges, &self.client, name)
+    }
+
+    /// Opens a tail. With `follow` it goes on past the present committed end.
+    ///
+    /// # Errors
+    /// Fails if the client may not read the topic or the range is unknown, with `Overloaded` if
+    /// `limits.tails` tails are open, with `Trimmed` or `OffsetOutOfRange` if `from` lies outside
+    /// the log, and if the head does not answer.
+    pub fn read(
+        &self,
+        _: Paid,
+        name: RangeName,
+        from: TailFrom,
+        follow: bool,
+    ) -> BoxFuture<'_, Result<Tail<'_>, WireError>> {
+        Box::pin(Tail::open(&self.reads, &self.client, name, from, follow))
+    }
+
+    /// Opens a cursor at `from` without waiting for a node. It notifies `news` when it has more
+    /// records, has learnt the end or a new log start, or has failed.
+    ///
+    /// # Errors
+    /// Fails if the client may not read the topic, the range is unknown, or the principal has no
+    /// room. [`Cursor::progress`] reports the other errors of [`Session::read`].
+    pub fn cursor(
+        &self,
+        name: RangeName,
+        from: Offset,
+        news: Arc<News>,
+    ) -> Result<Cursor, WireError> {
+        Cursor::open(&self.reads, &self.client, name, from, news)
+    }
+
+    /// Returns a range's id, and its offsets from the log start to the committed end. Fails if the
+    /// client may not describe the topic, the range is unknown, or its head does not answer.
+    pub fn offsets(
+        &self,
+        _: Paid,
+        name: RangeName,
+    ) -> BoxFuture<'_, Result<(RangeId, Range<Offset>), WireError>> {
+        Box::pin(async move {
+            let range = self.resolve(Operation::Describe, name)?;
+            Ok((range, offsets::readable(&self.cluster, range).await?))
+        })
+    }
+
+    /// Returns a range's log start, which is 0 before its first segment. Asks no node. Fails if the
+    /// client may not describe the topic or the range is unknown.
+    pub fn earliest(&self, name: RangeName) -> Result<Offset, WireError> {
+        let range = self.resolve(Operation::Describe, name)?;
+        let start = self.cluster.metadata.read().earliest(range);
+        Ok(start.unwrap_or_default())
+    }
+
+    /// Searches for the first record whose timestamp is at least `target_ms` (ADR 60).
+    pub fn first_since(
+        &self,
+        _: Paid,
+        name: RangeName,
+        target_ms: i64,
+    ) -> BoxFuture<'_, Result<Option<TimedOffset>, WireError>> {
+        Box::pin(self.search().first_since(name, target_ms))
+    }
+
+    /// Searches the newest records for the one with the largest timestamp.
+    pub fn max_timestamp(
+        &self,
+        _: Paid,
+        name: RangeName,
+    ) -> BoxFuture<'_, Result<Option<TimedOffset>, WireError>> {
+        Box::pin(self.search().max_timestamp(name))
+    }
+
+    fn search(&self) -> Search<'_> {
+        Search {
+            feeds: &self.reads.feeds,
+            client: &self.client,
+        }
+    }
+}

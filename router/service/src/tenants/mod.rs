@@ -1,0 +1,16 @@
+//! Decides what each principal may do, and counts what it uses: the policy, quotas, pools and
+//! evictions. The other parts get a `Client`, or a `Grant` and a `Meter` for one stream.
+
+pub mod access_report;
+pub mod charges;
+pub mod client;
+mod eviction;
+pub mod grant;
+pub mod meter;
+pub mod policy_age;
+mod policy_cache;
+pub mod pools;
+pub mod quotas;
+pub mod shares;
+pub mod state;
+pub mod unpack;
