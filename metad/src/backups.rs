@@ -19,24 +19,22 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
+/// The leader reuses a backup for as long as it would take to send at this rate.
+const BYTES_PER_S: u64 = 64 << 10;
 /// No backup is reused for longer, so that the nodes' backups are less than an hour old.
 const LONGEST_REUSE: Duration = Duration::from_secs(30 * 60);
 
 #[derive(Clone)]
 pub struct BackupsService {
     engine: Arc<Engine>,
-    /// A backup is reused for as long as it would take to send at this rate, up to
-    /// [`LONGEST_REUSE`].
-    bytes_per_s: u64,
     /// The last backup, with the time until which it is reused.
     last: Arc<Mutex<Option<(Bytes, Instant)>>>,
 }
 
 impl BackupsService {
-    pub fn new(engine: Arc<Engine>, bytes_per_s: u64) -> Self {
+    pub fn new(engine: Arc<Engine>) -> Self {
         BackupsService {
             engine,
-            bytes_per_s,
             last: Arc::default(),
         }
     }
@@ -50,7 +48,7 @@ impl BackupsService {
         let meta = self.engine.state();
         let (version, snapshot) = (meta.version(), meta.snapshot());
         let bytes = Bytes::from(backup::encode(version, &snapshot));
-        let reuse = Duration::from_millis(bytes.len() as u64 * 1000 / self.bytes_per_s.max(1));
+        let reuse = Duration::from_millis(bytes.len() as u64 * 1000 / BYTES_PER_S);
         *last = Some((bytes.clone(), Instant::now() + reuse.min(LONGEST_REUSE)));
         bytes
     }

@@ -25,10 +25,11 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
+/// A member refuses further watch streams while this many are open. Each node and router has one.
+const MAX_WATCHERS: usize = 4096;
+
 pub struct NodesService {
     pub engine: Arc<Engine>,
-    /// Further watch streams are refused while this many are open.
-    pub max_watchers: usize,
     /// An idle watch stream sends a keep-alive at this interval.
     pub watch_idle: Duration,
 }
@@ -190,7 +191,7 @@ impl Metadata for NodesService {
         request: Request<WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         let principal = authorize(&self.engine, &request, Action::Watch)?;
-        if self.engine.metrics.watchers.get() as usize >= self.max_watchers {
+        if self.engine.metrics.watchers.get() as usize >= MAX_WATCHERS {
             let why = "this member has too many watchers; ask another member";
             return Err(Status::resource_exhausted(why));
         }

@@ -296,7 +296,6 @@ fn routes(
     let members = Vec::from_iter(config.log_settings().members.iter().map(MemberAddr::from));
     let nodes = NodesService {
         engine: engine.clone(),
-        max_watchers: config.limits.watchers,
         watch_idle: Duration::from_millis(config.limits.watch_idle_ms),
     };
     let admin = AdminService {
@@ -316,7 +315,7 @@ fn routes(
     let admin = AdminServer::new(admin)
         .max_decoding_message_size(seam_grpc::MAX_REQUEST_BYTES as usize)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
-    let backups = BackupsService::new(engine.clone(), config.limits.backup_bytes_per_s);
+    let backups = BackupsService::new(engine.clone());
     log.routes()
         .add_service(BackupsServer::new(backups))
         .add_service(nodes)

@@ -92,6 +92,13 @@ impl Settings for RouterConfig {
         kafka = { listen = "127.0.0.1:9092", tls = { cert = "kafka.crt", key = "kafka.key" } }
     "#;
 
+    const RETIRED: &'static [&'static str] = &[
+        "limits.client_acks",
+        "limits.node_wait_ms",
+        "limits.tail_patience_ms",
+        "limits.range_idle_ms",
+    ];
+
     fn default_memory_bytes() -> usize {
         RouterLimits::default().memory_bytes
     }
@@ -124,9 +131,7 @@ impl Settings for RouterConfig {
         mistakes.within("limits.memory_bytes", bytes, MIN_MEMORY_BYTES..=1 << 50);
         mistakes.within("limits.tail_window_bytes", window, 64 << 10..=1 << 30);
         mistakes.positive("limits.range_inflight_batches", batches as u64);
-        mistakes.positive("limits.client_acks", limits.client_acks as u64);
         mistakes.positive("limits.append_deadline_ms", limits.append_deadline_ms);
-        mistakes.positive("limits.node_wait_ms", limits.node_wait_ms);
         mistakes.positive("limits.query_ms", limits.query_ms);
         mistakes.positive("limits.tails", limits.tails as u64);
         mistakes.positive("limits.tail_stall_ms", limits.tail_stall_ms);

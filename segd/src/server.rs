@@ -36,6 +36,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
+/// The node stops reading from routers and other nodes while this many messages wait for it.
+const INPUT_QUEUE: usize = 8192;
 /// The advice that is logged when the journal fails.
 const REMEDY: &str = "This node acknowledges nothing until it is restarted. Repair the disk \
     of data_dir; if its content is lost, restart with an empty data_dir";
@@ -104,7 +106,7 @@ impl Server {
         )
         .await?;
 
-        let (network, network_events) = mpsc::channel(config.limits.input_queue.max(1));
+        let (network, network_events) = mpsc::channel(INPUT_QUEUE);
         let (internal, internal_events) = mpsc::unbounded_channel();
         let inbox = Inbox { network, internal };
         let node = NodeId(config.id);
@@ -118,9 +120,6 @@ impl Server {
         }
         let events = inbox.internal.clone();
         store.on_copy_changed(move |segment| drop(events.send(NodeEvent::CopyChanged(segment))));
-        if config.limits.repair_slow_sync_ms > 0 {
-            tracing::warn!("the node ignores limits.repair_slow_sync_ms; remove that setting");
-        }
         let background = Background::new(config.limits.old_read_bytes_per_s);
         let scrub = crate::store::scrub(
             Arc::clone(&store),

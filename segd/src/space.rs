@@ -14,6 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
+/// The forecast of a full disk uses the average rate of this time.
+const TREND_MS: u64 = 15 * 60_000;
 /// The node forgets the leader's list of full disks after this many heartbeat intervals without an
 /// answer. Otherwise appends would wait for metad after room has returned.
 const LIST_HEARTBEATS: u32 = 25;
@@ -53,11 +55,7 @@ pub async fn watch(
 ) {
     let (metrics, clock) = (SpaceMetrics::new(&registry), Clock::new());
     let period = Duration::from_millis(limits.heartbeat_ms.max(10));
-    let mut gauge = SpaceGauge::new(
-        limits.disk_low_bytes,
-        limits.disk_full_bytes,
-        limits.disk_trend_ms,
-    );
+    let mut gauge = SpaceGauge::new(limits.disk_low_bytes, limits.disk_full_bytes, TREND_MS);
     let mut out_of_space = store.out_of_space();
     let (mut report, mut told) = (SpaceReport::default(), DiskRoom::default());
     let mut count_at = Instant::now();

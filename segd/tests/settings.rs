@@ -182,6 +182,45 @@ fn a_node_waits_for_a_certificate_that_comes_late_and_in_parts() {
 }
 
 #[test]
+fn a_retired_key_gets_one_warning_and_a_misspelt_one_is_an_error() {
+    let old = "limits.input_queue = 1\nlimits.disk_trend_ms = 1";
+    let host = Host::with(&format!("{old}{SHORT}"));
+    let flags = "--set limits.disk_trend_ms=5m --set grpc.stream_window_bytes=1MiB";
+    let assert_warned = || {
+        let log = host.log();
+        assert_eq!(log.matches("is retired").count(), 3, "{log}");
+        for source in [
+            "etc/segd.toml:1: limits.input_queue: ",
+            "--set limits.disk_trend_ms: ",
+            "--set grpc.stream_window_bytes: ",
+        ] {
+            assert!(log.contains(source), "{log}");
+        }
+    };
+    // A node that waits for its certificate reads its settings again and again.
+    let node = host.start(flags);
+    host.until(|| host.log().contains("waiting for the certificate"));
+    host.issue("etc/pki");
+    host.until(|| host.path("etc/data").exists());
+    drop(node);
+    assert_warned();
+
+    let check = host.start(&format!("{flags} --check-config"));
+    assert_eq!(host.exit_code(check), Some(0));
+    assert_warned();
+
+    // Only a router ever had the last key.
+    for flag in [
+        "limits.input_qeue=1",
+        "input_queue=1",
+        "limits.client_acks=1",
+    ] {
+        let why = host.load(&[flag]).unwrap_err();
+        assert!(why.contains("there is no such setting"), "{why}");
+    }
+}
+
+#[test]
 fn a_signal_a_check_and_another_mistake_do_not_wait_for_the_certificate() {
     let host = Host::with(SHORT);
     for flags in ["--check-config", "--set colour=1"] {

@@ -235,6 +235,8 @@ def trial_kafka():
 def trial_wrong_values():
     refused("has no Secret mine", "tls.existingSecret=mine")
     render("image.repository=r:5000/s,segd.storage.size=2048Mi,env.SEAM_LOG_FORMAT=json")
+    retired = "segd.settings.limits.input_queue=9,metad.settings.grpc.stream_window_bytes=1MiB"
+    render(retired)
     apply()
     for text, *values in [
         ("replica", "segd.replica=5"),
@@ -246,6 +248,7 @@ def trial_wrong_values():
         ("text or json", "env.SEAM_LOG_FORMAT=jsno"),
         ("must be odd", "metad.replicas=4"),
         ("is no setting", "router.settings.limits.journal_files=8"),
+        ("is no setting", "router.settings.limits.input_queue=9"),
         ("whole number", "segd.settings.limits.memory_bytes=lots"),
         ("belongs to the chart", "segd.settings.data_dir=/elsewhere"),
         ("only one", ISSUER, "tls.existingSecret=mine"),

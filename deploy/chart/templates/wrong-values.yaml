@@ -74,18 +74,17 @@
     {{- fail (print $tier ".replicas exceeds tls.maxReplicas. Raise that too.") }}
   {{- end }}
 
-  {{- /* settings.txt is the generated page of settings, so it has every key of this release. */}}
-  {{- $page := $.Files.Get "settings.txt" | lower }}
-  {{- $rows := splitList (print "\n## " $tier "\n") $page | last | splitList "\n## " | first }}
+  {{- /* settings.txt is the generated page of settings, with all present and retired keys. */}}
+  {{- $rows := $.Files.Get "settings.txt" }}
   {{- range $key, $value := include "seamlog.flat" $values.settings | fromJson }}
     {{- $place := print $tier ".settings." $key }}
-    {{- $row := print "\n\\| `" (regexQuoteMeta $key) "` \\| " }}
+    {{- $row := print "\n\\| `" (regexQuoteMeta $key) "` \\| [a-z, ]*" $tier "[a-z, ]* \\|" }}
     {{- $isLease := and $.Values.etcd.endpoints (eq $key "etcd.lease_s") }}
     {{- if or (regexMatch $owned $key) (and (hasPrefix "etcd." $key) (not $isLease)) }}
       {{- fail (print $place " belongs to the chart. Remove it, and see `helm show values`.") }}
     {{- else if not (regexMatch $row $rows) }}
       {{- fail (print $place " is no setting. Choose one from docs/reference/settings.md.") }}
-    {{- else if regexMatch (print $row "[0-9]+ \\|") $rows }}
+    {{- else if regexMatch (print $row " [0-9]+ \\|") $rows }}
       {{- if not (regexMatch `^"?[0-9]+([KMGT]iB|ms|[smhd])?"?$` (toJson $value)) }}
         {{- fail (print $place " takes a whole number. Write it like 100, 64MiB or 5s.") }}
       {{- end }}

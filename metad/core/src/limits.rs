@@ -3,6 +3,9 @@
 use crate::RepairSettings;
 use serde::{Deserialize, Serialize};
 
+/// Time for all replicas of a head to return after the cluster was founded again.
+pub(crate) const RETURN_WAIT_MS: u64 = 30_000;
+
 /// Bounds on the size of the replicated state. They are part of its snapshot, so every member must
 /// start with the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -49,8 +52,6 @@ pub struct PlannerTiming {
     pub session_grace_ms: u64,
     /// The interval at which the leader commits how far the nodes' journals reach.
     pub journal_commit_ms: u64,
-    /// Time for all replicas of a head to return after the cluster was founded again.
-    pub found_again_wait_ms: u64,
     /// Time for a candidate to become ready before the leader prepares another. It doubles with
     /// each waiting candidate, up to a factor of 8.
     pub ready_timeout_ms: u64,
@@ -79,7 +80,6 @@ impl Default for PlannerTiming {
             node_suspect_ms: 3000,
             session_grace_ms: 150,
             journal_commit_ms: 60_000,
-            found_again_wait_ms: 30_000,
             ready_timeout_ms: 2000,
             recovery_patience_ms: 3000,
             recoveries: 16,

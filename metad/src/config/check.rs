@@ -19,6 +19,14 @@ impl Settings for MetadConfig {
         tls = { ca = "ca.crt", cert = "metad-1.crt", key = "metad-1.key" }
     "#;
 
+    const RETIRED: &'static [&'static str] = &[
+        "timing.found_again_wait_ms",
+        "repair.queued_fill_bytes",
+        "repair.rebalance_percent",
+        "limits.watchers",
+        "limits.backup_bytes_per_s",
+    ];
+
     fn default_memory_bytes() -> usize {
         LimitsConfig::default().memory_bytes
     }
@@ -43,7 +51,6 @@ impl Settings for MetadConfig {
             MIN_MEMORY_BYTES..=1 << 50,
         );
         mistakes.positive("limits.rolls_per_node", self.limits.rolls_per_node as u64);
-        mistakes.positive("limits.watchers", self.limits.watchers as u64);
         mistakes.positive("limits.watch_idle_ms", self.limits.watch_idle_ms);
         mistakes.positive("repair.queued_fills", self.repair.queued_fills as u64);
         self.access.check(mistakes);

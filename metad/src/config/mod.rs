@@ -121,9 +121,6 @@ pub struct TimingConfig {
     /// Milliseconds between two commits of how far the nodes' journals reach. If a disk is rolled
     /// back by less than this while the leader changes, metad may not notice.
     pub journal_commit_ms: u64,
-    /// Milliseconds that the leader waits for all replicas of an open segment after
-    /// `--found-again`. After that a recovery quorum suffices.
-    pub found_again_wait_ms: u64,
     /// Milliseconds for a new segment to open on its replicas before the leader prepares another
     /// one. The time doubles with each waiting candidate, up to a factor of 8.
     pub ready_timeout_ms: u64,
@@ -154,7 +151,6 @@ impl Default for TimingConfig {
             node_disk_wait_ms: nodes.node_disk_wait_ms,
             session_grace_ms: nodes.session_grace_ms,
             journal_commit_ms: nodes.journal_commit_ms,
-            found_again_wait_ms: nodes.found_again_wait_ms,
             ready_timeout_ms: nodes.ready_timeout_ms,
             recovery_patience_ms: nodes.recovery_patience_ms,
             sweep_ms: nodes.sweep_ms,
@@ -189,18 +185,12 @@ pub struct LimitsConfig {
     /// Maximum number of recent updates kept for watchers. A watcher that is further behind gets
     /// the whole state.
     pub watch_updates: usize,
-    /// Maximum number of watch streams that are open on this member at the same time. Further ones
-    /// are refused.
-    pub watchers: usize,
     /// An answer about topics lists about this many segments at most: the newest of each range.
     /// Above 100,000, the answer may not fit into a message.
     pub listed_segments: usize,
     /// Milliseconds without an update after which a watcher gets a keep-alive message. Keep it
     /// well below the 700 ms after which a watcher leaves a silent member.
     pub watch_idle_ms: u64,
-    /// The average rate, in bytes per second, at which each node gets backups of the metadata. A
-    /// large state is backed up less often, but at least every 30 minutes.
-    pub backup_bytes_per_s: u64,
 }
 
 impl Default for LimitsConfig {
@@ -214,10 +204,8 @@ impl Default for LimitsConfig {
             memory_bytes: 4 << 30,
             rolls_per_node: PlannerTiming::default().rolls_per_node,
             watch_updates: 16_384,
-            watchers: 4096,
             listed_segments: 50_000,
             watch_idle_ms: 200,
-            backup_bytes_per_s: 64 << 10,
         }
     }
 }
@@ -234,7 +222,6 @@ impl MetadConfig {
             node_disk_wait_ms: timing.node_disk_wait_ms,
             session_grace_ms: timing.session_grace_ms,
             journal_commit_ms: timing.journal_commit_ms,
-            found_again_wait_ms: timing.found_again_wait_ms,
             ready_timeout_ms: timing.ready_timeout_ms,
             recovery_patience_ms: timing.recovery_patience_ms,
             sweep_ms: timing.sweep_ms,

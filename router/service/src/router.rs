@@ -51,8 +51,7 @@ impl Router {
         let process = Arc::new(Process::new(setup.name, setup.limits, registry));
         let tenants = Arc::new(Tenants::new(process.clone(), registry));
         let list = |own| Arc::new(BrokerList::new(own, process.stop.clone()));
-        let connections =
-            |dialer| NodeConnections::new(dialer, &process.limits, setup.open_timeout);
+        let connections = |dialer| NodeConnections::new(dialer, setup.open_timeout);
         let cluster = Arc::new(Cluster {
             identity: setup.dialer.cluster.clone(),
             metadata: Default::default(),
@@ -93,10 +92,9 @@ impl Router {
             ranges,
             ..
         } = self.service();
-        let idle = Duration::from_millis(cluster.process.limits.range_idle_ms);
         tasks.spawn(apply_updates(tenants.clone(), cluster, updates));
         tasks.spawn(async move { tenants.access.audit.run().await });
-        tasks.spawn(async move { ranges.sweep(idle).await });
+        tasks.spawn(async move { ranges.sweep().await });
     }
 
     /// Adds the tasks that call `metad`, and the one that evicts. `max_age` is `access.max_age_ms`.

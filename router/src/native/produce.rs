@@ -10,6 +10,8 @@ use seam_wire::msg::{FromRouter, ToRouter};
 use seam_wire::{ErrorCode, WireError};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+/// The router closes a produce stream for which more answers than this wait.
+const MAX_QUEUED_ACKS: usize = 65_536;
 /// The router reads no more appends while this many bytes of answers wait for the client.
 const UNREAD_BYTES: usize = 4 << 10;
 /// It checks that once for this many appends.
@@ -54,7 +56,7 @@ pub async fn serve(
     mut reader: FrameReader,
 ) {
     let (range, limits) = (target.id(), session.limits());
-    let replies = spawn_writer(send, limits.client_acks);
+    let replies = spawn_writer(send, MAX_QUEUED_ACKS);
     replies.count_against(session.shares().connections.clone());
     let opened = Frame::new(FromRouter::ProduceOpened {
         range,

@@ -22,6 +22,12 @@ impl Settings for SegdConfig {
         tls = { ca = "ca.crt", cert = "segd-1.crt", key = "segd-1.key" }
     "#;
 
+    const RETIRED: &'static [&'static str] = &[
+        "limits.disk_trend_ms",
+        "limits.input_queue",
+        "limits.repair_slow_sync_ms",
+    ];
+
     fn default_memory_bytes() -> usize {
         SegdLimits::default().memory_bytes
     }
@@ -92,7 +98,6 @@ fn check_limits(limits: &SegdLimits, mistakes: &mut Mistakes) {
         MIN_MEMORY_BYTES..=1 << 50,
     );
     mistakes.within("limits.journal_files", limits.journal_files, 3..=1 << 20);
-    mistakes.positive("limits.disk_trend_ms", limits.disk_trend_ms);
     mistakes.positive("limits.stop_ms", limits.stop_ms);
     mistakes.positive("limits.reach_wait_ms", limits.reach_wait_ms);
 }

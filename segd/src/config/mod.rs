@@ -80,11 +80,6 @@ pub struct SegdLimits {
     /// With less free space than this, and less than a twentieth of the disk, the node takes no
     /// appends.
     pub disk_full_bytes: u64,
-    /// The forecast of a full disk uses the average rate of this many milliseconds.
-    pub disk_trend_ms: u64,
-    /// The number of received messages that may wait for processing; 0 counts as 1. When the queue
-    /// is full, the node stops reading from routers and other nodes.
-    pub input_queue: usize,
     /// Milliseconds between two writes of how far the node has seen metad's history. If all nodes
     /// crash, a backup of metad that is younger than this can pass for the newest state.
     pub history_sync_ms: u64,
@@ -149,8 +144,6 @@ pub struct SegdLimits {
     pub repair_bytes_per_s: u64,
     /// The number of segments that the node copies at once, from 1 to 256. They share the rate.
     pub repair_parallel: usize,
-    /// The node ignores this setting of 0.1.0, and warns if it is not 0.
-    pub repair_slow_sync_ms: u64,
     /// How many milliseconds a repair waits for another node's answer before it asks the next node.
     pub repair_timeout_ms: u64,
     /// Repairs leave this many bytes of the disk free, or a tenth of the disk if that is less.
@@ -174,9 +167,7 @@ impl Default for SegdLimits {
             open_files: 256,
             disk_low_bytes: 4 << 30,
             disk_full_bytes: 256 << 20,
-            disk_trend_ms: 900_000,
             meta_backup_ms: 10_000,
-            input_queue: 8192,
             history_sync_ms: 5000,
             journal_retry_ms: 2000,
             stop_ms: 20_000,
@@ -199,7 +190,6 @@ impl Default for SegdLimits {
             part_keep_ms: 3_600_000,
             repair_bytes_per_s: 0,
             repair_parallel: 4,
-            repair_slow_sync_ms: 0,
             repair_timeout_ms: 5_000,
             repair_reserve_bytes: 1 << 30,
             inventory_copies: seam_wire::copies::MAX_INVENTORY_COPIES,

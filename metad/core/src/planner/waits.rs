@@ -5,6 +5,7 @@
 
 use super::{Context, Planner};
 use crate::Meta;
+use crate::limits::RETURN_WAIT_MS;
 use seam_wire::health::{CheckAnswer, CopyCondition, HealthState, Wait};
 use seam_wire::meta::{BeginRight, NodeState, NodeView, TopicView};
 use seam_wire::units::{bytes_rough, count, span};
@@ -147,7 +148,7 @@ impl Planner {
                 return if let Some(why) = refused.or(unserved) {
                     Some(lasting(why))
                 } else if recoveries.awaits_replicas(cx, nodes, id) {
-                    let time = span(Duration::from_millis(cx.timing.found_again_wait_ms));
+                    let time = span(Duration::from_millis(RETURN_WAIT_MS));
                     Some(passing(format!(
                         "the cluster was founded again, and waits up to {time} until all of \
                          {replicas} have registered"

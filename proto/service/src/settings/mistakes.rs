@@ -31,6 +31,8 @@ pub struct Mistakes {
     pub(super) unparsed: Vec<String>,
     /// The keys whose values were missing or malformed, and have a stand-in.
     pub(super) replaced: Vec<String>,
+    /// The retired keys that the user gave. They are no mistakes, and get a warning.
+    pub(super) retired: Vec<&'static str>,
     /// The keys that `--set` gives.
     overridden: Vec<String>,
     /// The result of loading `[tls]`. The default of `name` and the check share it, because the
@@ -56,7 +58,8 @@ impl Mistakes {
         }
     }
 
-    /// Returns `settings` if there are no mistakes. `path` names the file in the error.
+    /// Warns of each retired key, and returns `settings` if there are no mistakes. `path` names
+    /// the file in both.
     pub(super) fn verdict<T>(
         mut self,
         settings: Option<T>,
@@ -68,6 +71,11 @@ impl Mistakes {
             Place::Line(line) => format!("{}:{line}: {text}", path.display()),
             Place::Flag => format!("--set {text}"),
         };
+        for key in &self.retired {
+            let text = format!("{key}: this setting is retired and has no effect; remove it");
+            let line = describe((self.place_of(key), text));
+            seam_transport::telemetry::log_early(|| tracing::warn!("{line}"))?;
+        }
         let lines = Vec::from_iter(self.found.into_iter().map(describe));
         settings
             .filter(|_| lines.is_empty())
@@ -265,15 +273,7 @@ impl Mistakes {
 
     /// Checks the table `[grpc]`.
     pub fn grpc(&mut self, grpc: &GrpcConfig) {
-        const WINDOW: RangeInclusive<u32> = 1..=i32::MAX as u32;
         self.positive("grpc.connect_timeout_ms", grpc.connect_timeout_ms);
         self.positive("grpc.keep_alive_ms", grpc.keep_alive_ms);
-        self.positive("grpc.keep_alive_timeout_ms", grpc.keep_alive_timeout_ms);
-        self.within("grpc.stream_window_bytes", grpc.stream_window_bytes, WINDOW);
-        self.within(
-            "grpc.connection_window_bytes",
-            grpc.connection_window_bytes,
-            WINDOW,
-        );
     }
 }

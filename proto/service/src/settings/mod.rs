@@ -5,13 +5,16 @@ mod derived;
 mod mistakes;
 mod overrides;
 mod paths;
+mod retired;
 mod shape;
 
 pub use args::SettingsArgs;
 pub use mistakes::Mistakes;
 pub use overrides::{Override, insert, parse_value};
+pub use retired::retired_keys;
 
 use seam_transport::config::{ConfigError, position, read};
+use seam_transport::telemetry::TelemetryError;
 use serde::de::DeserializeOwned;
 use std::path::Path;
 use thiserror::Error;
@@ -21,6 +24,9 @@ use thiserror::Error;
 pub enum SettingsError {
     #[error(transparent)]
     Unreadable(#[from] ConfigError),
+    /// The service cannot warn, because the environment has a wrong log filter or format.
+    #[error(transparent)]
+    Log(#[from] TelemetryError),
     /// A service's settings have these mistakes. Each text has its place and its remedy.
     #[error(
         "correct these settings (docs/reference/settings.md explains each):\n{}",
@@ -34,6 +40,9 @@ pub trait Settings: DeserializeOwned {
     /// A file with every required or derived key, also those of optional tables. Its values stand
     /// in for missing and malformed ones, so that the check can go on.
     const PLACEHOLDERS: &'static str;
+
+    /// The keys that only earlier releases of this service have, such as `limits.input_queue`.
+    const RETIRED: &'static [&'static str];
 
     /// Returns the default of `limits.memory_bytes` for a process whose cgroup has no limit.
     fn default_memory_bytes() -> usize;
@@ -68,6 +77,7 @@ fn examine<T: Settings>(
             mistakes.add(&change.key, why);
         }
     }
+    mistakes.retired = retired::take::<T>(&mut given);
     derived::fill::<T>(&mut given, &mut mistakes);
     let settings = shape::parse::<T>(given, &mut mistakes);
     if let Some(settings) = &settings {

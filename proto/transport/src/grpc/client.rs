@@ -35,10 +35,10 @@ pub fn channel(
             source,
         })?
         .http2_keep_alive_interval(Duration::from_millis(config.keep_alive_ms))
-        .keep_alive_timeout(Duration::from_millis(config.keep_alive_timeout_ms))
+        .keep_alive_timeout(GrpcConfig::PING_TIMEOUT)
         .keep_alive_while_idle(true)
-        .initial_stream_window_size(config.stream_window_bytes)
-        .initial_connection_window_size(config.connection_window_bytes);
+        .initial_stream_window_size(GrpcConfig::STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(GrpcConfig::CONNECTION_WINDOW_BYTES);
     let (addr, tls) = (addr.to_owned(), tls.clone());
     let timeout = Duration::from_millis(config.connect_timeout_ms);
     let connector = tower::service_fn(move |_: Uri| {

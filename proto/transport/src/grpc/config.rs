@@ -1,6 +1,7 @@
 //! gRPC settings and their defaults.
 
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// The largest gRPC message that a client or server encodes or decodes.
 pub const MAX_MESSAGE_BYTES: usize = 16 << 20;
@@ -14,14 +15,17 @@ pub struct GrpcConfig {
     pub connect_timeout_ms: u64,
     /// How often each connection is pinged, idle or not.
     pub keep_alive_ms: u64,
-    /// A connection is closed if a ping stays unanswered for this long.
-    pub keep_alive_timeout_ms: u64,
-    /// The HTTP/2 flow-control window of one call, in bytes.
-    pub stream_window_bytes: u32,
-    /// The HTTP/2 flow-control window of one connection, in bytes.
-    pub connection_window_bytes: u32,
     /// How long a stopping server lets running calls finish before it cuts them.
     pub drain_ms: u64,
+}
+
+impl GrpcConfig {
+    /// Each end closes the connection if its ping stays unanswered for this long.
+    pub const PING_TIMEOUT: Duration = Duration::from_secs(5);
+    /// The HTTP/2 flow-control window of one call. No call carries records.
+    pub const STREAM_WINDOW_BYTES: u32 = 1 << 20;
+    /// The HTTP/2 flow-control window of one connection.
+    pub const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 }
 
 impl Default for GrpcConfig {
@@ -29,9 +33,6 @@ impl Default for GrpcConfig {
         GrpcConfig {
             connect_timeout_ms: 3_000,
             keep_alive_ms: 3_000,
-            keep_alive_timeout_ms: 5_000,
-            stream_window_bytes: 1 << 20,
-            connection_window_bytes: 4 << 20,
             drain_ms: 1_000,
         }
     }

@@ -81,9 +81,9 @@ impl GrpcServer {
         let (draining, drain) = oneshot::channel();
         let serving = Server::builder()
             .http2_keepalive_interval(Some(Duration::from_millis(config.keep_alive_ms)))
-            .http2_keepalive_timeout(Some(Duration::from_millis(config.keep_alive_timeout_ms)))
-            .initial_stream_window_size(config.stream_window_bytes)
-            .initial_connection_window_size(config.connection_window_bytes)
+            .http2_keepalive_timeout(Some(GrpcConfig::PING_TIMEOUT))
+            .initial_stream_window_size(GrpcConfig::STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(GrpcConfig::CONNECTION_WINDOW_BYTES)
             .max_concurrent_streams(MAX_CALLS)
             // Many calls of a router can reach their deadline together.
             .http2_max_pending_accept_reset_streams(Some(MAX_CALLS as usize))

@@ -10,6 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+/// A range keeps its append streams for this long without a producer or an unanswered append.
+const MAX_IDLE: Duration = Duration::from_secs(300);
+const SWEEP_EVERY: Duration = Duration::from_secs(10);
+
 pub struct ActiveRanges {
     pub(super) cluster: Arc<Cluster>,
     ranges: Mutex<BTreeMap<RangeId, Arc<ActiveRange>>>,
@@ -41,13 +45,12 @@ impl ActiveRanges {
         (range.clone(), id)
     }
 
-    /// Periodically closes the ranges that have been unused for `idle`, and the unused ranges of
-    /// deleted topics. Never returns.
-    pub async fn sweep(&self, idle: Duration) {
-        let period = idle.clamp(Duration::from_millis(10), Duration::from_secs(10));
+    /// Periodically closes the ranges that have been unused for `MAX_IDLE`, and the unused ranges
+    /// of deleted topics. Never returns.
+    pub async fn sweep(&self) {
         loop {
-            tokio::time::sleep(period).await;
-            self.close_if(|range| range.has_expired(idle));
+            tokio::time::sleep(SWEEP_EVERY).await;
+            self.close_if(|range| range.has_expired(MAX_IDLE));
         }
     }
 

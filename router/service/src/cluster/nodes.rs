@@ -5,7 +5,6 @@
 
 use super::metadata::MetadataCache;
 use crate::process::error::unavailable;
-use crate::process::limits::RouterLimits;
 use crate::process::state::Process;
 use parking_lot::Mutex;
 use seam_transport::quic;
@@ -21,6 +20,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
+/// How long a request waits for its node to be connected.
+const CONNECT_WAIT: Duration = Duration::from_secs(2);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The first wait between two attempts to connect. It doubles up to `BACKOFF_MAX`.
 const BACKOFF: Duration = Duration::from_millis(20);
@@ -30,8 +31,6 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 pub struct NodeConnections {
     dialer: Dialer,
     links: Mutex<BTreeMap<NodeId, NodeLink>>,
-    /// How long a request waits for its node to be connected.
-    connect_wait: Duration,
     /// How long a request waits for the node to allow another stream.
     open_timeout: Duration,
 }
@@ -66,24 +65,23 @@ pub struct LinkStatus {
 
 impl NodeConnections {
     /// Creates a set without connections. `update` dials the nodes with `dialer`.
-    pub fn new(dialer: Dialer, limits: &RouterLimits, open_timeout: Duration) -> Self {
+    pub fn new(dialer: Dialer, open_timeout: Duration) -> Self {
         NodeConnections {
             dialer,
             links: Mutex::default(),
-            connect_wait: Duration::from_millis(limits.node_wait_ms),
             open_timeout,
         }
     }
 
     /// Opens a bidirectional stream to `node`. Fails with `Unavailable`: at once if the node has no
-    /// link, else after `connect_wait` without a connection or `open_timeout` without a stream.
+    /// link, else after `CONNECT_WAIT` without a connection or `open_timeout` without a stream.
     pub async fn open(&self, node: NodeId) -> Result<(SendStream, FrameReader), WireError> {
         let failure = |why: &str| unavailable(format!("{node} {why}"));
         let mut link = match self.links.lock().get(&node) {
             Some(link) => link.connection.clone(),
             None => return Err(failure("is not known yet")),
         };
-        let connected = tokio::time::timeout(self.connect_wait, link.wait_for(Option::is_some));
+        let connected = tokio::time::timeout(CONNECT_WAIT, link.wait_for(Option::is_some));
         let connection = match connected.await {
             Ok(Ok(connection)) => connection.clone().expect("waited for `Some`"),
             Ok(Err(_)) => return Err(failure("left the cluster")),

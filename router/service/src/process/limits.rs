@@ -32,13 +32,9 @@ pub struct RouterLimits {
     pub request_bytes_per_s: u64,
     /// The router fails an append that is still unanswered after this time.
     pub append_deadline_ms: u64,
-    /// The most answers that may queue for one produce stream. Beyond that the router closes it.
-    pub client_acks: usize,
     /// The most topics that `/metrics` shows by name, with 21 series each. The others count
     /// together.
     pub metric_topics: usize,
-    /// How long a request waits for the connection to a segd node.
-    pub node_wait_ms: u64,
     /// The interval at which the router pings the nodes while it has clients. After four intervals
     /// without an answer, it asks metad to move the node's primaries. 0 turns the pings off.
     pub ping_ms: u64,
@@ -55,12 +51,6 @@ pub struct RouterLimits {
     pub tail_stall_ms: u64,
     /// After this much silence on an open segment a tail asks whether it is missing records.
     pub tail_silence_ms: u64,
-    /// A tail fails after no replica has served it for this long. A tail with an end fails after
-    /// `query_ms` if that is shorter.
-    pub tail_patience_ms: u64,
-    /// The router closes a range's append streams after it has had neither a producer nor an
-    /// unanswered append for this long.
-    pub range_idle_ms: u64,
     /// How long a stopping router waits for the answers to appends in flight.
     pub drain_ms: u64,
 }
@@ -76,17 +66,13 @@ impl Default for RouterLimits {
             room_wait_ms: 3_000,
             request_bytes_per_s: 8 << 20,
             append_deadline_ms: 60_000,
-            client_acks: 65_536,
             metric_topics: 100,
-            node_wait_ms: 2_000,
             ping_ms: 150,
             query_ms: 3_000,
             tails: 32_768,
             tail_window_bytes: 1 << 20,
             tail_stall_ms: 1_000,
             tail_silence_ms: 3_000,
-            tail_patience_ms: 60_000,
-            range_idle_ms: 300_000,
             drain_ms: 2_000,
         }
     }
@@ -133,20 +119,21 @@ impl RouterLimits {
     }
 
     /// Returns the settings for one tail, a client's read stream. A `bounded` tail has an end, and
-    /// its client waits for the result, so it gives up after the shorter of `query_ms` and
-    /// `tail_patience_ms`.
+    /// its client waits for the result, so it gives up after `query_ms` at the latest.
     pub(crate) fn tail(&self, bounded: bool) -> RelaySettings {
-        let patience_ms = if bounded {
-            self.query_ms.min(self.tail_patience_ms)
+        let defaults = RelaySettings::default();
+        let query_us = self.query_ms.saturating_mul(1_000);
+        let patience_us = if bounded {
+            query_us.min(defaults.patience_us)
         } else {
-            self.tail_patience_ms
+            defaults.patience_us
         };
         RelaySettings {
             stall_us: self.tail_stall_ms.saturating_mul(1_000),
             silence_us: self.tail_silence_ms.saturating_mul(1_000),
-            patience_us: patience_ms.saturating_mul(1_000),
-            no_copy_us: self.query_ms.saturating_mul(1_000),
-            ..RelaySettings::default()
+            patience_us,
+            no_copy_us: query_us,
+            ..defaults
         }
     }
 

@@ -2,36 +2,14 @@
 //! is stale or a setting has no doc comment.
 #![allow(clippy::unwrap_used)]
 
-use crate::schema::{Field, Kind, fields};
-use schemars::JsonSchema;
+use crate::keys;
+use crate::schema::fields;
 use seam_wire::roll::RollRecord;
 use seam_wire::topic::{AlterTopic, SettingUnit, TopicConfig};
-use serde_json::Value;
 use std::fs;
 use std::path::Path;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
-
-fn config_section<C: JsonSchema>(title: &str) -> String {
-    let mut text = format!("\n## {title}\n\n| key | default | meaning |\n| --- | --- | --- |\n");
-    for Field {
-        path,
-        kind,
-        meaning,
-    } in fields::<C>()
-    {
-        let (key, default) = match kind {
-            Kind::Table => (format!("[{path}]"), String::new()),
-            Kind::ListOfTables => (format!("[[{path}]]"), String::new()),
-            Kind::Required => (path, "required".to_owned()),
-            Kind::Derived(source) => (path, source),
-            Kind::Optional(Value::Null) => (path, "not set".to_owned()),
-            Kind::Optional(default) => (path, default.to_string()),
-        };
-        text += &format!("| `{key}` | {default} | {meaning} |\n");
-    }
-    text
-}
 
 fn topic_rows() -> String {
     let mut text = String::new();
@@ -65,12 +43,13 @@ fn roll_section() -> String {
 
 #[test]
 fn the_settings_page_matches_the_code() {
-    let mut page = include_str!("intro.txt").to_owned() + &topic_rows();
-    page += &config_section::<metad::config::MetadConfig>("metad");
-    page += &config_section::<segd::SegdConfig>("segd");
-    page += &config_section::<router::RouterConfig>("Router");
-    page += &config_section::<seamlog::ClientConfig>("Client");
-    page += &roll_section();
+    let (stable, unstable) = keys::stable_and_unstable();
+    let page = include_str!("settings.txt")
+        .replace("{topics}\n", &topic_rows())
+        .replace("{stable}\n", &stable)
+        .replace("{unstable}\n", &unstable)
+        .replace("{retired}\n", &keys::retired())
+        + &roll_section();
     let path = Path::new(ROOT).join("docs/reference/settings.md");
     if std::env::var_os("UPDATE_DOCS").is_some() {
         fs::write(&path, &page).unwrap();

@@ -13,6 +13,9 @@ use seam_wire::copies::{CopyOrder, CopyState, FailedFill, Fill};
 use seam_wire::{NodeId, SegmentId, Tick, backoff};
 use std::collections::BTreeSet;
 
+/// A node gets no further fills while those that wait on it have this size. This bounds the wait
+/// of an urgent fill.
+const MAX_QUEUED_BYTES: u64 = 1 << 30;
 /// A node gets this many fills whatever their size, if `queued_fills` allows, so that it does not
 /// idle between heartbeats.
 const MIN_QUEUED_FILLS: usize = 4;
@@ -162,7 +165,7 @@ impl Copies {
         let mut orders = Vec::new();
         for survey in due.filter_map(|id| self.survey(cx, id)) {
             let queued = filling.len() + orders.len();
-            if queued >= MIN_QUEUED_FILLS && queued_bytes >= settings.queued_fill_bytes {
+            if queued >= MIN_QUEUED_FILLS && queued_bytes >= MAX_QUEUED_BYTES {
                 break;
             }
             if survey.is_due(task) {

@@ -76,9 +76,7 @@ impl Copies {
             };
             let (holders, bytes) = (survey.segment.holders(), survey.segment.bytes);
             let nodes = survey.possible_holders();
-            if let Some((from, to)) =
-                spread.best_move(holders, nodes, bytes, settings.rebalance_percent)
-            {
+            if let Some((from, to)) = spread.best_move(holders, nodes, bytes) {
                 spread.remove(from, bytes);
                 spread.add(to, bytes);
                 changes.push(survey.change(CopyStep::AddHolder(to)));

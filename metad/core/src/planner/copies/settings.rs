@@ -30,9 +30,6 @@ pub struct RepairSettings {
     pub fill_patience_ms: u64,
     /// Maximum number of fills that wait on one node.
     pub queued_fills: usize,
-    /// A node gets no further fills while at least four, of this total size in bytes, wait on it.
-    /// This bounds the wait of an urgent fill.
-    pub queued_fill_bytes: u64,
     /// Minimum milliseconds between two rolls of a range away from replicas that a running node
     /// failed to open or to keep. It also limits the wait between rolls into an unused zone.
     pub reroll_ms: u64,
@@ -41,8 +38,6 @@ pub struct RepairSettings {
     /// Milliseconds between the leader's searches for copies to move to emptier nodes. A new node
     /// or leader starts a search at once. 0 switches that off; copies still move to unused zones.
     pub rebalance_ms: u64,
-    /// A copy moves only from a disk that is this many percent fuller than its new disk will be.
-    pub rebalance_percent: u32,
 }
 
 impl Default for RepairSettings {
@@ -57,11 +52,9 @@ impl Default for RepairSettings {
             fill_retry_ms: 500,
             fill_patience_ms: 30 * MINUTE_MS,
             queued_fills: 256,
-            queued_fill_bytes: 1 << 30,
             reroll_ms: 10 * MINUTE_MS,
             reservation_ms: 30 * MINUTE_MS,
             rebalance_ms: 10 * MINUTE_MS,
-            rebalance_percent: 5,
         }
     }
 }

@@ -9,6 +9,8 @@ use seam_wire::NodeId;
 use seam_wire::space::SpaceLevel;
 use std::collections::BTreeMap;
 
+/// Disks that differ by no more than this count as even, so that no copy moves back and forth.
+const MARGIN_PERCENT: u128 = 5;
 /// A node whose fills kept failing is the last choice for this long, or until its next session.
 const SHUN_MS: u64 = 24 * 3_600_000;
 
@@ -114,20 +116,19 @@ impl Spread<'_> {
 
     /// Returns the holder from which a copy of size `bytes` should move, and the one of `nodes` to
     /// which, never a `last_choice`. A move must spread the copies over more zones, or keep their
-    /// spread and leave a disk that is over `percent` fuller than the new one gets.
+    /// spread and leave a disk that is over `MARGIN_PERCENT` fuller than the new one gets.
     pub fn best_move(
         &self,
         holders: &[NodeId],
         nodes: impl Iterator<Item = NodeId>,
         bytes: u64,
-        percent: u32,
     ) -> Option<(NodeId, NodeId)> {
         let moves = nodes.filter(|to| !self.0[to].last_choice).filter_map(|to| {
             let all = [holders, &[to]].concat();
             let from = self.least_useful(&all).filter(|from| *from != to)?;
             let same_spread = self.neighbours(to, &all) == self.neighbours(from, &all);
             let fill = self.fill(to, bytes);
-            let bar = fill.saturating_mul(100 + u128::from(percent)) / 100;
+            let bar = fill.saturating_mul(100 + MARGIN_PERCENT) / 100;
             (!same_spread || self.fill(from, 0) > bar).then_some((same_spread, fill, from, to))
         });
         moves.min().map(|(_, _, from, to)| (from, to))

@@ -2,6 +2,7 @@
 //! can answer. The range is stuck until a replica returns or an operator accepts the loss.
 
 use super::Recoveries;
+use crate::limits::RETURN_WAIT_MS;
 use crate::planner::outbox::Waiter;
 use crate::planner::requests::{invalid, unavailable};
 use crate::planner::{Answer, Context, Nodes, Outbox, ReplyId};
@@ -69,7 +70,7 @@ impl Recoveries {
     }
 
     /// Returns whether enough replicas are back to end a head from before the cluster was founded
-    /// again: all of them, or a recovery quorum once this leader has waited `found_again_wait_ms`.
+    /// again: all of them, or a recovery quorum once this leader has waited `RETURN_WAIT_MS`.
     fn may_end_inherited(&self, cx: Context<'_>, nodes: &Nodes, id: SegmentId) -> bool {
         let head = cx.meta.record(id);
         let back = head
@@ -77,9 +78,7 @@ impl Recoveries {
             .iter()
             .filter(|node| nodes.is_reachable(cx, **node))
             .count();
-        let deadline = nodes
-            .observing_since()
-            .after_ms(cx.timing.found_again_wait_ms);
+        let deadline = nodes.observing_since().after_ms(RETURN_WAIT_MS);
         back == head.replicas.len() || (back >= head.quorum().recovery() && cx.now >= deadline)
     }
 
