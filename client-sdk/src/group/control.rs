@@ -62,15 +62,15 @@ pub struct OtherRange {
 impl GroupConsumer {
     /// Returns the number of ranges of the topic. It counts added ones within about ten seconds.
     pub fn ranges(&self) -> u32 {
-        let shares = self.shared.ownership.lock().shares.len() as u32;
-        shares.max(self.feed.reader.source.found.ranges)
+        let known = self.shared.ownership.lock().all_ranges.len() as u32;
+        known.max(self.feed.reader.source.found.ranges)
     }
 
     /// Returns the member's current status and ranges.
     pub fn assignment(&self) -> Assignment {
         let ownership = self.shared.ownership.lock();
         let next = |range| ownership.next(range).filter(|_| self.feed.error.is_none());
-        let all = (0..).zip(ownership.shares.iter().copied());
+        let all = (0..).zip(ownership.all_ranges.iter().copied());
         Assignment {
             ranges: ownership
                 .ranges

@@ -9,7 +9,7 @@ use crate::query::ATTEMPT_TIMEOUT;
 use futures::future::join_all;
 use seam_group::kafka::{KafkaMember, Round};
 use seam_group::log::{group_of, is_hashed};
-use seam_group::state::TopicShares;
+use seam_group::state::TopicState;
 use std::collections::BTreeMap;
 use tokio::time::timeout;
 
@@ -96,8 +96,8 @@ impl Groups {
             owners.entry(topic.clone()).or_default();
         }
         for (topic, owners) in owners {
-            let shares = state.topics().get(&topic);
-            let described = self.describe_topic(topic, shares, owners).await;
+            let known = state.topics().get(&topic);
+            let described = self.describe_topic(topic, known, owners).await;
             if !described.as_ref().is_err_and(is_refusal) {
                 info.topics.push(described?);
             }
@@ -109,29 +109,29 @@ impl Groups {
     async fn describe_topic(
         &self,
         topic: String,
-        state: Option<&TopicShares>,
+        state: Option<&TopicState>,
         mut kafka_owners: KafkaOwners,
     ) -> Result<GroupTopic, Error> {
         let found = log::find(&self.client, &topic).await?;
         // The offsets of a deleted topic do not apply to a new topic with the same name.
         let state = state.filter(|state| found.is_none_or(|it| it.id == state.id));
-        let mut shares = state.map_or_else(Vec::new, |it| it.shares.clone());
+        let mut ownerships = state.map_or_else(Vec::new, |it| it.ownerships.clone());
         if let Some(found) = found {
-            shares.resize(found.ranges as usize, Default::default());
+            ownerships.resize(found.ranges as usize, Default::default());
         }
         let mut ranges = Vec::new();
-        for (range, share) in (0u32..).zip(shares) {
+        for (range, ownership) in (0u32..).zip(ownerships) {
             let ends = match found {
                 Some(_) => Some(self.client.offsets(&topic, range).await?),
                 None => None,
             };
-            let committed = share.committed;
+            let committed = ownership.committed;
             let resume_at = |ends: Offsets| committed.unwrap_or_default().max(ends.earliest);
-            let native_owner = share.owner.map(|id| id.to_string());
+            let native_owner = ownership.owner.map(|id| id.to_string());
             ranges.push(GroupRange {
                 range,
                 owner: native_owner.or_else(|| kafka_owners.remove(&range)),
-                moving_to: share.next_owner.map(|id| id.to_string()),
+                moving_to: ownership.next_owner.map(|id| id.to_string()),
                 committed,
                 earliest: ends.map(|ends| ends.earliest),
                 end: ends.map(|ends| ends.latest),

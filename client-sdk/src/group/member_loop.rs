@@ -284,15 +284,15 @@ impl MemberLoop {
         }
         let member = &self.runner.machine;
         let last_seen = |id| Some(member.replay.group()?.members().get(&id)?.last_seen);
-        ownership.shares.clear();
+        ownership.all_ranges.clear();
         ownership
-            .shares
-            .extend(member.shares().iter().map(|share| OtherRange {
-                committed: share.committed,
-                owner_is_alive: share.owner.and_then(last_seen) >= Some(member.joined_at),
+            .all_ranges
+            .extend(member.ownerships().iter().map(|it| OtherRange {
+                committed: it.committed,
+                owner_is_alive: it.owner.and_then(last_seen) >= Some(member.joined_at),
             }));
         ownership.awaits_progress = member.awaits_progress();
-        let next_owners = member.shares().iter().filter_map(|share| share.next_owner);
+        let next_owners = member.ownerships().iter().filter_map(|it| it.next_owner);
         ownership.status.waiting = next_owners.filter(|id| *id == member.id()).count() as u32;
         ownership.status.joined = member.is_joined();
         ownership.status.generation = member.generation();

@@ -82,7 +82,7 @@ pub struct Ownership {
     /// The ranges that ended with uncommitted records, until a commit has reported them.
     pub lost: Claims,
     /// What the group's log says about every range of the topic, by index.
-    pub shares: Vec<OtherRange>,
+    pub all_ranges: Vec<OtherRange>,
     /// The consumer has to compare its readers with `ranges`, and then clears this flag.
     pub ranges_changed: bool,
     /// The task has no timer for a commit, so the next finished record must wake it.
@@ -137,7 +137,7 @@ impl Ownership {
 
     /// Returns the group's committed offset, or 0.
     pub fn committed(&self, range: u32) -> Offset {
-        self.shares
+        self.all_ranges
             .get(range as usize)
             .and_then(|it| it.committed)
             .unwrap_or_default()

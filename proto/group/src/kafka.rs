@@ -8,7 +8,7 @@ use bytes::{Buf, Bytes};
 use seam_wire::Offset;
 use serde::{Deserialize, Serialize};
 
-/// The longest [`Place::metadata`]. The coordinator refuses a longer one.
+/// The longest [`RangeCommit::metadata`]. The coordinator refuses a longer one.
 pub const MAX_METADATA_BYTES: usize = 4096;
 /// The longest name of a group, which is the longest string of Kafka's protocol.
 pub const MAX_NAME_BYTES: usize = i16::MAX as usize;
@@ -23,7 +23,7 @@ pub enum KafkaChange {
     /// Replaces the members and their assignments.
     Round(Round),
     /// Sets committed offsets, also to lower ones, or deletes them.
-    Offsets(Vec<TopicPlaces>),
+    Offsets(Vec<TopicCommits>),
     /// Changes nothing. It keeps the log from expiring while the members commit nothing.
     Alive,
     /// Records the name of a group whose log is named by a hash.
@@ -75,14 +75,15 @@ impl KafkaMember {
 
 /// The commits in one topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TopicPlaces {
+pub struct TopicCommits {
     pub topic: Subscription,
-    pub places: Vec<Place>,
+    #[serde(rename = "places")]
+    pub commits: Vec<RangeCommit>,
 }
 
 /// The commit in one range.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct RangeCommit {
     /// The index of the range in its topic.
     pub range: u32,
     /// The offset after the last processed record. `None` deletes the commit and its metadata.
@@ -91,7 +92,7 @@ pub struct Place {
     pub metadata: String,
 }
 
-seam_wire::stored_as_row!(Place: range, offset, metadata);
+seam_wire::stored_as_row!(RangeCommit: range, offset, metadata);
 
 impl Round {
     /// Returns the topics that `member` subscribes to. Empty unless it is a consumer whose metadata

@@ -6,7 +6,7 @@
 use proptest::prelude::*;
 use seam_group::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
 use seam_group::replay::{LogRecord, Replay};
-use seam_group::state::{FoldOutcome, Group, Share};
+use seam_group::state::{FoldOutcome, Group, RangeOwnership};
 use seam_wire::{Offset, TopicId};
 
 const RANGES: u32 = 5;
@@ -153,7 +153,7 @@ fn check_step(before: &Group, after: &Group, entry: Option<&GroupEntry>, outcome
         _ => None,
     };
     let reset = matches!(entry, Some(GroupEntry::Reset { .. })) && *outcome == FoldOutcome::Applied;
-    for (was, is) in before.shares("t").iter().zip(after.shares("t")) {
+    for (was, is) in before.ownerships("t").iter().zip(after.ownerships("t")) {
         if was.committed != is.committed && !reset {
             let (member, act) = author.expect("only members and resets commit");
             let generation = match act {
@@ -244,22 +244,22 @@ fn a_heartbeat_prevents_an_eviction_and_an_evicted_member_cannot_commit() {
     );
     let late = Write::Commit(0, 0, 0, 7);
     assert_eq!(apply(&mut group, late), FoldOutcome::NotAMember);
-    assert_eq!(group.shares("t")[0].committed, None);
+    assert_eq!(group.ownerships("t")[0].committed, None);
 }
 
 #[test]
 fn the_release_of_a_cancelled_hand_over_moves_nothing() {
     let mut group = group_of_one();
     apply(&mut group, Write::Join(1, false));
-    let is_moving = |share: &Share| share.next_owner.is_some();
-    let moving = group.shares("t").iter().position(is_moving).unwrap();
+    let is_moving = |it: &RangeOwnership| it.next_owner.is_some();
+    let moving = group.ownerships("t").iter().position(is_moving).unwrap();
     let late = entry(Write::Release(0, 0, moving as u32, Some(9)), &group);
     // Before the release arrives, its hand-over is cancelled and another one begins.
     apply(&mut group, Write::Leave(1));
     apply(&mut group, Write::Join(2, false));
-    assert_eq!(group.shares("t")[moving].next_owner, Some(id(2)));
+    assert_eq!(group.ownerships("t")[moving].next_owner, Some(id(2)));
     assert_eq!(fold(&mut group, late), FoldOutcome::Stale);
-    assert_eq!(group.shares("t")[moving].owner, Some(id(0)));
+    assert_eq!(group.ownerships("t")[moving].owner, Some(id(0)));
 }
 
 #[test]
@@ -270,7 +270,7 @@ fn a_reset_needs_an_idle_group_or_force_and_fences_older_commits() {
     let in_flight = entry(Write::Commit(0, 0, 0, 90), &group);
     assert_eq!(apply(&mut group, reset(true)), FoldOutcome::Applied);
     assert_eq!(fold(&mut group, in_flight), FoldOutcome::Fenced(vec![0]));
-    assert_eq!(group.shares("t")[0].committed, Some(Offset(5)));
+    assert_eq!(group.ownerships("t")[0].committed, Some(Offset(5)));
 }
 
 #[test]
@@ -280,9 +280,9 @@ fn a_recreated_topic_starts_without_offsets() {
     let mut recreated = subscription("t");
     (recreated.id, recreated.ranges) = (TopicId(500), 2);
     fold(&mut group, Some(join(1, vec![recreated])));
-    let shares = group.shares("t");
-    assert_eq!(shares.len(), 2);
-    assert!(shares.iter().all(|share| share.committed.is_none()));
+    let ownerships = group.ownerships("t");
+    assert_eq!(ownerships.len(), 2);
+    assert!(ownerships.iter().all(|it| it.committed.is_none()));
     // A member of the old topic can neither commit in the new one nor bring the old one back.
     assert_eq!(
         apply(&mut group, Write::Commit(0, 0, 0, 8)),

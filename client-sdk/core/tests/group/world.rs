@@ -68,7 +68,7 @@ impl World {
     }
 
     fn committed(&self, range: u32) -> Option<Offset> {
-        self.truth.shares("t").get(range as usize)?.committed
+        self.truth.ownerships("t").get(range as usize)?.committed
     }
 
     fn append(&mut self, (timestamp_ms, value): Sent) {
@@ -108,9 +108,12 @@ impl World {
         let Some((range, offset)) = self.processes[at].take(self.now, END, &mut self.random) else {
             return;
         };
-        let share = self.truth.shares("t")[range as usize];
-        assert_eq!(share.owner, Some(self.processes[at].member.id()));
-        assert!(Some(offset) >= share.committed, "{offset}, {share:?}");
+        let ownership = self.truth.ownerships("t")[range as usize];
+        assert_eq!(ownership.owner, Some(self.processes[at].member.id()));
+        assert!(
+            Some(offset) >= ownership.committed,
+            "{offset}, {ownership:?}"
+        );
         if !self.delivered.entry(range).or_default().insert(offset.0) {
             self.repeats += 1;
         }

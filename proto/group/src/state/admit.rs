@@ -74,7 +74,7 @@ impl Group {
             && self.kafka_members().is_empty()
             && self.members.len() <= MAX_MEMBERS
             && self.members.values().all(|it| it.topics.len() == 1)
-            && topics.all(|it| it.shares.len() <= MAX_RANGES as usize)
+            && topics.all(|it| it.ownerships.len() <= MAX_RANGES as usize)
     }
 }
 

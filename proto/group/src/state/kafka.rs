@@ -5,10 +5,10 @@
 //! - A group never has native and Kafka members at once. Both kinds use the same committed offsets.
 
 use super::topics::snapshot_bytes;
-use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, Share, TopicShares};
+use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, RangeOwnership, TopicState};
 use crate::entry::Writer;
 use crate::kafka::{
-    KafkaChange, KafkaMember, MAX_NAME_BYTES, MAX_ROUND_BYTES, Place, Round, TopicPlaces,
+    KafkaChange, KafkaMember, MAX_NAME_BYTES, MAX_ROUND_BYTES, RangeCommit, Round, TopicCommits,
 };
 use seam_wire::{Offset, TopicId, codec};
 use serde::{Deserialize, Serialize};
@@ -29,24 +29,24 @@ pub(super) struct KafkaState {
     last_writer: Option<u64>,
 }
 
-impl TopicShares {
+impl TopicState {
     fn has_commits(&self) -> bool {
-        self.shares.iter().any(|share| share.committed.is_some())
+        self.ownerships.iter().any(|it| it.committed.is_some())
     }
 
     fn metadata_of(&self, range: u32) -> &str {
         self.metadata.get(&range).map_or("", String::as_str)
     }
 
-    fn set(&mut self, place: &Place) {
-        let Some(share) = self.shares.get_mut(place.range as usize) else {
+    fn set(&mut self, commit: &RangeCommit) {
+        let Some(ownership) = self.ownerships.get_mut(commit.range as usize) else {
             return;
         };
-        share.committed = place.offset;
-        if place.offset.is_none() || place.metadata.is_empty() {
-            self.metadata.remove(&place.range);
+        ownership.committed = commit.offset;
+        if commit.offset.is_none() || commit.metadata.is_empty() {
+            self.metadata.remove(&commit.range);
         } else {
-            self.metadata.insert(place.range, place.metadata.clone());
+            self.metadata.insert(commit.range, commit.metadata.clone());
         }
     }
 }
@@ -69,9 +69,9 @@ impl Group {
 
     /// Returns the committed offset and its metadata in the range with index `range`. A commit to
     /// an earlier topic of this name does not count.
-    pub fn place(&self, topic: &str, id: TopicId, range: u32) -> Option<(Offset, &str)> {
+    pub fn commit_of(&self, topic: &str, id: TopicId, range: u32) -> Option<(Offset, &str)> {
         let topic = self.topics.get(topic).filter(|it| it.id == id)?;
-        let offset = topic.shares.get(range as usize)?.committed?;
+        let offset = topic.ownerships.get(range as usize)?.committed?;
         Some((offset, topic.metadata_of(range)))
     }
 
@@ -85,7 +85,7 @@ impl Group {
 
     /// Whether any range has a committed offset.
     pub fn has_commits(&self) -> bool {
-        self.topics.values().any(TopicShares::has_commits)
+        self.topics.values().any(TopicState::has_commits)
     }
 
     /// Whether somebody else has made a change that `writer` had not read. That is final.
@@ -103,7 +103,7 @@ impl Group {
         match change {
             KafkaChange::Round(round) => (codec::store(round).len() > MAX_ROUND_BYTES)
                 .then_some(FoldOutcome::Full("bytes of members and assignments")),
-            KafkaChange::Offsets(topics) => self.refusal_of_places(topics),
+            KafkaChange::Offsets(topics) => self.refusal_of_commits(topics),
             KafkaChange::Alive => None,
             KafkaChange::Name(name) => {
                 (name.len() > MAX_NAME_BYTES).then_some(FoldOutcome::Full("bytes in its name"))
@@ -111,22 +111,22 @@ impl Group {
         }
     }
 
-    fn refusal_of_places(&self, topics: &[TopicPlaces]) -> Option<FoldOutcome> {
+    fn refusal_of_commits(&self, topics: &[TopicCommits]) -> Option<FoldOutcome> {
         let (mut added_topics, mut added_metadata) = (0, 0);
-        for TopicPlaces { topic, places } in topics {
+        for TopicCommits { topic, commits } in topics {
             let known = self.topics.get(&topic.topic);
             if known.is_some_and(|it| it.id > topic.id) {
                 return Some(FoldOutcome::Stale);
             }
-            if topic.ranges > MAX_RANGES || places.iter().any(|it| it.range >= topic.ranges) {
+            if topic.ranges > MAX_RANGES || commits.iter().any(|it| it.range >= topic.ranges) {
                 return Some(FoldOutcome::Full("ranges in a topic"));
             }
-            let before = known.map_or(0, |it| snapshot_bytes(&topic.topic, it.shares.len()));
+            let before = known.map_or(0, |it| snapshot_bytes(&topic.topic, it.ownerships.len()));
             let after = snapshot_bytes(&topic.topic, topic.ranges as usize);
             added_topics += after.saturating_sub(before);
-            for place in places {
-                let before = known.map_or(0, |it| it.metadata_of(place.range).len());
-                added_metadata += place.metadata.len().saturating_sub(before);
+            for commit in commits {
+                let before = known.map_or(0, |it| it.metadata_of(commit.range).len());
+                added_metadata += commit.metadata.len().saturating_sub(before);
             }
         }
         if added_topics > 0 && added_topics + self.topic_bytes() > MAX_TOPIC_BYTES {
@@ -154,7 +154,7 @@ impl Group {
         (kafka.last_entry, kafka.last_writer) = (at, Some(writer.id));
         match change {
             KafkaChange::Round(round) => kafka.round.clone_from(round),
-            KafkaChange::Offsets(topics) => topics.iter().for_each(|it| self.set_places(it)),
+            KafkaChange::Offsets(topics) => topics.iter().for_each(|it| self.set_commits(it)),
             KafkaChange::Alive => {}
             KafkaChange::Name(name) => kafka.name = Some(name.clone()),
         }
@@ -162,12 +162,12 @@ impl Group {
     }
 
     /// Also adds the topic or its new ranges, and removes a topic that loses its last commit.
-    fn set_places(&mut self, TopicPlaces { topic, places }: &TopicPlaces) {
+    fn set_commits(&mut self, TopicCommits { topic, commits }: &TopicCommits) {
         self.add_topic(topic);
         let known = self.topics.get_mut(&topic.topic).expect("it was added");
-        let ranges = known.shares.len().max(topic.ranges as usize);
-        known.shares.resize(ranges, Share::default());
-        places.iter().for_each(|place| known.set(place));
+        let ranges = known.ownerships.len().max(topic.ranges as usize);
+        known.ownerships.resize(ranges, RangeOwnership::default());
+        commits.iter().for_each(|commit| known.set(commit));
         if !known.has_commits() {
             self.topics.remove(&topic.topic);
         }

@@ -11,11 +11,11 @@
 
 mod admit;
 mod kafka;
-mod share;
+mod ownership;
 mod topics;
 
 pub use admit::admit_batch;
-pub use share::Share;
+pub use ownership::RangeOwnership;
 
 use super::assign::{assign, assigned_count};
 use super::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
@@ -58,11 +58,12 @@ impl MemberInfo {
 
 /// The group's state for one topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TopicShares {
+pub struct TopicState {
     /// Tells the topic from a re-created one of the same name.
     pub id: TopicId,
-    /// One share for each range, by range index.
-    pub shares: Vec<Share>,
+    /// The ownership of each range, by range index.
+    #[serde(rename = "shares")]
+    pub ownerships: Vec<RangeOwnership>,
     /// The texts that Kafka clients committed with their offsets, by range index. None is empty.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     metadata: BTreeMap<u32, String>,
@@ -96,7 +97,7 @@ pub struct Group {
     generation: u64,
     members: BTreeMap<MemberId, MemberInfo>,
     /// The topics that the group has consumed or was reset in, by name.
-    topics: BTreeMap<String, TopicShares>,
+    topics: BTreeMap<String, TopicState>,
     /// The records after the last snapshot record, or since offset 0 if there is none.
     records_since_snapshot: u64,
     /// The bytes of these records' values.
@@ -121,13 +122,16 @@ impl Group {
         &self.members
     }
 
-    pub fn topics(&self) -> &BTreeMap<String, TopicShares> {
+    pub fn topics(&self) -> &BTreeMap<String, TopicState> {
         &self.topics
     }
 
-    /// Returns the shares of `topic` by range index. Empty if the group does not know the topic.
-    pub fn shares(&self, topic: &str) -> &[Share] {
-        self.topics.get(topic).map_or(&[], |topic| &topic.shares)
+    /// Returns the ownerships in `topic` by range index. Empty if the group does not know the
+    /// topic.
+    pub fn ownerships(&self, topic: &str) -> &[RangeOwnership] {
+        self.topics
+            .get(topic)
+            .map_or(&[], |topic| &topic.ownerships)
     }
 
     /// Returns the members that consume `topic`.
@@ -222,11 +226,11 @@ impl Group {
             } => self.commit(id, *generation, offsets),
             Action::Seek { generation, to } => {
                 let term = self.generation + 1;
-                let share = self.share_mut(&to.topic, to.range);
-                let Some(share) = share.filter(|it| it.is_owned_by(id, *generation)) else {
+                let ownership = self.ownership_mut(&to.topic, to.range);
+                let Some(ownership) = ownership.filter(|it| it.is_owned_by(id, *generation)) else {
                     return FoldOutcome::Fenced(vec![to.range]);
                 };
-                share.restart_at(to.offset, term);
+                ownership.restart_at(to.offset, term);
                 self.generation = term;
                 FoldOutcome::Applied
             }
@@ -239,13 +243,13 @@ impl Group {
                 let term = self.generation + 1;
                 // A release from before `handover_generation` belongs to a cancelled hand-over,
                 // after which its author has resumed reading.
-                if let Some(share) = self.share_mut(topic, *range)
-                    && share.is_owned_by(id, *generation)
-                    && *generation >= share.handover_generation
-                    && let Some(next_owner) = share.next_owner
+                if let Some(ownership) = self.ownership_mut(topic, *range)
+                    && ownership.is_owned_by(id, *generation)
+                    && *generation >= ownership.handover_generation
+                    && let Some(next_owner) = ownership.next_owner
                 {
-                    share.committed = share.committed.max(*offset);
-                    share.pass_to(next_owner, term);
+                    ownership.committed = ownership.committed.max(*offset);
+                    ownership.pass_to(next_owner, term);
                     self.generation = term;
                     return FoldOutcome::Applied;
                 }
@@ -294,9 +298,11 @@ impl Group {
     fn commit(&mut self, id: MemberId, generation: u64, offsets: &[RangeOffset]) -> FoldOutcome {
         let mut fenced = Vec::new();
         for commit in offsets {
-            let share = self.share_mut(&commit.topic, commit.range);
-            match share.filter(|share| share.is_owned_by(id, generation)) {
-                Some(share) => share.committed = share.committed.max(Some(commit.offset)),
+            let ownership = self.ownership_mut(&commit.topic, commit.range);
+            match ownership.filter(|it| it.is_owned_by(id, generation)) {
+                Some(ownership) => {
+                    ownership.committed = ownership.committed.max(Some(commit.offset))
+                }
                 None => fenced.push(commit.range),
             }
         }
@@ -306,8 +312,11 @@ impl Group {
         FoldOutcome::Fenced(fenced)
     }
 
-    fn share_mut(&mut self, topic: &str, range: u32) -> Option<&mut Share> {
-        self.topics.get_mut(topic)?.shares.get_mut(range as usize)
+    fn ownership_mut(&mut self, topic: &str, range: u32) -> Option<&mut RangeOwnership> {
+        self.topics
+            .get_mut(topic)?
+            .ownerships
+            .get_mut(range as usize)
     }
 
     fn reset(
@@ -329,8 +338,8 @@ impl Group {
         self.end_round(at);
         let known = self.topics.get_mut(&topic.topic).expect("it was added");
         for (range, offset) in offsets {
-            if let Some(share) = known.shares.get_mut(*range as usize) {
-                share.restart_at(*offset, self.generation);
+            if let Some(ownership) = known.ownerships.get_mut(*range as usize) {
+                ownership.restart_at(*offset, self.generation);
                 known.metadata.remove(range);
             }
         }
@@ -341,24 +350,24 @@ impl Group {
     fn rebalance(&mut self, name: &str) {
         let with_other_load = |id: MemberId| {
             let others = self.members[&id].topics.iter().filter(|it| *it != name);
-            let counts = others.map(|topic| assigned_count(self.shares(topic), id));
+            let counts = others.map(|topic| assigned_count(self.ownerships(topic), id));
             (id, counts.sum())
         };
         let loads = BTreeMap::from_iter(self.subscribers(name).into_iter().map(with_other_load));
         let Some(topic) = self.topics.get_mut(name) else {
             return;
         };
-        for share in &mut topic.shares {
-            share.next_owner = share.next_owner.filter(|id| loads.contains_key(id));
-            share.owner = share.owner.filter(|id| loads.contains_key(id));
-            if let (None, Some(next_owner)) = (share.owner, share.next_owner) {
-                share.pass_to(next_owner, self.generation);
+        for ownership in &mut topic.ownerships {
+            ownership.next_owner = ownership.next_owner.filter(|id| loads.contains_key(id));
+            ownership.owner = ownership.owner.filter(|id| loads.contains_key(id));
+            if let (None, Some(next_owner)) = (ownership.owner, ownership.next_owner) {
+                ownership.pass_to(next_owner, self.generation);
             }
         }
         if !loads.is_empty() {
-            let targets = assign(&loads, &topic.shares);
-            for (share, target) in topic.shares.iter_mut().zip(targets) {
-                share.set_target(target, self.generation);
+            let targets = assign(&loads, &topic.ownerships);
+            for (ownership, target) in topic.ownerships.iter_mut().zip(targets) {
+                ownership.set_target(target, self.generation);
             }
         }
     }
@@ -367,19 +376,26 @@ impl Group {
     pub fn assert_invariants(&self) {
         let is_one_kind = self.members.is_empty() || self.kafka_members().is_empty();
         assert!(is_one_kind, "violated: all members are of one kind");
-        for (name, TopicShares { shares, .. }) in &self.topics {
-            let check = |holds: bool, rule| assert!(holds, "violated: {rule}: {name} {shares:?}");
+        for (name, TopicState { ownerships, .. }) in &self.topics {
+            let check =
+                |holds: bool, rule| assert!(holds, "violated: {rule}: {name} {ownerships:?}");
             let members = self.subscribers(name);
-            for share in shares {
-                let mut owners = share.owner.iter().chain(&share.next_owner);
+            for ownership in ownerships {
+                let mut owners = ownership.owner.iter().chain(&ownership.next_owner);
                 check(owners.all(|id| members.contains(id)), "owners subscribe");
-                check(share.owner.is_none() == members.is_empty(), "all are owned");
-                let is_other = |next| share.owner.is_some_and(|owner| owner != next);
-                check(share.next_owner.is_none_or(is_other), "moves change owners");
-                let newest = share.term.max(share.handover_generation);
+                check(
+                    ownership.owner.is_none() == members.is_empty(),
+                    "all are owned",
+                );
+                let is_other = |next| ownership.owner.is_some_and(|owner| owner != next);
+                check(
+                    ownership.next_owner.is_none_or(is_other),
+                    "moves change owners",
+                );
+                let newest = ownership.term.max(ownership.handover_generation);
                 check(newest <= self.generation, "no term is in the future");
             }
-            let counts = || members.iter().map(|id| assigned_count(shares, *id));
+            let counts = || members.iter().map(|id| assigned_count(ownerships, *id));
             let spread = counts().max().unwrap_or(0) - counts().min().unwrap_or(0);
             check(spread <= 1, "ranges are balanced");
         }

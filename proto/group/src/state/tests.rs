@@ -3,7 +3,7 @@
 use super::FoldOutcome::{Applied, Full, InUse, OtherKind, Stale};
 use super::{FoldOutcome, Group};
 use crate::entry::{Action, GroupEntry, MemberId, Subscription, Writer};
-use crate::kafka::{KafkaChange, KafkaMember, MAX_ROUND_BYTES, Place, Round, TopicPlaces};
+use crate::kafka::{KafkaChange, KafkaMember, MAX_ROUND_BYTES, RangeCommit, Round, TopicCommits};
 use crate::replay::{LogRecord, Replay};
 use seam_wire::codec::{self, CodecError};
 use seam_wire::{Offset, TopicId};
@@ -37,21 +37,21 @@ fn topic(id: u64, ranges: u32) -> Subscription {
 
 /// Commits `offset` in every range of `topic`.
 fn commit_in(topic: Subscription, offset: Option<u64>, metadata: &str) -> KafkaChange {
-    let place = |range| Place {
+    let commit = |range| RangeCommit {
         range,
         offset: offset.map(Offset),
         metadata: metadata.to_owned(),
     };
-    let places = (0..topic.ranges).map(place).collect();
-    KafkaChange::Offsets(vec![TopicPlaces { topic, places }])
+    let commits = (0..topic.ranges).map(commit).collect();
+    KafkaChange::Offsets(vec![TopicCommits { topic, commits }])
 }
 
 fn commit(offset: u64) -> KafkaChange {
     commit_in(topic(1, 1), Some(offset), "note")
 }
 
-fn place(group: &Group) -> Option<(Offset, &str)> {
-    group.place("t", TopicId(1), 0)
+fn commit_of(group: &Group) -> Option<(Offset, &str)> {
+    group.commit_of("t", TopicId(1), 0)
 }
 
 fn round(members: usize, assignment_bytes: usize) -> KafkaChange {
@@ -104,7 +104,7 @@ fn of_two_coordinators_only_the_one_that_writes_first_counts() {
     let new = take_over(&group, 3);
     assert_eq!(write(&mut group, new, commit(4)), Applied);
     assert_eq!(write(&mut group, old, commit(5)), Stale);
-    assert_eq!(place(&group), Some((Offset(4), "note")));
+    assert_eq!(commit_of(&group), Some((Offset(4), "note")));
 }
 
 #[test]
@@ -112,14 +112,14 @@ fn commits_go_back_follow_their_topic_and_can_be_deleted() {
     let (mut group, writer) = new_group();
     write(&mut group, writer, commit(9));
     write(&mut group, writer, commit_in(topic(1, 3), Some(2), ""));
-    assert_eq!(place(&group), Some((Offset(2), "")));
+    assert_eq!(commit_of(&group), Some((Offset(2), "")));
     write(&mut group, writer, commit(1));
-    assert_eq!(group.place("t", TopicId(1), 2), Some((Offset(2), "")));
-    assert_eq!(group.place("t", TopicId(2), 0), None);
+    assert_eq!(group.commit_of("t", TopicId(1), 2), Some((Offset(2), "")));
+    assert_eq!(group.commit_of("t", TopicId(2), 0), None);
 
     write(&mut group, writer, commit_in(topic(2, 1), Some(5), ""));
     assert_eq!(write(&mut group, writer, commit(9)), Stale);
-    assert_eq!(group.place("t", TopicId(2), 2), None);
+    assert_eq!(group.commit_of("t", TopicId(2), 2), None);
     assert!(group.has_commits());
     write(&mut group, writer, commit_in(topic(2, 1), None, ""));
     assert!(group.topics().is_empty());
@@ -135,7 +135,7 @@ fn the_kinds_take_turns_and_share_their_offsets() {
     assert_eq!(fold(&mut group, &join()), Applied);
     assert_eq!(write(&mut group, writer, round(1, 0)), OtherKind);
     assert_eq!(write(&mut group, writer, commit(6)), OtherKind);
-    assert_eq!(place(&group), Some((Offset(5), "")));
+    assert_eq!(commit_of(&group), Some((Offset(5), "")));
     fold(&mut group, &native(Action::Leave));
     assert_eq!(write(&mut group, writer, round(1, 0)), Applied);
 }
@@ -156,7 +156,7 @@ fn a_forced_reset_ends_the_round_and_fences_commits_in_flight() {
     assert_eq!(fold(&mut group, &reset(true)), Applied);
     assert!(group.kafka_members().is_empty() && group.has_superseded(reader));
     assert_eq!(write(&mut group, writer, commit(6)), Stale);
-    assert_eq!(place(&group), Some((Offset(2), "")));
+    assert_eq!(commit_of(&group), Some((Offset(2), "")));
 }
 
 #[test]
@@ -213,12 +213,12 @@ fn added_ranges_get_an_owner_and_start_at_offset_0() {
     };
     let mut group = Group::default();
     fold(&mut group, &join());
-    let first = group.shares("t")[0];
+    let first = group.ownerships("t")[0];
     assert_eq!(fold(&mut group, &grow(1, 3)), Applied);
-    let shares = group.shares("t").to_vec();
-    assert_eq!((shares.len(), shares[0]), (3, first));
+    let ownerships = group.ownerships("t").to_vec();
+    assert_eq!((ownerships.len(), ownerships[0]), (3, first));
     assert_eq!(
-        (shares[2].owner, shares[2].committed),
+        (ownerships[2].owner, ownerships[2].committed),
         (first.owner, Some(Offset(0)))
     );
     for late in [grow(1, 3), grow(1, 2), grow(2, 4)] {

@@ -1,6 +1,6 @@
 //! Adds topics to a group's state and removes them.
 
-use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, Share, TopicShares};
+use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, RangeOwnership, TopicState};
 use crate::entry::{GroupEntry, Subscription};
 use seam_wire::{Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,7 +41,7 @@ impl Group {
     /// Returns an upper bound for the bytes that all topics take in a snapshot, without metadata.
     pub(super) fn topic_bytes(&self) -> usize {
         let topics = self.topics.iter();
-        let sizes = topics.map(|(name, it)| snapshot_bytes(name, it.shares.len()));
+        let sizes = topics.map(|(name, it)| snapshot_bytes(name, it.ownerships.len()));
         sizes.sum()
     }
 
@@ -52,9 +52,9 @@ impl Group {
             Some(old) => self.forget(&[old.id].into()),
             None => {}
         }
-        let topic = TopicShares {
+        let topic = TopicState {
             id: found.id,
-            shares: vec![Share::default(); found.ranges as usize],
+            ownerships: vec![RangeOwnership::default(); found.ranges as usize],
             metadata: BTreeMap::new(),
         };
         self.topics.insert(found.topic.clone(), topic);
@@ -63,7 +63,7 @@ impl Group {
     /// Returns the entry that adds the ranges of `topic` which the group lacks. `None` if it lacks
     /// none, or does not know the topic. Fails with the limit that they would exceed.
     pub fn growth(&self, topic: &Subscription) -> Result<Option<GroupEntry>, &'static str> {
-        let (old, new) = (self.shares(&topic.topic).len(), topic.ranges as usize);
+        let (old, new) = (self.ownerships(&topic.topic).len(), topic.ranges as usize);
         if !self.knows(topic) || new <= old {
             return Ok(None);
         }
@@ -84,12 +84,12 @@ impl Group {
             Ok(None) => return FoldOutcome::Stale,
             Err(what) => return FoldOutcome::Full(what),
         }
-        let unread = Share {
+        let unread = RangeOwnership {
             committed: Some(Offset(0)),
-            ..Share::default()
+            ..RangeOwnership::default()
         };
         let known = self.topics.get_mut(&topic.topic).expect("it is known");
-        known.shares.resize(topic.ranges as usize, unread);
+        known.ownerships.resize(topic.ranges as usize, unread);
         self.generation += 1;
         self.rebalance(&topic.topic);
         FoldOutcome::Applied

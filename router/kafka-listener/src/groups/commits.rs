@@ -13,10 +13,10 @@ pub fn commits_of(session: &Session, group: &Group) -> Commits {
         if session.is_topic_deleted(name, topic.id) {
             continue;
         }
-        for range in 0..topic.shares.len() as u32 {
-            if let Some((offset, metadata)) = group.place(name, topic.id, range) {
-                let places = commits.entry(name.clone()).or_default();
-                places.insert(range as i32, (offset, metadata.to_owned()));
+        for range in 0..topic.ownerships.len() as u32 {
+            if let Some((offset, metadata)) = group.commit_of(name, topic.id, range) {
+                let of_topic = commits.entry(name.clone()).or_default();
+                of_topic.insert(range as i32, (offset, metadata.to_owned()));
             }
         }
     }

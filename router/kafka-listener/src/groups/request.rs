@@ -3,7 +3,7 @@
 use kafka_core::group::{
     Description, GroupState, Identity, Join, JoinAnswer, Outcome, SyncRequest, Synced,
 };
-use seam_group::kafka::TopicPlaces;
+use seam_group::kafka::TopicCommits;
 use seam_transport::pool::Held;
 use seam_wire::Offset;
 use seam_wire::policy::Operation;
@@ -31,12 +31,12 @@ pub enum Request {
     Commit {
         who: Identity,
         generation: i32,
-        topics: Vec<TopicPlaces>,
+        topics: Vec<TopicCommits>,
         reply: Reply<()>,
     },
     FetchCommits(Reply<Copied<Commits>>),
     /// The answer names the topics that keep their commits, because members subscribe to them.
-    DeleteCommits(Vec<TopicPlaces>, Reply<BTreeSet<String>>),
+    DeleteCommits(Vec<TopicCommits>, Reply<BTreeSet<String>>),
     /// The answer is `None` if there is no such group.
     Describe(Reply<Copied<Option<Description>>>),
     /// Like `Describe`, but the answer has only the state and the protocol type.
@@ -72,8 +72,8 @@ impl Request {
                     .sum()
             }
             Request::Commit { topics, .. } => {
-                let places = topics.iter().flat_map(|it| &it.places);
-                places.map(|it| ITEM_BYTES + it.metadata.len()).sum()
+                let commits = topics.iter().flat_map(|it| &it.commits);
+                commits.map(|it| ITEM_BYTES + it.metadata.len()).sum()
             }
             Request::Heartbeat { .. }
             | Request::Leave(..)

@@ -10,7 +10,7 @@ use kafka_core::group::{
 };
 use kafka_protocol::error::ResponseError;
 use router_service::{GroupLog, GroupLogError, Session};
-use seam_group::kafka::{CONSUMER_PROTOCOL, KafkaChange, KafkaMember, Round, TopicPlaces};
+use seam_group::kafka::{CONSUMER_PROTOCOL, KafkaChange, KafkaMember, Round, TopicCommits};
 use seam_group::state::{FoldOutcome, Group};
 use seam_transport::clock::Clock;
 use seam_transport::pool::Held;
@@ -330,7 +330,7 @@ impl<'a> GroupTask<'a> {
 
     async fn delete_commits(
         &mut self,
-        mut topics: Vec<TopicPlaces>,
+        mut topics: Vec<TopicCommits>,
     ) -> Result<Outcome<BTreeSet<String>>, TaskError> {
         self.flush().await?;
         if self.log.is_none() {

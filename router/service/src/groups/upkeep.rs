@@ -5,7 +5,7 @@ use super::failure::STEP_LIMIT;
 use crate::session::handle::Session;
 use seam_group::ensure::KAFKA_EXPIRE_MS;
 use seam_group::entry::{GroupEntry, Subscription};
-use seam_group::kafka::{KafkaChange, TopicPlaces};
+use seam_group::kafka::{KafkaChange, TopicCommits};
 use seam_group::log::as_safe_as;
 use seam_group::state::Group;
 use seam_wire::RangeId;
@@ -29,7 +29,7 @@ pub struct Upkeep {
 
 /// Returns the topics in which `changes` commit.
 fn topics_of(changes: &[KafkaChange]) -> impl Iterator<Item = &Subscription> {
-    fn commits(change: &KafkaChange) -> &[TopicPlaces] {
+    fn commits(change: &KafkaChange) -> &[TopicCommits] {
         match change {
             KafkaChange::Offsets(topics) => topics,
             KafkaChange::Round(_) | KafkaChange::Alive | KafkaChange::Name(_) => &[],

@@ -109,7 +109,7 @@ async fn assignments(topic: &Topic) -> BTreeSet<(String, u32, u64)> {
         replay.take(&record).expect("entries");
         let group = replay.group().expect("from its first entry on");
         let topic = group.topics().get(TOPIC);
-        for (range, share) in (0u32..).zip(topic.iter().flat_map(|topic| &topic.shares)) {
+        for (range, share) in (0u32..).zip(topic.iter().flat_map(|topic| &topic.ownerships)) {
             let Some(owner) = share.owner else { continue };
             if terms.insert(range, (owner, share.term)) != Some((owner, share.term)) {
                 let label = group.members()[&owner].label.clone();

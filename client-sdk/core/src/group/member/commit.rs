@@ -207,7 +207,7 @@ impl Member {
     /// Returns the group's committed offset in the range with this index, or `None` if the member
     /// has read none.
     pub(super) fn committed(&self, range: u32) -> Option<Offset> {
-        self.shares().get(range as usize)?.committed
+        self.ownerships().get(range as usize)?.committed
     }
 
     fn owns(&self, range: u32, term: u64) -> bool {

@@ -1,7 +1,7 @@
 //! The settings, inputs and effects of a group [`Member`](super::Member).
 //!
 //! `range` is always an index in the consumed topic. `term` identifies one period in which the
-//! member owns a range: see [`Share::term`](seam_group::state::Share::term).
+//! member owns a range: see [`RangeOwnership::term`](seam_group::state::RangeOwnership::term).
 
 use crate::group::progress::Position;
 use crate::group::{CommitError, GroupError};

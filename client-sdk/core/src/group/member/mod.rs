@@ -19,7 +19,7 @@ use commit::Commits;
 use ranges::OwnedRange;
 use seam_group::entry::{Action, GroupEntry, MemberId};
 use seam_group::replay::{Folded, LogRecord, Replay};
-use seam_group::state::{FoldOutcome, Group, Share};
+use seam_group::state::{FoldOutcome, Group, RangeOwnership};
 use seam_wire::{Machine, Offset, Tick};
 use std::collections::BTreeMap;
 
@@ -191,9 +191,11 @@ impl Member {
 
     /// Returns the owner and the committed offset of every range of the consumed topic, by range
     /// index. Empty until the topic appears in the group's state.
-    pub fn shares(&self) -> &[Share] {
+    pub fn ownerships(&self) -> &[RangeOwnership] {
         let topic = &self.settings.subscription.topic;
-        self.replay.group().map_or(&[], |group| group.shares(topic))
+        self.replay
+            .group()
+            .map_or(&[], |group| group.ownerships(topic))
     }
 
     /// Restarts the other members' timers if this member was paused or lags behind the log.

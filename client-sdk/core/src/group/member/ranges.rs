@@ -41,21 +41,21 @@ impl OwnedRange {
 impl Member {
     /// Tells the shell to begin, pause, resume and end ranges, as the group's state demands.
     pub(super) fn sync_ranges(&mut self, now: Tick, out: &mut Vec<Effect>) {
-        let shares = (0u32..).zip(self.shares().iter().copied());
-        let ours = shares.filter(|(_, share)| share.owner == Some(self.id));
+        let ownerships = (0u32..).zip(self.ownerships().iter().copied());
+        let ours = ownerships.filter(|(_, ownership)| ownership.owner == Some(self.id));
         let ours = std::collections::BTreeMap::from_iter(ours);
         let ended = self.owned.extract_if(.., |range, owned| {
-            ours.get(range).is_none_or(|share| share.term != owned.term)
+            ours.get(range).is_none_or(|it| it.term != owned.term)
         });
         out.extend(ended.map(|(range, _)| Effect::End { range }));
-        for (range, share) in ours {
-            let (term, from) = (share.term, share.committed);
+        for (range, ownership) in ours {
+            let (term, from) = (ownership.term, ownership.committed);
             if !self.owned.contains_key(&range) {
                 out.push(Effect::Begin { range, term, from });
             }
             let owned = self.owned.entry(range).or_default();
             owned.term = term;
-            owned.handover = match (share.next_owner, owned.handover) {
+            owned.handover = match (ownership.next_owner, owned.handover) {
                 (Some(_), None) => {
                     out.push(Effect::Pause { range });
                     let until = now.after_us(self.settings.release_patience_us);

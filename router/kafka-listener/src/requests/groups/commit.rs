@@ -17,7 +17,7 @@ use kafka_protocol::messages::{
     OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
 };
 use seam_group::entry::Subscription;
-use seam_group::kafka::{MAX_METADATA_BYTES, Place, TopicPlaces};
+use seam_group::kafka::{MAX_METADATA_BYTES, RangeCommit, TopicCommits};
 use seam_wire::Offset;
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;
@@ -25,22 +25,22 @@ use seam_wire::topic::is_internal;
 use tokio::task::coop::consume_budget;
 
 /// Collects the valid changes that a request makes in one topic, or holds the error for all.
-struct TopicChanges(Outcome<TopicPlaces>);
+struct TopicChanges(Outcome<TopicCommits>);
 
-/// Returns the topic `name` without any places, if the client may read it.
-fn readable(cx: &Context, name: &str) -> Outcome<TopicPlaces> {
+/// Returns the topic `name` without any commits, if the client may read it.
+fn readable(cx: &Context, name: &str) -> Outcome<TopicCommits> {
     if is_internal(name) {
         return Err(ResponseError::UnknownTopicOrPartition);
     }
     let found = cx.session.topic_view(Operation::Read, name);
     let found = found.map_err(|error| Refusal::of(error, ResponseError::InvalidRequest).0)?;
-    Ok(TopicPlaces {
+    Ok(TopicCommits {
         topic: Subscription {
             topic: found.name,
             id: found.id,
             ranges: found.ranges.len() as u32,
         },
-        places: Vec::new(),
+        commits: Vec::new(),
     })
 }
 
@@ -53,7 +53,7 @@ impl TopicChanges {
         if metadata.len() > MAX_METADATA_BYTES {
             return Err(ResponseError::OffsetMetadataTooLarge);
         }
-        known.places.push(Place {
+        known.commits.push(RangeCommit {
             range,
             offset,
             metadata: metadata.to_owned(),
@@ -61,8 +61,8 @@ impl TopicChanges {
         Ok(())
     }
 
-    fn finish(self) -> Option<TopicPlaces> {
-        self.0.ok().filter(|it| !it.places.is_empty())
+    fn finish(self) -> Option<TopicCommits> {
+        self.0.ok().filter(|it| !it.commits.is_empty())
     }
 }
 

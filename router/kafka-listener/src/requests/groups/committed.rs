@@ -68,10 +68,10 @@ async fn fetch_group(
             0 => code(&require(&cx.session, Operation::Describe, topic).map_err(|it| it.0)),
             _ => error_code,
         };
-        let places = commits.get(name.as_str()).filter(|_| error_code == 0);
+        let of_topic = commits.get(name.as_str()).filter(|_| error_code == 0);
         let mut partitions = Vec::new();
         for index in indices {
-            let (offset, metadata) = match places.and_then(|it| it.get(&index)) {
+            let (offset, metadata) = match of_topic.and_then(|it| it.get(&index)) {
                 Some(_) if !seen.insert((name.clone(), index)) => continue,
                 Some((offset, metadata)) => (offset.0 as i64, metadata.clone()),
                 None => (NO_COMMIT, String::new()),
@@ -97,8 +97,8 @@ async fn fetch_group(
 fn all_of(cx: &Context, commits: &Commits) -> Wanted {
     let sees = |name: &str| cx.session.may(Operation::Describe, Resource::Topic(name));
     let visible = commits.iter().filter(|(name, _)| sees(name.as_str()));
-    Vec::from_iter(visible.map(|(name, places)| {
-        let indices = Vec::from_iter(places.keys().copied());
+    Vec::from_iter(visible.map(|(name, of_topic)| {
+        let indices = Vec::from_iter(of_topic.keys().copied());
         (TopicName(text(name.clone())), indices)
     }))
 }

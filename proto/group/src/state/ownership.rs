@@ -5,7 +5,7 @@ use seam_wire::Offset;
 
 /// The ownership and the committed offset of one range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Share {
+pub struct RangeOwnership {
     /// The member that reads the range. `None` while the topic has no subscriber.
     pub owner: Option<MemberId>,
     /// The member that gets the range when the owner releases it. `None` if no hand-over is
@@ -22,9 +22,9 @@ pub struct Share {
     pub committed: Option<Offset>,
 }
 
-seam_wire::stored_as_row!(Share: owner, next_owner, term, handover_generation, committed);
+seam_wire::stored_as_row!(RangeOwnership: owner, next_owner, term, handover_generation, committed);
 
-impl Share {
+impl RangeOwnership {
     /// Returns the member that owns the range once any pending hand-over is complete.
     pub fn target(&self) -> Option<MemberId> {
         self.next_owner.or(self.owner)
