@@ -12,7 +12,7 @@ use axum::routing::{get, post};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use seam_transport::places::Places;
+use seam_transport::handshake_slots::HandshakeSlots;
 use seamlog::ClientConfig;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -81,7 +81,7 @@ impl Server {
     pub async fn run(self) {
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new()).max_buf_size(MAX_HEAD_BYTES);
-        let places = Places::new(MAX_CONNECTIONS);
+        let slots = HandshakeSlots::new(MAX_CONNECTIONS);
         loop {
             let Ok((tcp, peer)) = self.listener.accept().await else {
                 tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -90,7 +90,7 @@ impl Server {
             let _ = tcp.set_nodelay(true); // This fails only if the browser has left.
             let service = TowerToHyperService::new(self.routes.clone());
             let serving = http.serve_connection(TokioIo::new(tcp), service);
-            tokio::spawn(places.enter(peer.ip()).hold(serving));
+            tokio::spawn(slots.enter(peer.ip()).hold(serving));
         }
     }
 }

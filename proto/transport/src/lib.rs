@@ -5,7 +5,7 @@
 //! | `quic`, `stream` | QUIC connections, and frames over their streams |
 //! | `grpc`, `meta_client` | gRPC over mutual TLS, and the client of metad |
 //! | `tls`, `identity`, `crypto`, `handshake` | certificates, and who a peer is |
-//! | `places` | the limit on peers that have not proved who they are |
+//! | `handshake_slots` | the limit on peers that have not proved who they are |
 //! | `cluster` | the cluster to which a process belongs |
 //! | `pki` | a certificate authority for development and tests |
 //! | `scram` | the verifiers of passwords |
@@ -27,6 +27,7 @@ pub mod config;
 pub mod crypto;
 pub mod grpc;
 pub mod handshake;
+pub mod handshake_slots;
 pub mod identity;
 #[cfg(feature = "sim")]
 pub mod memory;
@@ -34,7 +35,6 @@ pub mod meta_client;
 pub mod net;
 #[cfg(feature = "pki")]
 pub mod pki;
-pub mod places;
 pub mod pool;
 pub mod quic;
 pub mod runner;

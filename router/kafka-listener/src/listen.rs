@@ -15,7 +15,7 @@ use anyhow::Context as _;
 use futures::future::BoxFuture;
 use router_service::{Service, Session};
 use seam_service::metrics::Registry;
-use seam_transport::places::{Place, Places, Queue};
+use seam_transport::handshake_slots::{HandshakeSlot, HandshakeSlots, Queue};
 use seam_transport::tls::Lease;
 use seam_transport::{TlsMaterial, TlsPaths};
 use std::io;
@@ -29,9 +29,9 @@ use tokio_rustls::TlsAcceptor;
 const BACKLOG: u32 = 4096;
 /// The pause after the kernel has refused to listen or to accept.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The listener has one place for this much of `limits.memory_bytes`, and at most [`BACKLOG`]. A
-/// client keeps its place until it has logged in.
-const PLACE_BYTES: usize = 4 * SMALL_BYTES;
+/// The listener has one slot for this much of `limits.memory_bytes`, and at most [`BACKLOG`]. A
+/// client keeps its slot until it has logged in.
+const SLOT_BYTES: usize = 4 * SMALL_BYTES;
 
 /// A port that is bound, and does not listen yet.
 pub struct Listener {
@@ -51,7 +51,7 @@ struct Shared {
     acceptor: Option<TlsAcceptor>,
     /// The router's own certificates, whose CAs and CRLs judge the clients.
     tls: TlsMaterial,
-    places: Places,
+    slots: HandshakeSlots,
     groups: Arc<Groups>,
     metrics: KafkaMetrics,
 }
@@ -94,13 +94,13 @@ impl Listener {
         service.note_kafka_listens();
         tracing::info!(%listen, %advertise, "serving Kafka clients");
         tokio::spawn(warn_if_unresolved(advertise));
-        let places = (own.limits().memory_bytes / PLACE_BYTES).min(BACKLOG as usize);
+        let slots = (own.limits().memory_bytes / SLOT_BYTES).min(BACKLOG as usize);
         let shared = Arc::new(Shared {
             groups: Groups::start(own.clone(), default_topic(&self.config)),
             config: Arc::new(self.config),
             acceptor: self.acceptor,
             tls: self.tls,
-            places: Places::for_sockets(places),
+            slots: HandshakeSlots::for_sockets(slots),
             service,
             own,
             metrics,
@@ -155,11 +155,11 @@ async fn warn_if_unresolved(advertise: String) {
 
 impl Shared {
     fn spawn(self: &Arc<Self>, tcp: TcpStream, peer: SocketAddr) {
-        let place = self.places.enter(peer.ip());
+        let slot = self.slots.enter(peer.ip());
         self.metrics.connections.inc();
         let shared = self.clone();
         self.own.tasks().spawn(async move {
-            if let Err(end) = shared.serve(tcp, peer, place).await {
+            if let Err(end) = shared.serve(tcp, peer, slot).await {
                 shared.metrics.note_end(peer.ip(), end);
             }
             shared.metrics.connections.dec();
@@ -190,9 +190,14 @@ impl Shared {
     }
 
     /// Serves one connection to its end. Fails if the client does not get in.
-    async fn serve(&self, tcp: TcpStream, peer: SocketAddr, place: Place) -> Result<(), End> {
-        let queue = place.queue.clone();
-        let entering = place.hold(Box::pin(self.enter(tcp, peer, &queue)));
+    async fn serve(
+        &self,
+        tcp: TcpStream,
+        peer: SocketAddr,
+        slot: HandshakeSlot,
+    ) -> Result<(), End> {
+        let queue = slot.queue.clone();
+        let entering = slot.hold(Box::pin(self.enter(tcp, peer, &queue)));
         let entered = self
             .own
             .stop()
@@ -211,9 +216,9 @@ impl Shared {
         };
         let end = connection::serve(cx, lease, &mut reader, &writer, &self.metrics).await;
         self.metrics.note_end(peer.ip(), end);
-        // A closing connection has left its principal's share, so a place bounds it.
-        let place = self.places.enter(peer.ip());
-        let _ = place.hold(frames::close(reader, writer)).await;
+        // A closing connection has left its principal's share, so a slot bounds it.
+        let slot = self.slots.enter(peer.ip());
+        let _ = slot.hold(frames::close(reader, writer)).await;
         Ok(())
     }
 }

@@ -13,7 +13,7 @@ use kafka_protocol::ResponseError::{SaslAuthenticationFailed, UnsupportedSaslMec
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use kafka_protocol::protocol::StrBytes;
 use router_service::{Service, Session};
-use seam_transport::places::Queue;
+use seam_transport::handshake_slots::Queue;
 use seam_transport::scram::{self, Hash};
 use seam_wire::policy::{User, check_user_name};
 use std::net::SocketAddr;
@@ -232,11 +232,11 @@ fn no_login() -> End {
 #[cfg(test)]
 #[tokio::test]
 async fn another_address_does_not_wait_behind_a_flood_of_passwords() {
-    let places = &seam_transport::places::Places::new(8);
+    let slots = &seam_transport::handshake_slots::HandshakeSlots::new(8);
     let order = &parking_lot::Mutex::new(Vec::new());
     let logins = [1_u8, 1, 1, 1, 1, 2].map(|host| async move {
-        let place = places.enter(std::net::IpAddr::from([10, 0, 0, host]));
-        let _turn = turn_to_hash(&place.queue).await;
+        let slot = slots.enter(std::net::IpAddr::from([10, 0, 0, host]));
+        let _turn = turn_to_hash(&slot.queue).await;
         order.lock().push(host);
         tokio::task::yield_now().await;
     });

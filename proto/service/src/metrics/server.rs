@@ -9,8 +9,8 @@ use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use hyper::server::conn::http1;
 use hyper_util::{rt::TokioIo, service::TowerToHyperService};
+use seam_transport::handshake_slots::HandshakeSlots;
 use seam_transport::net::{HAS_SOCKETS, TcpListener};
-use seam_transport::places::Places;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -103,7 +103,7 @@ fn page_of(verdict: Result<String, String>) -> (StatusCode, String) {
 }
 
 async fn accept_loop(listener: TcpListener, routes: Router) {
-    let (mut tasks, places) = (JoinSet::new(), Places::new(MAX_CONNECTIONS));
+    let (mut tasks, slots) = (JoinSet::new(), HandshakeSlots::new(MAX_CONNECTIONS));
     loop {
         let Ok((tcp, peer)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -113,7 +113,7 @@ async fn accept_loop(listener: TcpListener, routes: Router) {
         let serving = http1::Builder::new()
             .max_buf_size(MAX_REQUEST_BYTES)
             .serve_connection(TokioIo::new(tcp), service);
-        tasks.spawn(places.enter(peer.ip()).hold(serving));
+        tasks.spawn(slots.enter(peer.ip()).hold(serving));
         while tasks.try_join_next().is_some() {}
     }
 }

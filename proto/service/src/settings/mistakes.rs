@@ -14,7 +14,7 @@ use toml::de::{DeTable, DeValue};
 
 /// Where the user has to correct a mistake.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Place {
+pub(super) enum Origin {
     File,
     Line(usize),
     Flag,
@@ -25,8 +25,8 @@ pub(super) enum Place {
 pub struct Mistakes {
     /// The file, with empty lines in place of those that are not TOML.
     pub(super) text: String,
-    /// The place of each mistake, and its description.
-    pub(super) found: Vec<(Place, String)>,
+    /// The origin of each mistake, and its description.
+    pub(super) found: Vec<(Origin, String)>,
     /// The names before the `=` of the lines that are not TOML.
     pub(super) unparsed: Vec<String>,
     /// The keys whose values were missing or malformed, and have a stand-in.
@@ -65,15 +65,15 @@ impl Mistakes {
         settings: Option<T>,
         path: &Path,
     ) -> Result<T, SettingsError> {
-        self.found.sort_by_key(|(place, _)| *place);
-        let describe = |(place, text): (Place, String)| match place {
-            Place::File => format!("{}: {text}", path.display()),
-            Place::Line(line) => format!("{}:{line}: {text}", path.display()),
-            Place::Flag => format!("--set {text}"),
+        self.found.sort_by_key(|(origin, _)| *origin);
+        let describe = |(origin, text): (Origin, String)| match origin {
+            Origin::File => format!("{}: {text}", path.display()),
+            Origin::Line(line) => format!("{}:{line}: {text}", path.display()),
+            Origin::Flag => format!("--set {text}"),
         };
         for key in &self.retired {
             let text = format!("{key}: this setting is retired and has no effect; remove it");
-            let line = describe((self.place_of(key), text));
+            let line = describe((self.origin_of(key), text));
             seam_transport::telemetry::log_early(|| tracing::warn!("{line}"))?;
         }
         let lines = Vec::from_iter(self.found.into_iter().map(describe));
@@ -92,11 +92,11 @@ impl Mistakes {
         self.overridden.iter().any(|other| overlap(key, other))
     }
 
-    fn place_of(&self, key: &str) -> Place {
+    fn origin_of(&self, key: &str) -> Origin {
         if self.is_overridden(key) {
-            return Place::Flag;
+            return Origin::Flag;
         }
-        self.line_of(key).map_or(Place::File, Place::Line)
+        self.line_of(key).map_or(Origin::File, Origin::Line)
     }
 
     /// Returns the line of `key`, or else that of the innermost table around it.
@@ -124,7 +124,7 @@ impl Mistakes {
     pub fn add(&mut self, key: &str, text: impl Display) {
         if self.is_sound(key) {
             self.found
-                .push((self.place_of(key), format!("{key}: {text}")));
+                .push((self.origin_of(key), format!("{key}: {text}")));
         }
     }
 
@@ -267,7 +267,7 @@ impl Mistakes {
     pub fn quic(&mut self, quic: &QuicConfig) {
         for text in quic.mistakes().iter().map(ToString::to_string) {
             let key = text.split(' ').next().unwrap_or_default();
-            self.found.push((self.place_of(key), text));
+            self.found.push((self.origin_of(key), text));
         }
     }
 

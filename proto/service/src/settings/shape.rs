@@ -3,7 +3,7 @@
 //! serde stops at its first error. So this module puts one key at a time into the service's
 //! placeholders, which are known to be good, and asks serde about that.
 
-use super::mistakes::Place;
+use super::mistakes::Origin;
 use super::{Mistakes, Settings, position};
 use toml::{Table, Value};
 
@@ -36,7 +36,7 @@ pub(super) fn parse_lines(mistakes: &mut Mistakes) -> Option<Table> {
         let (line, _) = position(&mistakes.text, error.span().map_or(0, |span| span.start));
         let remedy = "write [table], key = 1 or key = \"text\", each key once";
         mistakes.found.push((
-            Place::Line(line),
+            Origin::Line(line),
             format!("{}; {remedy}", error.message().trim_end()),
         ));
         let mut lines = Vec::from_iter(mistakes.text.lines());

@@ -4,8 +4,8 @@ use super::guarded::{Guarded, lease_id};
 use super::{GrpcServer, Peer};
 use crate::Role;
 use crate::handshake::log_distrust;
+use crate::handshake_slots::HandshakeSlots;
 use crate::net::TcpStream;
-use crate::places::Places;
 use crate::pool::Pool;
 use crate::tls::{ALPN_RENEWAL, TlsMaterial};
 use std::io;
@@ -29,7 +29,7 @@ pub(super) async fn accept_loop(
     killed: watch::Receiver<()>,
     sender: mpsc::Sender<io::Result<VerifiedConnection>>,
 ) {
-    let places = Places::for_sockets(MAX_HANDSHAKES);
+    let slots = HandshakeSlots::for_sockets(MAX_HANDSHAKES);
     loop {
         let accepted = tokio::select! {
             () = sender.closed() => return,
@@ -43,7 +43,7 @@ pub(super) async fn accept_loop(
                 continue;
             }
         };
-        let place = places.enter(addr.ip());
+        let slot = slots.enter(addr.ip());
         let (tls, failures) = (server.tls.clone(), server.failures());
         let (sender, killed, clients) = (sender.clone(), killed.clone(), server.clients.clone());
         let timeout = Duration::from_millis(server.config.connect_timeout_ms);
@@ -54,7 +54,7 @@ pub(super) async fn accept_loop(
                 }
                 io::Result::Ok(())
             };
-            match place
+            match slot
                 .hold(tokio::time::timeout(timeout, Box::pin(opening)))
                 .await
             {

@@ -3,8 +3,8 @@
 use super::{code, guard, peer_principal};
 use crate::Principal;
 use crate::handshake::HandshakeFailures;
+use crate::handshake_slots::HandshakeSlots;
 use crate::net::HAS_SOCKETS;
-use crate::places::Places;
 use crate::quic::{Connection, Endpoint, Incoming};
 use crate::tls::{Distrust, TlsMaterial};
 use quinn::{ConnectionError, TransportErrorCode};
@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 
 /// The most concurrent handshakes.
 const MAX_HANDSHAKES: usize = 256;
-/// The most failed handshakes that keep a place. quinn holds their memory for seconds, and a single
+/// The most failed handshakes that keep a slot. quinn holds their memory for seconds, and a single
 /// forged packet can both start and end one.
 const MAX_FAILED: usize = 512;
 /// The most verified connections that may wait for `accept`.
@@ -91,8 +91,8 @@ async fn accept_loop(
     failures: Arc<HandshakeFailures>,
     handshake_timeout: Duration,
 ) {
-    let places = Places::new(MAX_HANDSHAKES);
-    let failed = Arc::new(Places::new(MAX_FAILED));
+    let slots = HandshakeSlots::new(MAX_HANDSHAKES);
+    let failed = Arc::new(HandshakeSlots::new(MAX_FAILED));
     loop {
         // During a flood, `accept` is always ready and would never yield.
         tokio::task::coop::consume_budget().await;
@@ -100,22 +100,22 @@ async fn accept_loop(
             return;
         };
         let peer = incoming.remote_address().ip();
-        let is_busy = places.is_half_full() || failed.is_half_full();
+        let is_busy = slots.is_half_full() || failed.is_half_full();
         if is_busy && !incoming.remote_address_validated() {
             // Only a dialer that really has this address can answer. The endpoint keeps no state.
             let _ = incoming.retry();
             continue;
         }
         let now = tokio::time::Instant::now();
-        if places.should_wait(peer, now) || failed.should_wait(peer, now) {
+        if slots.should_wait(peer, now) || failed.should_wait(peer, now) {
             incoming.ignore(); // The dialer repeats its packet.
             continue;
         }
-        let (place, failures) = (places.enter(peer), Arc::clone(&failures));
+        let (slot, failures) = (slots.enter(peer), Arc::clone(&failures));
         let opening = handshake(incoming, tls.clone(), sender.clone());
         let failed = Arc::clone(&failed);
         tokio::spawn(async move {
-            match place
+            match slot
                 .hold(tokio::time::timeout(handshake_timeout, opening))
                 .await
             {

@@ -29,7 +29,7 @@ async fn silent_sockets_keep_nobody_from_metad() {
 }
 
 #[tokio::test]
-async fn unproven_addresses_get_only_half_the_places() {
+async fn unproven_addresses_get_only_half_the_slots() {
     let (world, config) = (World::new(), QuicConfig::default());
     let tls = world.member("segd-1", Role::Segd);
     let server = quic::endpoint(any_port(), &tls, &config).unwrap();
@@ -50,7 +50,7 @@ async fn unproven_addresses_get_only_half_the_places() {
             .unwrap();
         dials.push((dialing, tap));
     }
-    eventually("the places are half full", || {
+    eventually("the slots are half full", || {
         server.open_connections() >= 128
     })
     .await;

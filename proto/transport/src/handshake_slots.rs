@@ -1,6 +1,6 @@
 //! Bounds the peers of a listener that have not yet proved who they are (ADR 68).
 //!
-//! A newcomer always gets a place. If none is free, the address that has most loses its oldest.
+//! A newcomer always gets a slot. If none is free, the address that has most loses its oldest.
 //! A stranger who opens connections and stays silent therefore displaces only itself.
 
 use parking_lot::Mutex;
@@ -12,15 +12,15 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// A peer that keeps its place for longer than this has probably stalled.
+/// A peer that keeps its slot for longer than this has probably stalled.
 const FAIR_TIME: Duration = Duration::from_secs(2);
 
 /// The peers of one address lock this before they wait for costly work. Other addresses then wait
 /// behind only one of them.
 pub type Queue = Arc<tokio::sync::Mutex<()>>;
 
-/// The places of one listener.
-pub struct Places {
+/// The slots of one listener.
+pub struct HandshakeSlots {
     most: usize,
     table: Arc<Mutex<Table>>,
 }
@@ -40,8 +40,8 @@ struct Occupant {
     _stay: oneshot::Sender<()>,
 }
 
-/// One peer's place. Dropping it frees the place.
-pub struct Place {
+/// One peer's slot. Dropping it frees the slot.
+pub struct HandshakeSlot {
     pub queue: Queue,
     table: Arc<Mutex<Table>>,
     source: IpAddr,
@@ -49,26 +49,26 @@ pub struct Place {
     ousted: oneshot::Receiver<()>,
 }
 
-/// A newcomer has taken the place.
+/// A newcomer has taken the slot.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("too many handshakes are unfinished, and no address has more of them than this one")]
 pub struct Ousted;
 
-impl Places {
-    pub fn new(most: usize) -> Places {
+impl HandshakeSlots {
+    pub fn new(most: usize) -> HandshakeSlots {
         let table = Arc::default();
-        Places { most, table }
+        HandshakeSlots { most, table }
     }
 
     /// Like `new`, but strangers get at most a quarter of the process's file descriptors.
     #[cfg(feature = "tcp-server")]
-    pub fn for_sockets(most: usize) -> Places {
+    pub fn for_sockets(most: usize) -> HandshakeSlots {
         let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-        Places::new(limit.map_or(most, |files| most.min(files as usize / 4)))
+        HandshakeSlots::new(limit.map_or(most, |files| most.min(files as usize / 4)))
     }
 
-    /// Gives `peer` a place, and ousts another peer if all were taken.
-    pub fn enter(&self, peer: IpAddr) -> Place {
+    /// Gives `peer` a slot, and ousts another peer if all were taken.
+    pub fn enter(&self, peer: IpAddr) -> HandshakeSlot {
         let mut table = self.table.lock();
         let (source, number) = (source_of(peer), table.next_number);
         let (stay, ousted) = oneshot::channel();
@@ -88,7 +88,7 @@ impl Places {
         {
             table.remove(greediest, oldest);
         }
-        Place {
+        HandshakeSlot {
             queue,
             table: self.table.clone(),
             source,
@@ -136,8 +136,8 @@ impl Table {
     }
 }
 
-impl Place {
-    /// Runs `work`, and then frees the place. Drops `work` if a newcomer takes the place first.
+impl HandshakeSlot {
+    /// Runs `work`, and then frees the slot. Drops `work` if a newcomer takes the slot first.
     pub async fn hold<T>(mut self, work: impl Future<Output = T>) -> Result<T, Ousted> {
         tokio::select! {
             biased;
@@ -147,7 +147,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for HandshakeSlot {
     fn drop(&mut self) {
         self.table.lock().remove(self.source, self.number);
     }
@@ -170,33 +170,32 @@ mod tests {
         text.parse().unwrap()
     }
 
-    fn is_ousted(place: Place) -> bool {
-        place
-            .hold(std::future::pending::<()>())
+    fn is_ousted(slot: HandshakeSlot) -> bool {
+        slot.hold(std::future::pending::<()>())
             .now_or_never()
             .is_some()
     }
 
     #[test]
     fn a_flood_from_one_network_displaces_only_its_own_oldest() {
-        let places = Places::new(4);
-        let gentle = ["::ffff:10.0.0.1", "::ffff:10.0.0.2"].map(|at| places.enter(ip(at)));
-        let flood = [1, 2, 3, 4, 5].map(|host| places.enter(ip(&format!("2001:db8::{host}"))));
+        let slots = HandshakeSlots::new(4);
+        let gentle = ["::ffff:10.0.0.1", "::ffff:10.0.0.2"].map(|at| slots.enter(ip(at)));
+        let flood = [1, 2, 3, 4, 5].map(|host| slots.enter(ip(&format!("2001:db8::{host}"))));
         assert_eq!(gentle.map(is_ousted), [false, false]);
         assert_eq!(flood.map(is_ousted), [true, true, true, false, false]);
-        let table = places.table.lock();
+        let table = slots.table.lock();
         assert_eq!((table.taken, table.sources.len()), (0, 0));
     }
 
     #[test]
     fn a_burst_waits_for_its_own_handshakes_until_they_stall() {
-        let (places, busy) = (Places::new(2), ip("10.0.0.1"));
+        let (slots, busy) = (HandshakeSlots::new(2), ip("10.0.0.1"));
         let start = Instant::now();
-        let _first = places.enter(busy);
-        assert!(!places.should_wait(busy, start));
-        let _second = places.enter(busy);
-        assert!(places.should_wait(busy, start));
-        assert!(!places.should_wait(ip("10.0.0.2"), start));
-        assert!(!places.should_wait(busy, Instant::now() + FAIR_TIME));
+        let _first = slots.enter(busy);
+        assert!(!slots.should_wait(busy, start));
+        let _second = slots.enter(busy);
+        assert!(slots.should_wait(busy, start));
+        assert!(!slots.should_wait(ip("10.0.0.2"), start));
+        assert!(!slots.should_wait(busy, Instant::now() + FAIR_TIME));
     }
 }
