@@ -4,7 +4,9 @@
 use crate::cli::{Cli, ClusterArgs};
 use crate::commands::{CommandError, bench, demo, reads, repair, replay, roll, soak, tenants};
 use crate::report::contract::{Environment, RunReport};
-use crate::report::{self, demo_screen, demo_verdict::Verdict, ratio, roll_table, verify_table};
+use crate::report::{
+    self, demo_screen, demo_verdict::DemoVerdict, ratio, roll_table, verify_table,
+};
 use crate::verify::{self, FaultTarget, faults::open_lab};
 use crate::{cluster::ClusterTarget, environment, html, target::TargetError};
 use anyhow::{Context, Result, anyhow};
@@ -200,7 +202,7 @@ async fn run_demo(args: &demo::DemoArgs) -> Result<u8> {
     if let Some(path) = &json {
         write(path, &serde_json::to_string(&report)?)?;
     }
-    let failed = matches!(Verdict::of(&report.claims), Verdict::Failed(_));
+    let failed = matches!(DemoVerdict::of(&report.claims), DemoVerdict::Failed(_));
     Ok(u8::from(failed && !args.cluster.no_fail))
 }
 

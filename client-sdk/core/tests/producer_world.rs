@@ -14,7 +14,7 @@ use proptest::prelude::*;
 use seam_wire::batch::{BatchBuilder, BatchHeader, Compression, records, sequence_after};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::{Machine, Offset, ProducerId, Tick};
-use segd_core::table::{ProducerTable, Verdict, claim};
+use segd_core::table::{ProducerTable, SequenceCheck, claim};
 use std::collections::{BTreeMap, VecDeque};
 
 const DEADLINE_US: u64 = 30_000_000;
@@ -39,16 +39,16 @@ impl Segd {
         let end = Offset(self.log.len() as u64);
         let claim = claim(&BatchHeader::parse(batch).unwrap()).unwrap();
         match self.table.judge(&claim) {
-            Verdict::New => {
+            SequenceCheck::New => {
                 self.table.record(&claim, end);
                 self.log.extend(record_numbers(batch));
                 Ok(end)
             }
-            Verdict::Duplicate { base_offset } => Ok(base_offset),
-            Verdict::Fenced { .. } => {
+            SequenceCheck::Duplicate { base_offset } => Ok(base_offset),
+            SequenceCheck::Fenced { .. } => {
                 Err(WireError::refused(ErrorCode::ProducerFenced, "old epoch"))
             }
-            Verdict::OutOfSequence { .. } => {
+            SequenceCheck::OutOfSequence { .. } => {
                 Err(WireError::refused(ErrorCode::OutOfSequence, "gap"))
             }
         }

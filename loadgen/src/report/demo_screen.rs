@@ -3,7 +3,7 @@
 
 use crate::measure::sample::Side;
 use crate::report::contract::RunReport;
-use crate::report::demo_verdict::{Verdict, file_identical, totals};
+use crate::report::demo_verdict::{DemoVerdict, file_identical, totals};
 use crate::report::roll::{Mode, Run};
 use crate::report::text::{difference, duration};
 use seamlog::Anticipation;
@@ -16,15 +16,15 @@ pub fn render(report: &RunReport, input: &Path) -> String {
         return String::new();
     };
     let (records, errors) = totals(run, file);
-    let verdict = match Verdict::of(&report.claims) {
-        Verdict::Passed => "PASSED: all records are right, and clients do not notice a roll.\n\
+    let verdict = match DemoVerdict::of(&report.claims) {
+        DemoVerdict::Passed => "PASSED: all records are right, and clients do not notice a roll.\n\
              A pause counts as noticed if it is significantly longer, and twice as long"
             .into(),
-        Verdict::TooBusy(why) => format!(
+        DemoVerdict::TooBusy(why) => format!(
             "NOT JUDGED: all records are right, but the machine was too busy to judge \
              pauses:\n{why}"
         ),
-        Verdict::Failed(why) => format!("FAILED:\n{why}"),
+        DemoVerdict::Failed(why) => format!("FAILED:\n{why}"),
     };
     format!(
         "\n{}\n\

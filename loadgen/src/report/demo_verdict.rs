@@ -19,20 +19,20 @@ const BUSY_PAUSE_US: u64 = 20_000;
 
 /// The result of the demo, with the evidence of the first claim that decided it.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Verdict<'a> {
+pub enum DemoVerdict<'a> {
     Passed,
     /// All records are right, but the machine was too busy to judge the pauses.
     TooBusy(&'a str),
     Failed(&'a str),
 }
 
-impl<'a> Verdict<'a> {
+impl<'a> DemoVerdict<'a> {
     pub fn of(claims: &'a [JudgedClaim]) -> Self {
         let open = claims.iter().filter(|claim| !claim.holds);
         match open.min_by_key(|claim| claim.inconclusive) {
-            None => Verdict::Passed,
-            Some(claim) if claim.inconclusive => Verdict::TooBusy(&claim.evidence),
-            Some(claim) => Verdict::Failed(&claim.evidence),
+            None => DemoVerdict::Passed,
+            Some(claim) if claim.inconclusive => DemoVerdict::TooBusy(&claim.evidence),
+            Some(claim) => DemoVerdict::Failed(&claim.evidence),
         }
     }
 }

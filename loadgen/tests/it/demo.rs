@@ -7,7 +7,7 @@ use crate::synthetic::{Defect, Synthetic};
 use loadgen::commands::demo;
 use loadgen::measure::{analyse::analyse, latency::Summary, window::WindowShape};
 use loadgen::report::contract::{ReplayFigures, RunReport};
-use loadgen::report::demo_verdict::{Verdict, claims};
+use loadgen::report::demo_verdict::{DemoVerdict, claims};
 use loadgen::report::roll::{Mode, ModeReport, Modes, RollRow, Run, Silence};
 use loadgen::{html, report::demo_screen};
 
@@ -56,10 +56,10 @@ fn report(change: impl FnOnce(&mut Modes, &mut ReplayFigures)) -> RunReport {
 }
 
 fn verdict(change: impl FnOnce(&mut Modes, &mut ReplayFigures)) -> &'static str {
-    match Verdict::of(&report(change).claims) {
-        Verdict::Passed => "passed",
-        Verdict::TooBusy(_) => "busy",
-        Verdict::Failed(_) => "failed",
+    match DemoVerdict::of(&report(change).claims) {
+        DemoVerdict::Passed => "passed",
+        DemoVerdict::TooBusy(_) => "busy",
+        DemoVerdict::Failed(_) => "failed",
     }
 }
 

@@ -14,18 +14,18 @@ const GROUPS_IN_ROOM: u64 = 64;
 
 /// The room in a journal that is more than half full.
 #[derive(Clone, Copy)]
-pub(crate) struct Pace {
+pub(crate) struct JournalPace {
     /// Above 0, and below `half_bytes`.
     room_bytes: u64,
     half_bytes: u64,
 }
 
-impl Pace {
+impl JournalPace {
     /// Returns `None` while the writer may go at full speed.
-    pub fn of(pinned_bytes: u64, limit_bytes: u64) -> Option<Pace> {
+    pub fn of(pinned_bytes: u64, limit_bytes: u64) -> Option<JournalPace> {
         let room_bytes = limit_bytes.saturating_sub(pinned_bytes).max(1);
         let half_bytes = limit_bytes / 2;
-        (room_bytes < half_bytes).then_some(Pace {
+        (room_bytes < half_bytes).then_some(JournalPace {
             room_bytes,
             half_bytes,
         })
@@ -52,10 +52,10 @@ mod tests {
     #[test]
     fn the_second_half_lasts_ten_seconds_without_a_long_pause_however_fast_the_disk_is() {
         let (limit, mut elapsed) = (1 << 30, Duration::ZERO);
-        assert!(Pace::of(limit / 2, limit).is_none());
+        assert!(JournalPace::of(limit / 2, limit).is_none());
         let mut pinned = limit / 2 + 1;
         while elapsed.as_secs() < 10 {
-            let pace = Pace::of(pinned, limit).expect("more than half is used");
+            let pace = JournalPace::of(pinned, limit).expect("more than half is used");
             let pause = pace.pause(pace.group_bytes());
             assert!(
                 pinned < limit && pause.as_millis() < 50,

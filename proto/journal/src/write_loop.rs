@@ -2,7 +2,7 @@
 //! their completions.
 
 use crate::health::FailureFlag;
-use crate::pace::Pace;
+use crate::pace::JournalPace;
 use crate::pool::ROOM_POLL;
 use crate::queue::{Queue, QueuedAppend, cost};
 use crate::writer::GroupWriter;
@@ -38,11 +38,11 @@ impl Work for WriteLoop {
         if self.paused_until.is_some() {
             return Next::Wait(self.paused_until);
         }
-        let pace = Pace::of(
+        let pace = JournalPace::of(
             self.writer.ledger.pinned_bytes(),
             self.queue.config.limit_bytes(),
         );
-        let group_bytes = pace.map_or(usize::MAX, Pace::group_bytes);
+        let group_bytes = pace.map_or(usize::MAX, JournalPace::group_bytes);
         let batch = match self.writer.allowed_bytes() {
             Some(0) if !self.queue.is_closed() => Some(Vec::new()),
             allowed => self
@@ -90,7 +90,7 @@ impl WriteLoop {
     fn write(
         &mut self,
         mut batch: Vec<QueuedAppend>,
-        pace: Option<Pace>,
+        pace: Option<JournalPace>,
     ) -> Result<Next, JournalError> {
         let take_entry = |append: &mut QueuedAppend| std::mem::take(&mut append.entry);
         let mut entries: Vec<_> = batch.iter_mut().map(take_entry).collect();

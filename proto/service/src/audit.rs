@@ -4,7 +4,7 @@
 //! line. Clients choose the names in events, so the number of distinct ones is bounded too.
 
 use parking_lot::Mutex;
-use seam_wire::policy::{MAX_NAME_BYTES, Refusal, Verdict, WouldRefuse};
+use seam_wire::policy::{AccessDecision, MAX_NAME_BYTES, Refusal, WouldRefuse};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{Cursor, Write};
@@ -132,10 +132,10 @@ pub struct Audit {
 }
 
 impl Audit {
-    /// Logs `verdict` unless the rules allow the request. Fails if it must not be served.
-    pub fn settle(&self, source: Source<'_>, verdict: Verdict) -> Result<(), Refusal> {
-        if let Verdict::WouldRefuse(refusal) | Verdict::Refused(refusal) = &verdict {
-            let outcome = self.note_refusal(source, refusal, !verdict.allows());
+    /// Logs `decision` unless the rules allow the request. Fails if it must not be served.
+    pub fn settle(&self, source: Source<'_>, decision: AccessDecision) -> Result<(), Refusal> {
+        if let AccessDecision::WouldRefuse(refusal) | AccessDecision::Refused(refusal) = &decision {
+            let outcome = self.note_refusal(source, refusal, !decision.allows());
             let event = Event {
                 resource: Some(format!("{}:{}", refusal.resource_type, refusal.name)),
                 rule: refusal.rule.as_ref().map(|rule| rule.to_string()),
@@ -143,7 +143,7 @@ impl Audit {
             };
             self.record(Some(source.principal), event);
         }
-        verdict.into_result()
+        decision.into_result()
     }
 
     /// Logs a refusal that no rule decides. `enforced` is false if the mode `warn` waives it.

@@ -180,7 +180,7 @@ pub enum FromSegd {
 /// The write rate and roll latency that the old primary passes on, so that the new primary can
 /// place its soft mark before it has measured anything.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Pace {
+pub struct RollPace {
     pub rate_bytes_per_s: u64,
     pub rate_records_per_s: u64,
     /// A decaying maximum of the time from announcing a roll to a ready candidate; 0 if unknown.
@@ -287,7 +287,7 @@ pub enum Peer {
         removed: Vec<crate::ProducerId>,
         /// Hash of the whole producer table at `end`.
         table_hash: u64,
-        pace: Pace,
+        pace: RollPace,
     },
     /// Confirms `Begin` with the new segment's first offset.
     Begun { start: Offset },

@@ -16,8 +16,8 @@ pub struct Budget(pub Arc<Share>);
 
 impl Budget {
     /// Returns an empty part.
-    pub fn part(&self) -> Part<'_> {
-        Part {
+    pub fn part(&self) -> RequestMemory<'_> {
+        RequestMemory {
             budget: self,
             held: None,
         }
@@ -35,12 +35,12 @@ impl Budget {
 }
 
 /// The memory of one request and its answer. Dropping it gives the memory back.
-pub struct Part<'b> {
+pub struct RequestMemory<'b> {
     budget: &'b Budget,
     held: Option<Held>,
 }
 
-impl Part<'_> {
+impl RequestMemory<'_> {
     /// Waits until the part covers `bytes`. It holds nothing while it waits, or two parts could
     /// wait for each other. Cancel safe.
     pub async fn grow_to(&mut self, bytes: usize) {

@@ -4,7 +4,7 @@
 //! wait for the acks of earlier ones, so that their batches share a sync.
 
 use super::auth::until_distrusted;
-use super::budget::{Budget, Part, SMALL_BYTES};
+use super::budget::{Budget, RequestMemory, SMALL_BYTES};
 use super::charges::cost_of;
 use super::end::End;
 use super::frames::{Reader, Writer};
@@ -161,14 +161,14 @@ async fn acknowledge(
     produced: Produced,
     head: Head,
     writer: &Writer,
-    part: Part<'_>,
+    part: RequestMemory<'_>,
 ) -> Result<(), End> {
     let response = produced.response().await;
     writer.write(head, Box::new(response), part).await
 }
 
 /// Fails if a batch does. A client with `acks=0` learns of that only from a closed connection.
-async fn expect_success(produced: Produced, _part: Part<'_>) -> Result<(), End> {
+async fn expect_success(produced: Produced, _part: RequestMemory<'_>) -> Result<(), End> {
     for topic in produced.response().await.responses {
         for partition in topic.partition_responses {
             if let Some(error) = ResponseError::try_from_code(partition.error_code) {

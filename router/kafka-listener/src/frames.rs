@@ -1,6 +1,6 @@
 //! Reads a connection's requests and writes its answers, within bounds of memory and time.
 
-use super::budget::{Part, SMALL_BYTES};
+use super::budget::{RequestMemory, SMALL_BYTES};
 use super::end::End;
 use bytes::{BufMut, Bytes};
 use kafka_core::guard::{self, BadRequest, Guarded, HEAD_BYTES, Head};
@@ -73,7 +73,7 @@ impl Reader {
 
     /// Reads one request, and grows `part` to cover it. While that waits, TCP holds the client
     /// back.
-    pub async fn read(&mut self, part: &mut Part<'_>) -> Result<Guarded, End> {
+    pub async fn read(&mut self, part: &mut RequestMemory<'_>) -> Result<Guarded, End> {
         let (mut prefix, began) = ([0; 4], Instant::now());
         in_time(began, part, self.0.read_exact(&mut prefix)).await?;
         let bytes = guard::frame_bytes(prefix)?;
@@ -114,7 +114,7 @@ impl Reader {
         frame: &mut Vec<u8>,
         bytes: usize,
         began: Instant,
-        part: &Part<'_>,
+        part: &RequestMemory<'_>,
     ) -> Result<(), End> {
         while frame.len() < bytes {
             let missing = bytes - frame.len();
@@ -133,7 +133,7 @@ impl Writer {
         &self,
         head: Head,
         response: Box<dyn Response>,
-        mut part: Part<'_>,
+        mut part: RequestMemory<'_>,
     ) -> Result<(), End> {
         let size = response
             .size(head.version)
@@ -190,7 +190,7 @@ fn unencodable(head: Head, why: &anyhow::Error) -> End {
 /// Runs one read or write of a transfer that holds `part`. Fails if the client is too slow.
 async fn in_time<T>(
     began: Instant,
-    part: &Part<'_>,
+    part: &RequestMemory<'_>,
     step: impl Future<Output = io::Result<T>>,
 ) -> Result<T, End> {
     let mut step = pin!(step);

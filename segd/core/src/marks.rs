@@ -10,7 +10,7 @@
 use crate::rate::Rate;
 use seam_wire::gauges::{GaugeUnit, HeadGauge};
 use seam_wire::meta::RollReason;
-use seam_wire::msg::Pace;
+use seam_wire::msg::RollPace;
 use seam_wire::report::{Announcement, MarkBasis, RollCause};
 use seam_wire::topic::{Anticipation, TopicConfig};
 use seam_wire::{SegmentId, Tick, mix::SplitMix64};
@@ -95,7 +95,7 @@ pub struct Marks {
 
 impl Marks {
     /// Creates the marks of an empty segment. `pace` has the initial rates and roll latency.
-    pub fn new(config: &TopicConfig, now: Tick, pace: Pace) -> Self {
+    pub fn new(config: &TopicConfig, now: Tick, pace: RollPace) -> Self {
         let max_records = match config.segment_records {
             0 => u64::MAX,
             limit => limit,
@@ -115,7 +115,7 @@ impl Marks {
 
     /// Resets the age, and takes over the old segment's `pace`. Keeps the fill and any request.
     /// Called when the segment begins.
-    pub fn restart(&mut self, now: Tick, pace: Pace) {
+    pub fn restart(&mut self, now: Tick, pace: RollPace) {
         self.opened = now;
         self.bytes.rate = Rate::seeded(now, pace.rate_bytes_per_s);
         self.records.rate = Rate::seeded(now, pace.rate_records_per_s);
@@ -277,8 +277,8 @@ impl Marks {
     }
 
     /// Returns the current rates and roll latency.
-    pub fn pace(&self, now: Tick) -> Pace {
-        Pace {
+    pub fn pace(&self, now: Tick) -> RollPace {
+        RollPace {
             rate_bytes_per_s: self.bytes.rate.per_s_at(now),
             rate_records_per_s: self.records.rate.per_s_at(now),
             roll_latency_us: self.roll_latency_us,
@@ -393,8 +393,8 @@ mod tests {
             ..TopicConfig::default()
         }
     }
-    fn pace(rate: u64, latency: u64) -> Pace {
-        Pace {
+    fn pace(rate: u64, latency: u64) -> RollPace {
+        RollPace {
             rate_bytes_per_s: rate,
             rate_records_per_s: 0,
             roll_latency_us: latency,

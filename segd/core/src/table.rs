@@ -54,7 +54,7 @@ fn advance(sequence: i32, by: u32) -> i32 {
 
 /// How a batch relates to what its producer has written before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Verdict {
+pub enum SequenceCheck {
     /// The batch is the producer's next one, and should be written.
     New,
     /// The batch is a retry. The log has its first record at `base_offset`.
@@ -103,10 +103,10 @@ impl ProducerTable {
     }
 
     /// Classifies a batch without changing the table. A new producer or epoch starts at sequence 0.
-    pub fn judge(&self, claim: &Claim) -> Verdict {
+    pub fn judge(&self, claim: &Claim) -> SequenceCheck {
         let batches = match self.producers.get(&claim.id) {
             Some(known) if claim.epoch < known.epoch && !traps::active(Trap::OldEpochWrites) => {
-                return Verdict::Fenced {
+                return SequenceCheck::Fenced {
                     current: known.epoch,
                 };
             }
@@ -117,9 +117,9 @@ impl ProducerTable {
         let same = |b: &&RememberedBatch| (b.base_sequence, b.last_sequence) == sequences;
         let expected = batches.last().map_or(0, |b| advance(b.last_sequence, 1));
         match batches.iter().find(same) {
-            Some(&RememberedBatch { base_offset, .. }) => Verdict::Duplicate { base_offset },
-            None if claim.base_sequence == expected => Verdict::New,
-            None => Verdict::OutOfSequence { expected },
+            Some(&RememberedBatch { base_offset, .. }) => SequenceCheck::Duplicate { base_offset },
+            None if claim.base_sequence == expected => SequenceCheck::New,
+            None => SequenceCheck::OutOfSequence { expected },
         }
     }
 
@@ -193,18 +193,18 @@ mod tests {
     #[test]
     fn a_retry_gets_its_first_offset() {
         let mut table = ProducerTable::default();
-        assert_eq!(table.judge(&claim(0, 0, 3)), Verdict::New);
+        assert_eq!(table.judge(&claim(0, 0, 3)), SequenceCheck::New);
         table.record(&claim(0, 0, 3), Offset(40));
         assert_eq!(
             table.judge(&claim(0, 0, 3)),
-            Verdict::Duplicate {
+            SequenceCheck::Duplicate {
                 base_offset: Offset(40)
             }
         );
-        assert_eq!(table.judge(&claim(0, 3, 1)), Verdict::New);
+        assert_eq!(table.judge(&claim(0, 3, 1)), SequenceCheck::New);
         assert_eq!(
             table.judge(&claim(0, 4, 1)),
-            Verdict::OutOfSequence { expected: 3 }
+            SequenceCheck::OutOfSequence { expected: 3 }
         );
     }
 
@@ -214,17 +214,20 @@ mod tests {
         table.record(&claim(0, 0, 3), Offset(40));
         assert_eq!(
             table.judge(&claim(1, 3, 1)),
-            Verdict::OutOfSequence { expected: 0 }
+            SequenceCheck::OutOfSequence { expected: 0 }
         );
         table.record(&claim(1, 0, 1), Offset(43));
-        assert_eq!(table.judge(&claim(0, 3, 1)), Verdict::Fenced { current: 1 });
+        assert_eq!(
+            table.judge(&claim(0, 3, 1)),
+            SequenceCheck::Fenced { current: 1 }
+        );
     }
 
     #[test]
     fn sequences_wrap() {
         let mut table = ProducerTable::default();
         table.record(&claim(0, i32::MAX - 1, 2), Offset(1));
-        assert_eq!(table.judge(&claim(0, 0, 1)), Verdict::New);
+        assert_eq!(table.judge(&claim(0, 0, 1)), SequenceCheck::New);
         assert_eq!(advance(i32::MAX, 1), 0);
     }
 
@@ -239,7 +242,7 @@ mod tests {
             table.record(&of(id, 0), Offset(id));
         }
         assert_eq!(table.len(), MAX_PRODUCERS);
-        let forgotten = Verdict::OutOfSequence { expected: 0 };
+        let forgotten = SequenceCheck::OutOfSequence { expected: 0 };
         assert_eq!(table.judge(&of(0, 1)), forgotten);
     }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use seam_wire::batch::{self, BatchHeader, stamped};
 use seam_wire::{ErrorCode, Offset, WireError};
-use segd_core::table::{ProducerTable, Verdict, claim};
+use segd_core::table::{ProducerTable, SequenceCheck, claim};
 use tokio::sync::watch;
 
 #[derive(Default)]
@@ -28,18 +28,18 @@ impl RangeLog {
         let end = *self.end.borrow();
         let claim = claim(&header).expect("the SDK always sends a producer id");
         match table.judge(&claim) {
-            Verdict::New => {
+            SequenceCheck::New => {
                 table.record(&claim, end);
                 let batch = batch::with_arrival(batch.clone(), *self.clock_ms.lock());
                 self.batches.lock().push(stamped(batch, end)?);
                 self.end.send_replace(end.plus(header.record_count.into()));
                 Ok(end)
             }
-            Verdict::Duplicate { base_offset } => Ok(base_offset),
-            Verdict::Fenced { .. } => {
+            SequenceCheck::Duplicate { base_offset } => Ok(base_offset),
+            SequenceCheck::Fenced { .. } => {
                 Err(WireError::refused(ErrorCode::ProducerFenced, "old epoch"))
             }
-            Verdict::OutOfSequence { .. } => {
+            SequenceCheck::OutOfSequence { .. } => {
                 Err(WireError::refused(ErrorCode::OutOfSequence, "gap"))
             }
         }

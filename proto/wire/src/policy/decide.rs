@@ -14,24 +14,24 @@ use std::sync::Arc;
 /// The answer of [`Policy::decide`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
-pub enum Verdict {
+pub enum AccessDecision {
     Allowed,
     /// Only the mode `warn` allows the request. The caller serves and audits it.
     WouldRefuse(Refusal),
     Refused(Refusal),
 }
 
-impl Verdict {
+impl AccessDecision {
     /// Returns whether the request is served.
     pub fn allows(&self) -> bool {
-        !matches!(self, Verdict::Refused(_))
+        !matches!(self, AccessDecision::Refused(_))
     }
 
     /// Fails unless the request is served.
     pub fn into_result(self) -> Result<(), Refusal> {
         match self {
-            Verdict::Allowed | Verdict::WouldRefuse(_) => Ok(()),
-            Verdict::Refused(refusal) => Err(refusal),
+            AccessDecision::Allowed | AccessDecision::WouldRefuse(_) => Ok(()),
+            AccessDecision::Refused(refusal) => Err(refusal),
         }
     }
 }
@@ -130,20 +130,20 @@ impl Policy {
         principal: &Principal,
         operation: Operation,
         resource: Resource<'_>,
-    ) -> Verdict {
+    ) -> AccessDecision {
         let asked = question(operation, resource);
         if self.mode == Mode::Off {
-            return Verdict::Allowed;
+            return AccessDecision::Allowed;
         }
         match self.judge(&principal.user, asked) {
-            Ok(()) => Verdict::Allowed,
+            Ok(()) => AccessDecision::Allowed,
             Err(rule) => self.refuse(principal, asked, rule),
         }
     }
 
     /// Decides whether `principal` may get a producer id. It needs Write on some topic, or
     /// IdempotentWrite on the cluster (KIP-679).
-    pub fn decide_any_write(&self, principal: &Principal) -> Verdict {
+    pub fn decide_any_write(&self, principal: &Principal) -> AccessDecision {
         let (user, write, topic) = (&*principal.user, Operation::Write, ResourceType::Topic);
         let lets_write = |rule: Rule| {
             // No literal rule has a line break, so this name stands for the rest of a prefix.
@@ -161,7 +161,7 @@ impl Policy {
         let mut own = self.rules.of(user).chain(self.rules.of(EVERYBODY));
         let on_cluster = question(Operation::IdempotentWrite, Resource::Cluster);
         if own.any(lets_write) || self.judge(user, on_cluster).is_ok() {
-            return Verdict::Allowed;
+            return AccessDecision::Allowed;
         }
         self.refuse(principal, (write, topic, ANY_NAME), None)
     }
@@ -196,7 +196,12 @@ impl Policy {
             .ok_or(None)
     }
 
-    fn refuse(&self, who: &Principal, asked: Question<'_>, rule: Option<Box<Rule>>) -> Verdict {
+    fn refuse(
+        &self,
+        who: &Principal,
+        asked: Question<'_>,
+        rule: Option<Box<Rule>>,
+    ) -> AccessDecision {
         let (operation, resource_type, name) = asked;
         let printable = |it: char| if it.is_control() { '?' } else { it };
         let refusal = Refusal {
@@ -207,9 +212,9 @@ impl Policy {
             rule,
         };
         match self.mode {
-            Mode::Off => Verdict::Allowed,
-            Mode::Warn => Verdict::WouldRefuse(refusal),
-            Mode::Enforce => Verdict::Refused(refusal),
+            Mode::Off => AccessDecision::Allowed,
+            Mode::Warn => AccessDecision::WouldRefuse(refusal),
+            Mode::Enforce => AccessDecision::Refused(refusal),
         }
     }
 }

@@ -13,7 +13,7 @@ mod user;
 pub use admin::{
     AccessInfo, AccessRequest, PolicyChanged, REPORT_EVERY_MS, RouterReport, WouldRefuse,
 };
-pub use decide::{Refusal, Verdict};
+pub use decide::{AccessDecision, Refusal};
 pub use quota::Quota;
 pub use rule::{
     ANY_NAME, CLUSTER_NAME, Effect, MAX_NAME_BYTES, Mode, Operation, Pattern, ResourceType, Rule,

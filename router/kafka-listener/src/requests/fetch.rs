@@ -1,6 +1,6 @@
 //! `Fetch`: the shell around a connection's [`Fetcher`]. It opens the cursors, and waits on them.
 
-use crate::budget::Part;
+use crate::budget::RequestMemory;
 use bytes::Bytes;
 use kafka_core::fetch::{self, Fetch, Fetcher, Progress, Topic};
 use kafka_protocol::ResponseError;
@@ -58,7 +58,7 @@ impl Fetches {
         session: &Session,
         version: i16,
         request: FetchRequest,
-        part: &mut Part<'_>,
+        part: &mut RequestMemory<'_>,
     ) -> FetchResponse {
         let mut fetcher = self.fetcher.lock().await;
         let (clock, by_id) = (session.clock(), version >= TOPIC_ID_VERSION);

@@ -15,7 +15,7 @@ mod topics;
 pub use context::Context;
 pub use produce::Produced;
 
-use crate::budget::Part;
+use crate::budget::RequestMemory;
 use crate::frames::Response;
 use fetch::Fetches;
 use futures::future::BoxFuture;
@@ -62,7 +62,7 @@ impl Handlers {
     pub fn serve<'a>(
         &'a mut self,
         request: Request,
-        part: &'a mut Part<'_>,
+        part: &'a mut RequestMemory<'_>,
     ) -> BoxFuture<'a, Reply> {
         let (cx, session) = (&self.cx, &self.cx.session);
         match request {

@@ -12,7 +12,7 @@ use crate::cluster::range_name::RangeName;
 use seam_service::audit::Source;
 use seam_transport::pool::Share;
 use seam_wire::access::{Principal, Resource};
-use seam_wire::policy::{Operation, Policy, User, Verdict};
+use seam_wire::policy::{AccessDecision, Operation, Policy, User};
 use seam_wire::{ErrorCode, ProducerId, RangeId, WireError};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -70,8 +70,8 @@ impl Client {
 
     /// Like [`Self::check`], but audits no refusal. Use it to filter a list.
     pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        let verdict = self.verdict(|policy| policy.decide(&self.principal, operation, resource));
-        verdict.is_ok_and(|verdict| verdict.allows())
+        let decision = self.decision(|policy| policy.decide(&self.principal, operation, resource));
+        decision.is_ok_and(|decision| decision.allows())
     }
 
     /// Waits until [`Self::check`] fails. Cancel safe.
@@ -89,18 +89,21 @@ impl Client {
         ))
     }
 
-    fn verdict(&self, decide: impl FnOnce(&Policy) -> Verdict) -> Result<Verdict, WireError> {
+    fn decision(
+        &self,
+        decide: impl FnOnce(&Policy) -> AccessDecision,
+    ) -> Result<AccessDecision, WireError> {
         if self.is_own() {
-            return Ok(Verdict::Allowed);
+            return Ok(AccessDecision::Allowed);
         }
         let policy = self.tenants.access.current_policy()?;
         self.check_login_in(&policy)?;
         Ok(decide(&policy))
     }
 
-    fn settle(&self, decide: impl FnOnce(&Policy) -> Verdict) -> Result<(), WireError> {
-        let verdict = self.verdict(decide)?;
-        Ok(self.tenants.access.audit.settle(self.source(), verdict)?)
+    fn settle(&self, decide: impl FnOnce(&Policy) -> AccessDecision) -> Result<(), WireError> {
+        let decision = self.decision(decide)?;
+        Ok(self.tenants.access.audit.settle(self.source(), decision)?)
     }
 
     /// Returns the id of a range, if the client may do `operation` on its topic.

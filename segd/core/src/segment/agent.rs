@@ -17,7 +17,7 @@ use crate::replica::WriteRequest;
 use crate::salvage::{Salvage, SalvageStep};
 use crate::traps::{self, Trap};
 use seam_wire::meta::{Recovery, SegmentSpec};
-use seam_wire::msg::{Decision, Pace, Peer, ReplicaTail};
+use seam_wire::msg::{Decision, Peer, ReplicaTail, RollPace};
 use seam_wire::report::{AgentStats, Report};
 use seam_wire::table::TableSnapshot;
 use seam_wire::{Epoch, NodeId, Offset, Tick};
@@ -333,7 +333,7 @@ impl RecoveryRun {
                 delta: local.table.snapshot(),
                 removed: Vec::new(),
                 table_hash: local.table.stable_hash(),
-                pace: Pace::default(),
+                pace: RollPace::default(),
             };
             let elapsed_us = cx.now.since(self.started_at);
             self.stats.begin_us.get_or_insert(elapsed_us);

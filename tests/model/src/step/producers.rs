@@ -6,7 +6,7 @@ use crate::ghost::Breach;
 use crate::layout::{NEW, OLD, START, boundary, slot};
 use crate::message::Records;
 use seam_wire::{Offset, ProducerId, SegmentId};
-use segd_core::table::{Claim, ProducerTable, Verdict};
+use segd_core::table::{Claim, ProducerTable, SequenceCheck};
 use segd_core::traps::Trap;
 
 /// The name of a record that has no producer and is never retried.
@@ -62,10 +62,10 @@ impl Step<'_> {
         let committed = successor.committed().unwrap_or_default();
         let is_open = successor.gate().is_open();
         match self.table_of(slot(segment), start).judge(&claim) {
-            Verdict::New => self.successor_appends(segment, record),
+            SequenceCheck::New => self.successor_appends(segment, record),
             // A duplicate is answered only after its original is committed (invariant R14). Records
             // in the successor itself are acked when they commit.
-            Verdict::Duplicate { base_offset } if base_offset < start => {
+            SequenceCheck::Duplicate { base_offset } if base_offset < start => {
                 if (is_open && base_offset < committed) || self.trap == Trap::EarlyDuplicate {
                     if !self.is_decided(OLD, boundary(start, segment)) {
                         self.breaks(Breach::EarlyRetry);
@@ -74,7 +74,9 @@ impl Step<'_> {
                 }
             }
             // The producer must wait, or resend an earlier record first.
-            Verdict::Duplicate { .. } | Verdict::OutOfSequence { .. } | Verdict::Fenced { .. } => {}
+            SequenceCheck::Duplicate { .. }
+            | SequenceCheck::OutOfSequence { .. }
+            | SequenceCheck::Fenced { .. } => {}
         }
     }
 

@@ -13,7 +13,7 @@ use crate::node::timers::Timer;
 use crate::primary::Phase;
 use crate::replica::WriteRequest;
 use crate::segment::Chunk;
-use crate::table::{Verdict, claim};
+use crate::table::{SequenceCheck, claim};
 use crate::traps::{self, Trap};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::msg::FromSegd;
@@ -69,7 +69,7 @@ impl Writer {
         cx.accept_through(stream, seq);
         let verdict = claim(&append.header).map(|claim| self.replica.table.judge(&claim));
         // A batch behind a refused one is out of sequence, but the full disk is the cause.
-        if !matches!(verdict, Some(Verdict::Duplicate { .. }))
+        if !matches!(verdict, Some(SequenceCheck::Duplicate { .. }))
             && let Some(error) = cx.disk_full_error(&self.spec)
         {
             cx.count(Counter::DiskFull);
@@ -81,16 +81,16 @@ impl Writer {
                 let detail = format!("{} allows only {limit} uncommitted bytes", cx.segment);
                 WireError::retry(ErrorCode::Overloaded, detail)
             }
-            None | Some(Verdict::New) => return self.write_new(append, cx),
-            Some(Verdict::Duplicate { base_offset }) => {
+            None | Some(SequenceCheck::New) => return self.write_new(append, cx),
+            Some(SequenceCheck::Duplicate { base_offset }) => {
                 return self.ack_retry(PendingAck::new(&append, base_offset), cx);
             }
-            Some(Verdict::Fenced { current }) => {
+            Some(SequenceCheck::Fenced { current }) => {
                 cx.count(Counter::ProducerFenced);
                 let detail = format!("this producer was replaced by its newer epoch {current}");
                 WireError::refused(ErrorCode::ProducerFenced, detail)
             }
-            Some(Verdict::OutOfSequence { expected }) => {
+            Some(SequenceCheck::OutOfSequence { expected }) => {
                 cx.count(Counter::OutOfSequence);
                 WireError::out_of_sequence(expected)
             }

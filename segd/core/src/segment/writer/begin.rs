@@ -17,7 +17,7 @@ use bytes::Bytes;
 use seam_wire::batch::{self, LOSS_GAP};
 use seam_wire::identity::Lineage;
 use seam_wire::meta::{BeginRight, SegmentSpec, SegmentState};
-use seam_wire::msg::{Pace, Peer, SealEntry};
+use seam_wire::msg::{Peer, RollPace, SealEntry};
 use seam_wire::report::Report;
 use seam_wire::table::TableSnapshot;
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
@@ -210,12 +210,12 @@ impl Writer {
     fn begin_at(&mut self, start: Offset, table: ProducerTable, cx: &mut Context<'_>) {
         let spec = &self.spec;
         if self.primary.begin(spec.prior, spec.begin_right, start) == Ok(true) {
-            self.start_writing(table, Pace::default(), cx);
+            self.start_writing(table, RollPace::default(), cx);
         }
     }
 
     /// Writes the start to all replicas, then a gap entry if one is due, then the held appends.
-    fn start_writing(&mut self, mut table: ProducerTable, pace: Pace, cx: &mut Context<'_>) {
+    fn start_writing(&mut self, mut table: ProducerTable, pace: RollPace, cx: &mut Context<'_>) {
         if traps::active(Trap::TableDropped) {
             table = ProducerTable::default();
         }

@@ -22,7 +22,7 @@ use crate::node::usage::Usage;
 use crate::primary::{Phase, Primary};
 use crate::traps::{self, Trap};
 use seam_wire::meta::{SegmentSpec, SegmentView};
-use seam_wire::msg::{Decision, Pace};
+use seam_wire::msg::{Decision, RollPace};
 use seam_wire::report::Report;
 use seam_wire::{Offset, SegmentId};
 
@@ -69,7 +69,7 @@ impl Writer {
             pending_start: Default::default(),
             window: Default::default(),
             followers: followers::Followers::new(&spec.replicas[1..]),
-            marks: Marks::new(&spec.config, cx.now, Pace::default()),
+            marks: Marks::new(&spec.config, cx.now, RollPace::default()),
             roll: Default::default(),
             timings: Default::default(),
             published: None,
