@@ -85,7 +85,7 @@ function useGauge(head, newest) {
 function caption(head, gauge) {
   if (!head) return 'metad prepares the first segment';
   if (head.recovery) return `segd-${head.recovery.agent} recovers the head`;
-  if (!gauge) return "the head's fill is unknown";
+  if (!gauge) return "the head's size is unknown";
   const amount = AMOUNTS[gauge.unit];
   return `head at ${amount(gauge.used)} of ${amount(gauge.hard_cap)}`;
 }

@@ -1,5 +1,5 @@
 //! Answers the pages about topics. metad gives the chains and the rolls. Routers give the heads'
-//! fill and the ack latency, so those two stay live while metad is down.
+//! size and the ack latency, so those two stay live while metad is down.
 
 use crate::console::{Console, Shared};
 use crate::failure::Failure;

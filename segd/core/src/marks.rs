@@ -1,4 +1,4 @@
-//! Tracks an open segment's fill, age and append rate, and derives when to announce a roll, when to
+//! Tracks an open segment's size, age and append rate, and derives when to announce a roll, when to
 //! switch, and when to hold appends back.
 //!
 //! `soft mark = hard cap - max(hard cap / 10, rate × roll latency × 3)`. The roll latency is the
@@ -33,7 +33,7 @@ const CEILING_BYTES: u64 = 128 << 30;
 
 /// How full a segment is in one unit: bytes or records.
 #[derive(Clone, Debug)]
-struct Fill {
+struct Size {
     /// The amount appended so far.
     used: u64,
     /// The amount at which the switch is due. `u64::MAX` if the topic sets no limit in this unit.
@@ -41,9 +41,9 @@ struct Fill {
     rate: Rate,
 }
 
-impl Fill {
+impl Size {
     fn empty(hard_cap: u64, now: Tick, rate_per_s: u64) -> Self {
-        Fill {
+        Size {
             used: 0,
             hard_cap,
             rate: Rate::seeded(now, rate_per_s),
@@ -71,11 +71,11 @@ pub enum RollUrgency {
     Ceiling,
 }
 
-/// The fill and age of one segment, and the thresholds that they are compared with.
+/// The size and age of one segment, and the thresholds that they are compared with.
 #[derive(Clone, Debug)]
 pub struct Marks {
-    bytes: Fill,
-    records: Fill,
+    bytes: Size,
+    records: Size,
     /// The age at which a segment with records rolls, or 0 for no limit.
     max_age_us: u64,
     /// Where the soft marks lie: ahead of the hard caps (`Soft`), at an empty segment (`AtOpen`),
@@ -101,8 +101,8 @@ impl Marks {
             limit => limit,
         };
         Marks {
-            bytes: Fill::empty(config.segment_bytes, now, pace.rate_bytes_per_s),
-            records: Fill::empty(max_records, now, pace.rate_records_per_s),
+            bytes: Size::empty(config.segment_bytes, now, pace.rate_bytes_per_s),
+            records: Size::empty(max_records, now, pace.rate_records_per_s),
             max_age_us: config.roll_age_ms().saturating_mul(1000),
             anticipation: config.anticipation,
             opened: now,
@@ -113,7 +113,7 @@ impl Marks {
         }
     }
 
-    /// Resets the age, and takes over the old segment's `pace`. Keeps the fill and any request.
+    /// Resets the age, and takes over the old segment's `pace`. Keeps the size and any request.
     /// Called when the segment begins.
     pub fn restart(&mut self, now: Tick, pace: RollPace) {
         self.opened = now;
@@ -122,11 +122,11 @@ impl Marks {
         self.roll_latency_us = pace.roll_latency_us;
     }
 
-    /// Adds one batch to the fill and the rates.
+    /// Adds one batch to the size and the rates.
     pub fn appended(&mut self, now: Tick, bytes: u64, records: u64) {
-        for (fill, amount) in [(&mut self.bytes, bytes), (&mut self.records, records)] {
-            fill.used += amount;
-            fill.rate.add(now, amount);
+        for (size, amount) in [(&mut self.bytes, bytes), (&mut self.records, records)] {
+            size.used += amount;
+            size.rate.add(now, amount);
         }
     }
 
@@ -160,16 +160,16 @@ impl Marks {
         limit - ((u128::from(room.min(limit / 2)) * u128::from(self.place)) >> u16::BITS) as u64
     }
 
-    /// Returns the fill at which the switch is due.
-    fn switch_mark(&self, fill: &Fill) -> u64 {
+    /// Returns the size at which the switch is due.
+    fn switch_mark(&self, size: &Size) -> u64 {
         match self.spread_us {
-            0 => fill.hard_cap,
-            spread_us => self.place_below(fill.hard_cap, fill.rate.amount_in(spread_us)),
+            0 => size.hard_cap,
+            spread_us => self.place_below(size.hard_cap, size.rate.amount_in(spread_us)),
         }
     }
 
-    fn is_past_switch_mark(&self, fill: &Fill) -> bool {
-        fill.used >= self.switch_mark(fill)
+    fn is_past_switch_mark(&self, size: &Size) -> bool {
+        size.used >= self.switch_mark(size)
     }
 
     fn switch_age_us(&self) -> u64 {
@@ -184,12 +184,12 @@ impl Marks {
         }
     }
 
-    fn soft_mark(&self, fill: &Fill) -> u64 {
+    fn soft_mark(&self, size: &Size) -> u64 {
         match self.anticipation {
             Anticipation::AtOpen => 0,
-            Anticipation::Off => fill.hard_cap,
+            Anticipation::Off => size.hard_cap,
             Anticipation::Soft => {
-                ahead_of(self.switch_mark(fill), fill.rate.amount_in(self.lead_us()))
+                ahead_of(self.switch_mark(size), size.rate.amount_in(self.lead_us()))
             }
         }
     }
@@ -210,8 +210,8 @@ impl Marks {
         self.soft_mark(&self.bytes)
     }
 
-    fn is_past_soft_mark(&self, fill: &Fill) -> bool {
-        fill.used >= self.soft_mark(fill)
+    fn is_past_soft_mark(&self, size: &Size) -> bool {
+        size.used >= self.soft_mark(size)
     }
 
     /// Returns whether the segment rolls in a crowd, and neither fills fast nor was asked to roll.
@@ -219,15 +219,15 @@ impl Marks {
         self.spread_us > 0 && self.requested.is_none() && now.since(self.opened) >= UNHURRIED_AGE_US
     }
 
-    /// Returns whether an unhurried segment is a beat or one record before a soft mark of its fill.
+    /// Returns whether an unhurried segment is a beat or one record before a soft mark of its size.
     pub fn nears_soft_mark(&self, now: Tick) -> bool {
         self.is_unhurried(now) && (self.nears(&self.bytes) || self.nears(&self.records))
     }
 
-    fn nears(&self, fill: &Fill) -> bool {
-        let record = fill.used / self.records.used.max(1);
-        let ahead = fill.rate.amount_in(SLOW_BEAT_US).max(record);
-        fill.used.saturating_add(ahead) >= self.soft_mark(fill)
+    fn nears(&self, size: &Size) -> bool {
+        let record = size.used / self.records.used.max(1);
+        let ahead = size.rate.amount_in(SLOW_BEAT_US).max(record);
+        size.used.saturating_add(ahead) >= self.soft_mark(size)
     }
 
     /// The ceiling is [`CEILING_BYTES`], so appends go on however long metad is away (invariant
@@ -290,14 +290,14 @@ impl Marks {
         self.bytes.used
     }
 
-    /// Returns the fill and the marks of the limit that `segment` has used the largest share of.
+    /// Returns the size and the marks of the limit that `segment` has used the largest share of.
     pub fn gauge(&self, now: Tick, segment: SegmentId) -> HeadGauge {
-        let of = |unit, fill: &Fill| HeadGauge {
+        let of = |unit, size: &Size| HeadGauge {
             segment,
             unit,
-            used: fill.used,
-            soft_mark: self.soft_mark(fill),
-            hard_cap: fill.hard_cap,
+            used: size.used,
+            soft_mark: self.soft_mark(size),
+            hard_cap: size.hard_cap,
         };
         let age = self.ages().then(|| HeadGauge {
             segment,
@@ -327,10 +327,10 @@ impl Marks {
     /// Returns why the switch is due: the first that applies of bytes, records, age and a request.
     /// `Age` if none applies.
     pub fn switch_cause(&self, now: Tick) -> RollCause {
-        self.cause(now, |fill| self.is_past_switch_mark(fill))
+        self.cause(now, |size| self.is_past_switch_mark(size))
     }
 
-    fn cause(&self, now: Tick, reached: impl Fn(&Fill) -> bool) -> RollCause {
+    fn cause(&self, now: Tick, reached: impl Fn(&Size) -> bool) -> RollCause {
         let too_old = self.max_age_us != 0 && now.since(self.opened) >= self.max_age_us;
         match self.requested {
             _ if reached(&self.bytes) => RollCause::Bytes,
@@ -342,33 +342,33 @@ impl Marks {
 
     /// Explains an announcement made now: its cause, and how the soft mark was computed.
     pub fn announcement(&self, now: Tick) -> Announcement {
-        let cause = self.cause(now, |fill| {
-            self.is_past_soft_mark(fill) || self.is_unhurried(now) && self.nears(fill)
+        let cause = self.cause(now, |size| {
+            self.is_past_soft_mark(size) || self.is_unhurried(now) && self.nears(size)
         });
-        // Age is a fill in milliseconds that grows by 1000 per second.
-        let mut age = Fill::empty(self.max_age_us / 1000, now, 1000);
+        // Age is a size in milliseconds that grows by 1000 per second.
+        let mut age = Size::empty(self.max_age_us / 1000, now, 1000);
         age.used = now.since(self.opened) / 1000;
-        let (fill, mark) = match cause {
+        let (size, mark) = match cause {
             RollCause::Bytes | RollCause::Asked(_) => (&self.bytes, self.soft_bytes()),
             RollCause::Records => (&self.records, self.soft_mark(&self.records)),
             RollCause::Age => (&age, self.soft_age_us() / 1000),
         };
-        let lead = fill.rate.amount_in(self.lead_us());
+        let lead = size.rate.amount_in(self.lead_us());
         let basis = match self.anticipation {
             Anticipation::AtOpen => MarkBasis::AtOpen,
             Anticipation::Off => MarkBasis::Off,
             Anticipation::Soft if self.roll_latency_us == 0 => MarkBasis::Unmeasured,
-            Anticipation::Soft if lead >= fill.hard_cap / FLOOR_DIVISOR => MarkBasis::Lead,
+            Anticipation::Soft if lead >= size.hard_cap / FLOOR_DIVISOR => MarkBasis::Lead,
             Anticipation::Soft => MarkBasis::Floor,
         };
         Announcement {
             cause,
             basis,
-            hard: self.switch_mark(fill),
+            hard: self.switch_mark(size),
             mark,
-            fill: fill.used,
+            fill: size.used,
             lead,
-            rate_per_s: fill.rate.per_s(),
+            rate_per_s: size.rate.per_s(),
             roll_latency_us: self.lead_us() / SAFETY,
             safety: SAFETY,
         }

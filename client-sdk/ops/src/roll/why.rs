@@ -24,15 +24,15 @@ fn announced(figures: &Announcement) -> String {
         Age => units::millis,
         Bytes | Asked(_) => units::bytes_rough,
     };
-    let fill = format!("at {} of {}", amount(figures.fill), amount(figures.hard));
+    let size = format!("at {} of {}", amount(figures.fill), amount(figures.hard));
     let rate = match figures.cause {
-        Asked(Operator) => return format!("asked for by hand, {fill}"),
-        Asked(Drain) => return format!("one of its nodes is drained: asked for {fill}"),
-        Asked(Retention) => return format!("an age limit needed it: asked for {fill}"),
-        Asked(ReplicaLost) => return format!("a replica was lost: asked for {fill}"),
-        Asked(DiskSpace) => return format!("a disk has little room: asked for {fill}"),
-        Asked(ReplicaCount) => return format!("the replica count changed: asked for {fill}"),
-        Asked(Expiry) => return format!("metad checked whether the topic is in use, {fill}"),
+        Asked(Operator) => return format!("asked for by hand, {size}"),
+        Asked(Drain) => return format!("one of its nodes is drained: asked for {size}"),
+        Asked(Retention) => return format!("an age limit needed it: asked for {size}"),
+        Asked(ReplicaLost) => return format!("a replica was lost: asked for {size}"),
+        Asked(DiskSpace) => return format!("a disk has little room: asked for {size}"),
+        Asked(ReplicaCount) => return format!("the replica count changed: asked for {size}"),
+        Asked(Expiry) => return format!("metad checked whether the topic is in use, {size}"),
         Age => String::new(),
         Bytes | Records => format!("{}/s x ", amount(figures.rate_per_s)),
     };
@@ -57,7 +57,7 @@ fn announced(figures: &Announcement) -> String {
         AtOpen => "anticipation = at-open: as soon as the segment was open".to_owned(),
         Off => "anticipation = off: not before the hard cap".to_owned(),
     };
-    format!("announced {fill}, soft mark {mark}: {reason}")
+    format!("announced {size}, soft mark {mark}: {reason}")
 }
 
 /// Says why the head switched, whether a successor was ready, and how many appends waited. Empty if

@@ -28,7 +28,7 @@ impl Session {
             let ranges = self.resolve_span(span)?;
             let metad = self.cluster.metad.get();
             if metad.is_some_and(|metad| *metad.format_level().borrow() < LEVEL_OF_0_2) {
-                let why = "nodes tell their heads' fill only after `seam cluster finish-upgrade`";
+                let why = "nodes tell their heads' size only after `seam cluster finish-upgrade`";
                 return Err(WireError::refused(ErrorCode::InvalidArgument, why));
             }
             let mut heads = Vec::new();

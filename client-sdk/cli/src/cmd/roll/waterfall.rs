@@ -46,9 +46,9 @@ pub fn legend(lines: impl Iterator<Item = Timeline>, out: &mut Out) -> Result<()
         ],
         [
             "soft mark",
-            "the fill at which a segment asks for a successor",
+            "the size at which a segment asks for a successor",
         ],
-        ["hard cap", "the fill at which writes move to the successor"],
+        ["hard cap", "the size at which writes move to the successor"],
     ];
     for phase in lines.flat_map(|line| line.phases) {
         if !rows.contains(&[phase.phase, phase.about]) {

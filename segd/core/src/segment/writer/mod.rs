@@ -40,7 +40,7 @@ pub(crate) struct Writer {
     window: window::AppendWindow,
     /// What each follower was sent, and the batches cached for them.
     followers: followers::Followers,
-    /// The segment's fill and rates, which say when to roll.
+    /// The segment's size and rates, which say when to roll.
     marks: Marks,
     /// The roll that will end this segment.
     pub(super) roll: roll::OutgoingRoll,

@@ -47,7 +47,7 @@ pub(crate) struct OutgoingRoll {
     last_announced_at: Option<Tick>,
     /// When the latest candidate became ready.
     ready_at: Option<Tick>,
-    /// When the switch became due, by fill, age or request.
+    /// When the switch became due, by size, age or request.
     due_at: Option<Tick>,
     switched_at: Option<Tick>,
     /// When the successor's `Begun` arrived.
@@ -89,7 +89,7 @@ impl OutgoingRoll {
 }
 
 impl Writer {
-    /// Announces or switches if fill, age or a request call for it, and sets the timer for the age
+    /// Announces or switches if size, age or a request call for it, and sets the timer for the age
     /// limit. Admits held appends if the segment is below its ceiling again. Does nothing unless
     /// the phase is `Open`.
     pub(super) fn advance_roll(&mut self, cx: &mut Context<'_>) {
