@@ -119,7 +119,7 @@ impl AdminService {
             (AddRanges { .. }, Answer::Topic(id)) => {
                 answer_to::<request::AddRanges>(&self.describe(id)?)
             }
-            (RaiseStarts { .. }, Answer::Recorded) => answer_to::<request::RaiseStarts>(&()),
+            (DeleteRecords { .. }, Answer::Recorded) => answer_to::<request::DeleteRecords>(&()),
             (DeleteTopic { .. }, Answer::Recorded) => answer_to::<request::DeleteTopic>(&()),
             (RollTopic { .. }, Answer::Rolling(heads)) => {
                 answer_to::<request::RollTopic>(&heads.iter().map(|head| head.0).collect())

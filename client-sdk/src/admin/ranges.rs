@@ -44,7 +44,7 @@ impl Admin {
                 detail,
             )));
         }
-        let raise = request::RaiseStarts {
+        let raise = request::DeleteRecords {
             name: name.to_owned(),
             id: found.id,
             starts: vec![(range, before)],

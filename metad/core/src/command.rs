@@ -179,7 +179,8 @@ pub enum Command {
     },
     /// Raises the floor of each range to its offset, unless the log start is that high already.
     /// Nobody can read below a floor. It needs format level 3.
-    RaiseStarts(Vec<(RangeId, Offset)>),
+    #[serde(rename = "RaiseStarts")]
+    DeleteRecords(Vec<(RangeId, Offset)>),
     /// Reclaims every segment of the topic and frees its name.
     DeleteTopic { topic: TopicId },
     /// Creates another candidate for a range's first segment, because no earlier one became ready.
@@ -279,7 +280,7 @@ impl Command {
             RegisterRouter(_) | RemoveRouter { .. } | ChangePolicy(_) => None,
             RegisterNode(_) | SetNodeState { .. } => None,
             CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
-            AddRanges { .. } | RaiseStarts(_) => None,
+            AddRanges { .. } | DeleteRecords(_) => None,
             ChangeCopies(_) | AcceptHoles(_) | Depart { .. } => None,
             PrepareRoot { range, .. } | Trim { range, .. } => Some(*range),
             AdvanceUptime { .. } | RaiseLevel(_) | RecordTimings { .. } => None,

@@ -78,7 +78,7 @@ fn needed_for_change(change: &AdminChange) -> Need<'_> {
         AdminChange::AddRanges { name, .. } | AdminChange::RollTopic { name, .. } => {
             Need::rule(Alter, Topic(name))
         }
-        AdminChange::DeleteTopic { name } | AdminChange::RaiseStarts { name, .. } => {
+        AdminChange::DeleteTopic { name } | AdminChange::DeleteRecords { name, .. } => {
             Need::rule(Delete, Topic(name))
         }
         AdminChange::CheckNode { reserve: false, .. } => Need::rule(Describe, Cluster),

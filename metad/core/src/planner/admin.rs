@@ -91,8 +91,8 @@ impl Planner {
                 }
             }
             AdminChange::AddRanges { name, total } => self.add_ranges(cx, &name, total)?,
-            AdminChange::RaiseStarts { name, id, starts } => {
-                raise_starts(cx.meta, &name, id, &starts)?
+            AdminChange::DeleteRecords { name, id, starts } => {
+                delete_records(cx.meta, &name, id, &starts)?
             }
             AdminChange::DeleteTopic { name } => Command::DeleteTopic {
                 topic: find_topic(cx.meta, &name)?.id,
@@ -289,7 +289,7 @@ fn check_config(meta: &Meta, config: &TopicConfig) -> Result<(), WireError> {
 }
 
 /// Returns the command that raises the log starts of the ranges with these indices.
-fn raise_starts(
+fn delete_records(
     meta: &Meta,
     name: &str,
     id: TopicId,
@@ -307,7 +307,7 @@ fn raise_starts(
         let floor = highest.entry(find_range(&topic, index)?).or_default();
         *floor = start.max(*floor);
     }
-    Ok(Command::RaiseStarts(highest.into_iter().collect()))
+    Ok(Command::DeleteRecords(highest.into_iter().collect()))
 }
 
 /// Returns the topic's settings with `patch` applied. An ack quorum that was a majority stays one,

@@ -263,7 +263,7 @@ impl Meta {
                 expected,
                 placements,
             } => self.add_ranges(*topic, *expected, placements),
-            RaiseStarts(starts) => self.raise_starts(starts),
+            DeleteRecords(starts) => self.delete_records(starts),
             DeleteTopic { topic } => self.delete_topic(*topic),
             PrepareRoot {
                 range,

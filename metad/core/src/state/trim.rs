@@ -1,4 +1,4 @@
-//! Applies `RaiseStarts` and `Trim`. `Trim` both raises the log start and has replicas delete the
+//! Applies `DeleteRecords` and `Trim`. `Trim` both raises the log start and has replicas delete the
 //! segments below it, so no reader is sent to deleted data.
 //!
 //! The newest sealed segment that keeps the producer table, and everything after it, cannot be
@@ -12,7 +12,7 @@ use seam_wire::{Offset, RangeId, SegmentId};
 
 impl Meta {
     /// Raises the floors of ranges. The planner later trims the segments that lie below them.
-    pub(super) fn raise_starts(&mut self, starts: &[(RangeId, Offset)]) -> CommandResult {
+    pub(super) fn delete_records(&mut self, starts: &[(RangeId, Offset)]) -> CommandResult {
         for (range, _) in starts {
             self.live_config(*range)?;
         }

@@ -24,7 +24,7 @@ pub fn set_cleanup(cleanup: Cleanup) -> AdminChange {
 
 pub fn delete_before(offset: u64) -> AdminChange {
     let (name, id, starts) = ("t".into(), TopicId(1), vec![(0, Offset(offset))]);
-    AdminChange::RaiseStarts { name, id, starts }
+    AdminChange::DeleteRecords { name, id, starts }
 }
 
 #[test]

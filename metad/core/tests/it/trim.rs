@@ -170,14 +170,14 @@ fn the_state_is_bounded_by_what_is_kept() {
 #[test]
 fn a_floor_only_rises_and_reaches_every_watcher() {
     let mut meta = chain_of(4);
-    let raise = |to| Command::RaiseStarts(vec![(RANGE, Offset(to))]);
+    let raise = |to| Command::DeleteRecords(vec![(RANGE, Offset(to))]);
     let floor = MetaItem::Floor {
         range: RANGE,
         floor: Offset(15),
     };
     assert_eq!(meta.accepts(raise(15)).items, std::slice::from_ref(&floor));
     assert_eq!(meta.is_unchanged_by(raise(12)), Outcome::Done);
-    let partly_unknown = Command::RaiseStarts(vec![(RANGE, Offset(30)), (RangeId(9), Offset(1))]);
+    let partly_unknown = Command::DeleteRecords(vec![(RANGE, Offset(30)), (RangeId(9), Offset(1))]);
     assert_refused!(meta, partly_unknown, UnknownRange(_));
     meta.accepts(trim(1, 2));
     assert_eq!(start(&meta), 15);

@@ -112,7 +112,8 @@ pub enum AdminChange {
     AddRanges { name: String, total: u32 },
     /// Deletes the records below each offset in the range with that index. Refused unless the topic
     /// has this `id`. metad knows no committed ends, so the caller must check the offsets.
-    RaiseStarts {
+    #[serde(rename = "RaiseStarts")]
+    DeleteRecords {
         name: String,
         id: TopicId,
         starts: Vec<(u32, Offset)>,

@@ -66,8 +66,8 @@ requests! {
     DeleteTopic { name: String } -> () = Self::Change(AdminChange::DeleteTopic { name });
     AddRanges { name: String, total: u32 } -> TopicInfo
         = Self::Change(AdminChange::AddRanges { name, total });
-    RaiseStarts { name: String, id: TopicId, starts: Vec<(u32, Offset)> } -> ()
-        = Self::Change(AdminChange::RaiseStarts { name, id, starts });
+    DeleteRecords { name: String, id: TopicId, starts: Vec<(u32, Offset)> } -> ()
+        = Self::Change(AdminChange::DeleteRecords { name, id, starts });
     RollTopic { name: String, range_index: Option<u32> } -> Vec<u64>
         = Self::Change(AdminChange::RollTopic { name, range_index });
     RollHistory { name: String, last: u32 } -> Vec<TracedRoll> = Self::RollHistory { name, last };

@@ -140,7 +140,7 @@ impl Session {
             let rising = Vec::from_iter(checked.iter().filter_map(|(index, new)| {
                 Some((*index, new.as_ref().ok().filter(|new| new.rises)?))
             }));
-            let raised = self.raise_starts(topic, rising, by).await;
+            let raised = self.raise_floors(topic, rising, by).await;
             let outcome = |new: NewStart| match &raised {
                 Err(error) if new.rises => Err(error.clone()),
                 Ok(()) | Err(_) => Ok(new.start),
@@ -173,7 +173,7 @@ impl Session {
         })
     }
 
-    async fn raise_starts(
+    async fn raise_floors(
         &self,
         topic: &TopicView,
         rising: Vec<(u32, &NewStart)>,
@@ -182,7 +182,7 @@ impl Session {
         if rising.is_empty() {
             return Ok(());
         }
-        let raise = request::RaiseStarts {
+        let raise = request::DeleteRecords {
             name: topic.name.clone(),
             id: topic.id,
             starts: Vec::from_iter(rising.iter().map(|(index, new)| (*index, new.start))),

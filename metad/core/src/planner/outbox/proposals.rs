@@ -36,7 +36,7 @@ pub(in crate::planner) enum Subject {
     CommitRoll(SegmentId),
     Trim(RangeId),
     /// Floors only rise, so different commands for one range do not conflict.
-    RaiseStarts(Vec<(RangeId, Offset)>),
+    DeleteRecords(Vec<(RangeId, Offset)>),
     ChangeCopies,
     AcceptHoles,
     Depart(NodeId),
@@ -77,7 +77,7 @@ impl Subject {
             AskRelease { segment } => Subject::AskRelease(*segment),
             Released { segment, .. } => Subject::Released(*segment),
             CommitRoll(roll) => Subject::CommitRoll(roll.segment),
-            RaiseStarts(starts) => Subject::RaiseStarts(starts.clone()),
+            DeleteRecords(starts) => Subject::DeleteRecords(starts.clone()),
             Trim { range, .. } => Subject::Trim(*range),
             ChangeCopies(_) => Subject::ChangeCopies,
             AcceptHoles(_) => Subject::AcceptHoles,
@@ -316,7 +316,7 @@ fn success_answer(cx: Context<'_>, command: &Command, outcome: &Outcome) -> Answ
             | Command::AcceptHoles(_)
             | Command::RegisterRouter(_)
             | Command::RemoveRouter { .. }
-            | Command::RaiseStarts(_)
+            | Command::DeleteRecords(_)
             | Command::SetNodeState { .. },
             _,
         ) => Answer::Recorded,

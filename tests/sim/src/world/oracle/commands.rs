@@ -52,7 +52,7 @@ impl World {
                 self.check_forgotten(node);
                 after(0, move || maintenance::rejoin(index_of(node)));
             }
-            Command::RaiseStarts(starts) => {
+            Command::DeleteRecords(starts) => {
                 for &(range, start) in starts {
                     let index = self.range_index(range);
                     let start = start.max(self.oracle.readers.log_start(index));
