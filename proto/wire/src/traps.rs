@@ -112,8 +112,8 @@ traps! {
     TrimBeforeStart = "trim-before-start",
     /// metad counts the copies that a node listed on an earlier session.
     OldInventoryCounts = "old-inventory-counts",
-    /// metad drops a holder although too few of the witnesses still count at the commit.
-    WitnessesNotRechecked = "witnesses-not-rechecked",
+    /// metad drops a holder although too few of the good holders still count at the commit.
+    GoodHoldersNotRechecked = "good-holders-not-rechecked",
     /// metad has a spare deleted although a holder lacks its copy.
     SpareDeletedBlindly = "spare-deleted-blindly",
     /// metad drops holders and has spares deleted without a reading of the copies that stay.

@@ -34,12 +34,13 @@ pub enum CopyStep {
     /// holders.
     AddHolder(NodeId),
     /// Removes `node` from the holders; its copy stays until the leader orders the deletion. Each
-    /// witness is another holder, with the incarnation that reported its copy. Skipped unless the
-    /// digest is fixed, and enough witnesses still run as that incarnation and are neither leaving
-    /// nor reserved.
+    /// good holder is another node, with the incarnation that reported its copy. Skipped unless the
+    /// digest is fixed, and enough good holders still run as that incarnation and are neither
+    /// leaving nor reserved.
     DropHolder {
         node: NodeId,
-        witnesses: Vec<(NodeId, Incarnation)>,
+        #[serde(rename = "witnesses")]
+        good_holders: Vec<(NodeId, Incarnation)>,
     },
 }
 
@@ -94,15 +95,17 @@ impl Meta {
                 let stays = self.is_alive(*node) && !self.is_leaving(*node);
                 stays && !holders.contains(node) && self.takes_holder(segment)
             }
-            CopyStep::DropHolder { node, witnesses } => {
+            CopyStep::DropHolder { node, good_holders } => {
                 let vouches = |holder: &&NodeId| {
-                    let named = witnesses.iter().find(|(id, _)| id == *holder && id != node);
+                    let named = good_holders
+                        .iter()
+                        .find(|(id, _)| id == *holder && id != node);
                     named.is_some_and(|&(id, incarnation)| {
                         self.check_alive(id, incarnation).is_ok() && !self.is_departing(id)
                     })
                 };
                 let enough = holders.iter().filter(vouches).count() >= self.wanted_copies(segment)
-                    || traps::active(Trap::WitnessesNotRechecked);
+                    || traps::active(Trap::GoodHoldersNotRechecked);
                 enough && segment.digest.is_some() && holders.contains(node)
             }
         }

@@ -245,7 +245,7 @@ impl Protocol for Copies {
                 let command = decisions.proposal.clone()?;
                 if drops_holder(&command) {
                     only_if(state.passes_readings(&decisions))?;
-                    self.assert_no_rotten_witness(state);
+                    self.assert_no_rotten_copy_counts(state);
                 }
                 state.proposal = Some(Rc::new(command));
             }
@@ -367,7 +367,7 @@ impl Copies {
             Some(CopyOrder::DeleteSpare { .. }) if !state.passes_readings(&decisions) => {}
             Some(CopyOrder::DeleteSpare { .. }) => {
                 self.assert_enough_copies(state, "H2: the leader has a spare deleted");
-                self.assert_no_rotten_witness(state);
+                self.assert_no_rotten_copy_counts(state);
                 state.node(n).deleting = true;
                 state.heard[usize::from(n)] = Some(CopyState::Absent);
             }
@@ -409,13 +409,14 @@ impl Copies {
         Some(())
     }
 
-    fn assert_no_rotten_witness(&self, state: &State) {
+    fn assert_no_rotten_copy_counts(&self, state: &State) {
         let meta = self.metas.get(state.meta);
         for node in holders(&meta) {
             let n = usize::from(index_of(node));
-            let is_witness = state.heard[n] == Some(File::Good.listed()) && !meta.is_leaving(node);
+            let is_good_and_stays =
+                state.heard[n] == Some(File::Good.listed()) && !meta.is_leaving(node);
             assert!(
-                !is_witness || state.nodes[n].file != File::Rotten,
+                !is_good_and_stays || state.nodes[n].file != File::Rotten,
                 "H15: the leader relies on the unread copy of {node}"
             );
         }

@@ -34,7 +34,7 @@ pub const HEALING: &[HealingModel] = &[
         name: "copies",
         about: "a sealed segment on three nodes is repaired and moved, under any three faults",
         catches: &[
-            (Trap::WitnessesNotRechecked, "H3"),
+            (Trap::GoodHoldersNotRechecked, "H3"),
             (Trap::SpareDeletedBlindly, "H2"),
             (Trap::UnreadCopiesVouch, "H15"),
         ],

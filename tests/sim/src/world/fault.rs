@@ -19,7 +19,7 @@ pub enum Moment {
     FillOrdered,
     /// The leader orders another node to fill a copy from this one.
     SourceNamed,
-    /// The leader proposes to drop a holder, with this node as a witness.
+    /// The leader proposes to drop a holder, with this node as a good holder.
     DropProposed,
     /// The leader orders the node to delete a spare.
     DeleteOrdered,

@@ -5,7 +5,7 @@
 //! moves that are under way.
 //!
 //! A holder is a node that should have a copy, and it fills that copy by fetching the records. A
-//! spare is a copy on another node. A witness is a holder with a confirmed copy that is neither
+//! spare is a copy on another node. A good holder has a confirmed copy, and is neither
 //! leaving nor reserved.
 
 use super::Copies;
@@ -35,9 +35,9 @@ pub(super) enum Change {
     AddBest,
     /// Add a holder in a zone that the crowded segment does not use.
     AddInLackingZone,
-    /// Drop this holder, which is no witness.
+    /// Drop this holder, which is not among the good ones.
     Drop(NodeId),
-    /// Drop the fullest witness in the zone with the most witnesses.
+    /// Drop the fullest good holder in the zone with the most good holders.
     DropLeastUseful,
 }
 
@@ -49,7 +49,7 @@ impl Change {
 
 impl Survey<'_> {
     /// Returns the change that is needed and possible now, if any. The digest goes first. A holder
-    /// is dropped only while the segment keeps as many witnesses as its topic asks for copies.
+    /// is dropped only while the segment keeps as many good holders as its topic asks for copies.
     pub(super) fn next_change(&self) -> Option<Change> {
         // One node's memory error must not make all good copies wrong, so two must agree.
         let votes = self.holders.len().min(self.wanted).min(2);
@@ -60,7 +60,7 @@ impl Survey<'_> {
             let useless =
                 |copy: &&NodeCopy<'_>| copy.condition == Away || !self.is_counted_on(copy);
             let surplus =
-                (self.witnesses().count() > self.wanted).then_some(Change::DropLeastUseful);
+                (self.good_holders().count() > self.wanted).then_some(Change::DropLeastUseful);
             let useless = self.holders.iter().find(useless);
             let drop = useless.map(|copy| Change::Drop(copy.node)).or(surplus);
             return drop.or_else(|| self.spreading_change());
@@ -68,7 +68,7 @@ impl Survey<'_> {
         if !self.can_get_holder() {
             return None;
         }
-        let spare = self.spares.iter().find(|spare| spare.is_witness());
+        let spare = self.spares.iter().find(|spare| spare.is_good_and_stays());
         let spare = spare.filter(|_| self.good() < self.wanted);
         let new = self.needs_holder().then_some(Change::AddBest);
         spare.map(|spare| Change::TakeBack(spare.node)).or(new)
@@ -118,14 +118,14 @@ impl Survey<'_> {
     }
 
     /// Chooses the node for the next change, and books the change in `spread`. Returns `None` for a
-    /// drop until all witnesses have read their copies.
+    /// drop until all good holders have read their copies.
     fn next_step(&self, spread: &mut Spread<'_>) -> Option<CopyStep> {
         let add = |spread: &mut Spread<'_>, node| {
             spread.add(node, self.segment.bytes);
             CopyStep::AddHolder(node)
         };
         let change = self.next_change()?;
-        if change.is_drop() && self.unread_witnesses().next().is_some() {
+        if change.is_drop() && self.unread_good_holders().next().is_some() {
             return None;
         }
         let node = match change {
@@ -144,14 +144,14 @@ impl Survey<'_> {
                 return Some(add(spread, node));
             }
             Change::Drop(node) => node,
-            Change::DropLeastUseful => spread.least_useful(&Vec::from_iter(self.witnesses()))?,
+            Change::DropLeastUseful => spread.least_useful(&Vec::from_iter(self.good_holders()))?,
         };
         spread.remove(node, self.segment.bytes);
-        let witnesses = self.witnesses().filter(|witness| *witness != node);
-        let witnesses = witnesses.map(|id| (id, self.known.inventories[&id].incarnation));
+        let good_holders = self.good_holders().filter(|holder| *holder != node);
+        let good_holders = good_holders.map(|id| (id, self.known.inventories[&id].incarnation));
         Some(CopyStep::DropHolder {
             node,
-            witnesses: witnesses.collect(),
+            good_holders: good_holders.collect(),
         })
     }
 

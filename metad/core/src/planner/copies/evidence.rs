@@ -1,11 +1,11 @@
-//! Has the witnesses read their copies before a holder is dropped or a spare is deleted (invariant
-//! H15). An inventory shows only the damage that its node has noticed.
+//! Has the good holders read their copies before a holder is dropped or a spare is deleted
+//! (invariant H15). An inventory shows only the damage that its node has noticed.
 //!
 //! A reading counts only for the drops and deletions that wait for it. The leader forgets it when
 //! none waits any more, when a replica count or the copy changes, and when the session ends.
 //!
-//! A holder is a node that should have a copy, and a spare is a copy on another node. A witness is
-//! a holder with a confirmed copy that is neither leaving nor reserved.
+//! A holder is a node that should have a copy, and a spare is a copy on another node. A good holder
+//! is a holder with a confirmed copy that is neither leaving nor reserved.
 
 use super::ledger::{Assessment, Finding, Task};
 use super::survey::Survey;
@@ -17,10 +17,10 @@ use seam_wire::copies::CopyOrder;
 use seam_wire::traps::{self, Trap};
 use seam_wire::{NodeId, SegmentId, Tick};
 
-/// A witness reads its copy again if the other witnesses need this much longer for theirs.
+/// A good holder reads its copy again if the others need this much longer for theirs.
 const VALID_MS: u64 = 3_600_000;
 
-/// How far one witness is with reading its copy of one segment.
+/// How far one good holder is with reading its copy of one segment.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Reading {
     Ordered,
@@ -39,24 +39,25 @@ impl Survey<'_> {
         }
     }
 
-    /// Iterates over the witnesses that have yet to read their copies.
-    pub(super) fn unread_witnesses(&self) -> impl Iterator<Item = NodeId> {
-        self.witnesses().filter(|node| {
+    /// Iterates over the good holders that have yet to read their copies.
+    pub(super) fn unread_good_holders(&self) -> impl Iterator<Item = NodeId> {
+        self.good_holders().filter(|node| {
             self.reading_expires_at(*node).is_none() && !traps::active(Trap::UnreadCopiesVouch)
         })
     }
 
-    /// Makes `task` due if all witnesses have read their copies, and else makes the readings due.
+    /// Makes `task` due if all good holders have read their copies, and else makes the readings
+    /// due.
     pub(super) fn plan_after_reading(&self, found: &mut Assessment, task: Task) {
         if !std::mem::replace(&mut found.needs_readings, true) {
             found
                 .findings
-                .extend(self.unread_witnesses().map(Finding::ToRead));
+                .extend(self.unread_good_holders().map(Finding::ToRead));
         }
-        for node in self.witnesses() {
+        for node in self.good_holders() {
             found.review(self.cx.now, self.reading_expires_at(node));
         }
-        let mut due = Vec::from_iter(self.unread_witnesses().map(Task::Read));
+        let mut due = Vec::from_iter(self.unread_good_holders().map(Task::Read));
         if due.is_empty() {
             due.push(task);
         }
@@ -78,8 +79,8 @@ impl Copies {
         since.is_some_and(|since| cx.now >= since.after_ms(VALID_MS))
     }
 
-    /// Returns the next copies for a witness to read, unless it is still reading. All nodes read
-    /// the oldest segments first, so that the readings of one segment lie close together.
+    /// Returns the next copies for a good holder to read, unless it is still reading. All nodes
+    /// read the oldest segments first, so that the readings of one segment lie close together.
     pub(super) fn due_reading(&mut self, cx: Context<'_>, node: NodeId) -> Option<CopyOrder> {
         if self.present_inventory(node)?.verifying {
             return None;
@@ -101,14 +102,14 @@ impl Copies {
         self.readings.extend(ordered);
         let inventory = self.inventory_mut(node);
         inventory.verifying = true;
-        inventory.witnessing.clone_from(&ids);
+        inventory.reading_for_evidence.clone_from(&ids);
         Some(CopyOrder::Verify(ids))
     }
 
     /// Records that the node has finished its readings. Note the damage that it found first.
     pub(super) fn finish_readings(&mut self, cx: Context<'_>, node: NodeId) {
         let expires_at = cx.now.after_ms(VALID_MS);
-        for id in std::mem::take(&mut self.inventory_mut(node).witnessing) {
+        for id in std::mem::take(&mut self.inventory_mut(node).reading_for_evidence) {
             if let Some(reading) = self.readings.get_mut(&(id, node)) {
                 *reading = Reading::Passed { expires_at };
                 self.dirty.insert(id);

@@ -52,7 +52,7 @@ pub(super) struct NodeInventory {
     /// The node is reading copies on the leader's order.
     pub verifying: bool,
     /// The segments of that order if drops or deletions wait for it. Empty if a wipe does.
-    pub witnessing: Vec<SegmentId>,
+    pub reading_for_evidence: Vec<SegmentId>,
     /// Since when the node has said without a break that it is reading.
     pub verifying_since: Option<Tick>,
     /// The followers of this node's heads that lack committed records.

@@ -141,7 +141,7 @@ impl Copies {
         let due = self.ledger.queue(task).take(MAX_DELETIONS);
         due.filter_map(|id| self.survey(cx, id))
             .filter(|survey| survey.is_due(task))
-            .filter(|survey| survey.witnesses().all(|id| nodes.is_prompt(cx, id)))
+            .filter(|survey| survey.good_holders().all(|id| nodes.is_prompt(cx, id)))
             .map(|survey| CopyOrder::DeleteSpare {
                 segment: survey.id,
                 holders_version: survey.segment.holders_version,

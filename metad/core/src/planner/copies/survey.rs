@@ -32,7 +32,7 @@ pub(super) struct NodeCopy<'a> {
 impl NodeCopy<'_> {
     /// Returns whether the copy is confirmed, on a node that is neither leaving nor reserved. Only
     /// such a copy may justify dropping or deleting another.
-    pub(super) fn is_witness(&self) -> bool {
+    pub(super) fn is_good_and_stays(&self) -> bool {
         self.condition == Confirmed && self.standing.is_dependable()
     }
 
@@ -159,15 +159,15 @@ impl<'a> Survey<'a> {
         self.count(Confirmed) + self.count(CatchingUp)
     }
 
-    /// Iterates over the holders for which [`NodeCopy::is_witness`] is true.
-    pub(super) fn witnesses(&self) -> impl Iterator<Item = NodeId> {
-        let witnesses = self.holders.iter().filter(|copy| copy.is_witness());
-        witnesses.map(|copy| copy.node)
+    /// Iterates over the holders for which [`NodeCopy::is_good_and_stays`] is true.
+    pub(super) fn good_holders(&self) -> impl Iterator<Item = NodeId> {
+        let good_holders = self.holders.iter().filter(|copy| copy.is_good_and_stays());
+        good_holders.map(|copy| copy.node)
     }
 
-    /// Returns whether the digest is committed and the segment has at least `wanted` witnesses.
+    /// Returns whether the digest is committed and the segment has at least `wanted` good holders.
     pub(super) fn is_vouched_for(&self) -> bool {
-        self.segment.digest.is_some() && self.witnesses().count() >= self.wanted
+        self.segment.digest.is_some() && self.good_holders().count() >= self.wanted
     }
 
     /// Returns whether the segment has records other than those whose loss was accepted.

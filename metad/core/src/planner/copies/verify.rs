@@ -49,7 +49,7 @@ impl Copies {
         let mut others = cx.meta.nodes().filter(|other| other.id != node);
         let reader = others.find(|other| {
             self.present_inventory(other.id).is_some_and(|listed| {
-                let reads_for_wipe = listed.verifying && listed.witnessing.is_empty();
+                let reads_for_wipe = listed.verifying && listed.reading_for_evidence.is_empty();
                 reads_for_wipe || run.ordered_below.get(&listed.session) != Some(&run.end)
             })
         })?;

@@ -106,7 +106,7 @@ impl Survey<'_> {
 
     /// Returns a spreading node that has a good spare. A zone that returns usually has one.
     pub(super) fn spreading_spare(&self) -> Option<NodeId> {
-        let good = self.spares.iter().filter(|spare| spare.is_witness());
+        let good = self.spares.iter().filter(|spare| spare.is_good_and_stays());
         good.map(|spare| spare.node)
             .find(|node| self.spreading_nodes().contains(node))
     }

@@ -25,7 +25,7 @@ fn a_spare_is_deleted_after_its_time() {
 }
 
 #[test]
-fn the_spare_is_taken_back_when_a_witness_loses_its_disk() {
+fn the_spare_is_taken_back_when_a_good_holder_loses_its_disk() {
     let mut fleet = with_spare();
     fleet.start_blank(1);
     fleet.disk(1).fills_hang = true;
@@ -72,13 +72,13 @@ fn with_lost_drop() -> Fleet {
 }
 
 /// Returns whether a drop of node 3, planned for two copies, applies after `meanwhile`.
-fn drop_applies(witnesses: [u32; 2], holders_version: u32, meanwhile: fn(&mut Fleet)) -> bool {
+fn drop_applies(good_holders: [u32; 2], holders_version: u32, meanwhile: fn(&mut Fleet)) -> bool {
     let mut fleet = with_lost_drop();
     meanwhile(&mut fleet);
-    let witnesses = witnesses.map(|id| (NodeId(id), Incarnation(1))).to_vec();
+    let good_holders = good_holders.map(|id| (NodeId(id), Incarnation(1))).to_vec();
     let step = CopyStep::DropHolder {
         node: NodeId(3),
-        witnesses,
+        good_holders,
     };
     let change = CopyChange {
         segment: FIRST,
@@ -96,7 +96,7 @@ fn a_drop_is_refused_after_the_replica_count_rose() {
 }
 
 #[test]
-fn a_drop_needs_current_and_distinct_witnesses() {
+fn a_drop_needs_current_and_distinct_good_holders() {
     assert!(!drop_applies([1, 2], 0, |fleet| fleet.start_blank(2)));
     assert!(!drop_applies([1, 2], 0, |fleet| _ = fleet.remove(2)));
     assert!(!drop_applies([1, 2], 1, |_| {}));

@@ -119,8 +119,12 @@ impl World {
     }
 
     /// Asserts that a proposed drop relies on no copy whose harm a reading would have found.
-    pub(super) fn check_witnesses(&self, segment: SegmentId, witnesses: &[(NodeId, Incarnation)]) {
-        for &(node, _) in witnesses {
+    pub(super) fn check_good_holders(
+        &self,
+        segment: SegmentId,
+        good_holders: &[(NodeId, Incarnation)],
+    ) {
+        for &(node, _) in good_holders {
             assert!(
                 !self.hides_rot(node, segment),
                 "H15: the leader drops a holder of {segment}, and {node} has a harmed copy"

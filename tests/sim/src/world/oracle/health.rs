@@ -157,9 +157,9 @@ impl World {
             times.entry(roll.segment).or_insert(host::now_us());
         } else if let Command::ChangeCopies(changes) = command {
             for change in changes {
-                if let CopyStep::DropHolder { witnesses, .. } = &change.step {
-                    self.check_witnesses(change.segment, witnesses);
-                    self.reach_moment(witnesses[0].0, Moment::DropProposed);
+                if let CopyStep::DropHolder { good_holders, .. } = &change.step {
+                    self.check_good_holders(change.segment, good_holders);
+                    self.reach_moment(good_holders[0].0, Moment::DropProposed);
                 }
             }
         }
