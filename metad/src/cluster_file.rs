@@ -19,8 +19,8 @@ pub fn check(dir: &Path, in_etcd: Option<ClusterId>) -> Result<(), StartError> {
         if let Some(own) = stored.filter(|own| *own != found.as_bytes()) {
             anyhow::bail!(
                 "the file `{NAME}` names {}, and etcd has the log of {found} below this prefix: \
-                 check [etcd]; if etcd has lost its data, use `metad --found-again`; to use this \
-                 log anyway, delete the file",
+                 check [etcd]; if etcd has lost its data, use `metad --force-new-cluster`; \
+                 to use this log anyway, delete the file",
                 String::from_utf8_lossy(&own)
             );
         }

@@ -19,7 +19,7 @@ mod copies;
 mod copy_metrics;
 mod engine;
 mod entry;
-mod found_again;
+mod force_new_cluster;
 mod groups;
 mod history;
 mod hub;

@@ -16,11 +16,11 @@ struct Args {
     /// After a majority of the members is lost for good: start a new log from the newest state that
     /// this member or any node has, and exit. Stop all members first. See
     /// docs/operating/metad-members.md.
-    #[arg(long)]
-    found_again: bool,
+    #[arg(long, alias = "found-again")]
+    force_new_cluster: bool,
     /// The address of any running segd node. Needed if this member's data folder is empty, or the
     /// log was in etcd.
-    #[arg(long, value_name = "HOST:PORT", requires = "found_again")]
+    #[arg(long, value_name = "HOST:PORT", requires = "force_new_cluster")]
     from_node: Option<String>,
 }
 
@@ -34,15 +34,15 @@ fn run(args: Args) -> anyhow::Result<()> {
     if args.settings.check_config {
         return Ok(args.settings.check::<MetadConfig>()?);
     }
-    let config: MetadConfig = if args.found_again {
+    let config: MetadConfig = if args.force_new_cluster {
         args.settings.load()?
     } else {
         args.settings.load_or_wait()?
     };
     tokio::runtime::Runtime::new()?.block_on(async {
-        if args.found_again {
+        if args.force_new_cluster {
             seam_transport::install_default();
-            return crate::found_again::run(&config, args.from_node).await;
+            return crate::force_new_cluster::run(&config, args.from_node).await;
         }
         let (telemetry, stop) =
             seam_service::init("metad", &config.name, seam_service::STOP_LIMIT)?;
@@ -55,4 +55,17 @@ fn run(args: Args) -> anyhow::Result<()> {
         }
         Ok(outcome?)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_flag_of_0_2_0_still_forces_a_new_cluster() {
+        for flag in ["--force-new-cluster", "--found-again"] {
+            let line = ["metad", "--config", "a", flag, "--from-node", "b:1"];
+            assert!(Args::try_parse_from(line).unwrap().force_new_cluster);
+        }
+    }
 }

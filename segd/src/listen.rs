@@ -74,7 +74,8 @@ async fn serve_connection(accepted: Accepted, greeter: Greeter, shared: StreamCo
             None => refuse("a segd certificate must have exactly one name segd-<id>"),
         }
     } else if may(Action::ActAsMember) {
-        // `metad --found-again` may know no cluster, and checks the one that the answer names.
+        // `metad --force-new-cluster` may know no cluster, and checks the one that the answer
+        // names.
         while let Ok((send, recv)) = connection.accept_bi().await {
             shared.meta_backup.serve(send, recv).await;
         }

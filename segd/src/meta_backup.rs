@@ -1,5 +1,5 @@
 //! Keeps a recent backup of metad's state in the data folder, and hands it to `metad
-//! --found-again`.
+//! --force-new-cluster`.
 //!
 //! Only a leader whose history contains all that this node has seen can replace the backup. So a
 //! cluster that blank members founded by accident cannot.
@@ -24,7 +24,7 @@ const NEW_NAME: &str = "metad-backup.new";
 const FULL_READ_ROUNDS: u64 = 30;
 /// How long the leader may take for each part of a backup.
 const PART_TIMEOUT: Duration = Duration::from_secs(30);
-/// The node tells `--found-again` that it has no leader if none answers within this time.
+/// The node tells `--force-new-cluster` that it has no leader if none answers within this time.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The node's backup of metad.

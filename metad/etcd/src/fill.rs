@@ -1,4 +1,4 @@
-//! Starts an empty log in etcd from a given state, for `metad --found-again`.
+//! Starts an empty log in etcd from a given state, for `metad --force-new-cluster`.
 
 use crate::keys::Keys;
 use crate::store::{EtcdStore, StoreError};

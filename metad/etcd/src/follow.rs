@@ -37,7 +37,7 @@ enum SessionEnd {
     /// etcd has lost commands that this member applied. Continuing would make members diverge.
     #[error(
         "etcd has lost commands, as after a restore from a snapshot; bring back its newer data, \
-         or stop all members and run `metad --found-again --from-node ADDRESS` on one"
+         or stop all members and run `metad --force-new-cluster --from-node ADDRESS` on one"
     )]
     WentBack,
 }

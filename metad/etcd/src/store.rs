@@ -47,7 +47,7 @@ pub enum StoreError {
     /// The data of the snapshot at this log index has the wrong size or checksum.
     #[error(
         "the snapshot at {0} in etcd is damaged or incomplete; if no member can read it, stop \
-         them all and run `metad --found-again --from-node ADDRESS` on one"
+         them all and run `metad --force-new-cluster --from-node ADDRESS` on one"
     )]
     DamagedSnapshot(u64),
     #[error("etcd sent an unexpected response")]

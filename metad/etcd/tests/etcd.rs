@@ -141,7 +141,7 @@ async fn assert_all_stop(cluster: &Cluster<InEtcd>) {
     for at in 0..3 {
         let failed = || cluster.log(at).status().failed;
         suite::until("the member stops", || failed().is_some()).await;
-        assert!(failed().unwrap().contains("metad --found-again"));
+        assert!(failed().unwrap().contains("metad --force-new-cluster"));
     }
 }
 

@@ -147,7 +147,7 @@ async fn a_caller_from_another_history_gets_no_session_and_no_watch() {
         let client = cluster.client("segd-1", Role::Segd);
         client.note_seen(theirs);
         let refusal = client.open_session(Default::default()).await.err().unwrap();
-        assert!(refusal.to_string().contains("--found-again") && !refusal.is_final());
+        assert!(refusal.to_string().contains("--force-new-cluster") && !refusal.is_final());
         let mut watch = client.watch(0, "segd-1");
         let update = tokio::time::timeout(Duration::from_millis(500), watch.next()).await;
         assert!(update.is_err(), "{update:?}");

@@ -1,4 +1,4 @@
-//! The backups of metad's state that nodes keep, and how `metad --found-again` asks for them.
+//! The backups of metad's state that nodes keep, and how `metad --force-new-cluster` asks for them.
 //!
 //! The leader encodes a backup, and nodes store and serve its bytes unchanged: `SEAMBAK1`, the
 //! state's version as a `u64`, a CRC-32C of both, the state's snapshot, and a CRC-32C of that.

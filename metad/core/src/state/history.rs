@@ -3,7 +3,7 @@
 //! A state that was restored from a backup goes on to reuse versions and ids. Each leader therefore
 //! commits a random tag first, and a version counts only together with its tag (invariant H6).
 //!
-//! A lineage is the history from one founding on. `metad --found-again` starts the next one.
+//! A lineage is the history from one founding on. `metad --force-new-cluster` starts the next one.
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
@@ -41,12 +41,12 @@ pub enum HistoryMismatch {
     #[error(
         "the caller belongs to {theirs}, and this metad to {ours}: check the caller's data_dir \
          and [[metad]] addresses, and restart a client whose cluster was replaced; if metad has \
-         lost its data, use `metad --found-again`"
+         lost its data, use `metad --force-new-cluster`"
     )]
     Cluster { ours: ClusterId, theirs: ClusterId },
     #[error(
         "the caller knows {theirs} of this cluster, and this metad has {ours}: stop the members \
-         that are left from before the last `metad --found-again`"
+         that are left from before the last `metad --force-new-cluster`"
     )]
     Lineage { ours: Lineage, theirs: Lineage },
     /// The state belongs to a later lineage, which the caller must adopt.
@@ -56,12 +56,14 @@ pub enum HistoryMismatch {
     /// only lags, the mismatch ends by itself.
     #[error(
         "the caller has seen version {theirs} of the metadata, and this metad has only {ours}: \
-         if it was restored from a backup, bring back the newer data or use `metad --found-again`"
+         if it was restored from a backup, bring back the newer data or use \
+         `metad --force-new-cluster`"
     )]
     Behind { ours: u64, theirs: u64 },
     #[error(
         "the caller has seen another version {version} of the metadata, so metad was restored \
-         from a backup: bring back the newer data or use `metad --found-again`"
+         from a backup: bring back the newer data or use \
+         `metad --force-new-cluster`"
     )]
     Diverged { version: u64 },
 }

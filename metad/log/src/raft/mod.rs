@@ -99,7 +99,7 @@ pub enum StartError {
          it and found the cluster again (see docs/operating/metad-members.md)"
     )]
     Damaged(String),
-    #[error("`metad --found-again` was interrupted in this data folder; run it again")]
+    #[error("`metad --force-new-cluster` was interrupted in this data folder; run it again")]
     HalfFounded,
     /// openraft rejects the configuration that was derived from the settings.
     #[error("raft settings: {0}")]

@@ -46,7 +46,11 @@ async fn nodes_keep_everything_while_metad_is_blank_or_restored_from_a_backup() 
         })
         .await;
     cluster
-        .answers("status --check", 11, &["segd-1 runs, but", "--found-again"])
+        .answers(
+            "status --check",
+            11,
+            &["segd-1 runs, but", "--force-new-cluster"],
+        )
         .await;
     restore(&newest).await;
     cluster.await_all_live().await;

@@ -61,7 +61,7 @@ async fn a_cluster_refuses_a_restored_etcd_and_is_founded_again_in_an_empty_one(
     let found_again = |expected| {
         let mut metad = Command::new(lab::program_dir().expect("a path").join("metad"));
         metad.args([
-            "--found-again",
+            "--force-new-cluster",
             "--from-node",
             &cluster.addr("segd-1"),
             "--config",
@@ -77,7 +77,7 @@ async fn a_cluster_refuses_a_restored_etcd_and_is_founded_again_in_an_empty_one(
     etcd.restore(&disk.path().join("backup"));
     cluster.restart("metad-1").await;
     find("the remedy in the status", async || {
-        String::from_utf8_lossy(&cluster.run("status", "").stdout).find("metad --found-again")
+        String::from_utf8_lossy(&cluster.run("status", "").stdout).find("metad --force-new-cluster")
     })
     .await;
     cluster.kill("metad-1");

@@ -54,7 +54,7 @@ pub enum NodesCommand {
     #[command(after_help = "Example:\n  seam nodes undrain segd-3")]
     Undrain { node: String },
     /// List the segment files that nodes keep although no topic has them, as after `metad
-    /// --found-again`.
+    /// --force-new-cluster`.
     #[command(after_help = "Example:\n  seam nodes orphans --json")]
     Orphans {
         /// Clear what `seam status` calls LOST. Deletes nothing, and brings no record back.

@@ -62,12 +62,12 @@ impl Nodes {
             }
             HistoryMismatch::Lineage { .. } | HistoryMismatch::FoundedAgain(_) => {
                 "it knows another founding of this cluster: stop the members that are left from \
-                 before the last `metad --found-again`"
+                 before the last `metad --force-new-cluster`"
             }
             HistoryMismatch::Behind { .. } | HistoryMismatch::Diverged { .. } => {
                 "it has seen metadata that metad lacks, as after a restore: bring back metad's \
-                 newest data, or stop all members and run `metad --found-again` \
-                 (docs/operating/backup.md)"
+                 newest data, or stop all members and run `metad --force-new-cluster` \
+                 (docs/operating/backup.md and metad-members.md)"
             }
         };
         Some(format!("{name} runs, but {what}"))

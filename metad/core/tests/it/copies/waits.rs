@@ -145,7 +145,7 @@ fn nodes_that_know_more_than_metad_are_no_reason_to_accept_a_loss() {
         fleet.rig.input(Input::Refused(registration(node, 2), why));
     }
     fleet.run(1000);
-    assert_says(&fleet, NeedsOperator, "--found-again");
+    assert_says(&fleet, NeedsOperator, "--force-new-cluster");
     assert_eq!(stuck(&fleet.rig), None);
     // The nodes no longer try, so they are really down.
     fleet.run(6000);

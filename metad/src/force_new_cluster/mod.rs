@@ -1,4 +1,4 @@
-//! `metad --found-again`: starts a new lineage of a cluster whose log has lost its majority.
+//! `metad --force-new-cluster`: starts a new lineage of a cluster whose log has lost its majority.
 //!
 //! The command takes the newest state that this member's folder or any reachable node has, and
 //! writes it as the start of a new log. It then exits, so that no restart can repeat it.
