@@ -1,4 +1,4 @@
-// A local cluster for the trials, with the console that `seam dev up` starts.
+// A local cluster for the tests, with the console that `seam dev up` starts.
 const { execFileSync, spawn } = require('node:child_process');
 const fs = require('node:fs');
 const { setTimeout: sleep } = require('node:timers/promises');

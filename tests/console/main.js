@@ -1,4 +1,4 @@
-// Runs each part's trials in order on a cluster of its own, each trial in a fresh browser profile.
+// Runs each part's tests in order on a cluster of its own, each test in a fresh browser profile.
 const assert = require('node:assert/strict');
 const puppeteer = require('puppeteer-core');
 const { Cluster } = require('./cluster');
@@ -6,10 +6,10 @@ const { Tab } = require('./tab');
 
 const PARTS = { pages: require('./pages'), safety: require('./safety'), scale: require('./scale') };
 
-async function passes(name, trial, browser, cluster) {
+async function passes(name, test, browser, cluster) {
   const tab = await Tab.create(browser, cluster.url);
   try {
-    await trial(tab, cluster);
+    await test(tab, cluster);
     assert.deepEqual(tab.faults, []);
     console.log(`ok      ${name}`);
     return true;
@@ -31,8 +31,8 @@ async function main(chosen) {
   for (const part of chosen) {
     const cluster = new Cluster(part);
     await PARTS[part].setup(cluster);
-    for (const [name, trial] of Object.entries(PARTS[part].trials)) {
-      results.push(await passes(`${part}: ${name}`, trial, browser, cluster));
+    for (const [name, test] of Object.entries(PARTS[part].tests)) {
+      results.push(await passes(`${part}: ${name}`, test, browser, cluster));
     }
     cluster.down();
   }

@@ -19,7 +19,7 @@ exports.setup = (cluster) => {
   delete cluster.env.OTEL_EXPORTER_OTLP_ENDPOINT;
 };
 
-exports.trials = {
+exports.tests = {
   async 'an empty cluster teaches the next step'(tab) {
     await tab.open('topics');
     await tab.sees('.empty', 'seam topic create');

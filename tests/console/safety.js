@@ -37,7 +37,7 @@ exports.setup = (cluster) => {
   records.forEach((record) => cluster.seam('produce events --json', JSON.stringify(record)));
 };
 
-exports.trials = {
+exports.tests = {
   async 'strangers, other sites and wrong names are refused'(_, { url }) {
     assert.match(url, /^http:\/\/127\.0\.0\.1:/);
     assert.equal(await statusOf(url, 'session'), 200);

@@ -36,7 +36,7 @@ exports.setup = (cluster) => {
   assert(cluster.json('status --wait 10m').range_count >= 10_000);
 };
 
-exports.trials = {
+exports.tests = {
   async 'an open page costs the cluster under 5 % of a core'(tab, cluster) {
     const costs = [];
     await sleep(WINDOW_MS); // The nodes still write the files of the new segments.

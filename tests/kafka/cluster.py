@@ -1,4 +1,4 @@
-"""Runs a local cluster for one trial, and disturbs it in the background."""
+"""Runs a local cluster for one test, and disturbs it in the background."""
 
 import contextlib
 import json
@@ -103,5 +103,5 @@ def rolling(cluster, kills):
         finally:
             stop.set()
         rolls, killed = disturbed.result()
-    print(f"Meanwhile the trial asked for {rolls} rolls, and killed {killed or 'nothing'}.")
+    print(f"Meanwhile the test asked for {rolls} rolls, and killed {killed or 'nothing'}.")
     assert rolls > 0 and bool(killed) == kills, "too little has happened"

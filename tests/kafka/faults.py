@@ -148,7 +148,7 @@ def each_router(client, fault):
     print(f"The client counts {load.report['retries']} retries.")
 
 
-TRIALS = {
+TESTS = {
     "rolls": rolls,
     "nodes-restart": nodes_restart,
     "primary-dies": primary_dies,

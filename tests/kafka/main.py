@@ -1,4 +1,4 @@
-"""Names the trials, and runs each in an empty folder. tests/kafka/run starts this file."""
+"""Names the tests, and runs each in an empty folder. tests/kafka/run starts this file."""
 
 import os
 import shutil
@@ -45,19 +45,19 @@ def judged(judge, needs, variant):
             return judge(cluster.bootstrap)
 
 
-TRIALS = {"file": listener.file, "tls": listener.tls, "transactions": listener.transactions}
-TRIALS["mistakes"] = listener.mistakes
-TRIALS |= {f"login-{name}": partial(access.logins, it) for name, it in access.VISITS.items()}
-TRIALS |= {"revocation": access.revocation, "acls": access.acls}
+TESTS = {"file": listener.file, "tls": listener.tls, "transactions": listener.transactions}
+TESTS["mistakes"] = listener.mistakes
+TESTS |= {f"login-{name}": partial(access.logins, it) for name, it in access.VISITS.items()}
+TESTS |= {"revocation": access.revocation, "acls": access.acls}
 for variant in ["", "-rolling", "-killed"]:
-    TRIALS |= {name + variant: partial(judged, *it, variant) for name, it in JUDGES.items()}
+    TESTS |= {name + variant: partial(judged, *it, variant) for name, it in JUDGES.items()}
 for client in ["librdkafka", "java"]:
-    TRIALS |= {f"{name}-{client}": partial(it, client) for name, it in faults.TRIALS.items()}
-TRIALS["coordinator-dies"] = groups.coordinator_dies
-TRIALS |= {"upgrade": upgrade.both_ways, "speed": speed.throughput, "idle": speed.idle}
+    TESTS |= {f"{name}-{client}": partial(it, client) for name, it in faults.TESTS.items()}
+TESTS["coordinator-dies"] = groups.coordinator_dies
+TESTS |= {"upgrade": upgrade.both_ways, "speed": speed.throughput, "idle": speed.idle}
 
 
-def run_trial(name):
+def run_test(name):
     folder = Path(os.environ["LOGS"], name)
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
@@ -65,21 +65,21 @@ def run_trial(name):
     print(f"\n-- {name}, with logs in {folder}")
     began, before = time.monotonic(), tally.copy()
     try:
-        TRIALS[name]()
+        TESTS[name]()
         assert tally != before, "it has checked nothing"
     except Exception:
-        check("the trial runs to its end", False, traceback.format_exc())
+        check("the test runs to its end", False, traceback.format_exc())
     own = tally - before
     return f"{name:30} {time.monotonic() - began:5.0f} s  {own[True]} ok, {own[False]} not"
 
 
 def main(names):
     if names == ["--list"]:
-        return print("\n".join(TRIALS))
-    if unknown := set(names) - set(TRIALS):
-        return f"{', '.join(unknown)}: no such trial; see tests/kafka/run --list"
+        return print("\n".join(TESTS))
+    if unknown := set(names) - set(TESTS):
+        return f"{', '.join(unknown)}: no such test; see tests/kafka/run --list"
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    print("", *[run_trial(name) for name in names or TRIALS], sep="\n")
+    print("", *[run_test(name) for name in names or TESTS], sep="\n")
     print(f"{tally[True]} passed, {tally[False]} failed")
     return 1 if tally[False] else 0
 

@@ -1,4 +1,4 @@
-"""Counts checks, and runs programs. All relative paths are in the trial's folder."""
+"""Counts checks, and runs programs. All relative paths are in the test's folder."""
 
 import contextlib
 import functools
@@ -18,7 +18,7 @@ tally = Counter()
 
 
 def check(claim, holds, evidence=""):
-    """Counts and prints one result. The trial goes on after a failure."""
+    """Counts and prints one result. The test goes on after a failure."""
     tally[bool(holds)] += 1
     print(f"{'ok' if holds else 'FAILED':7}{claim}" + (f": {evidence}" if evidence else ""))
 

@@ -5,7 +5,7 @@
 alerts_start() {
     local place=()
     [ ! -e "$work/bed" ] || place=(run)
-    # lib.sh removes probe-*/writing after each trial, so a failed one leaves no Prometheus behind.
+    # lib.sh removes probe-*/writing after each test, so a failed one leaves no Prometheus behind.
     alerts_dir=$(mktemp -d "$work/probe-alerts-XXXXXX")
     touch "$alerts_dir/writing"
     "${place[@]}" "$root/tests/ship/monitor" "$alerts_dir" "$@" 2>"$alerts_dir/errors" &

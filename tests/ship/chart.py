@@ -1,4 +1,4 @@
-"""The trials of tests/ship/chart. Helm renders against a stand-in for the API server."""
+"""The tests of tests/ship/chart. Helm renders against a stand-in for the API server."""
 
 import base64
 import http.server
@@ -119,7 +119,7 @@ def trusts(client, node, name="segd-2"):
     return subprocess.run(verify, cwd=WORK).returncode == 0
 
 
-def trial_ca_stays():
+def test_ca_stays():
     refused("would replace the CA", online=False)
     for value in [ISSUER, "tls.existingSecret=mine"]:
         assert render(value, online=False) == render(value, online=False)
@@ -132,7 +132,7 @@ def trial_ca_stays():
     refused("restore it")
 
 
-def trial_ca_is_replaced_in_steps():
+def test_ca_is_replaced_in_steps():
     apply()
     first = dict(live)
     refused("three upgrades", "tls.authorities={ca-2,ca-1}")
@@ -145,7 +145,7 @@ def trial_ca_is_replaced_in_steps():
     assert not trusts(live, first)
 
 
-def trial_restarts():
+def test_restarts():
     more = "metad.replicas=5,segd.replicas=5,router.replicas=3"
     assert not restarted(render(), render(more))
     for value in [ISSUER, "tls.existingSecret=mine"]:
@@ -158,7 +158,7 @@ def trial_restarts():
     assert restarted(render(ETCD), render(ETCD, more)) == ["segd", "router"]
 
 
-def trial_hooks():
+def test_hooks():
     def hooks(*values, event="pre-upgrade"):
         jobs = [item["metadata"] for item in render(*values).values() if item["kind"] == "Job"]
         return [job["name"] for job in jobs if event in job["annotations"]["helm.sh/hook"]]
@@ -176,7 +176,7 @@ def trial_hooks():
     assert "job/scale" not in render(ISSUER, online=False)
 
 
-def trial_clients():
+def test_clients():
     before, after = render(), render("applications={billing}")
     assert not restarted(before, after)
     for secret, holder in [("admin", "admin"), ("monitor", "monitor"), ("client", "client-1"),
@@ -192,7 +192,7 @@ def trial_clients():
     refused("must list admin", "metad.settings.access.admins={ops}")
 
 
-def trial_zones():
+def test_zones():
     add("Node", "bare")
     refused("no Kubernetes node with the label", f"zoneLabel={ZONE}")
     add("Node", "a.example", {ZONE: "1"})
@@ -206,7 +206,7 @@ def trial_zones():
     assert "--set=zone=$(ZONE)" in command(newer, "segd")
 
 
-def trial_etcd():
+def test_etcd():
     values = ["etcd.endpoints={https://etcd:2379}", "metad.replicas=2",
               "etcd.caSecret=e,etcd.certSecret=e,etcd.user=u,etcd.passwordSecret=e"]
     refused("has no Secret e", *values)
@@ -221,7 +221,7 @@ def trial_etcd():
     refused("cannot move", *values, "etcd.prefix=/other")
 
 
-def trial_kafka():
+def test_kafka():
     plain, served = render(), render("kafka.auth=mtls")
     assert restarted(plain, served) == ["router"]
     assert set(served) - set(plain) == {"service/kafka", "service/router-1", "service/router-2"}
@@ -232,7 +232,7 @@ def trial_kafka():
     refused("Set kafka.auth", "kafka.domain=log.example")
 
 
-def trial_wrong_values():
+def test_wrong_values():
     refused("has no Secret mine", "tls.existingSecret=mine")
     render("image.repository=r:5000/s,segd.storage.size=2048Mi,env.SEAM_LOG_FORMAT=json")
     retired = "segd.settings.limits.input_queue=9,metad.settings.grpc.stream_window_bytes=1MiB"
@@ -262,7 +262,7 @@ def trial_wrong_values():
         refused(text, *values)
 
 
-def trial_notes():
+def test_notes():
     for value, warns in [("segd.replicas=3", False), ("segd.replicas=2", True),
                          ("metad.replicas=1", True)]:
         notes = subprocess.check_output(
@@ -271,7 +271,7 @@ def trial_notes():
         assert ("Warning" in notes) == warns, notes
 
 
-def trial_console():
+def test_console():
     assert "deployment/console" not in render()
     for signer in [[], [ISSUER], ["tls.existingSecret=mine"]]:
         objects = render("console.enabled=true,console.tokenSecret=key", *signer, online=not signer)
@@ -287,7 +287,7 @@ def trial_console():
     refused("traceUrl", "console.traceUrl=https://no.id")
 
 
-def trial_watch():
+def test_watch():
     objects = render(ISSUER, "watch.prometheus=true,watch.dashboards=true", online=False)
     folder = pathlib.Path("deploy/watch")
     rules = yaml.safe_load((folder / "rules.yaml").read_text())
@@ -300,4 +300,4 @@ def trial_watch():
 server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Api)
 port = server.server_port
 threading.Thread(target=server.serve_forever, daemon=True).start()
-globals()["trial_" + sys.argv[1]]()
+globals()["test_" + sys.argv[1]]()

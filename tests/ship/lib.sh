@@ -1,5 +1,5 @@
 # Each judge in this folder sources this file. A judge is a script that tries shipped files on the
-# programs that users run them with. It defines its trials, and then calls `run_trials`.
+# programs that users run them with. It defines its tests, and then calls `run_tests`.
 #
 #     PROGRAMS=DIR   takes ready programs in place of a release build
 #     DIST=DIR       takes the ready output of deploy/release
@@ -16,7 +16,7 @@ exec {screen}>&1
 
 # -- checks
 
-# note TEXT: prints to the screen and to the trial's log. All other output goes only to the log.
+# note TEXT: prints to the screen and to the test's log. All other output goes only to the log.
 note() { say "$*" >&2 && say "    $*" >&$screen; }
 fail() { say "FAILED: $*" >&2 && exit 1; }
 # same EXPECTED ACTUAL
@@ -126,46 +126,46 @@ probe_stop() {
     [ "$1" != 1 ] || ! grep '^seam: ' "$probe_dir/warnings" || fail "the reader saw an error"
 }
 
-# -- trials
+# -- tests
 
 call_if_defined() { if declare -F "$1" >/dev/null; then "$1"; fi; }
 show_log() { tail -n 20 "$work/$1.log" | sed 's/^/    /' && say "    The log is $work/$1.log"; }
 
-# run_trials "NAME..." [--list | NAME...]: runs the chosen trials, or all. The trial a-b is the
-# function trial_a_b. The judge may also define `setup`, `before_trial` and `after_failure`.
-run_trials() {
-    local all_trials=($1) trial
+# run_tests "NAME..." [--list | NAME...]: runs the chosen tests, or all. The test a-b is the
+# function test_a_b. The judge may also define `setup`, `before_test` and `after_failure`.
+run_tests() {
+    local all_tests=($1) test
     shift
-    if [ "${1:-}" = --list ]; then printf '%s\n' "${all_trials[@]}" && return; fi
-    [ $# -gt 0 ] || set -- "${all_trials[@]}"
-    for trial; do
-        is_in "$trial" "${all_trials[@]}" || die "'$trial' is no trial. Choose: ${all_trials[*]}"
+    if [ "${1:-}" = --list ]; then printf '%s\n' "${all_tests[@]}" && return; fi
+    [ $# -gt 0 ] || set -- "${all_tests[@]}"
+    for test; do
+        is_in "$test" "${all_tests[@]}" || die "'$test' is no test. Choose: ${all_tests[*]}"
     done
     rm -rf "$work" && mkdir -p "$work"
-    trials_chosen=$# trials_passed=0 setting_up=1
-    trap end_trials EXIT
+    tests_chosen=$# tests_passed=0 setting_up=1
+    trap end_tests EXIT
     trap 'exit 130' INT TERM
     call_if_defined setup &>"$work/setup.log"
     setting_up=
-    for trial; do run_trial "$trial"; done
-    [ $trials_passed = $trials_chosen ]
+    for test; do run_test "$test"; done
+    [ $tests_passed = $tests_chosen ]
 }
 
-run_trial() {
+run_test() {
     local began=$SECONDS code verdict=FAILED stall
     : >"$work/stalls"
-    # Bash ignores `set -e` inside a condition, so the trial must not stand in one.
+    # Bash ignores `set -e` inside a condition, so the test must not stand in one.
     set +e
     (
         set -eE
         trap 'say "${BASH_SOURCE[0]##*/}:$LINENO: failed: $BASH_COMMAND" >&2' ERR
-        call_if_defined before_trial
-        "trial_${1//-/_}"
+        call_if_defined before_test
+        "test_${1//-/_}"
     ) </dev/null &>"$work/$1.log"
     code=$?
     set -e
     rm -f "$work"/probe-*/writing
-    [ $code != 0 ] || verdict=ok trials_passed=$((trials_passed + 1))
+    [ $code != 0 ] || verdict=ok tests_passed=$((tests_passed + 1))
     stall=$(LC_ALL=C sort -n "$work/stalls" | tail -n 1)
     printf '%-6s %-28s %4d s%s\n' $verdict "$1" $((SECONDS - began)) \
         "${stall:+   longest stall $stall s}"
@@ -174,11 +174,11 @@ run_trial() {
     (call_if_defined after_failure) &>>"$work/$1.log" || true
 }
 
-# A trial that did not run counts as failed.
-end_trials() {
+# A test that did not run counts as failed.
+end_tests() {
     exec >&$screen 2>&1
     if [ -n "$setting_up" ]; then say "FAILED setup" && show_log setup; fi
     rm -f "$work"/probe-*/writing
     if [ -e "$work/bed" ] && [ -z "${KEEP:-}" ]; then bed_down; fi
-    say "$trials_passed passed, $((trials_chosen - trials_passed)) failed"
+    say "$tests_passed passed, $((tests_chosen - tests_passed)) failed"
 }
