@@ -40,7 +40,7 @@ pub enum BadRequest {
     Size { bytes: usize, max: usize },
     #[error(
         "the router does not offer version {version} of the request with the key {key}; let the \
-         client negotiate versions, and see docs/guides/kafka.md"
+         client negotiate versions, and see docs/reference/kafka.md"
     )]
     NotOffered { key: i16, version: i16 },
     #[error("a length in a request does not fit the request's size; check the client")]
