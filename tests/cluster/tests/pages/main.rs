@@ -4,4 +4,5 @@ mod keys;
 mod old_settings;
 mod quoted_commands;
 mod schema;
+mod search;
 mod settings;
