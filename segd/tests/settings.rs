@@ -19,7 +19,7 @@ metrics_listen = '127.0.0.1:0'
 metad = [{ name = 'metad-1', addr = '127.0.0.1:1' }]
 tls = { ca = 'pki/ca.crt', cert = 'pki/segd-7.crt', key = 'pki/segd-7.key' }
 ";
-/// The further keys that release 0.1.0 requires.
+/// With these keys, relative paths start at the working directory.
 const LONG: &str = "id = 7\nname = 'segd-7'\nzone = 'rack'\nlisten = '127.0.0.1:7777'\n";
 
 /// A working directory with the file `etc/segd.toml`.
@@ -144,22 +144,24 @@ fn a_flag_replaces_the_files_value_and_answers_for_its_mistakes() {
 }
 
 #[test]
-fn a_file_of_the_first_release_keeps_its_data_in_the_working_directory() {
+fn a_node_does_not_start_empty_if_its_path_could_also_mean_its_data() {
     let host = Host::with(&format!("{LONG}{SHORT}"));
     host.issue("pki");
     host.issue("etc/pki");
     let node = host.start("");
-    host.until(|| {
-        host.path("data")
-            .read_dir()
-            .is_ok_and(|all| all.count() > 0)
-    });
+    host.until(|| host.path("data/format").exists());
     drop(node);
 
     fs::write(host.path("etc/segd.toml"), SHORT).unwrap();
     assert_eq!(host.exit_code(host.start("")), Some(1));
     assert!(host.log().contains("write the absolute path"));
     assert!(!host.path("etc/data").exists());
+
+    fs::rename(host.path("data"), host.path("etc/data")).unwrap();
+    fs::write(host.path("etc/segd.toml"), format!("{LONG}{SHORT}")).unwrap();
+    assert_eq!(host.exit_code(host.start("")), Some(1));
+    assert!(host.log().contains("write the absolute path"));
+    assert!(!host.path("data").exists());
 }
 
 #[test]

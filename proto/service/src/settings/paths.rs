@@ -1,7 +1,7 @@
 //! Lets the relative paths in a settings file start at the file's folder.
 //!
-//! In release 0.1.0 they start at the working directory. They still do in every file with which
-//! that release would start, or an upgraded service would not find its data.
+//! In a file with both `name` and `listen` they start at the working directory. That rule must stay
+//! as it is, or an upgraded service would not find its data.
 
 use super::Mistakes;
 use std::path::Path;
@@ -26,7 +26,24 @@ const KEYS: [&str; 12] = [
 /// Puts the folder of `file` before each relative path in `given`, which holds that file's keys.
 pub(super) fn anchor(given: &mut Table, file: &Path, mistakes: &mut Mistakes) {
     let folder = file.parent().unwrap_or(Path::new(""));
-    if starts_at_working_directory(given, folder) {
+    let is_anchored = !starts_at_working_directory(given, folder);
+    if !mistakes.is_overridden("data_dir")
+        && let Some(Value::String(path)) = given.get("data_dir")
+    {
+        let (mut used, mut other) = (folder.join(path), Path::new(".").join(path));
+        if !is_anchored {
+            std::mem::swap(&mut used, &mut other);
+        }
+        // The service must not start empty beside its data.
+        if is_data_folder(&other) && !has_entries(&used) {
+            let why = format!("could mean {used:?}, which is empty, or {other:?}, which has data");
+            mistakes.add(
+                "data_dir",
+                format!("{path:?} {why}; write the absolute path"),
+            );
+        }
+    }
+    if !is_anchored {
         return;
     }
     for key in KEYS {
@@ -34,12 +51,6 @@ pub(super) fn anchor(given: &mut Table, file: &Path, mistakes: &mut Mistakes) {
             && let Some(Value::String(path)) = value_mut(given, key)
         {
             let anchored = folder.join(path.as_str());
-            // Somebody may have shortened a file of 0.1.0. The service must not start empty then.
-            if key == "data_dir" && has_entries(Path::new(path.as_str())) && !has_entries(&anchored)
-            {
-                let why = "has files in the working directory, but none beside the settings file";
-                mistakes.add(key, format!("{path:?} {why}; write the absolute path"));
-            }
             match anchored.to_str() {
                 Some(anchored) => *path = anchored.to_owned(),
                 None => mistakes.add(key, "the name of the file's folder is not UTF-8; rename it"),
@@ -48,7 +59,7 @@ pub(super) fn anchor(given: &mut Table, file: &Path, mistakes: &mut Mistakes) {
     }
 }
 
-/// Release 0.1.0 requires `name` and `listen`, and finds no CA that lies only beside the file.
+/// A CA that lies only beside the file shows that the paths start there.
 fn starts_at_working_directory(given: &Table, folder: &Path) -> bool {
     let ca = given.get("tls").and_then(|tls| tls.get("ca")?.as_str());
     let is_only_beside = ca.is_some_and(|ca| folder.join(ca).exists() && !Path::new(ca).exists());
@@ -60,6 +71,12 @@ fn value_mut<'a>(given: &'a mut Table, key: &str) -> Option<&'a mut Value> {
         Some((table, key)) => value_mut(given.get_mut(table)?.as_table_mut()?, key),
         None => given.get_mut(key),
     }
+}
+
+fn is_data_folder(dir: &Path) -> bool {
+    ["format", "format.copy"]
+        .iter()
+        .any(|name| dir.join(name).exists())
 }
 
 fn has_entries(dir: &Path) -> bool {
