@@ -31,6 +31,13 @@ pub fn samples<T: DeserializeOwned>() -> Vec<T> {
     Vec::from_iter(sample::all::<T>(&[]).into_iter().map(|(_, value)| value))
 }
 
+/// Returns the bytes in `tests/golden/NAME.hex` by their labels. It serves files that a release has
+/// written, and that no test records again.
+pub fn frozen(name: &str) -> BTreeMap<String, Vec<u8>> {
+    let text = std::fs::read_to_string(Golden::new(name).path).expect("the file is readable");
+    BTreeMap::from_iter(parse(&text))
+}
+
 /// Collects the bytes for one golden file.
 #[must_use = "call `check`"]
 pub struct Golden {

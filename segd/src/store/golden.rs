@@ -3,7 +3,7 @@
 use super::contents::{Contents, Index};
 use super::footer::{self, SealedSegment};
 use super::{Checkpoint, Summary, clean_stop};
-use crate::entry;
+use crate::entry::{self, Content};
 use seam_golden::{Golden, sample};
 use seam_journal::Disk;
 use seam_journal::sim::SimDisk;
@@ -88,5 +88,36 @@ fn golden_files() -> anyhow::Result<()> {
             &entry::encode_position(0x0102),
         )
         .check();
+    Ok(())
+}
+
+/// Sealed segments are never rewritten, so every release must read these bytes.
+#[test]
+fn a_segment_of_the_first_release_stays_readable() -> anyhow::Result<()> {
+    let stored = seam_golden::frozen("files-0.1.0");
+    let read = |label: &str| entry::decode(&stored[label].clone().into()).map(|it| it.1);
+    let (Content::Header(spec), Content::Batch { batch, .. }) = (read("header")?, read("records")?)
+    else {
+        panic!("the envelopes have changed their kinds");
+    };
+    assert_eq!(
+        (spec.id, spec.config.retention_ms),
+        (SegmentId(0x32fc), 0x42f8)
+    );
+    let records = seam_wire::batch::records(&batch)?;
+    assert_eq!(records[0].value.as_deref(), Some(&b"value"[..]));
+    let end = Offset(0x6bb6);
+    assert!(matches!(read("start")?, Content::Start { table, .. } if table != Default::default()));
+    assert!(matches!(read("promise")?, Content::Promise(Epoch(3))));
+    assert!(matches!(read("seal")?, Content::Seal(it) if it.end == end));
+    assert!(matches!(read("decided")?, Content::Decided(it) if it.end == end));
+
+    let disk = SimDisk::new(1);
+    seam_journal::whole::replace(&disk, "footer", &[&stored["footer"]])?;
+    let file = disk.open("footer")?;
+    let summary: Summary = footer::read_piece(spec.id, &file, 0x8b)?;
+    footer::read_piece::<Index>(spec.id, &file, summary.layout.index_at)?;
+    footer::read_piece::<Option<TableSnapshot>>(spec.id, &file, summary.layout.table_at)?;
+    assert_eq!((summary.spec, summary.decision.end), (spec, end));
     Ok(())
 }
