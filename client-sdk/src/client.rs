@@ -128,7 +128,7 @@ impl Client {
     }
 
     /// Returns the id of this client's cluster, as logs and errors write it. It is `None` until a
-    /// service has named it, which those of release 0.1.0 never do.
+    /// service has named it.
     pub fn cluster_id(&self) -> Option<String> {
         self.inner.cluster.id().map(|id| id.to_string())
     }

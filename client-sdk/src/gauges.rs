@@ -1,5 +1,5 @@
 //! The queries that the console repeats (ADR 75). They are cheap on a cluster of any size, and no
-//! part of the SDK's stable interface. Services of release 0.1.0 refuse them.
+//! part of the SDK's stable interface.
 
 use crate::admin::Admin;
 use crate::client::Client;

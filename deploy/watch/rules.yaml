@@ -190,12 +190,10 @@ groups:
       summary: "The kernel keeps dropping datagrams for {{ $labels.instance }}."
       runbook_url: docs/operating/alerts.md#seamlogudpdrops
 
-  # Release 0.1.0 does not export its version, so `up` stands in for it.
   - alert: SeamlogMixedReleases
     expr: |
       count by (namespace) (count by (namespace, version) (
         {__name__=~"(segd|router|seam_metad|seam)_build_info"}
-        or on (namespace, job, instance) up{job=~"seamlog-(metad|segd|router)"} == 1
       )) > 1
     for: 1d
     labels: {severity: warning}

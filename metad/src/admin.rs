@@ -89,7 +89,7 @@ impl AdminService {
             tenant,
             reply,
         });
-        self.encode_outcome(caller, &change, answer.await)
+        self.encode_outcome(&change, answer.await)
     }
 
     /// Returns whether `change` asks for a topic that does not exist yet, or for more ranges.
@@ -102,19 +102,14 @@ impl AdminService {
     }
 
     /// Turns the planner's answer into the one that `change` names, or into an error.
-    fn encode_outcome(
-        &self,
-        caller: &Caller,
-        change: &AdminChange,
-        answer: Answer,
-    ) -> Result<AdminMessage, Status> {
+    fn encode_outcome(&self, change: &AdminChange, answer: Answer) -> Result<AdminMessage, Status> {
         use AdminChange::*;
         Ok(match (change, answer) {
             (CreateTopic { .. }, Answer::Topic(id)) => {
                 answer_to::<request::CreateTopic>(&self.describe(id)?)
             }
             (AlterTopic { .. }, Answer::Topic(id)) => {
-                answer_to::<request::AlterTopic>(&caller.readable(self.describe(id)?))
+                answer_to::<request::AlterTopic>(&self.describe(id)?)
             }
             (AddRanges { .. }, Answer::Topic(id)) => {
                 answer_to::<request::AddRanges>(&self.describe(id)?)
@@ -182,18 +177,18 @@ impl AdminService {
             }
             AdminRequest::ListTopics => {
                 let guard = self.lock_for(caller).await?;
-                let topics = topic_infos(&guard, caller, self.listed_segments).into_iter();
-                answer_to::<request::ListTopics>(&topics.map(|it| caller.readable(it)).collect())
+                let topics = topic_infos(&guard, caller, self.listed_segments);
+                answer_to::<request::ListTopics>(&topics)
             }
             AdminRequest::DescribeTopic(name) => {
                 let guard = self.lock_for(caller).await?;
                 let topic = topic_info(&guard, find_topic(&guard, &name)?, self.listed_segments);
-                answer_to::<request::DescribeTopic>(&caller.readable(topic))
+                answer_to::<request::DescribeTopic>(&topic)
             }
             AdminRequest::DescribeHeads(name) => {
                 let guard = self.lock_for(caller).await?;
                 let topic = topic_info(&guard, find_topic(&guard, &name)?, 0);
-                answer_to::<request::DescribeHeads>(&caller.readable(topic))
+                answer_to::<request::DescribeHeads>(&topic)
             }
             AdminRequest::ListNodes => {
                 let guard = self.lock_for(caller).await?;
@@ -267,6 +262,7 @@ impl Admin for AdminService {
                 caller.check(&self.engine, Action::Administer, Resource::Cluster)?;
                 Err(bad_request(&self.engine, status.message()))
             })?;
+        caller.check_release(&self.engine)?;
         let audit = {
             let need = needed_for(&request, caller.principal.role);
             caller.require(&self.engine, &need).map_err(shortened)?;

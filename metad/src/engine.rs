@@ -7,6 +7,7 @@ use crate::entry::LogEntry;
 use crate::hub::Hub;
 use crate::metrics::MetadMetrics;
 use crate::releases::Releases;
+use crate::server::StartError;
 use crate::traces::Traces;
 use bytes::Bytes;
 use metad_core::{
@@ -21,7 +22,6 @@ use seam_transport::clock::{Clock, unix_ms};
 use seam_transport::cluster::KnownCluster;
 use seam_transport::runner::Runner;
 use seam_wire::Tick;
-use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::policy::Mode;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -165,11 +165,19 @@ impl Engine {
         receiver.await.unwrap_or(Answer::NotLeader)
     }
 
+    /// Fails if the state's format level is too low for this member. The state must be up to date.
+    pub fn check_level(&self) -> Result<(), StartError> {
+        crate::oldest_level::check_state(self.lock().meta(), self.releases.own.oldest_level)
+    }
+
     /// Commits the random tag of a new term, and waits until the state contains it and all earlier
     /// commands. A new cluster first gets the newest format level, and the mode `enforce`.
-    /// Without an admin for it, this stops the member and never returns.
+    /// Without an admin for it, or at too low a level, the member stops and this never returns.
     pub async fn begin_term(&self) -> Result<(), ProposeError> {
         self.log().barrier().await?;
+        if self.check_level().is_err() {
+            return std::future::pending().await;
+        }
         let is_new = self.lock().meta().history_point().is_none();
         let has_admin = !self.access.config.admins.is_empty();
         if is_new && !has_admin && !self.access.may_stay_off {
@@ -187,10 +195,9 @@ impl Engine {
         self.commit(Command::BeginTerm { tag }).await
     }
 
-    /// Commits the first rules and `mode`, if the mode is `off` and the format level allows them.
+    /// Commits the first rules and `mode`, if the mode is `off`.
     pub async fn start_policy(&self, mode: Mode) -> Result<(), ProposeError> {
-        let level = self.releases.level.borrow().number;
-        if level < LEVEL_OF_0_2 || self.lock().meta().policy().mode() != Mode::Off {
+        if self.lock().meta().policy().mode() != Mode::Off {
             return Ok(());
         }
         let changes = self.access.config.first_changes(mode);

@@ -29,6 +29,7 @@ mod log;
 mod members;
 mod metrics;
 mod nodes;
+mod oldest_level;
 mod program;
 mod quota;
 mod releases;

@@ -8,6 +8,7 @@ use seam_journal::{open_shared_dir, whole};
 use seam_service::ready::Readiness;
 use seam_transport::TlsMaterial;
 use seam_transport::grpc::channel;
+use seam_wire::codec::OLDEST_LEVEL;
 use std::path::Path;
 use std::sync::Arc;
 use tonic::service::Routes;
@@ -38,8 +39,11 @@ impl Log {
         if let Some(etcd) = &config.etcd {
             return start_etcd(config, etcd, state).await.map(Log::External);
         }
-        claim_folder(&config.data_dir, None)?;
-        let raft = RaftLog::start(config.log_settings(), state, dialer(config, tls)).await?;
+        let dial = dialer(config, tls);
+        if claim_folder(&config.data_dir, None)? < OLDEST_LEVEL {
+            crate::oldest_level::check_folder(config, &dial).await?;
+        }
+        let raft = RaftLog::start(config.log_settings(), state, dial).await?;
         Ok(Log::Raft(raft))
     }
 
@@ -119,11 +123,12 @@ async fn start_etcd(
 }
 
 /// Fails if the data folder was used with another log, and marks a new folder that is used with
-/// etcd. A member that changed its log would silently start without any topics.
-pub fn claim_folder(dir: &Path, etcd_prefix: Option<&str>) -> Result<(), StartError> {
+/// etcd. A member that changed its log would silently start without any topics. Returns the
+/// format level with which the folder is marked.
+pub fn claim_folder(dir: &Path, etcd_prefix: Option<&str>) -> Result<u32, StartError> {
     let check = || {
         let home = open_shared_dir(dir)?;
-        seam_journal::folder::claim(&*home)?;
+        let level = seam_journal::folder::claim(&*home)?;
         match (etcd_prefix, whole::read(&*home, ETCD_MARKER)?) {
             (Some(prefix), Some(stored)) if stored != prefix.as_bytes() => anyhow::bail!(
                 "this member's log is below {} in etcd; `prefix` under [etcd] must not change",
@@ -135,9 +140,10 @@ pub fn claim_folder(dir: &Path, etcd_prefix: Option<&str>) -> Result<(), StartEr
             (None, Some(_)) => anyhow::bail!(
                 "this member's log is in etcd; restore [etcd], or use another data_dir"
             ),
-            (Some(prefix), None) => Ok(whole::replace(&*home, ETCD_MARKER, &[prefix.as_bytes()])?),
-            (Some(_), Some(_)) | (None, None) => Ok(()),
+            (Some(prefix), None) => whole::replace(&*home, ETCD_MARKER, &[prefix.as_bytes()])?,
+            (Some(_), Some(_)) | (None, None) => {}
         }
+        Ok(level)
     };
     check().map_err(|why| StartError::Data {
         dir: dir.to_owned(),

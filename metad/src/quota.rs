@@ -81,7 +81,7 @@ impl AdminService {
     }
 
     /// Waits until the caller's quota allows `change`, and returns the principal that it counts
-    /// against. Admins and routers have no quota, and nobody has one below format level 3.
+    /// against. Admins and routers have no quota, and nobody has one in the mode `off`.
     /// Fails after [`MAX_WAIT`] with a status that makes the caller ask again.
     pub async fn wait_for_quota(
         &self,

@@ -8,10 +8,11 @@ use crate::engine::Engine;
 use crate::status::{bad_request, read_failed};
 use futures::{Stream, StreamExt};
 use metad_core::{Command, FormatLevel};
-use metad_log::raft::CHECK_FILES_EVERY;
+use metad_log::raft::{CHECK_FILES_EVERY, Dialer};
 use parking_lot::Mutex;
 use seam_grpc::admin_client::AdminClient;
 use seam_grpc::{ProcessRelease, Release, StatusRequest, StatusResponse, WatchUpdate};
+use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::{RETRY_KEY, WRONG_RELEASE_KEY};
 use seam_wire::access::Principal;
 use seam_wire::members::MemberAddr;
@@ -180,7 +181,8 @@ impl AdminService {
         };
         let members = self.current_members();
         let others = members.iter().filter(|member| member.name != self.name);
-        let lists = futures::future::join_all(others.map(|member| ask(self, member))).await;
+        let ask = |member| ask_status(&self.dialer, &self.engine.cluster, member);
+        let lists = futures::future::join_all(others.map(ask)).await;
         let releases = &self.engine.releases;
         let mut processes = releases.list(&self.name);
         let lacks_admin = self.engine.access.config.admins.is_empty();
@@ -221,9 +223,13 @@ impl AdminService {
 }
 
 /// Returns the status of `member`, or `None` if it does not answer.
-async fn ask(service: &AdminService, member: &MemberAddr) -> Option<StatusResponse> {
-    let mut client = AdminClient::new((service.dialer)(member).ok()?);
-    let request = service.engine.cluster.request(StatusRequest {});
+pub async fn ask_status(
+    dial: &Dialer,
+    cluster: &KnownCluster,
+    member: &MemberAddr,
+) -> Option<StatusResponse> {
+    let mut client = AdminClient::new(dial(member).ok()?);
+    let request = cluster.request(StatusRequest {});
     let answer = tokio::time::timeout(SURVEY_TIMEOUT, client.status(request)).await;
     Some(answer.ok()?.ok()?.into_inner())
 }

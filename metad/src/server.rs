@@ -20,6 +20,7 @@ use seam_service::metrics::{MetricsServer, Registry, serve_health};
 use seam_service::ready::Readiness;
 use seam_transport::grpc::{GrpcError, GrpcServer, MAX_MESSAGE_BYTES};
 use seam_transport::{CertWatch, TlsError, TlsMaterial};
+use seam_wire::codec::{OLDEST_LEVEL, RELEASE, UPGRADE_FIRST};
 use seam_wire::members::MemberAddr;
 use std::io;
 use std::net::SocketAddr;
@@ -54,6 +55,11 @@ pub enum StartError {
          member's metad.toml, such as admins = [\"ops\"] under [access]"
     )]
     NoAdmin,
+    #[error(
+        "the metadata has format level {0}, and seamlog {RELEASE} needs {OLDEST_LEVEL}: \
+         {UPGRADE_FIRST}; the metadata is unchanged"
+    )]
+    LevelTooLow(u32),
     #[error("the password file {path}: {source}")]
     Password { path: PathBuf, source: io::Error },
     /// The data directory cannot be used, or belongs to another kind of log or another etcd prefix.
@@ -147,7 +153,8 @@ impl Metad {
         let mut tasks = JoinSet::new();
         if config.etcd.is_some() {
             let (dir, cluster) = (config.data_dir.clone(), engine.cluster.clone());
-            if let Err(why) = crate::cluster_file::check(&dir, cluster.id()) {
+            let is_own = crate::cluster_file::check(&dir, cluster.id());
+            if let Err(why) = is_own.and_then(|()| engine.check_level()) {
                 engine.log().shutdown().await;
                 return Err(why);
             }
@@ -242,7 +249,7 @@ impl Metad {
                 self.stop().await;
                 return Ok(());
             }
-            why = wait_for_failure(self.engine.clone()) => why,
+            why = wait_for_failure(self.engine.clone(), self.log.clone()) => why,
             ended = &mut self.serving => match ended {
                 Ok(Ok(())) => StartError::Failed("the gRPC server ended".to_owned()),
                 Ok(Err(why)) => why.into(),
@@ -328,10 +335,18 @@ async fn run_timers(engine: Arc<Engine>) {
 }
 
 /// Waits until the member cannot go on, and returns the reason.
-async fn wait_for_failure(engine: Arc<Engine>) -> StartError {
+async fn wait_for_failure(engine: Arc<Engine>, log: Log) -> StartError {
     loop {
         if let Some(why) = engine.log().status().failed {
             return StartError::Failed(why);
+        }
+        // A member that began with an empty folder learns the level only by catching up.
+        let level = engine.releases.level.borrow().number;
+        if level < OLDEST_LEVEL
+            && log.readiness().is_ok()
+            && let Err(why) = engine.check_level()
+        {
+            return why;
         }
         let lacks_admin = engine.access.lacks_admin.notified();
         if tokio::time::timeout(HEALTH_EVERY, lacks_admin)

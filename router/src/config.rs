@@ -45,7 +45,7 @@ pub struct RouterConfig {
     /// The router's size limits and timeouts.
     #[serde(default)]
     pub limits: RouterLimits,
-    /// The listener for Kafka clients, which opens at format level 3. If unset, there is none.
+    /// The listener for Kafka clients. If unset, there is none.
     pub kafka: Option<KafkaConfig>,
     /// How the router uses the cluster's rules.
     #[serde(default)]

@@ -10,8 +10,10 @@ use crate::identity::{self, IdentityFile};
 use crate::store::{Store, StoredReplicas, segment_of};
 use anyhow::{Context, bail, ensure};
 use seam_journal::{Disk, OpenError, folder, open_dir, open_shared_dir};
+use seam_transport::TlsMaterial;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::NodeId;
+use seam_wire::codec::{FIRST_LEVEL, OLDEST_LEVEL, UPGRADE_FIRST};
 use seam_wire::identity::HistoryPoint;
 use segd_core::identity::Identity;
 use std::sync::Arc;
@@ -50,19 +52,37 @@ pub struct DamagedJournal {
     seen: Option<HistoryPoint>,
 }
 
+/// The folder does not show that its cluster has reached a level at which this release can run.
+#[derive(Debug, thiserror::Error)]
+#[error("the folder has format level {0}, and this release needs {OLDEST_LEVEL}")]
+struct LowMark(u32);
+
 /// Opens the data directory. While the journal is damaged, waits until it can be read again, or
 /// gives it up once the leader says that the other nodes can do without it. metad takes the node
 /// for dead meanwhile, and moves its ranges. A missing journal fails the call. With
 /// `without_journal`, gives up either kind at once.
+///
+/// If the folder's format level is too low, first asks metad for that of the cluster.
 pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<DataDir> {
     let (mut if_bad, mut logged) = (BadJournal::Refuse, None);
     if config.without_journal {
         if_bad = BadJournal::Delete;
     }
+    let mut least_level = OLDEST_LEVEL;
     loop {
         let settings = config.clone();
-        let damage = match seam_work::blocking(move || try_open(&settings, if_bad)).await? {
+        let attempt = move || try_open_from(least_level, &settings, if_bad);
+        let damage = match seam_work::blocking(attempt).await? {
             Ok(dir) => return Ok(dir),
+            Err(error) if error.is::<LowMark>() => {
+                tracing::warn!(
+                    "{error}; this node waits until metad tells the cluster's level. If metad \
+                     cannot start, run this node with seamlog 0.2.0"
+                );
+                confirm_level(config).await?;
+                least_level = FIRST_LEVEL;
+                continue;
+            }
             Err(error) => error.downcast::<DamagedJournal>()?,
         };
         if let Some(seen) = damage.seen {
@@ -99,13 +119,41 @@ pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<Dat
     }
 }
 
+/// Waits until metad names a level at which this release can run. Fails if its leader refuses.
+async fn confirm_level(config: &SegdConfig) -> anyhow::Result<()> {
+    // The node's own client must learn its cluster from the disk, and not from this watch.
+    let tls = TlsMaterial::load(&config.tls)?;
+    let metad = MetaClient::new(&config.metad, &tls, &config.grpc, Default::default())?;
+    let (mut watch, level) = (metad.watch(0, &config.name), metad.format_level());
+    while *level.borrow() < OLDEST_LEVEL {
+        tokio::select! {
+            biased;
+            why = metad.release_refused() => {
+                bail!("{why}. From level {FIRST_LEVEL}, {UPGRADE_FIRST}; nothing was changed")
+            }
+            update = watch.next() => ensure!(update.is_some(), "the watch of metad has ended"),
+        }
+    }
+    Ok(())
+}
+
 /// Tries once to open the data directory. Replaces a missing or damaged journal with an empty one
 /// as `if_bad` says, or if an earlier start began to. Otherwise a damaged one fails with
 /// [`DamagedJournal`], and a missing one with another error. Blocks.
 pub fn try_open(config: &SegdConfig, if_bad: BadJournal) -> anyhow::Result<DataDir> {
+    try_open_from(OLDEST_LEVEL, config, if_bad)
+}
+
+/// Like [`try_open`], and fails with [`LowMark`] if the folder's level is below `least_level`.
+fn try_open_from(
+    least_level: u32,
+    config: &SegdConfig,
+    if_bad: BadJournal,
+) -> anyhow::Result<DataDir> {
     let may_give_up = if_bad != BadJournal::Refuse;
     let home = open_shared_dir(&config.data_dir)?;
-    folder::claim(&*home)?;
+    let level = folder::claim(&*home)?;
+    ensure!(level >= least_level, LowMark(level));
     let path = config.data_dir.join("journal");
     let locked = open_dir(&path)?;
     let own = identity::read(&*home)?;

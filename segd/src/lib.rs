@@ -23,7 +23,6 @@ pub mod listen;
 pub mod meta;
 pub mod meta_backup;
 pub mod node_loop;
-mod peer_level;
 pub mod program;
 pub mod reach;
 mod registration;

@@ -9,7 +9,6 @@ use crate::health::NodeHealth;
 use crate::inventory::SentAt;
 use crate::links::PeerLinks;
 use crate::meta::MetadLink;
-use crate::peer_level::for_level;
 use crate::store::Store;
 use crate::traces::NodeTraces;
 use bytes::Bytes;
@@ -332,10 +331,6 @@ impl NodeLoop {
                 payload,
                 trace,
             } => {
-                let level = || *self.metad.client.format_level().borrow();
-                let Some(msg) = for_level(msg, level) else {
-                    return;
-                };
                 let frame = Frame::new(msg).segment(segment).payload(payload);
                 if !self.links.send(to, frame.trace(trace)) {
                     self.counters.messages_dropped.inc();

@@ -62,8 +62,8 @@ pub struct Server {
 
 impl Server {
     /// Reads the data directory, stores a new incarnation, binds the sockets and starts the node's
-    /// tasks. Waits for metad only if the journal is damaged. The caller must have checked the
-    /// settings.
+    /// tasks. Waits for metad only if the journal is damaged, or the folder's format level is too
+    /// low. The caller must have checked the settings.
     pub async fn start(config: SegdConfig) -> anyhow::Result<Server> {
         let settings = config.limits.core();
         Server::start_with(config, settings).await

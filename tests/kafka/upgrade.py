@@ -1,4 +1,4 @@
-"""Brings a cluster from release 0.1.0 to the Kafka listener, with that release's clients."""
+"""Upgrades a cluster from the last release, and mixes that release's clients with Kafka's."""
 
 import contextlib
 import os
@@ -38,7 +38,6 @@ def upgrade_under_load(cluster, earlier):
                         for process in cluster.processes(role):
                             cluster.restart(process["name"], programs)
                 cluster.seam("cluster finish-upgrade --yes")
-                cluster.seam("dev restart router")
             finally:
                 stop.set()
         producer.finish()
@@ -58,13 +57,12 @@ def old_consumer(cluster, earlier, topic, flags):
         until("all records or an error",
               lambda: not consumer.runs() or consumer.lines()[1:] == lines.splitlines())
         said = consumer.log.read_text().strip()
-        check(f"{topic}: an old consumer reads everything, or stops and says to update",
-              consumer.runs() or (consumer.process.returncode and "update" in said.lower()), said)
+        check(f"{topic}: an old consumer reads everything", consumer.runs(), said)
 
 
 def both_ways():
     earlier = EARLIER_DIR or Path(
-        run(HERE.parent / "scripts/upgrade", "--build", "0.1.0", timeout_s=None).splitlines()[-1])
+        run(HERE.parent / "scripts/upgrade", "--build", timeout_s=None).splitlines()[-1])
     with Cluster("--segd 3", earlier) as cluster:
         written = upgrade_under_load(cluster, earlier)
         bootstrap = cluster.listeners()

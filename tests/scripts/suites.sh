@@ -12,7 +12,7 @@ sim            13       12  the model checker and the fast simulator
 sim-full       15           the simulator with QUIC, TLS and Raft
 cluster        15        2  what users and operators do to a cluster
 faults          7        2  kills, cut links and failing disks        root, FUSE, ip**, nft**
-upgrade        35           from each release and back                git history, a quiet machine
+upgrade        35           from the last release and back            git history, a quiet machine
 ship           50           the package, image, chart and alerts      root, Debian 12, micromamba
 kafka         120           Kafka's clients, their tests and tools    Python, Go, Java**, npm**
 console        11           its pages in a browser, and their cost    chromium**, npm**

@@ -1,12 +1,10 @@
 //! Chooses the ports of the routers' Kafka listeners.
 //!
 //! The first router gets Kafka's usual port, and moves to a free one when another process has taken
-//! it. A cluster from release 0.1.0 gets no listeners until its upgrade is finished, because that
-//! release refuses their settings.
+//! it.
 
 use crate::{Lab, LabRole, Process, Topology, files::write_toml, netns, ports};
 use anyhow::Result;
-use seam_wire::codec::LEVEL_OF_0_2;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 
 /// The address at which Kafka's clients and tools expect a local broker.
@@ -52,26 +50,15 @@ impl Lab {
             return Ok(claim);
         }
         router.kafka = None;
-        self.store_with_kafka_addrs(topology)?;
+        topology.add_kafka_addrs(false)?;
+        self.write_service_files(&topology)?;
+        write_toml(&self.topology_file(), &topology)?;
         eprintln!(
             "another process has {USUAL_ADDR}, so this cluster serves Kafka clients at {} from \
              now on",
-            self.topology()?.kafka_addrs()[0]
+            topology.kafka_addrs()[0]
         );
         Ok(None)
-    }
-
-    /// Gives the routers of a cluster from release 0.1.0 their listeners, if metad says that the
-    /// upgrade is finished. They open them at their next start.
-    pub(crate) async fn add_kafka_after_upgrade(&self) -> Result<()> {
-        let topology = self.topology()?;
-        if self.programs.is_none() && topology.kafka_addrs().is_empty() {
-            let status = self.probe()?.client.admin().status().await;
-            if status.is_ok_and(|status| status.format_level >= LEVEL_OF_0_2) {
-                self.store_with_kafka_addrs(topology)?;
-            }
-        }
-        Ok(())
     }
 
     /// Like [`Lab::claim_usual_kafka_addr`], if the address belongs to the stopped `process`.
@@ -83,11 +70,5 @@ impl Lab {
         let claim = self.claim_usual_kafka_addr()?;
         *process = self.select(&process.name)?.remove(0);
         Ok(claim)
-    }
-
-    fn store_with_kafka_addrs(&self, mut topology: Topology) -> Result<()> {
-        topology.add_kafka_addrs(false)?;
-        self.write_service_files(&topology)?;
-        write_toml(&self.topology_file(), &topology)
     }
 }

@@ -198,9 +198,6 @@ impl Process {
         if let Some(pid) = self.pid()? {
             bail!("{name} is already running, with pid {pid}");
         }
-        if let (LabRole::Metad, Some(member)) = (self.role, &self.service) {
-            self.lab.fit_access_settings(member)?;
-        }
         let mut command = Command::new(program("seam")?);
         command.args(["dev-exec", "--pid-file"]).arg(&pid_file);
         let socket = self.add_command_line(command.arg("--"))?;

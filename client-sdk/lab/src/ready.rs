@@ -182,9 +182,10 @@ impl Probe {
             let connected = tokio::net::TcpStream::connect(addr).await;
             connected.context("the Kafka listener is not open")?;
         }
-        let endpoint = quic::client_endpoint(&self.tls, &QuicConfig::default())?;
-        let addr = router.listen.to_string();
-        let connection = quic::connect(&endpoint, &addr, &router.name(), DIAL_TIMEOUT).await?;
+        let endpoint = quic::client_endpoint(&self.tls.with_greetings(), &QuicConfig::default())?;
+        let (any, addr) = (Default::default(), router.listen.to_string());
+        let connection =
+            quic::connect_in(&any, &endpoint, &addr, &router.name(), DIAL_TIMEOUT).await?;
         let (send, receive) = open_bi(&connection, REQUEST_TIMEOUT).await?;
         let request = ToRouter::FindTopic {
             topic: "seam-dev-probe".to_owned(),

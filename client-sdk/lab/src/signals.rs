@@ -65,9 +65,6 @@ impl Lab {
     pub async fn restart(&self, pattern: &str) -> Result<Vec<(ProcessEvent, Shutdown)>> {
         let _lock = self.lock()?;
         let (silent, mut events) = (Progress::silent(), Vec::new());
-        if matches!(pattern, "all" | "router") {
-            self.add_kafka_after_upgrade().await?;
-        }
         let mut chosen = self.select_with_helpers(pattern)?;
         if self.topology()?.has_relay() && chosen.iter().all(|it| it.service.is_some()) {
             for relay in self.select("relay")? {

@@ -68,7 +68,7 @@ impl Admin {
 
     /// Asks whether writes and reads go on while all segd nodes of `zone` are stopped. The answer
     /// does not cover metad's members and the routers, which have no zone. Fails if the zone has no
-    /// node, or if metad's leader runs release 0.1.0.
+    /// node.
     ///
     /// ```
     /// # seamlog::example::run(async |client, _| {

@@ -134,10 +134,6 @@ async fn repeat(client: &Client, request: Option<Bytes>) -> Result<Bytes, WireEr
             if unsure {
                 error.certainty = Certainty::Indeterminate;
             }
-            if error.code == ErrorCode::BadFrame {
-                error.detail += "; routers of 0.1.0 forward no admin calls, so list metad's \
-                                 members under [[metad]] until you have upgraded them";
-            }
             return Err(error);
         }
         avoid = used.or(avoid);

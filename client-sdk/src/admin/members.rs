@@ -13,7 +13,7 @@ impl Admin {
     }
 
     /// Returns the cluster's time in Unix milliseconds, or `None` while fewer than three nodes have
-    /// told theirs. Unlike [`Admin::status`], it needs no rule. Fails at a leader of release 0.1.0.
+    /// told theirs. Unlike [`Admin::status`], it needs no rule.
     pub async fn cluster_time(&self) -> Result<Option<u64>, Error> {
         self.read("ask for the time", request::ClusterTime).await
     }

@@ -24,7 +24,6 @@ use crate::error::Error;
 use seam_transport::meta_client::{MetaClient, MetaError};
 use seam_wire::admin::TracedRoll;
 use seam_wire::admin::request::{self, Request};
-use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::loss::{LossConsent, SealedLoss};
 use seam_wire::topic::{TopicConfig, is_internal, validate_user_name};
 use seam_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
@@ -95,7 +94,13 @@ impl Admin {
     /// (`Unavailable`).
     pub async fn create_topic(&self, name: &str, config: TopicConfig) -> Result<TopicInfo, Error> {
         validate_user_name(name)?;
-        self.create_internal_topic(name, config).await
+        config.validate()?;
+        let what = format!("create topic {name:?}");
+        let Some(meta) = self.meta() else {
+            return forwarded::create_topic(&self.client, &what, name, config).await;
+        };
+        let answer = meta.create_topic(name, config).await;
+        answer.map_err(|error| change_error(&what, error))
     }
 
     /// Returns the topic, after creating it with `config` if it does not exist. Many programs may
@@ -121,21 +126,6 @@ impl Admin {
         }
     }
 
-    /// Like [`Self::create_topic`], but allows names that begin with `seam.`.
-    pub(crate) async fn create_internal_topic(
-        &self,
-        name: &str,
-        config: TopicConfig,
-    ) -> Result<TopicInfo, Error> {
-        config.validate()?;
-        let what = format!("create topic {name:?}");
-        let Some(meta) = self.meta() else {
-            return forwarded::create_topic(&self.client, &what, name, config).await;
-        };
-        let answer = meta.create_topic(name, config).await;
-        answer.map_err(|error| change_error(&what, error))
-    }
-
     /// Changes the settings that are `Some` in `patch`, and returns the changed topic. Fails if a
     /// setting is out of bounds.
     ///
@@ -144,29 +134,11 @@ impl Admin {
     /// requests, each with its own timeout. If one fails, the topic stays changed: repeat the call.
     pub async fn alter_topic(&self, name: &str, patch: AlterTopic) -> Result<TopicInfo, Error> {
         let what = format!("alter topic {name:?}");
-        // metad of release 0.1.0 would ignore these two settings, and report success.
-        if (patch.max_record_bytes.is_some() || patch.cleanup.is_some())
-            && self.is_below_level_of_0_2().await?
-        {
-            let why = "max-record-bytes and cleanup need `seam cluster finish-upgrade` first";
-            return Err(Error::during(what)(WireError::refused(
-                ErrorCode::InvalidArgument,
-                why,
-            )));
-        }
         let topic = self.alter_one_topic(&what, name, patch).await?;
         if (patch.replicas.is_some() || patch.ack_quorum.is_some()) && !is_internal(name) {
             self.client.groups().raise_logs(&topic).await?;
         }
         Ok(topic)
-    }
-
-    async fn is_below_level_of_0_2(&self) -> Result<bool, Error> {
-        match self.status().await {
-            // Only a cluster at that level has rules that could refuse the status.
-            Err(error) if error.code() == Some(ErrorCode::NotAuthorized) => Ok(false),
-            status => Ok(status?.format_level < LEVEL_OF_0_2),
-        }
     }
 
     /// Like [`Self::alter_topic`], but leaves the groups alone. `what` names the request in errors.

@@ -12,7 +12,7 @@ impl Admin {
     /// more already. Running producers and consumers find the new ranges within about ten seconds.
     ///
     /// Most keys then belong to another range, so a reader may get a key's new records before its
-    /// old ones. Consumers of release 0.1.0 can no longer read the topic.
+    /// old ones.
     pub async fn add_ranges(&self, name: &str, total: u32) -> Result<TopicInfo, Error> {
         validate_user_name(name)?;
         let what = format!("add ranges to topic {name:?}");

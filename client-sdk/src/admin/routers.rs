@@ -7,7 +7,7 @@ use seam_wire::routers::RouterView;
 
 impl Admin {
     /// Returns the routers that have registered a Kafka listener, running or not, ordered by
-    /// broker id. Fails while metad's leader runs release 0.1.0.
+    /// broker id.
     pub async fn list_routers(&self) -> Result<Vec<RouterView>, Error> {
         self.read("list routers", request::ListRouters).await
     }

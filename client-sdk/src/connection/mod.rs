@@ -163,8 +163,8 @@ impl RouterConnector {
     }
 
     /// Converts a stream's failure into a retryable `Unavailable`, unless the router rejected our
-    /// certificate, which with 0.1.0 shows only after the dial. Such a rejection is recorded and
-    /// gives `NotAuthorized`, which is retryable until all routers have rejected us.
+    /// certificate. Such a rejection is recorded and gives `NotAuthorized`, which is retryable
+    /// until all routers have rejected us.
     pub fn stream_error(&self, router: &RouterConnection, error: &StreamError) -> WireError {
         let mut detail = format!("{}: {error}", router.name);
         if !matches!(error, StreamError::Connection(cause) if is_auth_failure(cause)) {

@@ -7,6 +7,25 @@ use seam_transport::quic::{Acceptor, Greeter, QuicConfig};
 use seam_wire::identity::ClusterId;
 use std::net::UdpSocket;
 
+/// Starts a router of the cluster `id` that only greets, and returns its address.
+fn start_router(tls: &TlsMaterial, id: u64) -> std::net::SocketAddr {
+    let (any, cluster) = ("127.0.0.1:0".parse().unwrap(), KnownCluster::default());
+    cluster.learn(Some(ClusterId(id))).unwrap();
+    let router = quic::endpoint(any, &tls.with_greetings(), &QuicConfig::default()).unwrap();
+    let (addr, limit) = (router.local_addr().unwrap(), Duration::from_secs(30));
+    let mut acceptor = Acceptor::new(router, limit);
+    tokio::spawn(async move {
+        while let Some(accepted) = acceptor.accept().await {
+            let greeter = Greeter::new(cluster.clone(), &acceptor, limit);
+            tokio::spawn(async move {
+                let serving = std::future::pending();
+                greeter.serve_client(&accepted.connection, serving).await;
+            });
+        }
+    });
+    addr
+}
+
 /// Regression: each caller started with the same dead routers, and timed out before a live one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dial_continues_where_a_cancelled_dial_stopped() {
@@ -15,13 +34,11 @@ async fn a_dial_continues_where_a_cancelled_dial_stopped() {
     ca.issue("client", Role::Client).unwrap();
     ca.issue("router-4", Role::Router).unwrap();
     let tls = |name| TlsMaterial::load(&ca.paths(name)).unwrap();
-    let any = "127.0.0.1:0".parse().unwrap();
-    let router = quic::endpoint(any, &tls("router-4"), &QuicConfig::default()).unwrap();
-    let _accepting = Acceptor::new(router.clone(), Duration::from_secs(5));
+    let router = start_router(&tls("router-4"), 1);
     // These sockets receive packets and never answer.
-    let dead = [(); 3].map(|()| UdpSocket::bind(any).unwrap());
+    let dead = [(); 3].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
     let addrs = dead.iter().map(UdpSocket::local_addr);
-    let addrs = addrs.chain([router.local_addr()]).map(Result::unwrap);
+    let addrs = addrs.map(Result::unwrap).chain([router]);
     let peers = (1..).zip(addrs).map(|(id, addr)| Peer {
         name: format!("router-{id}"),
         addr: addr.to_string(),
@@ -46,22 +63,11 @@ async fn a_dial_continues_where_a_cancelled_dial_stopped() {
 async fn a_client_reconnects_only_to_the_cluster_that_it_reached_first() {
     let dir = tempfile::tempdir().unwrap();
     let ca = DevCa::create(dir.path()).unwrap();
-    let (limit, mut peers) = (Duration::from_secs(30), Vec::new());
+    let mut peers = Vec::new();
     for (name, id) in [("router-1", 1), ("router-2", 2), ("router-3", 1)] {
         let tls = TlsMaterial::load(&ca.issue(name, Role::Router).unwrap()).unwrap();
-        let (any, cluster) = ("127.0.0.1:0".parse().unwrap(), KnownCluster::default());
-        cluster.learn(Some(ClusterId(id))).unwrap();
-        let router = quic::endpoint(any, &tls.with_greetings(), &QuicConfig::default()).unwrap();
-        let (name, addr) = (name.to_owned(), router.local_addr().unwrap().to_string());
+        let (name, addr) = (name.to_owned(), start_router(&tls, id).to_string());
         peers.push(Peer { name, addr });
-        let mut acceptor = Acceptor::new(router, limit);
-        let greeter = Greeter::new(cluster, &acceptor, limit);
-        tokio::spawn(async move {
-            let connection = acceptor.accept().await.unwrap().connection;
-            greeter
-                .serve_client(&connection, std::future::pending())
-                .await;
-        });
     }
     let paths = ca.issue("client", Role::Client).unwrap();
     let tls = TlsMaterial::load(&paths).unwrap();
@@ -97,11 +103,9 @@ async fn one_dial_gets_past_dead_routers_behind_a_load_balancer() {
     let ca = DevCa::create(dir.path()).unwrap();
     let tls = TlsMaterial::load(&ca.issue("router-3", Role::Router).unwrap()).unwrap();
     let any: std::net::SocketAddr = "127.0.0.1:0".parse().unwrap();
-    let router = quic::endpoint(any, &tls, &QuicConfig::default()).unwrap();
-    let mut acceptor = Acceptor::new(router.clone(), Duration::from_secs(30));
     let front = tokio::net::UdpSocket::bind(any).await.unwrap();
     let (name, addr) = ("router".to_owned(), front.local_addr().unwrap().to_string());
-    tokio::spawn(balance(front, router.local_addr().unwrap()));
+    tokio::spawn(balance(front, start_router(&tls, 1)));
 
     let paths = ca.issue("client", Role::Client).unwrap();
     let tls = TlsMaterial::load(&paths).unwrap();
@@ -109,8 +113,4 @@ async fn one_dial_gets_past_dead_routers_behind_a_load_balancer() {
     config.connect_timeout_ms = 30_000;
     let connector = RouterConnector::new(KnownCluster::default(), &config, &tls).unwrap();
     connector.connection(None).await.unwrap();
-    assert_eq!(
-        acceptor.accept().await.unwrap().principal.role,
-        Role::Client
-    );
 }

@@ -5,13 +5,12 @@ use super::log::{self, GroupLog, LOGS_AT_ONCE};
 use crate::query::ATTEMPT_TIMEOUT;
 use crate::{Client, Error, GroupAdminError, Groups, TopicInfo};
 use futures::future::join_all;
-use seam_group::ensure::change_for;
 use seam_group::entry::{GroupEntry, Subscription};
 use seam_group::log::{as_safe_as, group_of, is_hashed, topic_of};
 use seam_wire::admin::request::{EnsureGroup, ListTopics};
-use seam_wire::admin::{AdminChange, GroupNeeds, LogModel};
+use seam_wire::admin::{GroupNeeds, LogModel};
 use seam_wire::{ErrorCode, TopicId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use tokio::time::timeout;
 
 /// What a member asks of its group's log.
@@ -85,32 +84,7 @@ impl LogNeeds {
             self.client.admin(),
             format!("prepare group {:?}", self.group),
         );
-        let request = EnsureGroup {
-            needs: needs.clone(),
-        };
-        match admin.change(&what, request).await {
-            Err(error) if error.to_string().contains("unknown variant `EnsureGroup`") => {
-                self.change_at_0_1(&what, &needs).await
-            }
-            outcome => outcome,
-        }
-    }
-
-    /// Makes the change itself, because metad of release 0.1.0 cannot decode `EnsureGroup`.
-    async fn change_at_0_1(&self, what: &str, needs: &GroupNeeds) -> Result<(), Error> {
-        let (admin, mut configs) = (self.client.admin(), BTreeMap::new());
-        for name in [self.consumed.clone(), self.log()] {
-            let found = describe(&self.client, &name).await?;
-            configs.extend(found.map(|topic| (name, topic.config)));
-        }
-        let change = change_for(needs, |name| configs.get(name).cloned());
-        let change = change.map_err(Error::during(what))?;
-        if let Some(AdminChange::CreateTopic { name, config }) = change {
-            admin.create_internal_topic(&name, config).await?;
-        } else if let Some(AdminChange::AlterTopic { name, patch }) = change {
-            admin.alter_one_topic(what, &name, patch).await?;
-        }
-        Ok(())
+        admin.change(&what, EnsureGroup { needs }).await
     }
 }
 

@@ -2,7 +2,7 @@
 
 use seam_grpc::AdminMessage;
 use seam_transport::pki::DevCa;
-use seam_transport::quic::{self, Acceptor, QuicConfig};
+use seam_transport::quic::{self, Acceptor, Greeter, QuicConfig};
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_transport::{Role, TlsMaterial};
 use seam_wire::admin::TopicInfo;
@@ -44,7 +44,7 @@ async fn create(script: Vec<Vec<Reply>>) -> Result<TopicInfo, Error> {
     let ca = DevCa::create(dir.path()).unwrap();
     let tls = TlsMaterial::load(&ca.issue("router-1", Role::Router).unwrap()).unwrap();
     let any = "127.0.0.1:0".parse().unwrap();
-    let router = quic::endpoint(any, &tls, &QuicConfig::default()).unwrap();
+    let router = quic::endpoint(any, &tls.with_greetings(), &QuicConfig::default()).unwrap();
     let (name, addr) = (
         "router".to_owned(),
         router.local_addr().unwrap().to_string(),
@@ -54,7 +54,9 @@ async fn create(script: Vec<Vec<Reply>>) -> Result<TopicInfo, Error> {
     tokio::spawn(async move {
         while let Some(accepted) = acceptor.accept().await {
             let (connection, script) = (accepted.connection, script.clone());
+            let greeter = Greeter::new(Default::default(), &acceptor, Duration::from_secs(30));
             tokio::spawn(async move {
+                greeter.serve_client(&connection, async {}).await;
                 // A spare dial opens no stream, and must not use up a part of the script.
                 let mut replies = None;
                 while let Ok((send, recv)) = connection.accept_bi().await {
@@ -95,11 +97,4 @@ async fn a_client_leaves_a_router_that_cannot_reach_metad_and_stays_certain() {
         .unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::AlreadyExists));
     assert_eq!(error.certainty(), Certainty::Definite);
-}
-
-#[tokio::test]
-async fn the_refusal_by_an_old_router_names_the_remedy() {
-    let unknown = failure(WireError::refused(ErrorCode::BadFrame, "unknown variant"));
-    let error = create(vec![vec![unknown]]).await.unwrap_err();
-    assert!(error.to_string().contains("[[metad]]"), "{error}");
 }

@@ -64,7 +64,9 @@ async fn one_router_that_rejects_the_certificate_is_skipped() {
     let cluster = Cluster::start(1, 1).await;
     let other = DevCa::create(cluster.dir.path().join("other")).unwrap();
     other.issue("router-9", Role::Router).unwrap();
-    let tls = TlsMaterial::load(&other.paths("router-9")).unwrap();
+    let tls = TlsMaterial::load(&other.paths("router-9"))
+        .unwrap()
+        .with_greetings();
     let strange =
         quic::endpoint("127.0.0.1:0".parse().unwrap(), &tls, &QuicConfig::default()).unwrap();
     let _accepting = Acceptor::new(strange.clone(), Duration::from_secs(5));

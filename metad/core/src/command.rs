@@ -252,7 +252,7 @@ pub enum Command {
         trace: Option<TraceContext>,
     },
     /// Stores the measurements of `segment`'s primary: how long its commits waited for the old
-    /// segment's end to be decided.
+    /// segment's end to be decided. Only logs from format level 2 have this and the next command.
     GateOpened { segment: SegmentId, gate: GateStats },
     /// Stores how long the log took to commit the roll into `segment`.
     RollRecorded { segment: SegmentId, record_us: u64 },

@@ -15,8 +15,7 @@ use seam_service::audit::{Audit, Source};
 use seam_transport::meta_client::{client_named_in, level_named_in};
 use seam_wire::NodeId;
 use seam_wire::access::{Action, Principal, Resource, Role, permit};
-use seam_wire::admin::TopicInfo;
-use seam_wire::codec::LEVEL_OF_0_2;
+use seam_wire::codec::{CLIENT_TOO_OLD, OLDEST_LEVEL};
 use seam_wire::policy::{Mode, Operation, Policy};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -125,12 +124,13 @@ impl Caller {
         })
     }
 
-    /// Leaves out the settings that the caller's release cannot decode.
-    pub fn readable(&self, mut topic: TopicInfo) -> TopicInfo {
-        if self.level < LEVEL_OF_0_2 {
-            topic.config = topic.config.without_additions();
+    /// Refuses a sender whose release could not decode the answers to admin requests.
+    pub fn check_release(&self, engine: &Engine) -> Result<(), Status> {
+        if self.level < OLDEST_LEVEL {
+            self.check(engine, Action::Administer, Resource::Cluster)?;
+            return Err(bad_request(engine, CLIENT_TOO_OLD));
         }
-        topic
+        Ok(())
     }
 
     /// Describes the caller for the audit.

@@ -14,7 +14,7 @@ pub enum Need<'a> {
     Role(Action, Resource<'a>),
     /// Rules for all of these. Every client passes an empty list.
     Rules(Vec<(Operation, Resource<'a>)>),
-    /// An admin. Before `enforce`, each client that dials metad passes, as in release 0.1.0.
+    /// An admin. Before `enforce`, each client that dials metad passes.
     Operate,
     /// Alter on the cluster in `enforce`, and an admin before: a tenant could else plant rules.
     ChangePolicy,

@@ -14,7 +14,7 @@ pub struct AccessConfig {
     /// metad. A new cluster and `seam cluster finish-upgrade` need one. Give all members the same.
     pub admins: Vec<String>,
     /// Up to 1,000 rules such as `allow User:CN=app read topic:orders`. The cluster gets them once,
-    /// when it is founded or finishes its upgrade from 0.1.0. After that, use `seam acl`.
+    /// when it is founded. After that, use `seam acl`.
     pub first_rules: Vec<String>,
 }
 

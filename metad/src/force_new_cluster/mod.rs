@@ -14,6 +14,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use metad_core::{HistoryMismatch, Meta};
 use metad_log::raft::StoppedMember;
 use seam_transport::TlsMaterial;
+use seam_wire::codec::OLDEST_LEVEL;
 use seam_wire::identity::Lineage;
 
 /// Founds the cluster again and prints what it did. `from_node` is the address of any node, which
@@ -21,7 +22,7 @@ use seam_wire::identity::Lineage;
 ///
 /// Fails and leaves the log as it is if a member still runs with a log, a node has a leader, or
 /// etcd has a log. So it does if `from_node` does not answer, no state is found, or the nodes know
-/// another history than this member.
+/// another history than this member, or the state's format level is too low.
 pub async fn run(config: &MetadConfig, from_node: Option<String>) -> Result<()> {
     let tls = TlsMaterial::load(&config.tls)?;
     claim_folder(
@@ -54,7 +55,7 @@ pub async fn run(config: &MetadConfig, from_node: Option<String>) -> Result<()> 
 }
 
 /// Builds the state from the member's own folder. It is empty for a blank folder.
-fn replay(member: &StoppedMember) -> Result<Meta> {
+pub fn replay(member: &StoppedMember) -> Result<Meta> {
     let mut meta = member
         .snapshot
         .as_deref()
@@ -83,6 +84,8 @@ async fn new_lineage(
     let point = meta
         .history_point()
         .context("this node has no backup: name another one")?;
+    crate::oldest_level::check_state(&meta, OLDEST_LEVEL)
+        .context("the newest state needs `metad --found-again` of seamlog 0.2.0")?;
     let diverges = |seen| {
         matches!(
             meta.check_history(seen),

@@ -7,6 +7,7 @@ mod copies;
 mod memory;
 mod million;
 mod nodes;
+mod oldest_level;
 mod policy;
 mod process;
 mod roles;

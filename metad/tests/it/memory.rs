@@ -36,6 +36,7 @@ async fn a_client_gets_no_watch_and_no_large_request_decoded() {
     for message in [named(2 << 20), AdminMessage { body }] {
         let status = admin.call(message).await.unwrap_err();
         assert_eq!(status.code(), Code::InvalidArgument, "{status}");
+        assert_ne!(status.message(), seam_wire::codec::CLIENT_TOO_OLD);
     }
     let name = "x".repeat(100_000);
     let client = cluster.client("client", Role::Client);

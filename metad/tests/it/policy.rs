@@ -7,7 +7,6 @@ use seam_transport::meta_client::{MetaClient, MetaError};
 use seam_transport::{Principal, Role};
 use seam_wire::admin::AdminRequest;
 use seam_wire::admin::request::*;
-use seam_wire::codec::OLDEST_LEVEL;
 use seam_wire::policy::{Mode, Policy, PolicyChange, Quota, RouterReport, WouldRefuse};
 use std::fmt::Debug;
 use std::time::Duration;
@@ -156,13 +155,12 @@ async fn an_upgraded_cluster_locks_nobody_out_until_an_admin_enforces() {
         cluster.start_all().await;
     }
     let mut cluster = Cluster::new();
-    cluster.release.newest_level = OLDEST_LEVEL;
+    crate::oldest_level::found_without_rules(&cluster).await;
     cluster.start_all().await;
     let [admin, tenant] = ["admin", "tenant"].map(|name| cluster.client(name, Role::Client));
     let early = admin.admin(set_mode(Mode::Enforce)).await.unwrap_err();
     assert!(early.to_string().contains("finish-upgrade"), "{early}");
 
-    cluster.release = seam_grpc::Release::this();
     let access = std::mem::take(&mut cluster.access);
     restart(&mut cluster).await;
     let why = tenant.admin(FinishUpgrade).await.unwrap_err();

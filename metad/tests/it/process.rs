@@ -51,7 +51,7 @@ impl Drop for Process {
     }
 }
 
-fn write_config(cluster: &Cluster, at: usize) -> PathBuf {
+pub fn write_config(cluster: &Cluster, at: usize) -> PathBuf {
     let config = cluster.settings(at);
     let mut text = format!(
         "id = {}\nname = {:?}\nlisten = \"{}\"\ndata_dir = {:?}\n\

@@ -6,8 +6,10 @@ use crate::nodes::{FakeNodes, registration};
 use bytes::Bytes;
 use seam_grpc as rpc;
 use seam_transport::Role;
+use seam_transport::meta_client::LEVEL_KEY;
 use seam_transport::meta_client::MetaError;
 use seam_wire::admin::{AdminRequest, request};
+use seam_wire::codec::NEWEST_LEVEL;
 use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId, SegmentId};
 use std::time::{Duration, Instant};
@@ -126,10 +128,9 @@ async fn names_leader(cluster: &Cluster, at: usize, leader: usize) -> bool {
     let name = format!("metad-{}", leader + 1);
     let mut client =
         rpc::admin_client::AdminClient::new(cluster.channel(at, "client", Role::Client));
-    let Err(status) = client
-        .call(rpc::AdminMessage::pack(&AdminRequest::ListTopics))
-        .await
-    else {
+    let mut call = tonic::Request::new(rpc::AdminMessage::pack(&AdminRequest::ListTopics));
+    call.metadata_mut().insert(LEVEL_KEY, NEWEST_LEVEL.into());
+    let Err(status) = client.call(call).await else {
         return false;
     };
     assert_eq!(status.code(), Code::Unavailable, "{status}");

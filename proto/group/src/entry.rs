@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use thiserror::Error;
 
-/// The first byte of an entry that release 0.1.0 must stop at, because it would skip an unknown
-/// variant and drop an unknown field. The other bytes are encoded as in every entry.
+/// The first byte of the entries that release 0.2.0 introduced. The other bytes are encoded as in
+/// every entry.
 const FORMAT_OF_0_2: u8 = 3;
 
 /// Identifies a member from its join until it leaves or is evicted.
@@ -157,8 +157,8 @@ impl GroupEntry {
         bytes
     }
 
-    /// Whether release 0.1.0 would fold this entry into another state than later releases do.
-    pub(crate) fn needs_0_2(&self) -> bool {
+    /// Whether this entry is stored with [`FORMAT_OF_0_2`].
+    fn needs_0_2(&self) -> bool {
         match self {
             GroupEntry::Kafka { .. } | GroupEntry::Grow { .. } => true,
             GroupEntry::Snapshot { group, .. } => group.round().is_some(),

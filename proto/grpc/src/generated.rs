@@ -194,7 +194,7 @@ pub struct WatchUpdate {
     /// The cluster's format level, as far as the member knows.
     #[prost(uint32, tag = "2")]
     pub format_level: u32,
-    /// The name of metad's leader. Empty if the member knows none, or runs 0.1.0.
+    /// The name of metad's leader. Empty if the member knows none.
     #[prost(string, tag = "3")]
     pub leader: ::prost::alloc::string::String,
     /// The election term of `leader`.
@@ -291,7 +291,7 @@ pub struct StatusResponse {
     /// The member's `access.admins`, sorted.
     #[prost(string, repeated, tag = "50")]
     pub admins: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// `off`, `warn` or `enforce`; empty from release 0.1.0.
+    /// `off`, `warn` or `enforce`.
     #[prost(string, tag = "51")]
     pub access_mode: ::prost::alloc::string::String,
 }

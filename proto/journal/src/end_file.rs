@@ -4,8 +4,7 @@
 //! names only synced entries, so a crash never leaves it ahead. It is one sector, overwritten in
 //! place: the entry's number (`u64`), its CRC32C, and zeroes.
 //!
-//! Release 0.1.0 ignores the file. Because of its suffix, that release still removes it when it
-//! gives up a journal.
+//! A journal that release 0.1.0 wrote last lacks the file, or has an outdated one.
 
 use crate::format::SECTOR_BYTES;
 use crate::{Disk, DiskFile, Lsn, is_full, is_shortage, whole};

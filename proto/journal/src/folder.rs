@@ -1,13 +1,16 @@
 //! The file `format` in a data folder, which says which releases can read the folder.
 //!
-//! It holds one line of text, such as `format 2 seamlog 0.1.0`: the format level, and the first
+//! It holds one line of text, such as `format 3 seamlog 0.2.0`: the format level, and the first
 //! release that used this level here. Every release must keep this layout. `format.copy` has
 //! the same line, so that one bad sector keeps no service down.
+//!
+//! The cluster's level may be higher than the mark, for example if it rose while the service was
+//! down. A low mark alone is therefore no reason to refuse a folder (ADR 79).
 
 use std::io;
 use std::ops::RangeInclusive;
 
-use seam_wire::codec::{NEWEST_LEVEL, OLDEST_LEVEL, RELEASE};
+use seam_wire::codec::{FIRST_LEVEL, NEWEST_LEVEL, OLDEST_LEVEL, RELEASE};
 
 use crate::{Disk, whole};
 
@@ -44,11 +47,14 @@ pub enum FolderError {
 
 /// Checks that this release can read the data folder `home`, and marks a new folder with the oldest
 /// level. Call it before anything else touches the folder. Blocks on the disk.
-pub fn claim(home: &dyn Disk) -> Result<(), FolderError> {
+///
+/// Returns the folder's level. If that is below [`OLDEST_LEVEL`], the folder is unchanged, and the
+/// caller must not use it before it knows that the cluster's level has risen.
+pub fn claim(home: &dyn Disk) -> Result<u32, FolderError> {
     claim_for(home, OLDEST_LEVEL..=NEWEST_LEVEL)
 }
 
-fn claim_for(home: &dyn Disk, levels: RangeInclusive<u32>) -> Result<(), FolderError> {
+fn claim_for(home: &dyn Disk, levels: RangeInclusive<u32>) -> Result<u32, FolderError> {
     match read(home)? {
         Some(mark) if levels.contains(&mark.0) => {
             for name in [NAME, COPY] {
@@ -58,8 +64,10 @@ fn claim_for(home: &dyn Disk, levels: RangeInclusive<u32>) -> Result<(), FolderE
                 }
             }
             // An earlier start may have died between the rename and its sync.
-            home.sync_dir().map_err(FolderError::Io)
+            home.sync_dir().map_err(FolderError::Io)?;
+            Ok(mark.0)
         }
+        Some((format, _)) if (FIRST_LEVEL..*levels.start()).contains(&format) => Ok(format),
         Some((format, release)) => Err(FolderError::OtherFormat { format, release }),
         None => {
             let names = home.list().map_err(FolderError::Io)?;
@@ -69,7 +77,8 @@ fn claim_for(home: &dyn Disk, levels: RangeInclusive<u32>) -> Result<(), FolderE
             {
                 return Err(FolderError::Unversioned);
             }
-            raise(home, *levels.start())
+            raise(home, *levels.start())?;
+            Ok(*levels.start())
         }
     }
 }
@@ -146,7 +155,7 @@ mod tests {
         claim(&home).unwrap();
         whole::replace(&home, "member", &[b"1"]).unwrap();
         claim(&home).unwrap();
-        let line = format!("format 2 seamlog {RELEASE}\n");
+        let line = format!("format {OLDEST_LEVEL} seamlog {RELEASE}\n");
         assert_eq!(home.contents(NAME).unwrap(), line.as_bytes());
     }
 
@@ -184,6 +193,15 @@ mod tests {
         raise(&home, 2).unwrap();
         claim_for(&home, 2..=3).unwrap();
         assert!(claim_for(&home, 2..=2).is_err());
+    }
+
+    #[test]
+    fn a_folder_below_the_oldest_level_is_reported_and_unchanged() {
+        let (home, line) = (SimDisk::new(1), b"format 2 seamlog 0.1.0\n");
+        whole::replace(&home, NAME, &[line]).unwrap();
+        assert_eq!(claim(&home).unwrap(), FIRST_LEVEL);
+        assert_eq!(home.list().unwrap(), [NAME]);
+        assert_eq!(home.contents(NAME).unwrap(), line);
     }
 
     #[test]

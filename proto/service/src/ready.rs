@@ -75,7 +75,7 @@ pub async fn ask(addr: &str) -> anyhow::Result<Readiness> {
     match head.split(' ').nth(1) {
         Some("200") => Ok(Ok(())),
         Some("503") => Ok(Err(body.trim().to_owned())),
-        _ => bail!("the port has no /readyz; give the `metrics_listen` of a release after 0.1.0"),
+        _ => bail!("the port has no /readyz; give the `metrics_listen` of metad, segd or a router"),
     }
 }
 

@@ -25,8 +25,6 @@ pub struct OtherCluster {
 pub struct KnownCluster {
     /// Never changes once it is set.
     id: watch::Sender<Option<ClusterId>>,
-    /// Whether the format level has shown that all of the cluster's services name it.
-    services_greet: watch::Sender<bool>,
 }
 
 impl KnownCluster {
@@ -57,22 +55,6 @@ impl KnownCluster {
             *id != before
         });
         self.check(theirs)
-    }
-
-    /// Notes the cluster's format level. From level 3 on, a service that does not greet belongs to
-    /// another cluster.
-    pub fn note_level(&self, level: u32) {
-        if level >= seam_wire::codec::LEVEL_OF_0_2 && !self.services_greet() {
-            self.services_greet.send_replace(true);
-        }
-    }
-
-    pub(crate) fn services_greet(&self) -> bool {
-        *self.services_greet.borrow()
-    }
-
-    pub(crate) async fn until_services_greet(&self) {
-        drop(self.services_greet.subscribe().wait_for(|all| *all).await);
     }
 
     /// Names the cluster in the headers of a gRPC call or answer, if the process knows it.

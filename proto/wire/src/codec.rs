@@ -15,7 +15,18 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// The lowest format level of a cluster in which this release can run.
-pub const OLDEST_LEVEL: u32 = 2;
+pub const OLDEST_LEVEL: u32 = LEVEL_OF_0_2;
+
+/// The format level of release 0.1.0, and of an empty log. Every release reads what it has stored.
+pub const FIRST_LEVEL: u32 = 2;
+
+/// Tells an operator how a cluster gets from [`FIRST_LEVEL`] to [`OLDEST_LEVEL`].
+pub const UPGRADE_FIRST: &str =
+    "run seamlog 0.2.0 on all services, then `seam cluster finish-upgrade`, and then this release";
+
+/// Tells the user of a client that knows only [`FIRST_LEVEL`] why a service refuses it.
+pub const CLIENT_TOO_OLD: &str =
+    "this cluster no longer serves clients of seamlog 0.1.0: update this client to 0.2.0 or later";
 
 /// The format level of all that release 0.2.0 stores or sends and 0.1.0 cannot read.
 pub const LEVEL_OF_0_2: u32 = 3;

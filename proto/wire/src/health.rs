@@ -23,7 +23,7 @@ pub struct ClusterHealth {
     /// Sentences about records that nodes keep although no topic has them any more. They stay until
     /// an operator acknowledges them.
     pub losses: Vec<String>,
-    /// What the cluster waits for. A leader of release 0.1 leaves this empty.
+    /// What the cluster waits for.
     #[serde(default)]
     pub waits: Vec<Wait>,
 }

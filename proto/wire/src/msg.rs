@@ -101,7 +101,7 @@ pub enum FromRouter {
     /// Answers `Admin` and `MetadStatus`. Payload: the answer, encoded as an admin answer of metad.
     AdminAnswer,
     /// The client's quota has held this produce stream or tail back for another `waited_ms`, and
-    /// allows `bytes_per_s` (`None`: any rate). Release 0.1.0 does not know this message.
+    /// allows `bytes_per_s` (`None`: any rate).
     Throttled {
         waited_ms: u32,
         bytes_per_s: Option<u64>,

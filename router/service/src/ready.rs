@@ -4,7 +4,6 @@ use crate::cluster::nodes::NodeConnections;
 use crate::cluster::state::Cluster;
 use crate::tenants::state::Tenants;
 use seam_service::ready::Readiness;
-use seam_wire::codec::LEVEL_OF_0_2;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -41,20 +40,11 @@ impl ReadyCheck {
                 return Err(format!("this router has not reached {name} at {addr} yet"));
             }
         }
-        if self.awaits_kafka_listener() {
+        let brokers = self.cluster.brokers.as_ref();
+        if brokers.is_some_and(|list| !list.listens.load(Ordering::Relaxed)) {
             return Err("this router does not accept Kafka clients yet".to_owned());
         }
         self.was_ready.store(true, Ordering::Relaxed);
         Ok(())
-    }
-
-    /// The listener stays closed below format level 3, and an upgrade must not wait for it.
-    fn awaits_kafka_listener(&self) -> bool {
-        let brokers = self.cluster.brokers.as_ref();
-        if brokers.is_none_or(|list| list.listens.load(Ordering::Relaxed)) {
-            return false;
-        }
-        let metad = self.cluster.metad.get();
-        metad.is_none_or(|metad| *metad.format_level().borrow() >= LEVEL_OF_0_2)
     }
 }

@@ -25,6 +25,7 @@ use seam_transport::quic::{
     self, Acceptor, Connection, Greeter, QuicConfig, RecvStream, SendStream, code,
 };
 use seam_transport::stream::{FrameReader, FrameWriter};
+use seam_wire::codec::CLIENT_TOO_OLD;
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, ToRouter};
 use seam_wire::{ErrorCode, WireError};
@@ -82,16 +83,22 @@ async fn serve_connection(
         }
     };
     let mut streams = quic::IncomingStreams::new(connection.clone(), config.max_bidi_streams);
-    let (is_0_1, intake) = (!quic::both_greet(connection), Arc::<Intake>::default());
+    let (greets, intake) = (quic::both_greet(connection), Arc::<Intake>::default());
     let serve_streams = async {
         while let Some((mut send, recv, open)) = streams.accept().await {
             let paid = session.pay_for_call().await;
-            match session.keep_open(STREAM_BYTES) {
+            let admitted = if greets {
+                session.keep_open(STREAM_BYTES)
+            } else {
+                // `seam dev` of 0.2.0 probes without a greeting, and takes this code for an answer.
+                Err(WireError::refused(ErrorCode::NotAuthorized, CLIENT_TOO_OLD))
+            };
+            match admitted {
                 Ok(held) => {
                     let (serving, intake) = (session.clone(), intake.clone());
                     session.tasks().spawn(async move {
                         let received = send.stopped();
-                        serve_stream(&serving, paid, &intake, is_0_1, send, recv).await;
+                        serve_stream(&serving, paid, &intake, send, recv).await;
                         // QUIC keeps the stream until the client acknowledges all of it.
                         if !IS_SIMULATED {
                             let _ = serving.stop().run_until_cancelled(received).await;
@@ -126,12 +133,10 @@ async fn serve_connection(
 }
 
 /// Serves one stream to its end. Returns `None` where the client needs no last message from here.
-/// `is_0_1` says that the client runs release 0.1.0.
 async fn serve_stream(
     session: &Session,
     paid: Paid,
     intake: &Intake,
-    is_0_1: bool,
     send: SendStream,
     recv: RecvStream,
 ) -> Option<()> {
@@ -152,7 +157,7 @@ async fn serve_stream(
             range_index,
         }) => match session.writable(RangeName::new(topic, topic_id, range_index)) {
             Ok(range) => {
-                produce::serve(session, intake, is_0_1, range, writer.into_inner(), reader).await;
+                produce::serve(session, intake, range, writer.into_inner(), reader).await;
                 return None;
             }
             Err(error) => Err(error),
@@ -166,7 +171,7 @@ async fn serve_stream(
         }) => {
             let name = RangeName::new(topic, topic_id, range_index);
             match session.read(paid, name, from, follow).await {
-                Ok(tail) => tail::serve(session, is_0_1, tail, &mut writer).await?,
+                Ok(tail) => tail::serve(session, tail, &mut writer).await?,
                 Err(error) => Err(error),
             }
         }

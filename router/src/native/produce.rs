@@ -50,7 +50,6 @@ impl AnswerSink for StreamSink {
 pub async fn serve(
     session: &Session,
     intake: &Intake,
-    is_0_1: bool,
     target: WritableRange<'_>,
     send: SendStream,
     mut reader: FrameReader,
@@ -76,7 +75,7 @@ pub async fn serve(
         biased;
         end = too_slow.run_until_cancelled(reading) => (end, None),
         error = appender.until_revoked() => (Some(Ok(())), Some(error)),
-        never = throttled::tell_producer(appender.meter(), is_0_1, &replies) => match never {},
+        never = throttled::tell_producer(appender.meter(), &replies) => match never {},
     };
     match end {
         Some(Ok(())) => {

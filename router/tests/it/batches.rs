@@ -1,9 +1,9 @@
-//! Tests which batches native clients may write, and which ones release 0.1.0 is sent.
+//! Tests which batches native clients may write and read.
 
 use crate::client::batch;
 use crate::world::World;
 use bytes::Bytes;
-use seam_wire::batch::{BATCH_HEADER_LEN, Codec};
+use seam_wire::batch::{BATCH_HEADER_LEN, BatchHeader, Codec};
 use seam_wire::meta::{MetaItem, TopicAdditions};
 use seam_wire::topic::Cleanup;
 use seam_wire::{ErrorCode, TopicId};
@@ -50,9 +50,8 @@ async fn an_open_stream_follows_the_settings_of_its_topic() {
     assert!(error.detail.contains("set a key"), "{error}");
 }
 
-/// The test's client does not greet, like release 0.1.0.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_old_client_neither_writes_nor_is_sent_zstd() {
+async fn a_native_client_reads_zstd_but_does_not_write_it() {
     let world = World::start(|_| {}).await;
     let (mut producer, mut tail) = (world.producer().await, world.follower().await);
     let compressed = with_zstd(&batch(2, 10, None));
@@ -61,6 +60,6 @@ async fn an_old_client_neither_writes_nor_is_sent_zstd() {
     assert!(error.detail.contains("use none or lz4"), "{error}");
 
     world.node.store(1, compressed);
-    let error = tail.expect_error().await;
-    assert!(!error.retryable && error.detail.contains("update"));
+    let header = BatchHeader::parse(&tail.next().await.payload).unwrap();
+    assert_eq!(header.compression, Codec::Zstd);
 }

@@ -4,7 +4,6 @@
 
 mod batches;
 mod client;
-mod growth;
 mod kafka;
 mod moves;
 mod producers;

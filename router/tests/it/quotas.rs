@@ -1,5 +1,4 @@
-//! Tests byte rates. The test's native client sends no `Hello`, so the router takes it for release
-//! 0.1.0. The router then signals a wait with an empty `Records` or an error for an unsent append.
+//! Tests byte rates.
 
 use crate::client::{TestStream, batch};
 use crate::world::World;
@@ -24,8 +23,7 @@ pub async fn set_rates(world: &World, write: Option<u64>, read: Option<u64>) {
 async fn news(stream: &mut TestStream) -> Option<FromRouter> {
     let frame = stream.next().await;
     match frame.msg {
-        FromRouter::AppendError { seq: u64::MAX, .. } => None,
-        FromRouter::Records { .. } if frame.payload.is_empty() => None,
+        FromRouter::Throttled { .. } => None,
         other => Some(other),
     }
 }

@@ -2,7 +2,6 @@
 
 use crate::client::{TestStream, batch};
 use crate::world::{World, wait_for};
-use seam_transport::Role;
 use seam_transport::quic::QuicConfig;
 use seam_wire::ErrorCode;
 use seam_wire::msg::{FromRouter, TailFrom};
@@ -26,7 +25,7 @@ async fn a_slow_reader_stops_only_its_own_stream() {
 async fn all_readers_at_the_end_share_one_feed_and_a_slow_one_comes_back_to_it() {
     let world = World::start(|_| {}).await;
     let narrow = QuicConfig::default().with_independent_streams(64 << 10);
-    let connection = world.dial(Role::Client, &narrow).await;
+    let connection = world.dial("caller", &narrow).await;
     let slow = TestStream::tail(&connection, TailFrom::Earliest, true).await;
     let (mut slow, mut producer) = (slow.expect_start(0).await, world.producer().await);
     let mut readers = Vec::new();
@@ -57,7 +56,7 @@ async fn any_number_of_paused_readers_holds_up_neither_acks_nor_other_tails() {
     let mut producer = world.producer().await;
     // With 1 MiB each at the router, 72 readers would use up a connection window of 64 MiB.
     let narrow = QuicConfig::default().with_independent_streams(64 << 10);
-    let connection = world.dial(Role::Client, &narrow).await;
+    let connection = world.dial("caller", &narrow).await;
     let mut paused = Vec::new();
     for _ in 0..72 {
         let tail = TestStream::tail(&connection, TailFrom::Earliest, true).await;
@@ -91,7 +90,7 @@ async fn a_router_short_of_memory_drops_what_it_read_ahead_and_the_reader_misses
     let _ballast = std::hint::black_box(vec![1u8; 64 << 20]);
     let world = World::start(|limits| limits.memory_bytes = 64 << 20).await;
     let narrow = QuicConfig::default().with_independent_streams(64 << 10);
-    let connection = world.dial(Role::Client, &narrow).await;
+    let connection = world.dial("caller", &narrow).await;
     let tail = TestStream::tail(&connection, TailFrom::Earliest, true).await;
     let (mut slow, mut producer) = (tail.expect_start(0).await, world.producer().await);
     for seq in 0..4 {

@@ -129,12 +129,25 @@ async fn a_bad_frame_ends_its_stream_alone() {
 async fn only_clients_are_served() {
     let world = World::start_with(|config| config.kafka = None).await;
     for role in [Role::Segd, Role::Metad, Role::Router] {
-        let connection = world.dial(role, &Default::default()).await;
+        let connection = world.dial_without_greeting(role).await;
         let closed = tokio::time::timeout(TIMEOUT, connection.closed()).await;
         assert!(closed.unwrap().to_string().contains("of role client"));
     }
     assert_eq!(world.metric("not_authorized").await, 3);
     world.producer().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_of_the_first_release_is_told_to_update() {
+    let world = World::start(|_| {}).await;
+    let connection = world.dial_without_greeting(Role::Client).await;
+    let mut tail = TestStream::tail(&connection, TailFrom::Latest, true).await;
+    let error = tail.expect_error().await;
+    assert_eq!(
+        (error.code, error.retryable),
+        (ErrorCode::NotAuthorized, false)
+    );
+    assert!(error.detail.contains("update this client"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

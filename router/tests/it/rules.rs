@@ -1,12 +1,11 @@
 //! Tests that the router decides native requests by the policy, also on open streams.
 
 use crate::client::{TestStream, batch};
-use crate::world::{TIMEOUT, World, tls, wait_for};
+use crate::world::{World, wait_for};
 use bytes::Bytes;
 use quinn::Connection;
 use seam_group::entry::GroupEntry;
-use seam_transport::Role;
-use seam_transport::quic::{self, QuicConfig};
+use seam_transport::quic::QuicConfig;
 use seam_wire::batch::{BatchBuilder, Compression};
 use seam_wire::gauges::RangeSpan;
 use seam_wire::meta::{MetaItem, TopicView};
@@ -35,11 +34,7 @@ async fn enforcing(allowed: &[&str]) -> World {
 }
 
 async fn dial_as(world: &World, name: &str) -> Connection {
-    let tls = tls(&world.ca, name, Role::Client);
-    let endpoint = quic::client_endpoint(&tls, &QuicConfig::default()).unwrap();
-    let addr = world.server.local_addr().unwrap().to_string();
-    let connected = quic::connect(&endpoint, &addr, "router-1", TIMEOUT).await;
-    connected.unwrap()
+    world.dial(name, &QuicConfig::default()).await
 }
 
 /// Reads a final refusal, and returns its text.

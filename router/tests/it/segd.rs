@@ -1,10 +1,11 @@
 //! A stand-in for a segd node. It speaks the real protocol over QUIC, keeps its segments in memory
 //! and commits each batch at once.
 
+use crate::world::TIMEOUT;
 use bytes::Bytes;
 use quinn::{Connection, RecvStream, SendStream};
 use seam_transport::TlsMaterial;
-use seam_transport::quic::{self, QuicConfig};
+use seam_transport::quic::{self, Acceptor, Greeter, QuicConfig};
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::batch::{BatchHeader, gap, stamped};
 use seam_wire::frame::Frame;
@@ -123,19 +124,25 @@ impl FakeNode {
 
     /// Starts to accept connections, and returns the address.
     pub fn serve(&self, tls: &TlsMaterial) -> std::net::SocketAddr {
+        let tls = &tls.with_greetings();
         let endpoint = quic::endpoint("127.0.0.1:0".parse().unwrap(), tls, &QuicConfig::default());
         let (endpoint, node) = (endpoint.unwrap(), self.clone());
         let addr = endpoint.local_addr().unwrap();
+        let mut acceptor = Acceptor::new(endpoint, TIMEOUT);
+        let greeter = Greeter::new(Default::default(), &acceptor, TIMEOUT);
         tokio::spawn(async move {
-            while let Some(incoming) = endpoint.accept().await {
-                tokio::spawn(node.clone().connection(incoming));
+            while let Some(accepted) = acceptor.accept().await {
+                tokio::spawn(
+                    node.clone()
+                        .connection(accepted.connection, greeter.clone()),
+                );
             }
         });
         addr
     }
 
-    async fn connection(self, incoming: quinn::Incoming) -> anyhow::Result<()> {
-        let connection = incoming.await?;
+    async fn connection(self, connection: Connection, greeter: Greeter) -> anyhow::Result<()> {
+        greeter.serve_client(&connection, async {}).await;
         self.0
             .send_modify(|state| state.connections.push(connection.clone()));
         loop {

@@ -1,25 +1,19 @@
 //! Tests that a hostile client takes no more than its principal's shares.
 
 use crate::client::{TestStream, batch};
-use crate::world::{TIMEOUT, World, tls, wait_for};
+use crate::world::{TIMEOUT, World, wait_for};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{FetchRequest, HeartbeatRequest};
 use quinn::Connection;
-use seam_transport::Role;
-use seam_transport::quic::{self, QuicConfig};
+use seam_transport::quic::QuicConfig;
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::ErrorCode;
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
 
 async fn other_principal(world: &World) -> Connection {
-    let tls = tls(&world.ca, "other", Role::Client);
-    let endpoint = quic::client_endpoint(&tls, &QuicConfig::default()).unwrap();
-    let addr = world.server.local_addr().unwrap().to_string();
-    quic::connect(&endpoint, &addr, "router-1", TIMEOUT)
-        .await
-        .unwrap()
+    world.dial("other", &QuicConfig::default()).await
 }
 
 /// Sends only the start of an append, whose header claims `payload_bytes`.
@@ -106,7 +100,7 @@ async fn tails_take_turns_with_their_principals_memory_and_miss_nothing() {
         .commit(0, batch(1, 900_000, None))
         .await;
     let narrow = QuicConfig::default().with_independent_streams(64 << 10);
-    let (connection, mut tails) = (world.dial(Role::Client, &narrow).await, Vec::new());
+    let (connection, mut tails) = (world.dial("caller", &narrow).await, Vec::new());
     for _ in 0..7 {
         let tail = TestStream::tail(&connection, TailFrom::Earliest, true).await;
         tails.push(tail.expect_start(0).await);

@@ -78,7 +78,7 @@ impl World {
         let server = Server::start_with(config, own, Default::default(), watch);
         let server = server.await.unwrap();
         let world = World {
-            client: dial(&server, &ca, Role::Client, &QuicConfig::default()).await,
+            client: dial(&server, &ca, "caller", &QuicConfig::default()).await,
             node,
             server,
             updates,
@@ -158,9 +158,18 @@ impl World {
         self.publish_head(id + 1, end.0, NodeId(1)).await;
     }
 
-    /// Opens another connection to the router, with a certificate of `role`.
-    pub async fn dial(&self, role: Role, quic: &QuicConfig) -> Connection {
-        dial(&self.server, &self.ca, role, quic).await
+    /// Connects to the router as the client `name`. The one in `client` is called "caller".
+    pub async fn dial(&self, name: &str, quic: &QuicConfig) -> Connection {
+        dial(&self.server, &self.ca, name, quic).await
+    }
+
+    /// Connects to the router with a certificate of `role`, and names no cluster.
+    pub async fn dial_without_greeting(&self, role: Role) -> Connection {
+        let tls = tls(&self.ca, "caller", role);
+        let endpoint = quic::client_endpoint(&tls, &QuicConfig::default()).unwrap();
+        let addr = self.server.local_addr().unwrap().to_string();
+        let connected = quic::connect(&endpoint, &addr, "router-1", TIMEOUT).await;
+        connected.unwrap()
     }
 
     /// Opens a produce stream and reads its confirmation.
@@ -231,10 +240,11 @@ pub fn tls(ca: &DevCa, name: &str, role: Role) -> TlsMaterial {
     TlsMaterial::load(&ca.issue(name, role).unwrap()).unwrap()
 }
 
-async fn dial(server: &Server, ca: &DevCa, role: Role, quic: &QuicConfig) -> Connection {
-    let endpoint = quic::client_endpoint(&tls(ca, "caller", role), quic).unwrap();
-    let addr = server.local_addr().unwrap().to_string();
-    let connected = quic::connect(&endpoint, &addr, "router-1", TIMEOUT).await;
+async fn dial(server: &Server, ca: &DevCa, name: &str, quic: &QuicConfig) -> Connection {
+    let tls = tls(ca, name, Role::Client).with_greetings();
+    let endpoint = quic::client_endpoint(&tls, quic).unwrap();
+    let (any, addr) = (Default::default(), server.local_addr().unwrap().to_string());
+    let connected = quic::connect_in(&any, &endpoint, &addr, "router-1", TIMEOUT).await;
     connected.unwrap()
 }
 

@@ -6,7 +6,6 @@ use seam_group::entry::GroupEntry;
 use seam_group::kafka::subscribed_topics;
 use seam_group::state::{Group, admit_batch};
 use seam_wire::batch::{BatchBuilder, Compression};
-use seam_wire::codec::NEWEST_LEVEL;
 
 /// MessagePack has no type with this number.
 const SEPARATOR: u8 = 0xc1;
@@ -17,7 +16,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     for value in input.split(|byte| *byte == SEPARATOR) {
         let mut batch = BatchBuilder::new(Compression::None, None);
         batch.push(0, None, Some(value), &[]).expect("it is small");
-        if admit_batch(&batch.build().expect("it has a record"), NEWEST_LEVEL).is_err() {
+        if admit_batch(&batch.build().expect("it has a record")).is_err() {
             continue;
         }
         let entry = GroupEntry::decode(value).expect("it was admitted");

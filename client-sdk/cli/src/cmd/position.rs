@@ -28,17 +28,7 @@ impl Position {
             Position::At(from) => return from,
             Position::Ago(ms) => ms,
         };
-        let ask = async {
-            let admin = client.admin();
-            if let Ok(time) = admin.cluster_time().await {
-                return i64::try_from(time?).ok();
-            }
-            // Release 0.1.0 has the time in its leader's status, and this call finds the leader.
-            admin.list_members().await.ok()?;
-            i64::try_from(admin.status().await.ok()?.cluster_unix_ms)
-                .ok()
-                .filter(|ms| *ms > 0)
-        };
+        let ask = async { i64::try_from(client.admin().cluster_time().await.ok()??).ok() };
         let told_ms = tokio::time::timeout(TIME_WAIT, ask).await.ok().flatten();
         let now_ms = told_ms.unwrap_or_else(|| {
             eprintln!("seam: using this machine's clock; the cluster's needs metad and 3 nodes");

@@ -56,10 +56,7 @@ fn print(routers: &[RouterView], out: &mut Out) -> Result<()> {
         return out.json(&routers);
     }
     if routers.is_empty() {
-        return out.line(
-            "no router serves Kafka clients: add [kafka] to a router's settings, and after an \
-             upgrade run `seam cluster finish-upgrade`",
-        );
+        return out.line("no router serves Kafka clients: add [kafka] to a router's settings");
     }
     let rows = routers.iter().map(|router| {
         let (name, addr) = (router.name.clone(), router.addr.clone());

@@ -20,10 +20,7 @@ pub fn command_line(lab: &Lab, verb: &str) -> String {
 pub fn kafka_line(lab: &Lab) -> Result<String> {
     Ok(match lab.topology()?.kafka_addrs().first() {
         Some(addr) => format!("Kafka clients connect to {addr}"),
-        None => format!(
-            "for Kafka clients, run `seam cluster finish-upgrade` and then `{}`",
-            command_line(lab, "restart router")
-        ),
+        None => "this cluster has no listener for Kafka clients; a new one has".to_owned(),
     })
 }
 

@@ -1,16 +1,17 @@
 //! Warns if a cluster does not enforce its rules, or if metad's members disagree about the admins.
 
-use seam_wire::codec::LEVEL_OF_0_2;
+use seam_wire::codec::OLDEST_LEVEL;
 use seam_wire::policy::Mode;
 use seamlog::Status;
 use std::collections::BTreeSet;
 
-/// Returns a sentence for each finding. Members of release 0.1.0 name no mode, and do not count.
+/// Returns a sentence for each finding.
 pub fn warnings<'a>(members: impl Iterator<Item = &'a Status>) -> Vec<String> {
     let (mut modes, mut lists) = (BTreeSet::new(), BTreeSet::new());
     for member in members {
         if let Ok(mode) = member.access_mode.parse::<Mode>() {
-            modes.extend((member.format_level >= LEVEL_OF_0_2).then_some(mode));
+            // A member below this level has not applied the start of the log yet.
+            modes.extend((member.format_level >= OLDEST_LEVEL).then_some(mode));
             lists.insert(&member.admins);
         }
     }
@@ -47,7 +48,7 @@ fn a_lax_mode_and_missing_or_different_admins_get_a_warning() {
         warnings(members.iter()).concat()
     };
     assert_eq!(said(3, [("enforce", "a"); 2]), "");
-    assert_eq!(said(2, [("off", "a"), ("", "")]), "");
+    assert_eq!(said(2, [("off", "a"); 2]), "");
     assert!(said(3, [("warn", "a"); 2]).contains("refuse nobody"));
     assert!(said(2, [("off", ""); 2]).contains("no admin"));
     assert!(said(3, [("enforce", "a"), ("enforce", "a b")]).contains("different admins"));

@@ -3,7 +3,8 @@
 use super::{FaultPlan, FaultPoint, GroupLogs, TOPIC};
 use seam_grpc::{self as rpc, admin_server::Admin};
 use seam_wire::admin::{
-    AdminChange, AdminRequest, RangeInfo, SegmentInfo, SegmentStatus, TopicInfo, TracedRoll,
+    AdminChange, AdminRequest, LogModel, RangeInfo, SegmentInfo, SegmentStatus, TopicInfo,
+    TracedRoll,
 };
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -11,7 +12,7 @@ use tonic::{Request, Response, Status};
 pub struct MetadDouble {
     /// The number of ranges of [`TOPIC`].
     pub ranges: u32,
-    /// The consumer groups' logs, shared with the routers. Creating a `seam.*` topic adds one.
+    /// The consumer groups' logs, shared with the routers. `EnsureGroup` adds one.
     pub groups: Arc<GroupLogs>,
     /// Decides whether each call hangs, is delayed or fails.
     pub plan: Arc<FaultPlan>,
@@ -74,9 +75,6 @@ impl Admin for MetadDouble {
                 if name == TOPIC {
                     return Err(Status::already_exists(format!("topic {name:?} exists")));
                 }
-                if name.starts_with("seam.") {
-                    self.groups.logs.lock().entry(name.clone()).or_default();
-                }
                 let topic = self.topic(name);
                 rpc::AdminMessage::pack(&TopicInfo { config, ..topic })
             }
@@ -89,9 +87,15 @@ impl Admin for MetadDouble {
                 }
                 rpc::AdminMessage::pack(&topic)
             }
-            // The double answers as release 0.1.0 does. The cluster tests meet the present one.
-            AdminRequest::EnsureGroup(_) => {
-                return Err(Status::invalid_argument("unknown variant `EnsureGroup`"));
+            AdminRequest::EnsureGroup(needs) => {
+                if matches!(&needs.model, LogModel::Topic(name) if name != TOPIC) {
+                    return Err(Status::not_found("the group's topic does not exist"));
+                }
+                if needs.may_create {
+                    let name = seam_group::log::topic_of(&needs.group);
+                    self.groups.logs.lock().entry(name).or_default();
+                }
+                rpc::AdminMessage::pack(&())
             }
             AdminRequest::ListTopics => {
                 rpc::AdminMessage::pack(&vec![self.topic("b".into()), self.topic("a".into())])

@@ -99,7 +99,9 @@ impl Cluster {
     /// free.
     pub async fn revive(&mut self, index: usize) {
         let (Peer { name, addr }, running) = &mut self.routers[index];
-        let tls = TlsMaterial::load(&self.ca.paths(name)).unwrap();
+        let tls = TlsMaterial::load(&self.ca.paths(name))
+            .unwrap()
+            .with_greetings();
         let endpoint = loop {
             match quic::endpoint(addr.parse().unwrap(), &tls, &QuicConfig::default()) {
                 Err(EndpointError::Bind { .. }) => sleep(Duration::from_millis(20)).await,

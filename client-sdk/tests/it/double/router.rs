@@ -3,7 +3,7 @@
 use super::{Fate, FaultPlan, FaultPoint, GroupLogs, RangeLog, TOPIC, TailFate};
 use bytes::Bytes;
 use quinn::{Connection, Endpoint};
-use seam_transport::quic::{self, Acceptor};
+use seam_transport::quic::{self, Acceptor, Greeter};
 use seam_transport::stream::{FrameReader, FrameSender, spawn_writer};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
@@ -26,8 +26,11 @@ impl RouterDouble {
     /// Serves connections until `endpoint` is closed.
     pub async fn run(self, endpoint: Endpoint) {
         let mut acceptor = Acceptor::new(endpoint, Duration::from_secs(5));
+        let greeter = Greeter::new(Default::default(), &acceptor, Duration::from_secs(5));
         while let Some(accepted) = acceptor.accept().await {
-            tokio::spawn(self.clone().serve(accepted.connection));
+            let (greeter, connection) = (greeter.clone(), accepted.connection);
+            let serving = self.clone().serve(connection.clone());
+            tokio::spawn(async move { greeter.serve_client(&connection, serving).await });
         }
     }
 

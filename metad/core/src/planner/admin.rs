@@ -7,13 +7,10 @@ use super::rolls::roll_request;
 use super::{Answer, Context, Planner, ReplyId};
 use crate::{Command, Departure, Meta, Refusal};
 use seam_wire::admin::AdminChange;
-use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::error::WireError;
 use seam_wire::health::{CheckAnswer, CheckFor};
 use seam_wire::meta::{NodeState, RollReason, TopicView};
-use seam_wire::topic::{
-    AlterTopic, ORIGINAL_MAX_NAME_LEN, TopicConfig, is_internal, validate_name, validate_user_name,
-};
+use seam_wire::topic::{AlterTopic, TopicConfig, is_internal, validate_name, validate_user_name};
 use seam_wire::{NodeId, Offset, RangeId, TopicId};
 use std::collections::BTreeMap;
 
@@ -60,11 +57,7 @@ impl Planner {
         let command = match request {
             AdminChange::CreateTopic { name, config } => {
                 validate_name(&name).map_err(invalid)?;
-                if name.len() > ORIGINAL_MAX_NAME_LEN {
-                    let what = format!("a name of more than {ORIGINAL_MAX_NAME_LEN} characters");
-                    require_level_3(cx.meta, &what)?;
-                }
-                check_config(cx.meta, &config)?;
+                config.validate().map_err(invalid)?;
                 if cx.meta.topic_named(&name).is_some() {
                     return Err(WireError::from(&Refusal::TopicExists { name }));
                 }
@@ -170,7 +163,7 @@ impl Planner {
                 .accept_sealed_loss(cx, &self.nodes, &name, range_index, &consent)?,
             AdminChange::AcknowledgeLosses => Command::AcknowledgeLosses,
             AdminChange::RegisterRouter(router) => {
-                // Check before proposing: a member of release 0.1.0 cannot read the command.
+                // A registration beyond the bounds must not reach the log.
                 cx.meta.check_router(&router).map_err(invalid)?;
                 Command::RegisterRouter(router)
             }
@@ -197,7 +190,6 @@ impl Planner {
 
     /// Returns the command that gives the topic `total` ranges.
     fn add_ranges(&self, cx: Context<'_>, name: &str, total: u32) -> Result<Command, WireError> {
-        require_level_3(cx.meta, "adding ranges")?;
         validate_user_name(name).map_err(invalid)?;
         let topic = find_topic(cx.meta, name)?;
         let expected = topic.config.ranges;
@@ -269,25 +261,6 @@ impl Planner {
     }
 }
 
-/// Refuses `what` while the cluster may still go back to release 0.1.0.
-fn require_level_3(meta: &Meta, what: &str) -> Result<(), WireError> {
-    if meta.format_level().number >= LEVEL_OF_0_2 {
-        return Ok(());
-    }
-    Err(invalid(format!(
-        "{what} needs format level {LEVEL_OF_0_2}: run `seam cluster finish-upgrade` first"
-    )))
-}
-
-/// Checks the bounds of the settings, and that the cluster's format level allows them.
-fn check_config(meta: &Meta, config: &TopicConfig) -> Result<(), WireError> {
-    config.validate().map_err(invalid)?;
-    if *config != config.without_additions() {
-        require_level_3(meta, "setting max-record-bytes or cleanup")?;
-    }
-    Ok(())
-}
-
 /// Returns the command that raises the log starts of the ranges with these indices.
 fn delete_records(
     meta: &Meta,
@@ -295,7 +268,6 @@ fn delete_records(
     id: TopicId,
     starts: &[(u32, Offset)],
 ) -> Result<Command, WireError> {
-    require_level_3(meta, "deleting records")?;
     validate_user_name(name).map_err(invalid)?;
     let topic = find_topic(meta, name)?;
     if topic.id != id {
@@ -323,7 +295,7 @@ fn altered_config(
     if patch.ack_quorum.is_none() && old.ack_quorum == majority(old) {
         new.ack_quorum = majority(&new);
     }
-    check_config(meta, &new)?;
+    new.validate().map_err(invalid)?;
     let retention =
         |config: &TopicConfig| (config.retention_bytes, config.retention_ms, config.cleanup);
     if is_internal(&topic.name) && retention(&new) != retention(old) {

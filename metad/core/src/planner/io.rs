@@ -83,7 +83,7 @@ pub enum Input {
     /// An operator asks for a change.
     Admin {
         request: AdminChange,
-        /// The principal whose quota a new topic counts against. `None` below format level 3.
+        /// The principal whose quota a new topic counts against. `None` in the mode `off`.
         tenant: Option<String>,
         reply: ReplyId,
     },

@@ -123,8 +123,8 @@ impl Planner {
                 })
             }
             Report::GateOpened { segment, gate } if from_primary => {
-                let command = self.rolls.on_gate_opened(cx, &mut self.out, segment, gate);
-                command.map_or(ReportAction::Done, ReportAction::Propose)
+                self.rolls.on_gate_opened(segment, gate);
+                ReportAction::Done
             }
             Report::SoftMark { .. } | Report::Ready { .. } | Report::GateOpened { .. } => {
                 is_not("primary")

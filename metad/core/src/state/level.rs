@@ -16,7 +16,7 @@ impl Default for FormatLevel {
     /// Returns the level of an empty log. It is the same in all releases (invariant R11).
     fn default() -> Self {
         FormatLevel {
-            number: 2,
+            number: seam_wire::codec::FIRST_LEVEL,
             release: "0.1.0".to_owned(),
         }
     }

@@ -1,6 +1,6 @@
 //! The rules, users, quotas and mode in the state (ADR 70).
 //!
-//! Snapshots leave the policy out until its first change, so release 0.1.0 reads them.
+//! Snapshots leave the policy out until its first change.
 
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};

@@ -1,7 +1,6 @@
 //! The registry of the routers that serve Kafka clients (ADR 58).
 //!
-//! It is empty below format level 3. While it is unused, snapshots and the watch leave it out, so
-//! release 0.1.0 reads them.
+//! It is empty below format level 3. While it is unused, snapshots and the watch leave it out.
 
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};

@@ -16,7 +16,6 @@ fn limited() -> Rig {
         ..Quota::default()
     };
     let principal = EVERYBODY.to_owned();
-    crate::topics::finish_upgrade(&mut rig);
     rig.commit(
         None,
         Command::ChangePolicy(vec![PolicyChange::SetQuota { principal, quota }]),

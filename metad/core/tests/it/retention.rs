@@ -3,7 +3,7 @@
 
 use crate::common::*;
 use crate::rig::{Rig, SEGMENT_BYTES, recovered_report, sealed_report};
-use crate::topics::{delete_before, finish_upgrade, set_cleanup};
+use crate::topics::{delete_before, set_cleanup};
 use metad_core::{Answer, Command};
 use seam_wire::admin::AdminChange;
 use seam_wire::meta::{NodeState, SegmentState};
@@ -247,7 +247,6 @@ fn a_topic_expires_only_after_a_whole_period_of_empty_segments() {
 #[test]
 fn a_compact_topic_loses_only_the_segments_below_its_floor() {
     let mut rig = retaining_bytes(1);
-    finish_upgrade(&mut rig);
     rig.call(set_cleanup(Cleanup::Compact));
     roll(&mut rig, 8);
     rig.advance(5000);

@@ -2,7 +2,6 @@
 
 use crate::common::RANGE;
 use crate::rig::Rig;
-use crate::topics::finish_upgrade;
 use metad_core::Command;
 use seam_wire::SegmentId;
 use seam_wire::report::{GateStats, Report};
@@ -15,12 +14,9 @@ fn gate(gate_us: u64) -> GateStats {
 }
 
 /// Returns a cluster that has rolled into the segments `2..=last`.
-fn rolled(last: u64, is_upgraded: bool) -> Rig {
+fn rolled(last: u64) -> Rig {
     let mut rig = Rig::with_topic(5);
     rig.commit_us = 3000;
-    if is_upgraded {
-        finish_upgrade(&mut rig);
-    }
     for id in 1..last {
         rig.prepare_successor(id);
         assert!(rig.seal(id, id - 1..id, id + 1));
@@ -39,26 +35,24 @@ fn all_have(rig: &Rig, gate_us: u64) -> bool {
 }
 
 #[test]
-fn eight_rolls_share_their_commands_only_after_the_upgrade() {
-    for (is_upgraded, expected) in [(true, 1..=3), (false, 0..=0)] {
-        let mut rig = rolled(9, is_upgraded);
-        rig.log.clear();
-        for id in 2..=9 {
-            report(&mut rig, id, 7);
-            rig.settle();
-        }
-        rig.run_until(500, |rig| all_have(rig, 7));
-        let shared = rig
-            .log
-            .iter()
-            .filter(|it| matches!(it, Command::RecordTimings { .. }));
-        assert!(expected.contains(&shared.count()), "{:?}", rig.log);
+fn eight_rolls_share_their_commands() {
+    let mut rig = rolled(9);
+    rig.log.clear();
+    for id in 2..=9 {
+        report(&mut rig, id, 7);
+        rig.settle();
     }
+    rig.run_until(500, |rig| all_have(rig, 7));
+    let shared = rig
+        .log
+        .iter()
+        .filter(|it| matches!(it, Command::RecordTimings { .. }));
+    assert!((1..=3).contains(&shared.count()), "{:?}", rig.log);
 }
 
 #[test]
 fn a_lost_command_is_repeated_with_the_newest_report() {
-    let mut rig = rolled(2, true);
+    let mut rig = rolled(2);
     report(&mut rig, 2, 7);
     rig.advance_silently(50);
     report(&mut rig, 2, 8);
@@ -67,7 +61,7 @@ fn a_lost_command_is_repeated_with_the_newest_report() {
 
 #[test]
 fn an_unknown_segment_costs_the_others_nothing() {
-    let mut rig = rolled(2, true);
+    let mut rig = rolled(2);
     let ids = [99, 2].map(SegmentId);
     let gates = ids.map(|id| (id, gate(7))).to_vec();
     let commits_us = ids.map(|id| (id, 5)).to_vec();

@@ -1,17 +1,11 @@
-//! Tests added ranges, and that nothing which release 0.1.0 lacks is possible below format level 3.
+//! Tests added ranges, and the other changes of a topic.
 
 use crate::common::*;
 use crate::rig::Rig;
-use metad_core::{Answer, Command, FormatLevel, Refusal};
+use metad_core::{Answer, Command, Refusal};
 use seam_wire::admin::AdminChange;
-use seam_wire::meta::MetaItem;
 use seam_wire::topic::{AlterTopic, Cleanup, TopicConfig};
 use seam_wire::{Offset, RangeId, TopicId};
-
-pub fn finish_upgrade(rig: &mut Rig) {
-    let (number, release) = (3, "0.2.0".to_owned());
-    rig.commit(None, Command::RaiseLevel(FormatLevel { number, release }));
-}
 
 pub fn set_cleanup(cleanup: Cleanup) -> AdminChange {
     let (name, cleanup) = ("t".into(), Some(cleanup));
@@ -28,7 +22,7 @@ pub fn delete_before(offset: u64) -> AdminChange {
 }
 
 #[test]
-fn the_additions_wait_for_the_end_of_the_upgrade() {
+fn the_planner_accepts_each_kind_of_change() {
     let create = |name, config| AdminChange::CreateTopic { name, config };
     let changes = [
         create("n".repeat(249), TopicConfig::default()),
@@ -41,13 +35,6 @@ fn the_additions_wait_for_the_end_of_the_upgrade() {
         delete_before(1),
     ];
     let mut rig = Rig::with_topic(5);
-    for change in changes.clone() {
-        let answer = rig.call(change);
-        assert!(matches!(&answer, Answer::Failed(why) if why.detail.contains("finish-upgrade")));
-    }
-    let is_new = |item: &MetaItem| matches!(item, MetaItem::Additions(_) | MetaItem::Floor { .. });
-    assert!(!rig.meta.all_items().iter().any(is_new));
-    finish_upgrade(&mut rig);
     for change in changes {
         let answer = rig.call(change);
         assert!(

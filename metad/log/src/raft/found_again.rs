@@ -82,6 +82,11 @@ impl StoppedMember {
         })
     }
 
+    /// Unlocks the folder.
+    pub async fn close(self) {
+        self.store.close().await;
+    }
+
     /// Greets the members in the settings and in the old log, and returns the name of one that
     /// answers and belongs to any log. A member that does not answer in time counts as stopped.
     pub async fn running_member(&self, dial: &Dialer) -> Option<String> {

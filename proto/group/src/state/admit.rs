@@ -7,7 +7,6 @@ use super::{Group, MAX_MEMBERS, MAX_RANGES};
 use crate::entry::{Action, GroupEntry};
 use crate::kafka::MAX_NAME_BYTES;
 use seam_wire::batch::{self, BatchHeader, Codec};
-use seam_wire::codec::{LEVEL_OF_0_2, STORAGE_VERSION};
 use seam_wire::topic::MAX_NAME_LEN;
 use seam_wire::{ErrorCode, WireError};
 
@@ -17,9 +16,9 @@ const MAX_BATCH_RECORDS: u32 = 16_384;
 /// No log is long enough to make a counter overflow that starts below this value.
 const MAX_COUNTER: u64 = 1 << 62;
 
-/// Checks each record of a client's batch, for a cluster at the format `level`. Fails with
-/// `BadBatch`, or with the error of a malformed batch.
-pub fn admit_batch(payload: &bytes::Bytes, level: u32) -> Result<(), WireError> {
+/// Checks each record of a client's batch. Fails with `BadBatch`, or with the error of a malformed
+/// batch.
+pub fn admit_batch(payload: &bytes::Bytes) -> Result<(), WireError> {
     let refusal = |why: &str| {
         let detail = format!("this is the log of a consumer group, and {why}");
         WireError::refused(ErrorCode::BadBatch, detail)
@@ -32,16 +31,13 @@ pub fn admit_batch(payload: &bytes::Bytes, level: u32) -> Result<(), WireError> 
         return Err(refusal("it takes only small batches without compression"));
     }
     for record in batch::records(payload)? {
-        admit_value(&record.value.unwrap_or_default(), level).map_err(refusal)?;
+        admit_value(&record.value.unwrap_or_default()).map_err(refusal)?;
     }
     Ok(())
 }
 
-fn admit_value(value: &[u8], level: u32) -> Result<(), &'static str> {
+fn admit_value(value: &[u8]) -> Result<(), &'static str> {
     let entry = GroupEntry::decode(value).map_err(|_| "the record is none of its entries")?;
-    if level < LEVEL_OF_0_2 && (entry.needs_0_2() || value.first() != Some(&STORAGE_VERSION)) {
-        return Err("the entry needs `seam cluster finish-upgrade` first");
-    }
     let is_plausible = match &entry {
         // The work of a rebalance grows with the square of a member's topics, and their names.
         GroupEntry::Member {
@@ -110,16 +106,16 @@ mod tests {
         }
     }
 
-    fn is_admitted(entry: &GroupEntry, level: u32) -> bool {
-        admit_value(&entry.encode(), level).is_ok()
+    fn is_admitted(entry: &GroupEntry) -> bool {
+        admit_value(&entry.encode()).is_ok()
     }
 
     #[test]
-    fn only_a_members_entry_of_the_clusters_level_is_admitted() {
-        assert!(admit_value(b"hello", 3).is_err() && admit_value(b"", 3).is_err());
-        assert!(is_admitted(&join(1), 2) && !is_admitted(&join(2), 3));
+    fn only_a_members_entry_is_admitted() {
+        assert!(admit_value(b"hello").is_err() && admit_value(b"").is_err());
+        assert!(is_admitted(&join(1)) && !is_admitted(&join(2)));
         let grow = GroupEntry::Grow { topic: topic() };
-        assert!(is_admitted(&grow, 3) && !is_admitted(&grow, 2));
+        assert!(is_admitted(&grow));
         let (writer, change) = (
             Writer {
                 id: 1,
@@ -127,7 +123,7 @@ mod tests {
             },
             KafkaChange::Alive,
         );
-        assert!(!is_admitted(&GroupEntry::Kafka { writer, change }, 3));
+        assert!(!is_admitted(&GroupEntry::Kafka { writer, change }));
     }
 
     #[test]
@@ -141,7 +137,7 @@ mod tests {
             {
                 topics[0].topic = "t".repeat(MAX_NAME_LEN + excess);
             }
-            assert_eq!(is_admitted(&entry, 3), excess == 0);
+            assert_eq!(is_admitted(&entry), excess == 0);
             let (at, mut group) = (Offset(0), Group::default());
             let round = Round {
                 protocol_type: "p".repeat(MAX_NAME_BYTES + excess),
@@ -153,7 +149,7 @@ mod tests {
             };
             group.apply_change(at, writer, &KafkaChange::Round(round));
             assert_eq!(
-                is_admitted(&GroupEntry::Snapshot { at, group }, 3),
+                is_admitted(&GroupEntry::Snapshot { at, group }),
                 excess == 0
             );
         }
@@ -165,7 +161,7 @@ mod tests {
             let (at, mut group) = (Offset(1), Group::default());
             group.fold(Offset(0), 1, Some(&join(1)));
             forge(&mut group);
-            is_admitted(&GroupEntry::Snapshot { at, group }, 3)
+            is_admitted(&GroupEntry::Snapshot { at, group })
         };
         assert!(snapshot(|_| ()));
         assert!(!snapshot(|it| it.generation = u64::MAX));

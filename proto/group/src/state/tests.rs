@@ -5,7 +5,6 @@ use super::{FoldOutcome, Group};
 use crate::entry::{Action, GroupEntry, MemberId, Subscription, Writer};
 use crate::kafka::{KafkaChange, KafkaMember, MAX_ROUND_BYTES, RangeCommit, Round, TopicCommits};
 use crate::replay::{LogRecord, Replay};
-use seam_wire::codec::{self, CodecError};
 use seam_wire::{Offset, TopicId};
 
 fn fold(group: &mut Group, entry: &GroupEntry) -> FoldOutcome {
@@ -172,20 +171,6 @@ fn a_snapshot_carries_the_round_the_metadata_and_the_fence() {
 }
 
 #[test]
-fn release_0_1_stops_at_what_it_would_drop_and_at_nothing_else() {
-    let stops = |entry: &GroupEntry| {
-        let loaded = codec::load::<GroupEntry>(&entry.encode());
-        matches!(loaded, Err(CodecError::Newer { .. }))
-    };
-    let (mut group, writer) = new_group();
-    assert!(!stops(&join()) && !stops(&snapshot(&group)));
-    let change = KafkaChange::Alive;
-    let entry = GroupEntry::Kafka { writer, change };
-    fold(&mut group, &entry);
-    assert!(stops(&entry) && stops(&snapshot(&group)));
-}
-
-#[test]
 fn a_full_group_refuses_more_but_takes_replacements() {
     let (mut group, writer) = new_group();
     let too_large = write(&mut group, writer, round(1, MAX_ROUND_BYTES));
@@ -225,6 +210,4 @@ fn added_ranges_get_an_owner_and_start_at_offset_0() {
         assert_eq!(fold(&mut group, &late), Stale);
     }
     assert_eq!(fold(&mut group, &grow(1, 257)), Full("ranges in a topic"));
-    let as_in_0_1 = codec::load::<GroupEntry>(&grow(1, 3).encode());
-    assert!(matches!(as_in_0_1, Err(CodecError::Newer { .. })));
 }

@@ -1,7 +1,7 @@
 //! Lets a router make admin calls in the name of a client (ADR 51).
 //!
 //! A header of the call holds the client's names. It holds no role, so a router cannot pose as a
-//! node or a member. metad of release 0.1.0 ignores it, and permits only what a router may do.
+//! node or a member.
 
 use super::{MetaClient, MetaError, traced};
 use seam_grpc::AdminMessage;
@@ -18,13 +18,13 @@ const CLIENT_KEY: &str = "seam-client-bin";
 
 /// The gRPC metadata key under which an admin call names the newest format level that its sender
 /// knows. Release 0.1.0 names none.
-const LEVEL_KEY: &str = "seam-known-level";
+pub const LEVEL_KEY: &str = "seam-known-level";
 
 /// Returns the newest format level that the sender of an admin call with these `headers` knows.
 pub fn level_named_in(headers: &MetadataMap) -> u32 {
     let text = headers.get(LEVEL_KEY).and_then(|value| value.to_str().ok());
     text.and_then(|text| text.parse().ok())
-        .unwrap_or(codec::OLDEST_LEVEL)
+        .unwrap_or(codec::FIRST_LEVEL)
 }
 
 impl MetaClient {

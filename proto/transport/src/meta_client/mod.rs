@@ -18,7 +18,7 @@ mod watch;
 pub use backup::BackupParts;
 pub use config::{MetaClientConfig, MetaMember};
 pub use error::{MetaError, RETRY_KEY};
-pub use forward::{client_named_in, level_named_in};
+pub use forward::{LEVEL_KEY, client_named_in, level_named_in};
 pub use level::WRONG_RELEASE_KEY;
 pub use members::{LEADER_KEY, MEMBERS_KEY};
 pub use seen::HISTORY_POINT_KEY;

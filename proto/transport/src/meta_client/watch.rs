@@ -134,7 +134,6 @@ impl WatchLoop {
                     tracing::warn!(%member, why, "a member has another history; ignoring it");
                 }
                 Err(why) => {
-                    self.members.level.note_failure(&why);
                     let member = &self.members.get(at).name;
                     tracing::debug!(%member, %why, "cannot watch this metadata member");
                 }
@@ -178,7 +177,8 @@ impl WatchLoop {
         let (members, patience) = (self.members.clone(), self.config.attempt_timeout());
         async move {
             let answer = tokio::time::timeout(patience, client.watch(request)).await;
-            let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))??;
+            let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))?;
+            let answer = answer.inspect_err(|why| members.level.note_failure(why))?;
             let leader = members.named_in(answer.metadata(), Some(at));
             let (stream, parts) = (answer.into_inner(), Vec::new());
             Ok(MemberStream {
@@ -255,7 +255,6 @@ impl WatchLoop {
                 }
                 self.version = update.version;
                 self.members.level.note(message.format_level);
-                self.members.seen.cluster.note_level(message.format_level);
                 // Dropping the receiver aborts this task.
                 let _ = self.sender.send(update).await;
             }

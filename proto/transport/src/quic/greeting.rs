@@ -2,12 +2,14 @@
 //!
 //! The dialer sends a [`Hello`] on its first unidirectional stream. The listener answers in the
 //! same way, or closes the connection. The TLS handshake shows whether both ends greet: only
-//! endpoints from `TlsMaterial::with_greetings` do, and release 0.1.0 has none.
+//! endpoints from `TlsMaterial::with_greetings` do. Release 0.1.0 has none, and gets past the
+//! handshake only to read why it is refused.
 
 use super::{Acceptor, Connection, close, code};
 use crate::cluster::{KnownCluster, OtherCluster};
 use crate::handshake::HandshakeFailures;
 use crate::stream::{FrameReader, FrameWriter, StreamError};
+use seam_wire::codec::RELEASE;
 use seam_wire::frame::{Frame, MAX_CLIENT_MESSAGE_BYTES};
 use seam_wire::identity::{ClusterId, Hello};
 use seam_wire::traps::{self, Trap};
@@ -21,8 +23,8 @@ pub enum GreetingError {
     #[error(transparent)]
     OtherCluster(#[from] OtherCluster),
     #[error(
-        "the peer names no cluster, so it runs seamlog 0.1.0, and this cluster has finished its \
-         upgrade from that release"
+        "one end of the connection runs seamlog 0.1.0, which cannot work with {RELEASE}: upgrade \
+         it to 0.2.0 first"
     )]
     Unnamed,
     #[error("the greeting did not finish")]
@@ -64,14 +66,12 @@ pub(super) async fn greet(
     connection: &Connection,
     cluster: &KnownCluster,
 ) -> Result<(), GreetingError> {
-    if both_greet(connection) {
-        send(connection, cluster.id()).await?;
-        let theirs = receive(connection).await?;
-        cluster.learn(theirs)?;
-    } else if cluster.services_greet() {
+    if !both_greet(connection) {
         return Err(GreetingError::Unnamed);
     }
-    Ok(())
+    send(connection, cluster.id()).await?;
+    let theirs = receive(connection).await?;
+    Ok(cluster.learn(theirs)?)
 }
 
 /// Answers the greetings on a listener's connections, and closes those of other clusters. Each
@@ -96,6 +96,8 @@ impl Greeter {
 
     /// Runs `serving` unless the client names another cluster. If this process learns its own
     /// cluster only later, it closes the connection then, so that the client greets again.
+    ///
+    /// Unless [`both_greet`], `serving` must refuse each request.
     pub async fn serve_client(&self, connection: &Connection, serving: impl Future<Output = ()>) {
         if !both_greet(connection) {
             return serving.await;
@@ -114,25 +116,15 @@ impl Greeter {
     }
 
     /// Runs `serving` if the router or node belongs to this cluster, and first waits until this
-    /// process knows its own. Serves a peer that does not greet only below format level 3.
+    /// process knows its own. Refuses a peer that does not greet.
     pub async fn serve_service(&self, connection: &Connection, serving: impl Future<Output = ()>) {
-        if both_greet(connection) {
-            tokio::select! {
-                biased;
-                _ = self.cluster.learned() => self.serve_client(connection, serving).await,
-                _ = connection.closed() => {}
-            }
-        } else if self.cluster.services_greet() {
-            self.refuse(connection, &GreetingError::Unnamed);
-        } else {
-            let mut serving = std::pin::pin!(serving);
-            tokio::select! {
-                biased;
-                () = self.cluster.until_services_greet() => {}
-                () = &mut serving => return,
-            }
-            self.refuse(connection, &GreetingError::Unnamed);
-            serving.await; // It ends with the connection, and may have to clean up.
+        if !both_greet(connection) {
+            return self.refuse(connection, &GreetingError::Unnamed);
+        }
+        tokio::select! {
+            biased;
+            _ = self.cluster.learned() => self.serve_client(connection, serving).await,
+            _ = connection.closed() => {}
         }
     }
 

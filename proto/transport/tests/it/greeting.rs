@@ -1,10 +1,9 @@
-//! Tests that a QUIC connection serves only one cluster, and still serves peers that do not greet.
+//! Tests that a QUIC connection serves only one cluster, and no service that does not greet.
 
 use crate::world::{PATIENCE, World, any_port, soon};
 use seam_transport::cluster::KnownCluster;
 use seam_transport::quic::{self, Acceptor, ConnectError, Connection, Greeter, QuicConfig};
 use seam_transport::{Role, TlsMaterial};
-use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::identity::ClusterId;
 
 fn cluster(id: u64) -> KnownCluster {
@@ -94,25 +93,20 @@ async fn a_listener_that_learns_its_cluster_late_keeps_no_stranger() {
 }
 
 #[tokio::test]
-async fn services_must_greet_from_level_3_on_and_clients_never() {
+async fn a_service_of_the_first_release_is_refused_in_both_directions_with_the_remedy() {
     let (world, own, none) = (World::new(), cluster(1), KnownCluster::default());
     let node = world.member("segd-1", Role::Segd);
     let router = world.member("router-1", Role::Router);
     let (old, new) = (listen(&node, &none), listen(&node.with_greetings(), &own));
-    let new_router = router.with_greetings();
-    own.note_level(LEVEL_OF_0_2 - 1);
-    assert!(is_served(&dial(&new_router, &old, &own).await.unwrap()).await);
-    let from_old = dial(&router, &new, &none).await.unwrap();
-    assert!(is_served(&from_old).await);
-
-    own.note_level(LEVEL_OF_0_2);
-    assert!(!is_served(&from_old).await);
-    assert!(
-        dial(&new_router, &old, &own)
-            .await
-            .unwrap_err()
-            .is_other_cluster()
-    );
-    let client = world.member("app", Role::Client);
-    assert!(is_served(&dial(&client, &new, &none).await.unwrap()).await);
+    let to_old = dial(&router.with_greetings(), &old, &own)
+        .await
+        .unwrap_err();
+    let endpoint = quic::client_endpoint(&router, &QuicConfig::default()).unwrap();
+    let from_old = match quic::connect(&endpoint, &new, "segd-1", PATIENCE).await {
+        Ok(connection) => soon("the refusal", connection.closed()).await.to_string(),
+        Err(error) => error.to_string(),
+    };
+    for why in [to_old.to_string(), from_old] {
+        assert!(why.contains("upgrade it to 0.2.0"), "{why}");
+    }
 }

@@ -4,7 +4,9 @@ use crate::grpc;
 use crate::world::{PATIENCE, World, any_port, crosses, eventually, soon};
 use quinn::{Connection, ConnectionError};
 use seam_transport::grpc::GrpcConfig;
-use seam_transport::quic::{self, Acceptor, ConnectError, Dialer, Guard, QuicConfig, code};
+use seam_transport::quic::{
+    self, Acceptor, ConnectError, Dialer, Greeter, Guard, QuicConfig, code,
+};
 use seam_transport::{CertWatch, Role, TlsError, TlsMaterial, TlsPaths};
 use std::fs;
 use std::time::{Duration, SystemTime};
@@ -17,7 +19,8 @@ fn watched(paths: &TlsPaths) -> (TlsMaterial, CertWatch) {
 }
 
 fn listen(tls: &TlsMaterial) -> (Acceptor, String) {
-    let endpoint = quic::endpoint(any_port(), tls, &QuicConfig::default()).unwrap();
+    let endpoint =
+        quic::endpoint(any_port(), &tls.with_greetings(), &QuicConfig::default()).unwrap();
     let addr = endpoint.local_addr().unwrap().to_string();
     (Acceptor::guarded(endpoint, tls, PATIENCE), addr)
 }
@@ -25,7 +28,7 @@ fn listen(tls: &TlsMaterial) -> (Acceptor, String) {
 async fn dial(tls: &TlsMaterial, addr: &str) -> Result<(Connection, Guard), ConnectError> {
     let dialer = Dialer {
         cluster: Default::default(),
-        endpoint: quic::client_endpoint(tls, &QuicConfig::default()).unwrap(),
+        endpoint: quic::client_endpoint(&tls.with_greetings(), &QuicConfig::default()).unwrap(),
         tls: tls.clone(),
         role: Role::Metad,
     };
@@ -46,11 +49,14 @@ struct Open {
 impl Open {
     async fn new(dialer: &TlsMaterial, metad: &TlsMaterial) -> Open {
         let (mut acceptor, addr) = listen(metad);
-        let (dialed, guard) = dial(dialer, &addr).await.unwrap();
-        let accepted = soon("it is accepted", acceptor.accept())
-            .await
-            .unwrap()
-            .connection;
+        let greeter = Greeter::new(Default::default(), &acceptor, PATIENCE);
+        let greet = async {
+            let accepted = soon("it is accepted", acceptor.accept()).await.unwrap();
+            greeter.serve_client(&accepted.connection, async {}).await;
+            accepted.connection
+        };
+        let (dialed, accepted) = tokio::join!(dial(dialer, &addr), greet);
+        let (dialed, guard) = dialed.unwrap();
         let server = grpc::serve(metad, GrpcConfig::default()).await;
         let channel = grpc::dial(&server, dialer);
         let call = tokio::spawn(async move { drop(grpc::call(&channel, "/hang").await) });
@@ -94,9 +100,11 @@ async fn a_revoked_dialer_loses_its_connections_and_gets_no_new_ones() {
     grpc::call(&grpc::dial(&stolen.server, &thief), "/whoami")
         .await
         .unwrap_err();
-    if let Ok((again, _guard)) = dial(&thief, &stolen.addr).await {
-        soon("it is turned away", again.closed()).await;
-    }
+    let refused = dial(&thief, &stolen.addr).await.unwrap_err();
+    assert!(
+        matches!(refused, ConnectError::Handshake { .. }),
+        "{refused}"
+    );
     crosses(&honest.dialed, &honest.accepted).await;
     assert!(!honest.call.is_finished());
 }

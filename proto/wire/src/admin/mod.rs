@@ -104,7 +104,6 @@ pub enum AdminChange {
     /// Clears [`ClusterHealth::losses`](crate::health::ClusterHealth::losses), and deletes nothing.
     AcknowledgeLosses,
     /// Gives a router its broker id, or updates its addresses. Only that router may ask for it.
-    /// Refused below format level 3.
     RegisterRouter(crate::routers::RouterRegistration),
     /// Forgets the router with this name, if it is registered.
     RemoveRouter(String),

@@ -96,7 +96,7 @@ macro_rules! like_its_word {
             }
         }
 
-        /// Programs written for release 0.1 compare a state with its word.
+        /// Lets a program compare a state with its word.
         impl PartialEq<&str> for $name {
             fn eq(&self, word: &&str) -> bool {
                 self.as_str() == *word

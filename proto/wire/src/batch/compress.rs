@@ -59,7 +59,7 @@ impl Codec {
         }
     }
 
-    /// Returns true if native clients may write this codec. Release 0.1.0 reads no other.
+    /// Returns true if native clients may write this codec.
     pub fn is_native(self) -> bool {
         matches!(self, Codec::None | Codec::Lz4)
     }

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 /// A router sends a [`RouterReport`] at this interval, and after each change of the policy.
 pub const REPORT_EVERY_MS: u64 = 5_000;
 
-/// A request about the policy. Release 0.1.0 knows none of them.
+/// A request about the policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessRequest {
-    /// Makes all of these changes, or none. A retry is safe. Refused below format level 3.
+    /// Makes all of these changes, or none. A retry is safe. Refused in the mode `off`.
     Change(Vec<PolicyChange>),
     ListRules(RuleFilter),
     /// Asks for the users' names.

@@ -25,8 +25,6 @@ use thiserror::Error;
 pub const MAX_RANGES: u32 = 256;
 /// The most characters in a topic's name.
 pub const MAX_NAME_LEN: usize = 249;
-/// The most characters that release 0.1.0 accepts in a name. More need format level 3.
-pub const ORIGINAL_MAX_NAME_LEN: usize = 128;
 
 // name: type = default, flag, unit, bounds;
 topic_settings! {

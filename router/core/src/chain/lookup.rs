@@ -77,11 +77,6 @@ impl Chains {
         (!topic.deleted).then_some(topic)
     }
 
-    /// Returns whether the topic has more ranges than it was created with.
-    pub fn has_grown(&self, topic: TopicId) -> bool {
-        self.grown.contains(&topic)
-    }
-
     /// Returns the segment's view, or `None` if metad has not announced it or has reclaimed it.
     pub fn segment(&self, segment: SegmentId) -> Option<&SegmentView> {
         self.segments.get(&segment)

@@ -37,8 +37,6 @@ pub struct Chains {
     topics: BTreeMap<TopicId, TopicView>,
     /// The ids of the topics that are not deleted.
     by_name: BTreeMap<String, TopicId>,
-    /// The topics that have more ranges than they were created with.
-    grown: BTreeSet<TopicId>,
     /// All segments but those that metad reported as reclaimed.
     segments: BTreeMap<SegmentId, SegmentView>,
     ranges: BTreeMap<RangeId, RangeIndex>,
@@ -84,7 +82,6 @@ impl Chains {
                         topic.config.cleanup = added.cleanup;
                         changes.ranges.extend(&topic.ranges);
                     }
-                    self.grown.extend(added.has_grown.then_some(added.topic));
                 }
                 MetaItem::Floor { range, floor } => {
                     self.ranges.entry(range).or_default().floor = floor;

@@ -135,8 +135,8 @@ impl Appender {
         Ok(())
     }
 
-    /// Waits for the quota, and verifies a Kafka client's batch. It may have any compression, so
-    /// the caller must have seen format level 3. A forbidden batch fails with a `WireError`.
+    /// Waits for the quota, and verifies a Kafka client's batch. It may have any compression.
+    /// A forbidden batch fails with a `WireError`.
     pub async fn verify_kafka<E>(&self, payload: Bytes) -> Result<VerifiedBatch, E>
     where
         E: From<BatchError> + From<WireError>,
@@ -153,14 +153,10 @@ impl Appender {
     /// Refuses a batch for a group's log that no member could have written.
     async fn admit_entries(&self, payload: Bytes) -> Result<(), WireError> {
         let cluster = &self.range.cluster;
-        let level = cluster
-            .metad
-            .get()
-            .map_or(0, |metad| *metad.format_level().borrow());
         let admitted = if payload.len() <= INLINE_ENTRY_BYTES {
-            admit_batch(&payload, level)
+            admit_batch(&payload)
         } else {
-            let admit = move || admit_batch(&payload, level);
+            let admit = move || admit_batch(&payload);
             let done = Box::pin(off_thread(&self.grant.shares().threads, admit)).await;
             done.ok_or_else(|| unavailable("the router stops"))?
         };

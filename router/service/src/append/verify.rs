@@ -40,7 +40,7 @@ fn limits_of(range: &ActiveRange) -> BatchLimits {
     limits
 }
 
-/// Accepts only the compressions that release 0.1.0 reads, so it needs no format level.
+/// Accepts only the compressions that the SDK writes.
 pub async fn verify_native(
     range: &ActiveRange,
     threads: &Arc<Share>,

@@ -7,7 +7,6 @@ use kafka_core::leaders::Brokers;
 use parking_lot::Mutex;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::admin::request::RegisterRouter;
-use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::routers::{RouterRegistration, RouterView};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -127,7 +126,7 @@ impl BrokerList {
     }
 
     /// Waits until the watch has shown this router's registration. The router then has its
-    /// metadata, and the cluster has format level 3.
+    /// metadata.
     pub async fn until_registered(&self) {
         let _ = self.live().wait_for(|live| live.own().id != 0).await;
     }
@@ -145,15 +144,11 @@ impl BrokerList {
         .await;
     }
 
-    /// Registers this router once the format level allows it, and again if an operator removes it
+    /// Registers this router once it has its metadata, and again if an operator removes it
     /// while it runs. A router whose entry is right needs no leader of metad. Never returns.
     pub(crate) async fn keep_registered(self: Arc<Self>, metad: MetaClient) {
-        let (mut level, mut registry) = (metad.format_level(), self.registry());
+        let mut registry = self.registry();
         let _ = registry.wait_for(Option::is_some).await;
-        if *level.borrow() < LEVEL_OF_0_2 {
-            tracing::info!("the Kafka listener stays closed until `seam cluster finish-upgrade`");
-        }
-        let _ = level.wait_for(|level| *level >= LEVEL_OF_0_2).await;
         let is_listed =
             |all: &Option<Vec<RouterView>>| all.iter().flatten().any(|it| self.is_own(it));
         let is_named =

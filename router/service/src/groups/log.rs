@@ -84,7 +84,7 @@ impl GroupLog {
         &mut self,
         changes: Vec<KafkaChange>,
     ) -> Result<Vec<FoldOutcome>, GroupLogError> {
-        // Even an entry that does not apply would stop members of release 0.1.0.
+        // The entries would not apply, and each member of the SDK would have to read them.
         if self.has_native_members().await? {
             return Ok(vec![FoldOutcome::OtherKind; changes.len()]);
         }

@@ -9,7 +9,6 @@ use futures::future::BoxFuture;
 use seam_grpc::{AdminMessage, StatusRequest};
 use seam_transport::meta_client::{MetaClient, MetaError};
 use seam_wire::admin::AdminRequest;
-use seam_wire::codec::{LEVEL_OF_0_2, OLDEST_LEVEL};
 use seam_wire::{ErrorCode, WireError};
 use std::time::Duration;
 use tokio::sync::SemaphorePermit;
@@ -82,7 +81,7 @@ impl Session {
         // metad knows the client's name, and not whether its password still holds.
         self.check_login()?;
         let answer = call(caller).await;
-        let mut message = answer.map_err(|error| explain(error, &cluster.process.name, metad))?;
+        let mut message = answer.map_err(|error| explain(error, &cluster.process.name))?;
         let unsent = self.shares().connections.force(message.body.len());
         message.body = unsent.attach_to(message.body);
         Ok(AdminAnswer {
@@ -93,19 +92,16 @@ impl Session {
 }
 
 /// Converts the error of a call that the router `name` has made, for its client.
-fn explain(error: MetaError, name: &str, metad: &MetaClient) -> WireError {
+fn explain(error: MetaError, name: &str) -> WireError {
     let got_no_answer = matches!(
         error,
         MetaError::Deadline { .. } | MetaError::Untrusted { .. }
     );
-    let may_be_old = (OLDEST_LEVEL..LEVEL_OF_0_2).contains(&*metad.format_level().borrow());
     let mut error = WireError::from(error);
     if got_no_answer {
         // Another router may reach metad.
         error.retryable = true;
         error.detail = format!("{name}: {}", error.detail);
-    } else if error.code == ErrorCode::NotAuthorized && may_be_old {
-        error.detail += "; while a member runs 0.1.0, every client needs [[metad]]";
     }
     error
 }

@@ -31,7 +31,6 @@ impl Service {
     }
 
     /// Waits until the router has its metadata and its broker id, and has tried the other routers.
-    /// That needs format level 3.
     pub async fn until_broker(&self) {
         broker_list(&self.cluster).until_settled().await;
     }

@@ -6,10 +6,9 @@ use crate::cluster::state::Cluster;
 use crate::tenants::charges::Paid;
 use futures::future::BoxFuture;
 use seam_wire::access::Resource;
-use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::gauges::{AckReport, HeadGauge, RangeSpan, sum_by_second};
 use seam_wire::policy::Operation;
-use seam_wire::{ErrorCode, RangeId, WireError};
+use seam_wire::{RangeId, WireError};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -18,7 +17,6 @@ const GAUGE_TIMEOUT: Duration = Duration::from_millis(300);
 
 impl Session {
     /// Asks the primaries in turn, so that a client's stream takes one stream to a node at most.
-    /// Fails below format level 3, where a node may not know the question.
     pub fn head_gauges<'a>(
         &'a self,
         _: Paid,
@@ -26,11 +24,6 @@ impl Session {
     ) -> BoxFuture<'a, Result<Vec<Option<HeadGauge>>, WireError>> {
         Box::pin(async move {
             let ranges = self.resolve_span(span)?;
-            let metad = self.cluster.metad.get();
-            if metad.is_some_and(|metad| *metad.format_level().borrow() < LEVEL_OF_0_2) {
-                let why = "nodes tell their heads' size only after `seam cluster finish-upgrade`";
-                return Err(WireError::refused(ErrorCode::InvalidArgument, why));
-            }
             let mut heads = Vec::new();
             for range in ranges {
                 heads.push(gauge(&self.cluster, range).await);

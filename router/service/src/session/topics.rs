@@ -69,19 +69,6 @@ impl Session {
         })
     }
 
-    /// Returns once the topic of `range` has more ranges than it was created with.
-    pub async fn until_topic_has_grown(&self, range: RangeId) {
-        let metadata = &self.cluster.metadata;
-        let has_grown = |(): &()| {
-            let chains = metadata.read();
-            let topic = chains.topic_of(range);
-            topic.is_some_and(|topic| chains.has_grown(topic.id))
-        };
-        let mut changes = metadata.subscribe(range);
-        let seen = changes.wait_for(has_grown).await;
-        drop(seen.expect("the cache keeps a sender that has receivers"));
-    }
-
     /// Changes the settings of the topic that the router knew as `old`.
     pub fn alter_topic<'a>(
         &'a self,

@@ -21,7 +21,7 @@ pub async fn run(tenants: Arc<Tenants>, metad: MetaClient) {
     let mut rechecked_at = Instant::now();
     loop {
         recheck_if_due(&tenants.access, &mut rechecked_at, Instant::now());
-        // metad of release 0.1.0 does not know the report.
+        // A router without rules has nothing to report.
         if tenants.access.policy().mode() == Mode::Off {
             changes.changed().await.expect("the cache keeps the sender");
             continue;

@@ -111,8 +111,7 @@ impl Grant {
             Mode::Enforce => true,
         };
         let why = format!(
-            "{} may not write under a producer id that is not its own; start the producer again, \
-             and update it if it uses seamlog 0.1.0",
+            "{} may not write under a producer id that is not its own; start the producer again",
             client.principal.user
         );
         access

@@ -94,9 +94,10 @@ async fn router_withstands(tenants: usize, attacks: &[Attack]) {
 /// Attacks on one connection, and dials again whenever the router closes it.
 async fn keep_attacking(tls: &TlsMaterial, addr: &str, attack: Attack) {
     let narrow = QuicConfig::default().with_independent_streams(64 << 10);
-    let endpoint = quic::client_endpoint(tls, &narrow).expect("a socket");
+    let endpoint = quic::client_endpoint(&tls.with_greetings(), &narrow).expect("a socket");
+    let any = Default::default();
     loop {
-        if let Ok(connection) = quic::connect(&endpoint, addr, "router-1", TIMEOUT).await {
+        if let Ok(connection) = quic::connect_in(&any, &endpoint, addr, "router-1", TIMEOUT).await {
             let mut streams = Vec::new();
             let _ = attack.run(&connection, &mut streams).await;
             let _ = timeout(Duration::from_secs(3), connection.closed()).await;

@@ -33,6 +33,7 @@ mod moves;
 mod names;
 mod observe;
 mod old_reads;
+mod oldest_level;
 mod on_etcd;
 mod one_address;
 mod pipes;

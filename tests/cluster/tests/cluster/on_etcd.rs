@@ -1,7 +1,9 @@
 //! With metad's log in etcd, segments roll as usual, and appends continue while metad's leader or
 //! etcd is down. A cluster whose etcd is lost or restored can be founded again.
 
+use crate::oldest_level::{lead_at_first_level, replace_member};
 use crate::rig::{Cluster, assert_contains, find};
+use metad::{Metad, StartError};
 use metad_rig::etcd_server::EtcdServer;
 use std::{fs, process::Command};
 
@@ -94,4 +96,25 @@ async fn a_cluster_refuses_a_restored_etcd_and_is_founded_again_in_an_empty_one(
         cluster.seam("consume events --from earliest --count 2"),
         "one\ntwo\n"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_level_in_etcd_decides_whether_a_member_starts_and_its_mark_does_not() {
+    let disk = tempfile::tempdir().expect("a temporary directory");
+    let etcd = EtcdServer::start(disk.path(), Vec::new());
+    let cluster = Cluster::up(&format!(
+        "--metad 1 --segd 1 --router 1 --etcd {}",
+        etcd.endpoint()
+    ));
+    let mut config = replace_member(&cluster);
+    config.listen.set_port(0);
+    config.etcd.as_mut().expect("in etcd").prefix = "/first-level".to_owned();
+    lead_at_first_level(config.clone()).await.stop().await;
+    let why = Metad::start(config).await.err().expect("refused");
+    assert!(matches!(why, StartError::LevelTooLow(_)), "{why}");
+
+    let mark = cluster.lab.data_dir("metad-1").join("format");
+    fs::write(mark, "format 2 seamlog 0.2.0\n").expect("written");
+    cluster.restart("metad-1").await;
+    cluster.seam("topic list");
 }

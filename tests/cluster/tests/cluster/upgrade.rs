@@ -1,11 +1,11 @@
 //! Under load, a cluster restarts process by process, is upgraded, goes back, is upgraded again,
-//! and finishes the upgrade. Clients of both builds use it all along.
+//! and finishes the upgrade. Clients of both builds use it all along, also after the finish.
 //!
-//! `tests/scripts/upgrade` names the folder of an earlier release in `SEAM_EARLIER`. Without that,
+//! `tests/scripts/upgrade` names the folder of the last release in `SEAM_EARLIER`. Without that,
 //! the test takes only the last two steps, from this build's programs in another folder.
 
 use crate::rig::{Background, Cluster, assert_contains, text, until};
-use seam_wire::codec::NEWEST_LEVEL;
+use seam_wire::codec::{NEWEST_LEVEL, OLDEST_LEVEL};
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
@@ -53,25 +53,6 @@ fn assert_all_run(cluster: &Cluster, programs: &Path) -> String {
     version
 }
 
-/// Asserts that a cluster from 0.1.0 still serves clients that no rule allows, and that `seam
-/// access enforce` names them before it locks them out.
-fn assert_rules_come_last(cluster: &Cluster) {
-    assert_eq!(cluster.json("access status")["mode"], "warn");
-    assert_contains(&cluster.seam("status"), &["access enforce"]);
-    cluster.seam("acl remove --principal User:CN=client --all");
-    until("a router's report", || {
-        cluster.seam("consume notes");
-        cluster.seam("access status").contains("User:CN=client")
-    });
-    cluster.refuses("access enforce", &["User:CN=client"]);
-    cluster.seam("acl add --principal User:CN=client --consumer --topic notes --group both");
-    cluster.seam("access enforce --yes");
-    cluster.seam("consume notes --group both");
-    until("a refusal", || {
-        !cluster.run("produce notes", "late\n").status.success()
-    });
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
     let cluster = Cluster::not_started();
@@ -83,7 +64,11 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
     seam(&cluster, old, "dev up --segd 3", "");
     seam(&cluster, old, "topic create notes", "");
     let level = || cluster.json("status")["format_level"].to_string();
-    let first_level = level();
+    let first_level = if release.is_some() {
+        OLDEST_LEVEL
+    } else {
+        NEWEST_LEVEL
+    };
     let seen = cluster.scratch().join("seen");
     let mut follow = cluster.program(old.join("seam"), "consume notes --follow");
     let _old_tail = Background::start(follow.stdout(fs::File::create(&seen).expect("created")));
@@ -138,7 +123,7 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
         let version = assert_all_run(&cluster, programs);
         let expected = match step {
             "finish" => NEWEST_LEVEL.to_string(),
-            _ => first_level.clone(),
+            _ => first_level.to_string(),
         };
         let level = level();
         assert_eq!(level, expected, "after the step {step}");
@@ -154,8 +139,13 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
     println!(
         "\n{table}{sent} records were acked, and read once and in order; no client saw an error"
     );
-    if seam(&cluster, old, "--version", "").starts_with("seam 0.1.") {
-        assert_rules_come_last(&cluster);
+    for line in [
+        "topic create late",
+        "topic list",
+        "topic describe late",
+        "group list",
+    ] {
+        seam(&cluster, old, line, "");
     }
     let limit_ms = 2 * longest_ms[0] + ACK_SLACK_MS;
     let is_as_in_a_restart = longest_ms.iter().all(|ms| *ms <= limit_ms);

@@ -84,7 +84,7 @@ pub fn rejoin(n: u8) {
     }
 }
 
-/// Lets a removed node join with its old disk. Below format level 3 it joins by itself.
+/// Lets a removed node join with its old disk.
 async fn admit(client: Client, n: u8) {
     while world(|world| world.meta.node(id_of(n)).is_none())
         && client.admin().drain_node(id_of(n).0, false).await.is_err()

@@ -12,7 +12,7 @@ use super::rng::Rng;
 use crate::host;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use metad_core::{Applied, Command, Meta, MetaLimits};
+use metad_core::{Applied, Command, FormatLevel, Meta, MetaLimits};
 use metad_log::{Leadership, LogStatus, MetaLog, ProposeError, StateMachine};
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -102,6 +102,8 @@ impl SimLog {
             ..MetaLimits::default()
         });
         if plan.upgrade_at_us.is_some() {
+            let (number, release) = (seam_wire::codec::OLDEST_LEVEL, String::new());
+            meta.apply(&Command::RaiseLevel(FormatLevel { number, release }));
             // A leader raises the level by itself only in a cluster that has had no term.
             meta.apply(&Command::BeginTerm { tag: plan.seed });
         }

@@ -296,11 +296,8 @@ impl Plan {
     }
 }
 
-/// Draws no upgrade beside [`Fault::RotHeads`], which a range survives only from format level 3 on.
 fn draw_upgrade(plan: &Plan, rng: &mut Rng) -> Option<u64> {
-    let mut faults = plan.episodes.iter().flatten();
-    let needs_level_3 = faults.any(|(_, fault)| *fault == Fault::RotHeads);
-    (!needs_level_3 && rng.percent(20)).then(|| rng.below(plan.heal_at_us))
+    rng.percent(20).then(|| rng.below(plan.heal_at_us))
 }
 
 fn long_patience_us() -> u64 {

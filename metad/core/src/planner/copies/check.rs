@@ -7,7 +7,6 @@ use super::survey::{NodeCopy, Survey};
 use super::unsealed::unsealed_segments;
 use crate::Meta;
 use crate::planner::{Context, Nodes, Rolls};
-use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::health::CopyCondition::{self, *};
 use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
 use seam_wire::meta::SegmentState;
@@ -85,12 +84,7 @@ impl Copies {
         rolls: &Rolls,
         node: NodeId,
     ) -> NodeCheck {
-        // A node of 0.1.0 would delete a journal that has the only copy of some records.
-        let finding = if cx.meta.format_level().number < LEVEL_OF_0_2 {
-            Finding::ForbidsWipe(node)
-        } else {
-            Finding::NeedsJournal(node)
-        };
+        let finding = Finding::NeedsJournal(node);
         self.check_absence(cx, nodes, rolls, &[node], CheckFor::QuickWipe, finding)
     }
 

@@ -48,8 +48,6 @@ pub(in crate::planner) enum Subject {
     /// The confirmation that this node has deleted its replica of this segment.
     ConfirmReclaimed(SegmentId, NodeId),
     RequestRoll(SegmentId),
-    GateOpened(SegmentId),
-    RollRecorded(SegmentId),
     RecordTimings,
 }
 
@@ -87,9 +85,9 @@ impl Subject {
             ChangePolicy(_) => Subject::ChangePolicy,
             ConfirmReclaimed { segment, node } => Subject::ConfirmReclaimed(*segment, *node),
             RequestRoll { segment, .. } => Subject::RequestRoll(*segment),
-            GateOpened { segment, .. } => Subject::GateOpened(*segment),
-            RollRecorded { segment, .. } => Subject::RollRecorded(*segment),
-            RecordTimings { .. } => Subject::RecordTimings,
+            GateOpened { .. } | RollRecorded { .. } | RecordTimings { .. } => {
+                Subject::RecordTimings
+            }
         }
     }
 }

@@ -6,7 +6,6 @@ use crate::limits::RETURN_WAIT_MS;
 use crate::planner::outbox::Waiter;
 use crate::planner::requests::{invalid, unavailable};
 use crate::planner::{Answer, Context, Nodes, Outbox, ReplyId};
-use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::error::WireError;
 use seam_wire::{NodeId, RangeId, SegmentId};
 
@@ -39,12 +38,6 @@ impl Recoveries {
                 Ok(_) => String::new(),
                 Err(_) => format!("add nodes until {} work and then ", config.quorum().open()),
             };
-            let is_old = cx.meta.format_level().number < LEVEL_OF_0_2;
-            let upgrade = if is_old && self.damaged_replicas.contains_key(&id) {
-                " (a damaged file can answer only after `seam cluster finish-upgrade`)"
-            } else {
-                ""
-            };
             let remedy = if head.replicas.iter().any(|node| nodes.is_lost(cx, *node)) {
                 "bring them back"
             } else {
@@ -52,7 +45,7 @@ impl Recoveries {
             };
             format!(
                 "the end of {id} cannot be decided: {needed} of its {all} replicas must answer, \
-                 and {}{upgrade}; {remedy}. Only if that data is gone for good, {first}run \
+                 and {}; {remedy}. Only if that data is gone for good, {first}run \
                  `seam range accept-loss {} --range {}`",
                 problems.join(", "),
                 topic.unwrap_or_default(),

@@ -1,13 +1,12 @@
 //! Gathers the measurements that arrive after a roll, so that many rolls share one command.
 //!
 //! No decision depends on them. They wait in the leader's memory, and a change of leader loses
-//! them. Below format level 3, each measurement needs a command of its own.
+//! them.
 
 use super::Rolls;
 use crate::Command;
 use crate::planner::outbox::Subject;
 use crate::planner::{Context, Outbox};
-use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::report::GateStats;
 use seam_wire::{SegmentId, Tick};
 use std::collections::BTreeMap;
@@ -28,23 +27,9 @@ pub(super) struct Timings {
 }
 
 impl Rolls {
-    /// Keeps the measurements of a new primary. Below format level 3, returns the command that
-    /// the caller must propose for them instead.
-    pub fn on_gate_opened(
-        &mut self,
-        cx: Context<'_>,
-        out: &mut Outbox,
-        segment: SegmentId,
-        gate: GateStats,
-    ) -> Option<Command> {
-        if can_share(cx) {
-            self.timings.gates.insert(segment, gate);
-            return None;
-        }
-        if let Some(record_us) = self.timings.commits_us.remove(&segment) {
-            out.propose(cx, Command::RollRecorded { segment, record_us });
-        }
-        Some(Command::GateOpened { segment, gate })
+    /// Keeps the measurements of a new primary.
+    pub fn on_gate_opened(&mut self, segment: SegmentId, gate: GateStats) {
+        self.timings.gates.insert(segment, gate);
     }
 
     /// Proposes the measurements once a report waits and the gathering is over. This needs no
@@ -58,11 +43,7 @@ impl Rolls {
     /// Proposes the waiting measurements, unless a `RecordTimings` is in flight.
     pub fn propose_timings(&mut self, cx: Context<'_>, out: &mut Outbox) {
         let timings = &mut self.timings;
-        if !can_share(cx) {
-            for (segment, record_us) in std::mem::take(&mut timings.commits_us) {
-                out.propose(cx, Command::RollRecorded { segment, record_us });
-            }
-        } else if !out.is_proposed(&Subject::RecordTimings) {
+        if !out.is_proposed(&Subject::RecordTimings) {
             let gates = take_oldest(&mut timings.gates);
             let commits_us = take_oldest(&mut timings.commits_us);
             if !gates.is_empty() || !commits_us.is_empty() {
@@ -76,19 +57,13 @@ impl Rolls {
     /// newer report of the same segment stays.
     pub fn on_abandoned(&mut self, command: &Command) {
         let timings = &mut self.timings;
-        if let Command::RollRecorded { segment, record_us } = *command {
-            timings.commits_us.insert(segment, record_us);
-        } else if let Command::RecordTimings { gates, commits_us } = command {
+        if let Command::RecordTimings { gates, commits_us } = command {
             timings.commits_us.extend(commits_us.iter().copied());
             for &(segment, gate) in gates {
                 timings.gates.entry(segment).or_insert(gate);
             }
         }
     }
-}
-
-fn can_share(cx: Context<'_>) -> bool {
-    cx.meta.format_level().number >= LEVEL_OF_0_2
 }
 
 fn take_oldest<T>(waiting: &mut BTreeMap<SegmentId, T>) -> Vec<(SegmentId, T)> {

@@ -1,18 +1,10 @@
 //! Tests of the question whether a node may give up its damaged journal.
 
 use super::fleet::Fleet;
-use metad_core::{Answer, Command, FormatLevel, Input};
+use metad_core::{Answer, Input};
 use seam_wire::NodeId;
-use seam_wire::codec::LEVEL_OF_0_2;
 use seam_wire::health::CheckAnswer::{No, Yes};
 use seam_wire::health::NodeCheck;
-
-fn finish_upgrade(fleet: &mut Fleet) {
-    let (number, release) = (LEVEL_OF_0_2, String::new());
-    fleet
-        .rig
-        .commit(None, Command::RaiseLevel(FormatLevel { number, release }));
-}
 
 fn ask(Fleet { rig, .. }: &mut Fleet, node: u32) -> NodeCheck {
     let reply = rig.reply();
@@ -25,14 +17,12 @@ fn ask(Fleet { rig, .. }: &mut Fleet, node: u32) -> NodeCheck {
 }
 
 #[test]
-fn a_single_copy_keeps_no_node_down_once_nodes_keep_the_files() {
+fn a_single_copy_keeps_no_node_down() {
     // Node 1 has the sealed segment, and node 2 the open one.
     for node in [1, 2] {
         let mut fleet = Fleet::new(3, 1, 1);
         fleet.rig.kill(node);
         fleet.run(1000);
-        assert_eq!(ask(&mut fleet, node).answer, No);
-        finish_upgrade(&mut fleet);
         let check = ask(&mut fleet, node);
         assert_eq!(
             (check.answer, check.unprotected),
@@ -44,14 +34,12 @@ fn a_single_copy_keeps_no_node_down_once_nodes_keep_the_files() {
 #[test]
 fn two_replicas_of_an_open_segment_do_not_both_give_up_their_journals() {
     let mut fleet = Fleet::new(3, 3, 1);
-    finish_upgrade(&mut fleet);
     assert_eq!([1, 2].map(|node| ask(&mut fleet, node).answer), [Yes, No]);
 }
 
 #[test]
 fn the_last_holder_of_a_sealed_segment_keeps_its_journal() {
     let mut fleet = Fleet::new(3, 3, 1);
-    finish_upgrade(&mut fleet);
     for node in [2, 3] {
         fleet.rig.kill(node);
     }

@@ -166,7 +166,10 @@ fn a_removed_disk_stays_out_until_it_is_admitted() {
         node: NodeId(1),
         drain: false,
     };
-    assert!(may_join(&fleet, false), "a member of 0.1.0 would accept it");
+    assert!(
+        may_join(&fleet, false),
+        "a log replays as it did at level 2"
+    );
     assert!(matches!(fleet.rig.call(admit()), Answer::Failed(_)));
 
     let (number, release) = (seam_wire::codec::LEVEL_OF_0_2, String::new());

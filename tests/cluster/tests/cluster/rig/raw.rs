@@ -72,8 +72,12 @@ pub struct RawClient {
 impl RawClient {
     /// Connects to the router with this name, with the cluster's valid client certificate.
     pub async fn connect(cluster: &Cluster, router: &str) -> RawClient {
-        let endpoint = endpoint(&cluster.settings().tls);
-        let connection = quic::connect(&endpoint, &cluster.addr(router), router, TIMEOUT)
+        let tls = TlsMaterial::load(&cluster.settings().tls)
+            .expect("valid")
+            .with_greetings();
+        let endpoint = quic::client_endpoint(&tls, &QuicConfig::default()).expect("a socket");
+        let (any, addr) = (Default::default(), cluster.addr(router));
+        let connection = quic::connect_in(&any, &endpoint, &addr, router, TIMEOUT)
             .await
             .expect("let in");
         RawClient { connection }
