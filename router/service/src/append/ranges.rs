@@ -71,3 +71,13 @@ impl ActiveRanges {
         }
     }
 }
+
+impl Drop for ActiveRanges {
+    /// Only a router that ends without a shutdown has ranges left, as in a simulated crash. They
+    /// keep their streams and connections, because a killed process closes none.
+    fn drop(&mut self) {
+        std::mem::take(self.ranges.get_mut())
+            .into_values()
+            .for_each(std::mem::forget);
+    }
+}
