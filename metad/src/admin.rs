@@ -89,7 +89,7 @@ impl AdminService {
             tenant,
             reply,
         });
-        self.encode_outcome(&change, answer.await)
+        self.encode_outcome(caller, &change, answer.await)
     }
 
     /// Returns whether `change` asks for a topic that does not exist yet, or for more ranges.
@@ -102,17 +102,22 @@ impl AdminService {
     }
 
     /// Turns the planner's answer into the one that `change` names, or into an error.
-    fn encode_outcome(&self, change: &AdminChange, answer: Answer) -> Result<AdminMessage, Status> {
+    fn encode_outcome(
+        &self,
+        caller: &Caller,
+        change: &AdminChange,
+        answer: Answer,
+    ) -> Result<AdminMessage, Status> {
         use AdminChange::*;
         Ok(match (change, answer) {
             (CreateTopic { .. }, Answer::Topic(id)) => {
-                answer_to::<request::CreateTopic>(&self.describe(id)?)
+                answer_to::<request::CreateTopic>(&caller.readable(self.describe(id)?))
             }
             (AlterTopic { .. }, Answer::Topic(id)) => {
-                answer_to::<request::AlterTopic>(&self.describe(id)?)
+                answer_to::<request::AlterTopic>(&caller.readable(self.describe(id)?))
             }
             (AddRanges { .. }, Answer::Topic(id)) => {
-                answer_to::<request::AddRanges>(&self.describe(id)?)
+                answer_to::<request::AddRanges>(&caller.readable(self.describe(id)?))
             }
             (DeleteRecords { .. }, Answer::Recorded) => answer_to::<request::DeleteRecords>(&()),
             (DeleteTopic { .. }, Answer::Recorded) => answer_to::<request::DeleteTopic>(&()),
@@ -177,18 +182,18 @@ impl AdminService {
             }
             AdminRequest::ListTopics => {
                 let guard = self.lock_for(caller).await?;
-                let topics = topic_infos(&guard, caller, self.listed_segments);
-                answer_to::<request::ListTopics>(&topics)
+                let topics = topic_infos(&guard, caller, self.listed_segments).into_iter();
+                answer_to::<request::ListTopics>(&topics.map(|it| caller.readable(it)).collect())
             }
             AdminRequest::DescribeTopic(name) => {
                 let guard = self.lock_for(caller).await?;
                 let topic = topic_info(&guard, find_topic(&guard, &name)?, self.listed_segments);
-                answer_to::<request::DescribeTopic>(&topic)
+                answer_to::<request::DescribeTopic>(&caller.readable(topic))
             }
             AdminRequest::DescribeHeads(name) => {
                 let guard = self.lock_for(caller).await?;
                 let topic = topic_info(&guard, find_topic(&guard, &name)?, 0);
-                answer_to::<request::DescribeHeads>(&topic)
+                answer_to::<request::DescribeHeads>(&caller.readable(topic))
             }
             AdminRequest::ListNodes => {
                 let guard = self.lock_for(caller).await?;
@@ -243,8 +248,9 @@ impl AdminService {
             }
             AdminRequest::DescribeRecent(span) => {
                 let guard = self.lock_for(caller).await?;
-                let recent = recent_segments(&guard, find_topic(&guard, &span.topic)?, &span);
+                let mut recent = recent_segments(&guard, find_topic(&guard, &span.topic)?, &span);
                 drop(guard);
+                recent.topic = caller.readable(recent.topic);
                 answer_to::<request::DescribeRecent>(&recent)
             }
         })

@@ -8,7 +8,8 @@ use bytes::Bytes;
 use metad_core::{Answer, Input, InventoryPage, SessionId};
 use seam_grpc::HeartbeatRequest;
 use seam_wire::copies::CopyOrder;
-use seam_wire::{Incarnation, NodeId, codec};
+use seam_wire::message::Body;
+use seam_wire::{Incarnation, NodeId};
 use std::sync::Arc;
 use tonic::Status;
 
@@ -27,7 +28,7 @@ pub async fn exchange(
     // Without an inventory the node has listed nothing, so none of its copies count.
     let inventory = match &beat.inventory[..] {
         [] => Default::default(),
-        bytes => codec::decode(bytes)
+        bytes => Body::decode(bytes)
             .map_err(|why| bad_request(engine, format!("cannot read the inventory: {why}")))?,
     };
     let page = InventoryPage {
@@ -49,5 +50,5 @@ pub async fn exchange(
         let barrier = engine.log().barrier().await;
         barrier.map_err(|why| read_failed(engine, &why))?;
     }
-    Ok(codec::encode(&orders).into())
+    Ok(orders.encode(engine.releases.form()).into())
 }

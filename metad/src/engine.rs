@@ -306,7 +306,8 @@ impl StateMachine for Applier {
         engine.metrics.applied.inc();
         let segments = applied.segments();
         // Publish first: a caller that gets an answer may expect watchers to have the change.
-        engine.hub.publish(core.meta.version(), applied.items);
+        let form = engine.releases.form();
+        engine.hub.publish(form, core.meta.version(), applied.items);
         if core.runner.machine.leads() {
             log_event(&entry.command, &applied.outcome);
         }

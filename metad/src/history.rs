@@ -9,8 +9,8 @@ use crate::status::{bad_request, not_leader, read_failed};
 use metad_core::HistoryMismatch;
 use seam_transport::cluster::{OtherCluster, cluster_named_in};
 use seam_transport::meta_client::HISTORY_POINT_KEY;
-use seam_wire::codec;
 use seam_wire::identity::HistoryPoint;
+use seam_wire::message::Body;
 use seam_wire::traps::{self, Trap};
 use std::time::Duration;
 use tonic::Status;
@@ -25,7 +25,7 @@ pub fn seen_by(engine: &Engine, call: &MetadataMap) -> Result<Option<HistoryPoin
     let Some(value) = call.get_bin(HISTORY_POINT_KEY) else {
         return Ok(None);
     };
-    let seen = codec::decode(&value.to_bytes().unwrap_or_default()).map(Some);
+    let seen = HistoryPoint::decode(&value.to_bytes().unwrap_or_default()).map(Some);
     seen.map_err(|why| bad_request(engine, format!("{HISTORY_POINT_KEY} does not parse: {why}")))
 }
 

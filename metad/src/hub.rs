@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use parking_lot::Mutex;
 use seam_wire::access::Role;
-use seam_wire::codec;
+use seam_wire::message::Form;
 use seam_wire::meta::{MetaItem, MetaUpdate};
 use std::collections::VecDeque;
 use tokio::sync::watch;
@@ -28,8 +28,8 @@ pub struct Hub {
 struct Ring {
     /// The version just before the oldest buffered update, or the newest if none is buffered.
     base: u64,
-    /// Encoded [`MetaUpdate`]s, oldest first, each with whether it changes the policy.
-    updates: VecDeque<(Bytes, bool)>,
+    /// Encoded [`MetaUpdate`]s, oldest first. A change of the policy comes with an empty twin.
+    updates: VecDeque<(Bytes, Option<Bytes>)>,
     /// Total size of `updates`.
     bytes: usize,
 }
@@ -54,13 +54,13 @@ const MAX_UPDATE_ITEMS: usize = 32_768;
 
 /// Encodes a [`MetaUpdate`]. `reset` marks it as part of a snapshot that replaces all that the
 /// watcher knows.
-pub fn encode_update(version: u64, reset: bool, items: Vec<MetaItem>) -> Bytes {
-    codec::encode(&MetaUpdate {
+pub fn encode_update(form: Form, version: u64, reset: bool, items: Vec<MetaItem>) -> Bytes {
+    let update = MetaUpdate {
         version,
         reset,
         items,
-    })
-    .into()
+    };
+    update.encode(form).into()
 }
 
 impl Hub {
@@ -76,16 +76,17 @@ impl Hub {
 
     /// Adds an update and wakes the watchers. `version` must be one above the newest. Evicts old
     /// updates beyond the limits.
-    pub fn publish(&self, version: u64, items: Vec<MetaItem>) {
+    pub fn publish(&self, form: Form, version: u64, items: Vec<MetaItem>) {
         if items.len() > MAX_UPDATE_ITEMS {
             return self.reset(version);
         }
         let is_policy = items.iter().any(|item| matches!(item, MetaItem::Policy(_)));
-        let update = encode_update(version, false, items);
+        let empty = is_policy.then(|| encode_update(form, version, false, Vec::new()));
+        let update = encode_update(form, version, false, items);
         let mut ring = self.ring.lock();
         debug_assert_eq!(ring.base + ring.updates.len() as u64 + 1, version);
         ring.bytes += update.len();
-        ring.updates.push_back((update, is_policy));
+        ring.updates.push_back((update, empty));
         while ring.updates.len() > self.max_updates || ring.bytes > self.max_bytes {
             ring.bytes -= ring.updates.pop_front().map_or(0, |oldest| oldest.0.len());
             ring.base += 1;
@@ -114,12 +115,10 @@ impl Hub {
             Some(seen) if seen > buffered => HubRead::NotYet,
             Some(seen) if seen == buffered => HubRead::UpToDate,
             Some(seen) => {
-                let unseen = ring.updates.range(seen as usize..).zip(version + 1..);
-                let unseen = unseen.map(|((update, is_policy), version)| {
-                    if *is_policy && role != Role::Router {
-                        return encode_update(version, false, Vec::new());
-                    }
-                    update.clone()
+                let unseen = ring.updates.range(seen as usize..);
+                let unseen = unseen.map(|(update, empty)| match empty {
+                    Some(empty) if role != Role::Router => empty.clone(),
+                    Some(_) | None => update.clone(),
                 });
                 HubRead::Updates(unseen.take(MAX_UPDATES_PER_READ).collect())
             }
@@ -140,7 +139,7 @@ mod tests {
         match next {
             HubRead::Updates(updates) => updates
                 .iter()
-                .map(|bytes| codec::decode::<MetaUpdate>(bytes).unwrap().version)
+                .map(|bytes| MetaUpdate::decode(bytes, &mut []).unwrap().version)
                 .collect(),
             other => panic!("{other:?}"),
         }
@@ -151,7 +150,7 @@ mod tests {
         let hub = Hub::new(3, usize::MAX);
         assert_eq!(hub.after(0, Role::Segd), HubRead::UpToDate);
         for version in 1..=5 {
-            hub.publish(version, Vec::new());
+            hub.publish(Form::Named, version, Vec::new());
         }
         assert_eq!(versions(hub.after(2, Role::Segd)), [3, 4, 5]);
         assert_eq!(versions(hub.after(4, Role::Segd)), [5]);
@@ -162,10 +161,10 @@ mod tests {
 
     #[test]
     fn the_ring_is_bounded_in_bytes() {
-        let one = encode_update(1, false, Vec::new()).len();
+        let one = encode_update(Form::Named, 1, false, Vec::new()).len();
         let hub = Hub::new(usize::MAX, one * 2);
         for version in 1..=9 {
-            hub.publish(version, Vec::new());
+            hub.publish(Form::Named, version, Vec::new());
         }
         assert_eq!(versions(hub.after(7, Role::Segd)), [8, 9]);
         assert_eq!(hub.after(6, Role::Segd), HubRead::TooOld);
@@ -175,6 +174,7 @@ mod tests {
     fn a_huge_update_sends_watchers_to_the_whole_state() {
         let (hub, next_segment) = (Hub::new(8, usize::MAX), seam_wire::SegmentId(1));
         hub.publish(
+            Form::Named,
             1,
             vec![MetaItem::Ids { next_segment }; MAX_UPDATE_ITEMS + 1],
         );
@@ -187,11 +187,11 @@ mod tests {
     #[test]
     fn a_reset_evicts_all_updates() {
         let hub = Hub::new(8, usize::MAX);
-        hub.publish(1, Vec::new());
+        hub.publish(Form::Named, 1, Vec::new());
         hub.reset(10);
         assert_eq!(hub.after(1, Role::Segd), HubRead::TooOld);
         assert_eq!(hub.after(10, Role::Segd), HubRead::UpToDate);
-        hub.publish(11, Vec::new());
+        hub.publish(Form::Named, 11, Vec::new());
         assert_eq!(versions(hub.after(10, Role::Segd)), [11]);
     }
 }

@@ -17,6 +17,7 @@ use seam_transport::telemetry::{OpenSpan, extract};
 use seam_wire::access::{Action, Resource};
 use seam_wire::health::CheckAnswer;
 use seam_wire::identity::{Admission, DiskClaim, MAX_EARLIER_INCARNATIONS};
+use seam_wire::message::Body;
 use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId};
 use std::sync::Arc;
@@ -85,7 +86,7 @@ impl Metadata for NodesService {
                 }
             }
         };
-        let admission = seam_wire::codec::encode(&admission).into();
+        let admission = admission.encode(engine.releases.form()).into();
         Ok(Response::new(RegisterResponse { admission }))
     }
 
@@ -145,7 +146,7 @@ impl Metadata for NodesService {
         let span =
             parent.and_then(|parent| OpenSpan::child("metad.report", &parent, Instant::now()));
         let request = request.into_inner();
-        let report: Report = seam_wire::codec::decode(&request.report).map_err(|why| {
+        let report = Report::decode(&request.report).map_err(|why| {
             let why = format!("the report does not parse: {why}");
             bad_request(&self.engine, why)
         })?;

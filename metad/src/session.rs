@@ -8,6 +8,7 @@ use crate::status::{bad_request, not_leader, rejection};
 use metad_core::{Answer, Heartbeat, Input, SessionId};
 use seam_grpc::{FullDisk, HeartbeatRequest, HeartbeatResponse};
 use seam_wire::access::Principal;
+use seam_wire::message::Body;
 use seam_wire::meta::NodeState;
 use seam_wire::{Incarnation, NodeId};
 use std::sync::Arc;
@@ -66,7 +67,7 @@ async fn answer_heartbeat(
     check_node(engine, principal, NodeId(beat.node_id))?;
     let space = match &beat.space[..] {
         [] => Default::default(),
-        bytes => seam_wire::codec::decode(bytes)
+        bytes => Body::decode(bytes)
             .map_err(|why| bad_request(engine, format!("bad report of disk space: {why}")))?,
     };
     let heartbeat = Heartbeat {

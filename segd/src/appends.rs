@@ -9,6 +9,7 @@ use seam_wire::SegmentId;
 use seam_wire::batch;
 use seam_wire::error::WireError;
 use seam_wire::frame::Frame;
+use seam_wire::message::Form;
 use seam_wire::msg::{FromSegd, ToSegd};
 use segd_core::io::{Input, StreamId};
 use std::sync::atomic::Ordering;
@@ -24,6 +25,7 @@ const REPLIES: WriterLimits = WriterLimits {
 /// opens and closes.
 pub async fn serve(
     segment: SegmentId,
+    form: Form,
     send: SendStream,
     mut reader: FrameReader,
     shared: StreamContext,
@@ -32,6 +34,7 @@ pub async fn serve(
     let replies = spawn_writer_with::<FromSegd>(send, REPLIES);
     let closed = CancellationToken::new();
     let handle = AppendStream {
+        form,
         replies: replies.clone(),
         closed: closed.clone(),
     };

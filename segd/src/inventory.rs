@@ -4,8 +4,8 @@
 use crate::meta::MetadLink;
 use crate::node_loop::NodeEvent;
 use seam_transport::meta_client::MetaError;
-use seam_wire::codec;
 use seam_wire::copies::{CopyOrder, Inventory, MAX_INVENTORY_COPIES};
+use seam_wire::message::Body;
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 
@@ -67,7 +67,7 @@ impl MetadLink {
         if orders.is_empty() {
             return Ok(());
         }
-        let orders: Vec<CopyOrder> = codec::decode(orders).map_err(|error| {
+        let orders: Vec<CopyOrder> = Body::decode(orders).map_err(|error| {
             let why = format!("cannot decode the leader's orders: {error}");
             MetaError::Undecodable(std::io::Error::other(why).into())
         })?;

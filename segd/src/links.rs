@@ -92,7 +92,10 @@ impl PeerLinks {
     /// Queues `frame` on its segment's stream to the node `to`, and opens that stream if needed.
     /// Returns false and drops the frame if there is no connection, no stream can open at once, or
     /// the queue is full.
-    pub fn send(&mut self, to: NodeId, frame: Frame<Peer>) -> bool {
+    pub fn send(&mut self, to: NodeId, mut frame: Frame<Peer>) -> bool {
+        if frame.msg.has_table() {
+            frame.form = self.nodes.cluster.form();
+        }
         let link = self.links.get_mut(&to);
         let stream = link.and_then(|link| link.stream(frame.segment));
         stream.is_some_and(|stream| stream.try_send(frame).is_ok())

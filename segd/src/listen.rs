@@ -20,6 +20,7 @@ use seam_transport::quic::{
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
 use seam_wire::access::{Action, Principal, Resource, permit};
 use seam_wire::frame::Frame;
+use seam_wire::message::Form;
 use seam_wire::msg::{FromSegd, Peer, ToSegd};
 use seam_wire::{NodeId, SegmentId};
 use segd_core::io::Input;
@@ -156,19 +157,22 @@ async fn router_stream(
     let mut reader = FrameReader::new(recv);
     match reader.read::<ToSegd>().await {
         Ok(Some(frame)) => match frame.msg {
-            ToSegd::AppendOpen => appends::serve(frame.segment, send, reader, shared).await,
+            ToSegd::AppendOpen => {
+                appends::serve(frame.segment, frame.form, send, reader, shared).await
+            }
             ToSegd::TailOpen { from, until } => {
                 let request = tails::TailRequest {
                     segment: frame.segment,
                     range: frame.range,
+                    form: frame.form,
                     from,
                     until,
                 };
                 tails::serve(request, send, reader, shares, shared).await;
             }
-            ToSegd::Committed => tails::committed(frame.segment, send, shared).await,
-            ToSegd::Ping => answer_ping(send, &shared).await,
-            ToSegd::Gauge => answer_gauge(frame.segment, send, &shared).await,
+            ToSegd::Committed => tails::committed(frame.segment, frame.form, send, shared).await,
+            ToSegd::Ping => answer_ping(frame.form, send, &shared).await,
+            ToSegd::Gauge => answer_gauge(frame.segment, frame.form, send, &shared).await,
             ToSegd::Append { .. } => {
                 shared.counters.bad_frames.inc();
                 reader.stop(code::BAD_FRAME);
@@ -179,13 +183,13 @@ async fn router_stream(
     }
 }
 
-async fn answer_ping(send: SendStream, shared: &StreamContext) {
+async fn answer_ping(form: Form, send: SendStream, shared: &StreamContext) {
     let three_heartbeats = Duration::from_millis(shared.limits.heartbeat_ms.saturating_mul(3));
     let keeps_up = shared.health.keeps_up(three_heartbeats);
-    answer(send, FromSegd::Pong { keeps_up }).await;
+    answer(form, send, FromSegd::Pong { keeps_up }).await;
 }
 
-async fn answer_gauge(segment: SegmentId, send: SendStream, shared: &StreamContext) {
+async fn answer_gauge(segment: SegmentId, form: Form, send: SendStream, shared: &StreamContext) {
     let (reply, gauge) = tokio::sync::oneshot::channel();
     // A full queue drops the question, because appends need its places more.
     let _ = shared
@@ -193,12 +197,12 @@ async fn answer_gauge(segment: SegmentId, send: SendStream, shared: &StreamConte
         .network
         .try_send(NodeEvent::Gauge(segment, reply));
     let gauge = gauge.await.ok().flatten();
-    answer(send, FromSegd::Gauge { gauge }).await;
+    answer(form, send, FromSegd::Gauge { gauge }).await;
 }
 
-async fn answer(send: SendStream, message: FromSegd) {
+async fn answer(form: Form, send: SendStream, message: FromSegd) {
     let mut writer = FrameWriter::new(send);
-    if writer.write(&Frame::new(message)).await.is_ok() {
+    if writer.write(&Frame::new(message).form(form)).await.is_ok() {
         let _ = writer.finish(); // This fails only if the router has left.
     }
 }

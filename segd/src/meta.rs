@@ -9,6 +9,7 @@ use crate::registration::{MIN_PAUSE, Registration};
 use seam_grpc::HeartbeatRequest;
 use seam_journal::Disk;
 use seam_transport::meta_client::{MetaClient, MetaError};
+use seam_wire::message::Body;
 use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId, TraceContext};
 use segd_core::io::{Input, ReportId};
@@ -32,6 +33,8 @@ pub struct MetadLink {
     pub inbox: Inbox,
     /// Takes the orders to fill copies.
     pub fills: Arc<Fills>,
+    /// The highest format level with which this process has marked its folder, or has tried to.
+    pub marked: tokio::sync::watch::Sender<u32>,
 }
 
 impl MetadLink {
@@ -103,6 +106,7 @@ impl MetadLink {
     fn heartbeat(&self, round_trip: Duration) -> HeartbeatRequest {
         let load = *self.health.load.lock();
         let space = self.health.space.lock().report;
+        let form = self.client.cluster().form();
         HeartbeatRequest {
             unix_ms: seam_transport::clock::unix_ms(),
             disk_wait_ms: self.health.disk_wait().as_millis() as u64,
@@ -112,13 +116,13 @@ impl MetadLink {
             node_id: self.config.id,
             incarnation: self.incarnation.0,
             free_bytes: self.home.free_bytes().unwrap_or(0),
-            space: seam_wire::codec::encode(&space).into(),
+            space: space.encode(form).into(),
             write_bytes_per_s: load.write_bytes_per_s,
             open_segments: load.open_segments,
             journal_end: self.registration.journal_end(),
             disk_failed: self.health.disk_failed.load(Ordering::Relaxed),
             round_trip_us: u64::try_from(round_trip.as_micros()).unwrap_or(u64::MAX),
-            inventory: seam_wire::codec::encode(&self.inventory()).into(),
+            inventory: self.inventory().encode(form).into(),
         }
     }
 
@@ -143,6 +147,7 @@ impl MetadLink {
                 }
             };
             let error = seam_work::blocking(keep).await.ok().and_then(Result::err);
+            self.marked.send_replace(marked);
             if let (false, Some(error)) = (std::mem::replace(&mut failing, error.is_some()), error)
             {
                 tracing::error!("{error:#}; the node keeps trying");
@@ -153,7 +158,11 @@ impl MetadLink {
     /// Passes every metadata update from metad's watch to the node loop.
     pub async fn watch(self: Arc<Self>) {
         let mut watch = self.client.watch(0, &self.config.name);
+        let (levels, mut marked) = (self.client.format_level(), self.marked.subscribe());
         while let Some(update) = watch.next().await {
+            // The node stores specs, and the release before takes their new settings for damage.
+            let level = *levels.borrow();
+            drop(marked.wait_for(|marked| *marked >= level).await);
             self.inbox.push(Input::Meta(update));
         }
     }

@@ -20,6 +20,7 @@ use seam_wire::copies::CopyOrder;
 use seam_wire::copies::Fill;
 use seam_wire::frame::Frame;
 use seam_wire::gauges::HeadGauge;
+use seam_wire::message::Form;
 use seam_wire::meta::{MetaItem, NodeState};
 use seam_wire::msg::{FromSegd, Peer};
 use seam_wire::{NodeId, Offset, SegmentId, Tick};
@@ -78,6 +79,8 @@ impl NodeEvent {
 /// The node loop's end of an append stream.
 pub struct AppendStream {
     pub replies: FrameSender<FromSegd>,
+    /// The form of the next reply: that of the request for the first, and then positional.
+    pub form: Form,
     /// The node loop cancels this token to stop the task that reads the stream.
     pub closed: CancellationToken,
 }
@@ -343,8 +346,9 @@ impl NodeLoop {
             } => {
                 // A router that does not read its replies loses its stream and delays nobody else.
                 let frame = Frame::new(reply).trace(trace);
-                if let Some(handle) = self.streams.get(&stream)
-                    && handle.replies.try_send(frame).is_err()
+                if let Some(handle) = self.streams.get_mut(&stream)
+                    && let form = std::mem::take(&mut handle.form)
+                    && handle.replies.try_send(frame.form(form)).is_err()
                 {
                     self.close_stream(stream);
                     self.counters.slow_streams.inc();

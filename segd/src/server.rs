@@ -142,6 +142,7 @@ impl Server {
         };
         let fills = Fills::new(&config, &nodes, &store, &inbox, &counters, &background);
         let metad = Arc::new(MetadLink {
+            marked: tokio::sync::watch::Sender::new(seam_wire::codec::OLDEST_LEVEL),
             fills: Arc::clone(&fills),
             client,
             config: config.clone(),

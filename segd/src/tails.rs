@@ -8,6 +8,7 @@ use seam_transport::quic::SendStream;
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
+use seam_wire::message::Form;
 use seam_wire::msg::{FromSegd, ToSegd};
 use seam_wire::{Offset, RangeId, SegmentId};
 use segd_core::io::Input;
@@ -28,6 +29,8 @@ pub struct TailRequest {
     pub from: Option<Offset>,
     /// Where to stop (exclusive); `None` to follow the segment to its end.
     pub until: Option<Offset>,
+    /// The form of the request, and so of the first answer.
+    pub form: Form,
 }
 
 /// Serves one tail (read stream) until it reaches `until` or the segment's end, fails, or the
@@ -62,7 +65,7 @@ pub async fn serve(
         }
         // If this send fails too, the router sees the stream end and retries.
         let frame = Frame::new(FromSegd::Error { error }).segment(tail.segment);
-        let _ = writer.write(&frame).await;
+        let _ = writer.write(&frame.form(tail.form)).await;
     }
     shared.counters.tails.dec();
     let _ = writer.finish();
@@ -88,7 +91,7 @@ async fn follow(
     check_serves(segment, from, &published.borrow_and_update())?;
     let start = published.borrow().start;
     let opened = Frame::new(FromSegd::TailOpened { start }).segment(segment);
-    if writer.write(&opened).await.is_err() {
+    if writer.write(&opened.form(tail.form)).await.is_err() {
         return Ok(());
     }
     let is_begun = |p: &Published| p.start.is_some() || p.deleted.is_some() || !p.serves;
@@ -227,7 +230,7 @@ async fn settled(segment: SegmentId, shared: &StreamContext) -> Result<Published
 /// Answers a router's query with the segment's start, committed end and decided end. During a
 /// switch it waits up to `SWITCH_TIMEOUT` for the decision. Answers with an error if that passes,
 /// or if this node may not serve the segment.
-pub async fn committed(segment: SegmentId, send: SendStream, shared: StreamContext) {
+pub async fn committed(segment: SegmentId, form: Form, send: SendStream, shared: StreamContext) {
     let answer = match settled(segment, &shared).await {
         Ok(published) => FromSegd::Committed {
             start: published.start,
@@ -237,7 +240,7 @@ pub async fn committed(segment: SegmentId, send: SendStream, shared: StreamConte
         Err(error) => FromSegd::Error { error },
     };
     let mut writer = FrameWriter::new(send);
-    let frame = Frame::new(answer).segment(segment);
+    let frame = Frame::new(answer).form(form).segment(segment);
     if writer.write(&frame).await.is_ok() {
         let _ = writer.finish(); // This fails only if the router has left.
     }

@@ -24,6 +24,7 @@ use crate::error::Error;
 use seam_transport::meta_client::{MetaClient, MetaError};
 use seam_wire::admin::TracedRoll;
 use seam_wire::admin::request::{self, Request};
+use seam_wire::codec::OLDEST_LEVEL;
 use seam_wire::loss::{LossConsent, SealedLoss};
 use seam_wire::topic::{TopicConfig, is_internal, validate_user_name};
 use seam_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
@@ -135,6 +136,17 @@ impl Admin {
     pub async fn alter_topic(&self, name: &str, patch: AlterTopic) -> Result<TopicInfo, Error> {
         let what = format!("alter topic {name:?}");
         let topic = self.alter_one_topic(&what, name, patch).await?;
+        // A service of the release before skips a setting that it lacks, and reports success.
+        let wanted = patch.applied_to(&topic.config);
+        let mut new = TopicConfig::SETTINGS
+            .iter()
+            .filter(|it| it.level > OLDEST_LEVEL);
+        if let Some(skipped) = new.find(|it| (it.value)(&wanted) != (it.value)(&topic.config)) {
+            let flag = skipped.flag;
+            let why = format!("{flag} is unchanged: run `seam cluster finish-upgrade` first");
+            let error = WireError::refused(ErrorCode::InvalidArgument, why);
+            return Err(Error::during(what)(error));
+        }
         if (patch.replicas.is_some() || patch.ack_quorum.is_some()) && !is_internal(name) {
             self.client.groups().raise_logs(&topic).await?;
         }

@@ -13,6 +13,7 @@ use seam_transport::quic::{self, ConnectError, Connection, code};
 use seam_transport::stream::{self, FrameReader, FrameWriter, StreamError};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
+use seam_wire::message::Form;
 use seam_wire::msg::{FromRouter, ToRouter};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -40,6 +41,8 @@ pub(crate) struct RouterConnection {
     /// The router's name.
     pub name: String,
     dial: DialNumber,
+    /// The form of each stream's first frame, by the format level that the router has named.
+    form: Form,
 }
 
 /// A stream whose opening request the router has answered.
@@ -142,6 +145,7 @@ impl RouterConnector {
         let (send, recv) = opening.await.map_err(broken)?;
         *used = Some(router.dial);
         let (mut writer, mut reader) = (FrameWriter::new(send), FrameReader::new(recv));
+        let request = request.form(router.form);
         writer.write(&request).await.map_err(broken)?;
         if !matches!(request.msg, ToRouter::ProduceOpen { .. }) {
             writer.finish().map_err(broken)?;
@@ -231,10 +235,11 @@ impl RouterConnector {
             let (cluster, tls, config) = (&self.cluster, &self.tls, &self.config.quic);
             let dialing = quic::connect_from_new_sockets(cluster, tls, config, &addr, &name, limit);
             let error = match dialing.await {
-                Ok((quic, guard)) => {
+                Ok((quic, guard, levels)) => {
                     let router = Arc::new(RouterConnection {
                         quic,
                         _guard: guard,
+                        form: Form::at_level(levels.cluster),
                         name,
                         dial,
                     });

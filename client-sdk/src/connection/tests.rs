@@ -19,7 +19,9 @@ fn start_router(tls: &TlsMaterial, id: u64) -> std::net::SocketAddr {
             let greeter = Greeter::new(cluster.clone(), &acceptor, limit);
             tokio::spawn(async move {
                 let serving = std::future::pending();
-                greeter.serve_client(&accepted.connection, serving).await;
+                greeter
+                    .serve_client(&accepted.connection, |_| serving)
+                    .await;
             });
         }
     });

@@ -56,7 +56,7 @@ async fn create(script: Vec<Vec<Reply>>) -> Result<TopicInfo, Error> {
             let (connection, script) = (accepted.connection, script.clone());
             let greeter = Greeter::new(Default::default(), &acceptor, Duration::from_secs(30));
             tokio::spawn(async move {
-                greeter.serve_client(&connection, async {}).await;
+                greeter.serve_client(&connection, |_| async {}).await;
                 // A spare dial opens no stream, and must not use up a part of the script.
                 let mut replies = None;
                 while let Ok((send, recv)) = connection.accept_bi().await {

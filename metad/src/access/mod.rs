@@ -15,6 +15,7 @@ use seam_service::audit::{Audit, Source};
 use seam_transport::meta_client::{client_named_in, level_named_in};
 use seam_wire::NodeId;
 use seam_wire::access::{Action, Principal, Resource, Role, permit};
+use seam_wire::admin::TopicInfo;
 use seam_wire::codec::{CLIENT_TOO_OLD, OLDEST_LEVEL};
 use seam_wire::policy::{Mode, Operation, Policy};
 use std::net::SocketAddr;
@@ -131,6 +132,12 @@ impl Caller {
             return Err(bad_request(engine, CLIENT_TOO_OLD));
         }
         Ok(())
+    }
+
+    /// Leaves out the settings that the caller's release cannot decode.
+    pub fn readable(&self, mut topic: TopicInfo) -> TopicInfo {
+        topic.config = topic.config.at_level(self.level);
+        topic
     }
 
     /// Describes the caller for the audit.

@@ -5,7 +5,8 @@ use crate::nodes::{FakeNodes, heartbeat, registration};
 use seam_grpc::HeartbeatRequest;
 use seam_transport::Role;
 use seam_wire::copies::{CopyOrder, CopyState, Digest, Inventory};
-use seam_wire::{NodeId, SegmentId, codec};
+use seam_wire::message::{Body, Form};
+use seam_wire::{NodeId, SegmentId};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -17,7 +18,7 @@ async fn a_leader_that_is_cut_off_has_no_spare_deleted() {
         ..Inventory::default()
     };
     let mut cluster = Cluster::new();
-    cluster.inventory = codec::encode(&inventory).into();
+    cluster.inventory = inventory.encode(Form::Named).into();
     cluster.repair.spare_ms = 0;
     cluster.repair.rebalance_ms = 0;
     // A second attempt on a slow machine would give the first segment another id.
@@ -33,7 +34,7 @@ async fn a_leader_that_is_cut_off_has_no_spare_deleted() {
         ..heartbeat(id)
     };
     let deletes = |orders: &[u8]| {
-        let orders = codec::decode::<Vec<CopyOrder>>(orders);
+        let orders = Vec::<CopyOrder>::decode(orders);
         matches!(orders.as_deref(), Ok([CopyOrder::DeleteSpare { .. }]))
     };
     let ordered = async {

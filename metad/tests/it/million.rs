@@ -14,10 +14,11 @@ use seam_transport::meta_client::MetaClient;
 use seam_wire::admin::{TopicInfo, request};
 use seam_wire::copies::{CopyState, Digest, Inventory, MAX_INVENTORY_COPIES};
 use seam_wire::health::{ClusterHealth, HealthState};
+use seam_wire::message::{Body, Form};
 use seam_wire::meta::MetaItem;
 use seam_wire::mix::SplitMix64;
 use seam_wire::topic::TopicConfig;
-use seam_wire::{Incarnation, NodeId, Offset, SegmentId, TopicId, codec};
+use seam_wire::{Incarnation, NodeId, Offset, SegmentId, TopicId};
 use std::time::{Duration, Instant};
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -135,7 +136,7 @@ async fn run_node(client: MetaClient, node: NodeId, sealed: u64, lacks: u64) {
         (
             pause,
             HeartbeatRequest {
-                inventory: codec::encode(&inventory).into(),
+                inventory: inventory.encode(Form::Named).into(),
                 ..heartbeat(node)
             },
         )

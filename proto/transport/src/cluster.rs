@@ -4,6 +4,7 @@
 //! A process therefore keeps the first cluster that it learns of, and refuses all others.
 
 use seam_wire::identity::ClusterId;
+use seam_wire::message::Form;
 use thiserror::Error;
 use tokio::sync::watch;
 use tonic::Request;
@@ -25,6 +26,8 @@ pub struct OtherCluster {
 pub struct KnownCluster {
     /// Never changes once it is set.
     id: watch::Sender<Option<ClusterId>>,
+    /// The format level. It is 0 until a watch has told it.
+    pub(crate) level: watch::Sender<u32>,
 }
 
 impl KnownCluster {
@@ -55,6 +58,17 @@ impl KnownCluster {
             *id != before
         });
         self.check(theirs)
+    }
+
+    /// Notes the cluster's format level. Keeps the higher one, because a member of metad may lag.
+    pub fn note_level(&self, level: u32) {
+        self.level
+            .send_if_modified(|known| std::mem::replace(known, level.max(*known)) < level);
+    }
+
+    /// Returns the form in which this process now sends the messages that may grow.
+    pub fn form(&self) -> Form {
+        Form::at_level(*self.level.borrow())
     }
 
     /// Names the cluster in the headers of a gRPC call or answer, if the process knows it.

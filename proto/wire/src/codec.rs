@@ -3,10 +3,10 @@
 //! | use | functions | first byte | then |
 //! | --- | --- | --- | --- |
 //! | disks, logs, etcd, admin calls | [`store`], [`load`] | [`STORAGE_VERSION`] | MessagePack |
-//! | other messages inside gRPC | [`encode`], [`decode`] | [`MESSAGE_VERSION`] | postcard |
+//! | Raft's messages | [`encode`], [`decode`] | [`MESSAGE_VERSION`] | postcard |
 //!
 //! Stored bytes name their fields and variants, so a type may reorder them, and may gain a field
-//! that has a default. Messages live only for a moment, so they are compact and go by position.
+//! that has a default. [`crate::message`] encodes all other messages.
 //! `docs/internals/formats.md` says which change needs a new format level.
 
 use std::fmt::Display;
@@ -31,9 +31,12 @@ pub const CLIENT_TOO_OLD: &str =
 /// The format level of all that release 0.2.0 stores or sends and 0.1.0 cannot read.
 pub const LEVEL_OF_0_2: u32 = 3;
 
+/// The format level of all that release 0.3.0 stores or sends and 0.2.0 cannot read.
+pub const LEVEL_OF_0_3: u32 = 4;
+
 /// The highest format level that this release knows. No process may store or send what a level has
 /// introduced before the cluster has reached that level.
-pub const NEWEST_LEVEL: u32 = LEVEL_OF_0_2;
+pub const NEWEST_LEVEL: u32 = LEVEL_OF_0_3;
 
 /// The version of the encoding of stored values. A new field or variant does not change it.
 pub const STORAGE_VERSION: u8 = 2;
@@ -100,7 +103,7 @@ pub fn load_compressed<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecErro
     load(&lz4_flex::decompress(block, len).map_err(malformed)?)
 }
 
-/// Encodes `value` as a message to another process.
+/// Encodes `value` by position, so its type can never gain a field.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     postcard::to_extend(value, vec![MESSAGE_VERSION]).expect("plain data always encodes")
 }
@@ -134,7 +137,7 @@ macro_rules! stored_as_row {
 }
 
 /// Returns the bytes after the version, which must be `known`.
-fn body(bytes: &[u8], known: u8) -> Result<&[u8], CodecError> {
+pub(crate) fn body(bytes: &[u8], known: u8) -> Result<&[u8], CodecError> {
     let Some((&found, body)) = bytes.split_first() else {
         return Err(malformed("there are none"));
     };
@@ -147,7 +150,11 @@ fn body(bytes: &[u8], known: u8) -> Result<&[u8], CodecError> {
     }
 }
 
-fn nothing_left(rest: &[u8]) -> Result<(), CodecError> {
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+pub(crate) fn nothing_left(rest: &[u8]) -> Result<(), CodecError> {
     match rest.len() {
         0 => Ok(()),
         left => Err(malformed(format!("{left} bytes follow the value"))),

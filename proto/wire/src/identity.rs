@@ -22,11 +22,30 @@ impl fmt::Display for ClusterId {
     }
 }
 
-/// The first message of each end of a QUIC connection (ADR 45).
+/// The first messages of each end of a QUIC connection (ADR 45).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Hello {
     /// The sender's cluster; `None` if it has not learned it yet.
     Cluster(Option<ClusterId>),
+    /// Follows `Cluster`. Release 0.2 neither sends nor reads it.
+    Levels(Levels),
+}
+
+/// What one end of a connection says about format levels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Levels {
+    /// The newest level that the sender's release knows.
+    pub known: u32,
+    /// The level of the sender's cluster; 0 if metad has not told it.
+    pub cluster: u32,
+}
+
+impl Levels {
+    /// Stands for a peer that has named no levels.
+    pub const OF_0_2: Levels = Levels {
+        known: crate::codec::LEVEL_OF_0_2,
+        cluster: 0,
+    };
 }
 
 impl Message for Hello {

@@ -2,8 +2,8 @@
 //! and errors.
 //!
 //! This crate holds plain data and codecs and does no I/O, so the pure cores can depend on it. The
-//! order of fields and variants is part of the message format, and their names are part of the
-//! storage format (see [`codec`]). `ARCHITECTURE.md` lists who sends which message.
+//! names of fields and variants are part of the formats (see [`codec`] and [`message`]).
+//! `ARCHITECTURE.md` lists who sends which message.
 
 pub mod access;
 pub mod admin;
@@ -26,6 +26,7 @@ pub mod ids;
 pub mod loss;
 mod machine;
 pub mod members;
+pub mod message;
 pub mod meta;
 pub mod mix;
 pub mod msg;

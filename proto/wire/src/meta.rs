@@ -3,9 +3,10 @@
 //! A view holds the whole current state of its object, so a receiver that missed updates needs only
 //! the newest view.
 
+use crate::codec::is_default;
 use crate::identity::HistoryPoint;
 use crate::msg::Decision;
-use crate::topic::{Cleanup, TopicConfig};
+use crate::topic::TopicConfig;
 use crate::{
     Epoch, Incarnation, NodeId, Offset, Quorum, RangeId, SegmentId, TopicId, TraceContext,
 };
@@ -50,9 +51,8 @@ pub struct SegmentSpec {
     pub ack_quorum: u8,
     /// Who may set this segment's start offset.
     pub begin_right: BeginRight,
-    /// The topic's settings when the segment was prepared. Those of [`TopicAdditions`] have their
-    /// defaults here.
-    #[serde(with = "crate::topic::original")]
+    /// The topic's settings when the segment was prepared. A spec that metad sent below format
+    /// level 4 has the defaults of `max_record_bytes` and `cleanup`; [`TopicView`] always has both.
     pub config: TopicConfig,
 }
 
@@ -183,26 +183,34 @@ impl Recovery {
 /// A segment as metad sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SegmentView {
+    /// Serde leaves out its settings, because [`MetaUpdate::encode`] lists them separately.
+    #[serde(with = "crate::message::watch::SpecWithoutSettings")]
     pub spec: SegmentSpec,
     pub state: SegmentState,
     /// The primary's incarnation that reported `Ready`; only that process may write. `None` before
     /// the report.
     pub primary_incarnation: Option<Incarnation>,
     /// The latest recovery of this segment, if any.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub recovery: Option<Recovery>,
     /// metad wants to reclaim this candidate. The prior segment's primary reports `Released` unless
     /// it has already switched to the candidate.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub release_asked: bool,
     /// Counts metad's requests to roll this segment. The primary rolls when the number rises.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub roll_requested: u32,
     /// The reason for the latest of these requests; `None` before the first.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub roll_reason: Option<RollReason>,
     /// The trace of the roll or latest recovery that ends this segment, if there is one.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub trace: Option<TraceContext>,
     /// The nodes that should have the segment's records. They are its replicas until it is sealed;
     /// repairs may change them later.
     pub holders: Vec<NodeId>,
     /// Counts the changes of `holders`.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub holders_version: u32,
 }
 
@@ -288,21 +296,11 @@ pub struct NodeView {
 pub struct TopicView {
     pub id: TopicId,
     pub name: String,
-    /// On the watch, a [`TopicAdditions`] behind this view carries some of these settings.
-    #[serde(with = "crate::topic::original")]
     pub config: TopicConfig,
     /// The ids of the ranges, by range index.
     pub ranges: Vec<RangeId>,
     /// `true` if the topic was deleted. A newer topic may have the same name.
     pub deleted: bool,
-}
-
-/// What release 0.1.0 does not know about a topic. It needs format level 3.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct TopicAdditions {
-    pub topic: TopicId,
-    pub max_record_bytes: u32,
-    pub cleanup: Cleanup,
     /// The topic has more ranges than it was created with.
     pub has_grown: bool,
 }
@@ -325,8 +323,6 @@ pub enum MetaItem {
     /// All routers that serve Kafka clients, ordered by id. Needs format level 3. A full snapshot
     /// leaves an empty list out.
     Routers(Vec<crate::routers::RouterView>),
-    /// Follows each `Topic` that has grown, or has an added setting other than the default.
-    Additions(TopicAdditions),
     /// A client has deleted the records of `range` below `floor`. Segments may still hold them, so
     /// routers must not serve them. It needs format level 3.
     Floor {

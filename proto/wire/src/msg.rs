@@ -327,3 +327,16 @@ pub enum Peer {
     /// it can read, and stores no more. Needs format level 3.
     Testified { epoch: Epoch, tail: ReplicaTail },
 }
+
+impl Peer {
+    /// Returns whether the message carries a producer table. Only those are sent with names.
+    pub fn has_table(&self) -> bool {
+        matches!(
+            self,
+            Self::Table { .. }
+                | Self::Begin { .. }
+                | Self::Replicate { table: Some(_), .. }
+                | Self::RecoveryData { table: Some(_), .. }
+        )
+    }
+}

@@ -1,7 +1,14 @@
 //! What the codec promises across releases, and what it does with bad bytes.
 
+use seam_golden::{sample, samples};
 use seam_wire::codec::{self, CodecError, MESSAGE_VERSION, STORAGE_VERSION};
-use seam_wire::topic::TopicConfig;
+use seam_wire::message::{Body, Form};
+use seam_wire::meta::{BeginRight, MetaItem, MetaUpdate, SegmentSpec, SegmentState, SegmentView};
+use seam_wire::mix::SplitMix64;
+use seam_wire::topic::{Cleanup, TopicConfig};
+use seam_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId, TraceContext};
+use seam_wire::{copies, fetch, msg, report, space};
+use serde::de::DeserializeOwned;
 
 #[test]
 fn settings_stored_before_others_were_added_still_load() {
@@ -44,4 +51,136 @@ fn cut_extended_huge_and_deep_values_are_malformed() {
         let loaded = codec::load::<serde::de::IgnoredAny>(&bytes);
         assert!(matches!(loaded, Err(CodecError::Malformed(_))));
     }
+}
+
+fn occurrences(bytes: &[u8], name: &str) -> usize {
+    let windows = bytes.windows(name.len());
+    windows.filter(|it| *it == name.as_bytes()).count()
+}
+
+#[test]
+fn an_added_setting_is_stored_only_if_it_differs_from_its_default() {
+    let config = TopicConfig {
+        cleanup: Cleanup::Compact,
+        ..TopicConfig::default()
+    };
+    let (stored, level) = (codec::store(&config), codec::LEVEL_OF_0_2);
+    let found = ["replicas", "cleanup", "max_record_bytes"].map(|it| occurrences(&stored, it));
+    assert_eq!(found, [1, 1, 0]);
+    let above = |level| config.setting_above(level).map(|it| it.name);
+    assert_eq!([above(level - 1), above(level)], [Some("cleanup"), None]);
+    assert_eq!(config.at_level(level - 1), TopicConfig::default());
+    assert_eq!(codec::load(&stored), Ok(config.at_level(level)));
+}
+
+/// Adds an unknown field to the struct whose first field is `first`, if `bytes` have one.
+fn with_unknown_field(bytes: &[u8], first: &str) -> Option<Vec<u8>> {
+    let key = &codec::store(first)[1..];
+    let begins_struct = |it: &[u8]| it[0] & 0xf0 == 0x80 && it[1..] == *key;
+    let at = bytes.windows(1 + key.len()).position(begins_struct)?;
+    let field = &codec::store(&("unknown", [Some("value"), None]))[2..];
+    Some([&bytes[..at], &[bytes[at] + 1], field, &bytes[at + 1..]].concat())
+}
+
+/// Checks the samples of `T` that have a struct which begins with `first`, and counts them.
+fn skips_unknown<T: Body + DeserializeOwned + PartialEq + std::fmt::Debug>(first: &str) -> usize {
+    let mut count = 0;
+    for value in samples::<T>() {
+        if let Some(bytes) = with_unknown_field(&value.encode(Form::Named), first) {
+            assert_eq!(T::decode(&bytes), Ok(value));
+            count += 1;
+        }
+    }
+    count
+}
+
+#[test]
+fn a_named_message_may_have_a_field_that_the_reader_does_not_know() {
+    let counts = [
+        skips_unknown::<msg::ToRouter>("topic"),
+        skips_unknown::<msg::FromRouter>("range"),
+        skips_unknown::<msg::ToSegd>("from"),
+        skips_unknown::<msg::FromSegd>("start"),
+        skips_unknown::<msg::Peer>("id"),
+        skips_unknown::<fetch::Fetched>("entries"),
+        skips_unknown::<report::Report>("segment"),
+        skips_unknown::<copies::Inventory>("copies"),
+        skips_unknown::<space::SpaceReport>("disk"),
+        skips_unknown::<Vec<copies::CopyOrder>>("segment"),
+    ];
+    assert!(!counts.contains(&0), "{counts:?}");
+}
+
+#[test]
+fn each_message_between_nodes_knows_whether_it_has_a_table() {
+    for message in samples::<msg::Peer>() {
+        let tables = occurrences(&message.encode(Form::Named), "entries");
+        assert_eq!(message.has_table(), tables > 0, "{message:?}");
+    }
+}
+
+#[test]
+fn the_named_watch_lists_all_settings_once_and_may_have_unknown_fields() {
+    let segment = |cleanup| {
+        let mut view = sample::<SegmentView>();
+        view.spec.config.cleanup = cleanup;
+        MetaItem::Segment(view)
+    };
+    let mut update = sample::<MetaUpdate>();
+    update.items = [Cleanup::Compact, Cleanup::Delete, Cleanup::Compact]
+        .map(segment)
+        .into();
+    let bytes = update.encode(Form::Named);
+    let plain = lz4_flex::decompress_size_prepended(&bytes[1..]).expect("one block");
+    assert_eq!(occurrences(&plain, "segment_bytes"), 2);
+    for first in ["update", "version", "spec", "id"] {
+        let grown = with_unknown_field(&plain, first).expect(first);
+        let grown = [&bytes[..1], &lz4_flex::compress_prepend_size(&grown)].concat();
+        assert_eq!(MetaUpdate::decode(&grown, &mut []).as_ref(), Ok(&update));
+    }
+}
+
+/// Makes up a sealed segment in a cluster of 12 nodes and 100 topics with different settings.
+fn sealed_segment(id: u64) -> MetaItem {
+    let mut random = SplitMix64(id);
+    let mut below = |limit: u64| random.next_u64() % limit;
+    let (range, start) = (below(1000), Offset(below(1 << 30)));
+    let spec = SegmentSpec {
+        id: SegmentId(id),
+        topic: TopicId(range / 10),
+        range: RangeId(range),
+        prior: id.checked_sub(1 + below(2000)).map(SegmentId),
+        attempt: 1,
+        replicas: [1, 5, 9].map(|zone| NodeId(zone + below(4) as u32)).into(),
+        ack_quorum: 2,
+        begin_right: BeginRight::Primary,
+        config: TopicConfig {
+            retention_ms: range / 10 * 86_400_000,
+            ..TopicConfig::default()
+        },
+    };
+    let (end, next) = (start.plus(below(1 << 21)), SegmentId(id + 1 + below(2000)));
+    MetaItem::Segment(SegmentView {
+        primary_incarnation: Some(Incarnation(1)),
+        trace: Some(TraceContext {
+            trace_id: u128::from(below(u64::MAX)) << 64 | u128::from(below(u64::MAX)),
+            span_id: below(u64::MAX),
+            flags: 1,
+        }),
+        ..SegmentView::new(spec, SegmentState::Sealed { start, end, next })
+    })
+}
+
+/// With `SEAM_FULL` the snapshot has a million segments.
+#[test]
+fn names_do_not_make_a_snapshot_larger() {
+    let count = std::env::var_os("SEAM_FULL").map_or(4096, |_| 1_000_000);
+    let (mut part, mut positional, mut named) = (sample::<MetaUpdate>(), 0, 0);
+    for ids in Vec::from_iter((0..1_000_000).rev().take(count)).chunks(2048) {
+        part.items = Vec::from_iter(ids.iter().rev().map(|id| sealed_segment(*id)));
+        positional += part.encode(Form::Positional).len();
+        named += part.encode(Form::Named).len();
+    }
+    println!("{count} segments take {positional} bytes by position, and {named} with names");
+    assert!(named <= positional);
 }

@@ -8,6 +8,7 @@ use common::hex;
 use proptest::prelude::*;
 use seam_wire::frame::FrameError::{Message as BadMessage, *};
 use seam_wire::frame::{Message, *};
+use seam_wire::message::Form;
 use seam_wire::msg::{FromRouter, FromSegd, Peer, TailFrom, ToRouter, ToSegd};
 use seam_wire::table::{ProducerEntry, RememberedBatch, TableSnapshot};
 use seam_wire::{
@@ -63,7 +64,7 @@ fn each_bad_header_field_has_its_error() {
     assert_eq!(damage(3, &[6]), UnknownFamily(6));
     let (expected, found) = (Family::ToRouter, Family::Peer);
     assert_eq!(damage(3, &[5]), WrongFamily { expected, found });
-    assert_eq!(damage(36, &[3]), Reserved(3));
+    assert_eq!(damage(36, &[5]), Reserved(5));
     assert_eq!(damage(36, &[0]), Reserved(0), "a trace without its flag");
     assert_eq!(damage(67, &[1]), Reserved(1));
     let above = |at, limit| damage(at, &(limit as u32 + 1).to_le_bytes());
@@ -71,7 +72,11 @@ fn each_bad_header_field_has_its_error() {
     assert!(is_too_large(above(8, MAX_PAYLOAD_BYTES), "payload"));
     assert_eq!(damage(8, &[4]), Length { need: 79, have: 78 });
     // Move one byte from the payload to the message, and then the other way.
-    assert_eq!(damage(4, &[4, 0, 0, 0, 2]), TrailingMeta { extra: 1 });
+    assert!(
+        damage(4, &[4, 0, 0, 0, 2])
+            .to_string()
+            .contains("1 bytes follow")
+    );
     let too_short = damage(4, &[2, 0, 0, 0, 4]);
     assert!(matches!(too_short, BadMessage { family, .. } if family == expected));
 
@@ -119,6 +124,7 @@ type FrameParts = ([u64; 3], Option<(u128, u64, u8)>, Vec<u8>, usize);
 fn check<M: Message + PartialEq + std::fmt::Debug>(parts: &FrameParts, msg: M) {
     let ([range, segment, epoch], trace, payload, bit) = parts.clone();
     let frame = Frame::new(msg)
+        .form([Form::Positional, Form::Named][range as usize % 2])
         .range(RangeId(range))
         .segment(SegmentId(segment))
         .epoch(Epoch(epoch))
@@ -201,7 +207,7 @@ proptest! {
         header[4..8].copy_from_slice(&(meta.len() as u32).to_le_bytes());
         match Frame::<Peer>::from_bytes(with_valid_crc(header, &meta)) {
             Ok(read) => assert_eq!(Frame::from_bytes(read.encode().unwrap().to_bytes()), Ok(read)),
-            Err(error) => assert!(matches!(error, BadMessage { .. } | TrailingMeta { .. })),
+            Err(error) => assert!(matches!(error, BadMessage { .. })),
         }
     }
 }

@@ -1,51 +1,147 @@
-//! The golden bytes of all messages.
+//! The golden bytes of all messages. Release 0.2 wrote `frames.hex` and `metadata.hex`, and no test
+//! records them again.
+#![allow(clippy::unwrap_used)]
 
-use seam_golden::{Golden, sample};
+use seam_golden::{Golden, frozen, sample, samples};
 use seam_wire::frame::{Frame, Message};
+use seam_wire::message::{Body, Form};
+use seam_wire::meta::{MetaItem, MetaUpdate, TopicView};
 use seam_wire::*;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-/// Adds all messages of a family, and one whole frame.
-fn family<M: Message>(golden: Golden, name: &str) -> Golden {
-    let frame = Frame::new(sample::<M>())
-        .range(RangeId(1))
-        .segment(SegmentId(2))
-        .epoch(Epoch(3))
-        .trace(sample::<TraceContext>())
-        .payload("payload".into());
-    let bytes = frame.encode().expect("the frame is small").to_bytes();
-    golden
-        .bytes(&format!("{name} frame"), &bytes)
-        .message::<M>(name)
+trait Sampled: Serialize + DeserializeOwned + PartialEq {}
+impl<T: Serialize + DeserializeOwned + PartialEq> Sampled for T {}
+
+/// Checks the bytes of release 0.2, and collects the named form of the same types.
+struct Messages {
+    unchecked: Vec<(String, Vec<u8>)>,
+    named: Golden,
+}
+
+impl Messages {
+    fn take(&mut self, label: &str) -> Vec<u8> {
+        let at = self.unchecked.iter().position(|it| it.0 == label);
+        self.unchecked.remove(at.expect(label)).1
+    }
+
+    /// Records what each entry decodes to, so two fields of a layout cannot trade places unnoticed.
+    fn decoded<T: Sampled>(mut self, name: &'static str, decode: fn(&[u8]) -> T) -> Self {
+        self.named = self.named.stored::<T>(name);
+        let is_ours = |it: &mut (String, Vec<u8>)| it.0.split(' ').next() == Some(name);
+        let samples = samples::<T>();
+        for (label, bytes) in self.unchecked.extract_if(.., is_ours) {
+            let (label, value) = (format!("of 0.2{}", &label[name.len()..]), decode(&bytes));
+            if !samples.contains(&value) {
+                self.named = self.named.stored_value(name, &label, &value);
+            }
+        }
+        self
+    }
+
+    fn body<T: Body + Sampled>(self, name: &'static str) -> Self {
+        self.decoded(name, round_trip::<T>)
+    }
+
+    fn family<M: Message + Sampled>(mut self, name: &'static str) -> Self {
+        let bytes = self.take(&format!("{name} frame"));
+        let read = Frame::<M>::from_bytes(bytes.clone().into()).unwrap();
+        let frame = Frame::new(read.msg)
+            .range(RangeId(1))
+            .segment(SegmentId(2))
+            .epoch(Epoch(3))
+            .trace(sample::<TraceContext>())
+            .payload("payload".into());
+        assert_eq!(frame.encode().unwrap().to_bytes(), bytes, "{name}");
+        self.body::<M>(name)
+    }
+}
+
+/// Decodes bytes of release 0.2. The value must give them again after it has passed the named form.
+fn round_trip<T: Body>(bytes: &[u8]) -> T {
+    let value = T::decode(&T::decode(bytes).unwrap().encode(Form::Named)).unwrap();
+    assert_eq!(value.encode(Form::Positional), bytes);
+    value
+}
+
+fn round_trip_update(bytes: &[u8]) -> MetaUpdate {
+    let decode = |bytes: &[u8]| MetaUpdate::decode(bytes, &mut []).unwrap();
+    let update = decode(&decode(bytes).encode(Form::Named));
+    assert_eq!(update.encode(Form::Positional), bytes);
+    update
 }
 
 #[test]
-fn golden_frames() {
-    let mut golden = Golden::new("frames");
-    golden = family::<msg::ToRouter>(golden, "ToRouter");
-    golden = family::<msg::FromRouter>(golden, "FromRouter");
-    golden = family::<msg::ToSegd>(golden, "ToSegd");
-    golden = family::<msg::FromSegd>(golden, "FromSegd");
-    golden = family::<msg::Peer>(golden, "Peer");
-    golden = family::<fetch::Fetch>(golden, "Fetch");
-    golden = family::<fetch::Fetched>(golden, "Fetched");
-    golden = family::<backup::BackupMessage>(golden, "BackupMessage");
-    golden = family::<identity::Hello>(golden, "Hello");
-    golden = family::<routers::RouterHeartbeat>(golden, "RouterHeartbeat");
-    golden.check();
+fn golden_messages() {
+    let ping = Frame::new(msg::ToSegd::Ping).form(Form::Named);
+    let mut all = Messages {
+        unchecked: ["frames", "metadata"]
+            .into_iter()
+            .flat_map(frozen)
+            .collect(),
+        named: Golden::new("named").bytes("frame", &ping.encode().unwrap().head),
+    };
+    assert_eq!(all.take("backup"), backup::encode(7, b"state"));
+    all.unchecked.retain(|(label, _)| !is_additions(label));
+    let segment = round_trip_update(&all.take("MetaUpdate MetaItem::Segment"));
+    all.named = all.named.bytes("watch", &segment.encode(Form::Named));
+    let all = all
+        .family::<msg::ToRouter>("ToRouter")
+        .family::<msg::FromRouter>("FromRouter")
+        .family::<msg::ToSegd>("ToSegd")
+        .family::<msg::FromSegd>("FromSegd")
+        .family::<msg::Peer>("Peer")
+        .family::<fetch::Fetch>("Fetch")
+        .family::<fetch::Fetched>("Fetched")
+        .family::<backup::BackupMessage>("BackupMessage")
+        .family::<identity::Hello>("Hello")
+        .family::<routers::RouterHeartbeat>("RouterHeartbeat")
+        .body::<report::Report>("Report")
+        .body::<copies::Inventory>("Inventory")
+        .body::<space::SpaceReport>("SpaceReport")
+        .body::<identity::Admission>("Admission")
+        .body::<identity::HistoryPoint>("HistoryPoint")
+        .decoded("MetaUpdate", round_trip_update)
+        .decoded("CopyOrder", |order| {
+            let list_of_one = [&[order[0], 1], &order[1..]].concat();
+            round_trip::<Vec<copies::CopyOrder>>(&list_of_one).remove(0)
+        });
+    assert_eq!(all.unchecked, []);
+    all.named.check();
+}
+
+fn is_additions(label: &str) -> bool {
+    label.ends_with("MetaItem::Additions") || label.contains("Cleanup::")
 }
 
 #[test]
-fn golden_messages_between_metad_and_the_services() {
-    Golden::new("metadata")
-        .message::<report::Report>("Report")
-        .message::<meta::MetaUpdate>("MetaUpdate")
-        .message::<copies::Inventory>("Inventory")
-        .message::<seam_wire::space::SpaceReport>("SpaceReport")
-        .message::<copies::CopyOrder>("CopyOrder")
-        .message::<identity::Admission>("Admission")
-        .message::<identity::HistoryPoint>("HistoryPoint")
-        .bytes("backup", &backup::encode(7, b"state"))
-        .check();
+fn release_0_2_may_end_a_part_of_a_snapshot_between_a_topic_and_its_additions() {
+    let mut parts = frozen("metadata");
+    parts.retain(|label, _| is_additions(label));
+    assert_eq!(parts.len(), 3);
+    for part in parts.into_values() {
+        type Item = (u8, TopicId, u32, topic::Cleanup, bool);
+        let (_, _, items): (u64, bool, Vec<Item>) = codec::decode(&part).unwrap();
+        let (_, id, max_record_bytes, cleanup, has_grown) = items[0];
+        let mut topic = TopicView {
+            id,
+            name: "t".to_owned(),
+            config: Default::default(),
+            ranges: Vec::new(),
+            deleted: false,
+            has_grown: !has_grown,
+        };
+        let mut earlier = [MetaItem::Topic(topic.clone())];
+        assert!(MetaUpdate::decode(&part, &mut []).is_err());
+        let mut update = MetaUpdate::decode(&part, &mut earlier).unwrap();
+        (topic.config.max_record_bytes, topic.config.cleanup) = (max_record_bytes, cleanup);
+        topic.has_grown = has_grown;
+        update.items.extend(earlier);
+        assert_eq!(update.items, [MetaItem::Topic(topic)]);
+        let whole = update.encode(Form::Positional);
+        assert!(whole.ends_with(&codec::encode(&items[0])[1..]));
+        assert_eq!(round_trip_update(&whole), update);
+    }
 }
 
 #[test]

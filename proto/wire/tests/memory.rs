@@ -11,7 +11,8 @@ use common::repair_crc;
 use seam_wire::ErrorCode;
 use seam_wire::batch::{BATCH_HEADER_LEN, BatchBuilder, BatchLimits, Compression, records, verify};
 use seam_wire::frame::{Frame, FrameError, FrameHeader, HEADER_LEN};
-use seam_wire::msg::Peer;
+use seam_wire::message::{Body, Form};
+use seam_wire::msg::{Peer, ToRouter};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -109,6 +110,21 @@ fn hostile_bytes_cost_no_more_than_the_bounds() {
         let (result, peak) = peak_of(|| records(&batch));
         assert!(result.is_err());
         assert!(peak < 4096, "spent {peak}");
+    }
+
+    // A named request claims a text, bytes, an extension, a list or a map of 4 GiB, or nests
+    // deeply, in a known field and in an unknown one.
+    for field in [b"topic", b"other"] {
+        let read = |value: &[u8]| {
+            let bytes = [&b"\x02\x81\xa9FindTopic\x81\xa5"[..], field, value].concat();
+            peak_of(|| ToRouter::read(Form::Named, &bytes))
+        };
+        assert_eq!(read(b"\xa1t").0.is_ok(), field == b"topic");
+        let huge = [0xdb, 0xc6, 0xc9, 0xdd, 0xdf].map(|kind| vec![kind, 255, 255, 255, 255, 1]);
+        for value in huge.into_iter().chain([vec![0x91; 100_000]]) {
+            let (result, peak) = read(&value);
+            assert!(result.is_err() && peak < 4096, "spent {peak}");
+        }
     }
 
     // Frame lengths are refused before anything is allocated for them.

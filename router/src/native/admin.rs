@@ -8,6 +8,7 @@ use seam_transport::pool::Held;
 use seam_transport::stream::FrameWriter;
 use seam_wire::admin::AdminRequest;
 use seam_wire::frame::Frame;
+use seam_wire::message::Form;
 use seam_wire::msg::FromRouter;
 use seam_wire::{ErrorCode, WireError};
 
@@ -38,12 +39,13 @@ pub async fn decode(session: &Session, body: Bytes) -> Result<(AdminRequest, Hel
 /// the router's watch uses the same one.
 pub async fn serve<'s>(
     call: impl Future<Output = Result<AdminAnswer<'s>, WireError>>,
+    form: Form,
     writer: &mut FrameWriter,
 ) -> Option<WireError> {
     match call.await {
         Ok(answer) => {
             let frame = Frame::new(FromRouter::AdminAnswer).payload(answer.message.body.clone());
-            writer.write(&frame).await.ok()?;
+            writer.write(&frame.form(form)).await.ok()?;
             drop(answer);
             finish(writer).await;
             None

@@ -27,6 +27,8 @@ use seam_transport::quic::{
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::codec::CLIENT_TOO_OLD;
 use seam_wire::frame::Frame;
+use seam_wire::identity::Levels;
+use seam_wire::message::Form;
 use seam_wire::msg::{FromRouter, ToRouter};
 use seam_wire::{ErrorCode, WireError};
 use std::sync::Arc;
@@ -49,7 +51,7 @@ pub async fn accept_loop(
         if let Some(list) = service.admit_peer(&accepted.principal) {
             let greeter = greeter.clone();
             tokio::spawn(async move {
-                let heartbeats = peers::serve(&list, &connection);
+                let heartbeats = peers::serve(&list, greeter.cluster(), &connection);
                 greeter.serve_service(&connection, heartbeats).await;
             });
             continue;
@@ -84,7 +86,8 @@ async fn serve_connection(
     };
     let mut streams = quic::IncomingStreams::new(connection.clone(), config.max_bidi_streams);
     let (greets, intake) = (quic::both_greet(connection), Arc::<Intake>::default());
-    let serve_streams = async {
+    let intake = &intake;
+    let serve_streams = |client: Levels| async move {
         while let Some((mut send, recv, open)) = streams.accept().await {
             let paid = session.pay_for_call().await;
             let admitted = if greets {
@@ -98,7 +101,7 @@ async fn serve_connection(
                     let (serving, intake) = (session.clone(), intake.clone());
                     session.tasks().spawn(async move {
                         let received = send.stopped();
-                        serve_stream(&serving, paid, &intake, send, recv).await;
+                        serve_stream(&serving, paid, &intake, client, send, recv).await;
                         // QUIC keeps the stream until the client acknowledges all of it.
                         if !IS_SIMULATED {
                             let _ = serving.stop().run_until_cancelled(received).await;
@@ -127,7 +130,7 @@ async fn serve_connection(
         biased;
         // This code sends the client to another router.
         why = session.until_closed() => quic::close(connection, code::SHUTDOWN, &why.detail),
-        () = unread::watch(session, connection, &intake, config.connection_window_bytes) => {}
+        () = unread::watch(session, connection, intake, config.connection_window_bytes) => {}
         () = greeter.serve_client(connection, serve_streams) => {}
     }
 }
@@ -137,17 +140,19 @@ async fn serve_stream(
     session: &Session,
     paid: Paid,
     intake: &Intake,
+    client: Levels,
     send: SendStream,
     recv: RecvStream,
 ) -> Option<()> {
     let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
-    let mut payload = Bytes::new();
+    let (mut payload, mut form) = (Bytes::new(), Form::Positional);
     let first = intake.read(session, &mut reader, MAX_REQUEST_BYTES as usize);
     let first = first.await.transpose()?.map(|(frame, _)| {
         // A stream may live long, so it keeps no payload that it does not need.
         if let ToRouter::Admin { .. } = frame.msg {
             payload = frame.payload;
         }
+        form = frame.form;
         frame.msg
     });
     let last = match first {
@@ -157,7 +162,7 @@ async fn serve_stream(
             range_index,
         }) => match session.writable(RangeName::new(topic, topic_id, range_index)) {
             Ok(range) => {
-                produce::serve(session, intake, range, writer.into_inner(), reader).await;
+                produce::serve(session, intake, form, range, writer.into_inner(), reader).await;
                 return None;
             }
             Err(error) => Err(error),
@@ -171,7 +176,7 @@ async fn serve_stream(
         }) => {
             let name = RangeName::new(topic, topic_id, range_index);
             match session.read(paid, name, from, follow).await {
-                Ok(tail) => tail::serve(session, tail, &mut writer).await?,
+                Ok(tail) => tail::serve(session, form, tail, &mut writer).await?,
                 Err(error) => Err(error),
             }
         }
@@ -202,14 +207,15 @@ async fn serve_stream(
         }
         Ok(ToRouter::Admin { timeout_ms }) => match admin::decode(session, payload).await {
             Ok((request, _held)) => {
-                let call = session.admin(request, Duration::from_millis(timeout_ms));
-                Err(admin::serve(call, &mut writer).await?)
+                let limit = Duration::from_millis(timeout_ms);
+                let call = session.admin_knowing(client.known, request, limit);
+                Err(admin::serve(call, form, &mut writer).await?)
             }
             Err(error) => Err(error),
         },
         Ok(ToRouter::MetadStatus { timeout_ms }) => {
             let call = session.metad_status(Duration::from_millis(timeout_ms));
-            Err(admin::serve(call, &mut writer).await?)
+            Err(admin::serve(call, form, &mut writer).await?)
         }
         Ok(ToRouter::Append { .. }) => {
             let detail = "a produce stream begins with ProduceOpen, not with an append";
@@ -223,6 +229,6 @@ async fn serve_stream(
         session.count_error(error.code);
         FromRouter::Error { error }
     });
-    writer.write(&Frame::new(last)).await.ok()?;
+    writer.write(&Frame::new(last).form(form)).await.ok()?;
     finish(&mut writer).await
 }

@@ -4,6 +4,7 @@
 //! starts is therefore seen at once, and one that stops says so by closing its connections.
 
 use router_service::BrokerList;
+use seam_transport::cluster::KnownCluster;
 use seam_transport::quic::{self, Connection, Dialer, code};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
 use seam_wire::frame::Frame;
@@ -50,7 +51,7 @@ async fn dial(list: Arc<BrokerList>, routers: Dialer, peer: RouterView) {
         match routers.connect(&peer.addr, &peer.name, DIAL_TIMEOUT).await {
             Ok((connection, _guard)) => {
                 has_warned = false;
-                serve(&list, &connection).await;
+                serve(&list, &routers.cluster, &connection).await;
                 sleep(HEARTBEAT_INTERVAL).await;
             }
             Err(error) => {
@@ -70,13 +71,13 @@ async fn dial(list: Arc<BrokerList>, routers: Dialer, peer: RouterView) {
 
 /// Counts the peer as live from its first heartbeat on. Closes the connection when the peer falls
 /// silent or this router stops.
-pub(super) async fn serve(list: &BrokerList, connection: &Connection) {
+pub(super) async fn serve(list: &BrokerList, cluster: &KnownCluster, connection: &Connection) {
     let silent_rounds = AtomicU32::new(0);
     let ended = tokio::select! {
         biased;
         () = list.stop().cancelled() => Ok(()),
         ended = receive(list, connection, &silent_rounds) => ended,
-        ended = send(list, connection, &silent_rounds) => ended,
+        ended = send(list, cluster, connection, &silent_rounds) => ended,
     };
     let addr = connection.remote_address();
     tracing::debug!(%addr, ?ended, "the heartbeats with another router have ended");
@@ -85,14 +86,16 @@ pub(super) async fn serve(list: &BrokerList, connection: &Connection) {
 
 async fn send(
     list: &BrokerList,
+    cluster: &KnownCluster,
     connection: &Connection,
     silent_rounds: &AtomicU32,
 ) -> Result<(), StreamError> {
     list.until_registered().await;
     let name = list.own_name().to_owned();
-    let heartbeat = Frame::new(RouterHeartbeat::Serving { name });
+    let mut heartbeat = Frame::new(RouterHeartbeat::Serving { name });
     let mut writer = FrameWriter::new(connection.open_uni().await?);
     while silent_rounds.fetch_add(1, Ordering::Relaxed) < SILENT_ROUNDS {
+        heartbeat.form = cluster.form();
         writer.write(&heartbeat).await?;
         sleep(HEARTBEAT_INTERVAL).await;
     }

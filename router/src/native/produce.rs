@@ -6,6 +6,7 @@ use router_service::{Answer, AnswerSink, Appender, Session, SinkError, WritableR
 use seam_transport::quic::{SendStream, code};
 use seam_transport::stream::{FrameReader, FrameSender, TrySendError, spawn_writer};
 use seam_wire::frame::{Frame, MAX_PAYLOAD_BYTES};
+use seam_wire::message::Form;
 use seam_wire::msg::{FromRouter, ToRouter};
 use seam_wire::{ErrorCode, WireError};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -50,6 +51,7 @@ impl AnswerSink for StreamSink {
 pub async fn serve(
     session: &Session,
     intake: &Intake,
+    form: Form,
     target: WritableRange<'_>,
     send: SendStream,
     mut reader: FrameReader,
@@ -61,7 +63,7 @@ pub async fn serve(
         range,
         max_batch_bytes: u32::try_from(limits.max_batch_bytes).unwrap_or(u32::MAX),
     });
-    if replies.send(opened.range(range)).await.is_err() {
+    if replies.send(opened.range(range).form(form)).await.is_err() {
         return;
     }
     let (too_slow, answered) = (CancellationToken::new(), CancellationToken::new());

@@ -5,6 +5,7 @@ use router_service::{FeedItem, Notice, Records, Session, Tail};
 use seam_transport::stream::FrameWriter;
 use seam_transport::telemetry::OpenSpan;
 use seam_wire::frame::Frame;
+use seam_wire::message::Form;
 use seam_wire::msg::FromRouter;
 use seam_wire::{RangeId, WireError};
 use std::pin::pin;
@@ -21,12 +22,13 @@ const NOTICE_BYTES: usize = 256;
 /// caller to send, or `None` if the client has left.
 pub async fn serve(
     session: &Session,
+    form: Form,
     mut tail: Tail<'_>,
     client: &mut FrameWriter,
 ) -> Option<Result<FromRouter, WireError>> {
     let (range, start) = (tail.range(), tail.offset());
     let opened = Frame::new(FromRouter::TailOpened { range, start });
-    client.write(&opened.range(range)).await.ok()?;
+    client.write(&opened.range(range).form(form)).await.ok()?;
     let mut revoked = pin!(tail.until_revoked());
     let meter = tail.meter();
     let mut noticed = pin!(meter.notice_after(Notice::default()));

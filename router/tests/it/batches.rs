@@ -4,7 +4,7 @@ use crate::client::batch;
 use crate::world::World;
 use bytes::Bytes;
 use seam_wire::batch::{BATCH_HEADER_LEN, BatchHeader, Codec};
-use seam_wire::meta::{MetaItem, TopicAdditions};
+use seam_wire::meta::{MetaItem, TopicView};
 use seam_wire::topic::Cleanup;
 use seam_wire::{ErrorCode, TopicId};
 
@@ -23,13 +23,16 @@ pub fn with_zstd(plain: &[u8]) -> Bytes {
 
 /// Changes the settings of the topic `t`.
 pub async fn configure(world: &World, max_record_bytes: u32, cleanup: Cleanup) {
-    let additions = TopicAdditions {
-        topic: TopicId(1),
-        max_record_bytes,
-        cleanup,
+    let mut topic = TopicView {
+        id: TopicId(1),
+        name: "t".to_owned(),
+        config: Default::default(),
+        ranges: vec![seam_wire::RangeId(7)],
+        deleted: false,
         has_grown: false,
     };
-    world.publish(MetaItem::Additions(additions)).await;
+    (topic.config.max_record_bytes, topic.config.cleanup) = (max_record_bytes, cleanup);
+    world.publish(MetaItem::Topic(topic)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,7 +4,9 @@ use crate::client::{TestStream, batch};
 use crate::world::{TIMEOUT, World};
 use seam_transport::Role;
 use seam_transport::stream::{FrameReader, open_bi};
+use seam_wire::frame::Frame;
 use seam_wire::gauges::RangeSpan;
+use seam_wire::message::Form;
 use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
 use seam_wire::{Certainty, ErrorCode, NodeId, Offset, RangeId};
 
@@ -180,5 +182,35 @@ async fn the_latency_report_counts_the_acks_of_its_span_alone() {
         };
         let acks: u32 = report.seconds.iter().map(|second| second.acks).sum();
         assert_eq!(acks, expected);
+    }
+}
+
+#[tokio::test]
+async fn the_first_answer_has_the_form_of_the_request() {
+    let world = World::start(|_| {}).await;
+    let (topic, topic_id, range_index) = (|| "t".to_owned(), None, 0);
+    for form in [Form::Positional, Form::Named] {
+        for request in [
+            ToRouter::FindTopic { topic: topic() },
+            ToRouter::ProduceOpen {
+                topic: topic(),
+                topic_id,
+                range_index,
+            },
+            ToRouter::TailOpen {
+                topic: topic(),
+                topic_id,
+                range_index,
+                from: TailFrom::Earliest,
+                follow: true,
+            },
+        ] {
+            let (mut send, recv) = open_bi(&world.client, TIMEOUT).await.unwrap();
+            let request = Frame::new(request).form(form).encode().unwrap();
+            send.write_all(&request.head).await.unwrap();
+            let answer = FrameReader::new(recv).read().await.unwrap().unwrap();
+            assert!(!matches!(answer.msg, FromRouter::Error { .. }));
+            assert_eq!(answer.form, form);
+        }
     }
 }

@@ -169,6 +169,7 @@ async fn a_groups_log_needs_a_rule_for_the_group_and_takes_no_stray_record() {
         config: Default::default(),
         ranges: vec![RangeId(7)],
         deleted: false,
+        has_grown: false,
     };
     world.publish(MetaItem::Topic(renamed)).await;
     expect_refusal(world.open_produce(log, 0).await).await;

@@ -142,7 +142,7 @@ impl FakeNode {
     }
 
     async fn connection(self, connection: Connection, greeter: Greeter) -> anyhow::Result<()> {
-        greeter.serve_client(&connection, async {}).await;
+        greeter.serve_client(&connection, |_| async {}).await;
         self.0
             .send_modify(|state| state.connections.push(connection.clone()));
         loop {

@@ -91,6 +91,7 @@ impl World {
             config: Default::default(),
             ranges: vec![RangeId(7)],
             deleted: false,
+            has_grown: false,
         };
         world.publish(MetaItem::Node(view)).await;
         world.publish(MetaItem::Topic(topic)).await;

@@ -59,6 +59,7 @@ impl SourceLinks {
         node: &NodeView,
         request: Frame<Fetch>,
     ) -> anyhow::Result<Frame<Fetched>> {
+        let request = request.form(self.nodes.cluster.form());
         let exchange = async {
             let connection = self.connection(node).await?;
             let (send, recv) = connection.open_bi().await?;

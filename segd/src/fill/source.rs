@@ -26,7 +26,7 @@ impl Fills {
             Ok(None) => return,
             Err(error) => return shared.count_bad_frame(&error, from),
         };
-        let pacer = &shared.fills.serving;
+        let (pacer, form) = (&shared.fills.serving, request.form);
         if let Wanted::Batches { max_bytes, .. } = &mut request.msg.wanted {
             *max_bytes = pacer.step_bytes().min(*max_bytes);
             tokio::select! {
@@ -49,7 +49,7 @@ impl Fills {
             .fill_served_bytes
             .inc_by(answer.payload.len() as u64);
         let pause = |bytes| shared.background.pause(Lane::Copies, bytes);
-        if writer.write_paced(&answer, pause).await.is_ok() {
+        if writer.write_paced(&answer.form(form), pause).await.is_ok() {
             let _ = writer.finish(); // This fails only if the asker has left.
         }
     }

@@ -29,6 +29,13 @@ fn golden_values() {
         .check();
 }
 
+/// Returns a spec as the watch brings it below format level 4, without the added settings.
+fn spec() -> SegmentSpec {
+    let mut spec = sample::<SegmentSpec>();
+    spec.config = spec.config.at_level(seam_wire::codec::FIRST_LEVEL);
+    spec
+}
+
 #[test]
 fn golden_files() -> anyhow::Result<()> {
     let (segment, start, epoch) = (SegmentId(7), Offset(0), Epoch(3));
@@ -38,7 +45,7 @@ fn golden_files() -> anyhow::Result<()> {
     let mut contents = Contents::default();
     contents.add(&payload, 44);
     let writes = [
-        ("header", Write::Header { spec: sample() }),
+        ("header", Write::Header { spec: spec() }),
         (
             "start",
             Write::Start {
@@ -66,7 +73,7 @@ fn golden_files() -> anyhow::Result<()> {
     }
     let disk = SimDisk::new(1);
     let sealed = SealedSegment {
-        spec: sample(),
+        spec: spec(),
         start,
         decision: sample(),
     };

@@ -41,6 +41,7 @@ pub fn updates() -> [MetaUpdate; 2] {
         config: spec.config.clone(),
         ranges: vec![RANGE],
         deleted: false,
+        has_grown: false,
     };
     let planned = SegmentView::new(spec.clone(), SegmentState::Planned);
     let mut open = SegmentView::new(spec, SegmentState::Open { start: Offset(0) });

@@ -1,16 +1,15 @@
 //! Gives the decoder of native frames arbitrary bytes, as a frame and as its message.
 #![no_main]
 
-use seam_wire::codec;
 use seam_wire::frame::{Frame, HEADER_LEN};
 use seam_wire::identity::Hello;
+use seam_wire::message::{Body, Form};
 use seam_wire::msg::ToRouter;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
-    let _ = (
-        codec::decode::<ToRouter>(input),
-        codec::decode::<Hello>(input),
-    );
+    let _ = (ToRouter::decode(input), Hello::decode(input));
+    let _ = ToRouter::read(Form::Named, input);
+    let _ = Hello::read(Form::Named, input);
     let mut bytes = input.to_vec();
     if bytes.len() >= HEADER_LEN {
         // The fuzzer would never guess the checksum.

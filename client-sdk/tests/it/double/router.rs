@@ -30,7 +30,7 @@ impl RouterDouble {
         while let Some(accepted) = acceptor.accept().await {
             let (greeter, connection) = (greeter.clone(), accepted.connection);
             let serving = self.clone().serve(connection.clone());
-            tokio::spawn(async move { greeter.serve_client(&connection, serving).await });
+            tokio::spawn(async move { greeter.serve_client(&connection, |_| serving).await });
         }
     }
 

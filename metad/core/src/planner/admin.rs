@@ -7,6 +7,7 @@ use super::rolls::roll_request;
 use super::{Answer, Context, Planner, ReplyId};
 use crate::{Command, Departure, Meta, Refusal};
 use seam_wire::admin::AdminChange;
+use seam_wire::codec::OLDEST_LEVEL;
 use seam_wire::error::WireError;
 use seam_wire::health::{CheckAnswer, CheckFor};
 use seam_wire::meta::{NodeState, RollReason, TopicView};
@@ -57,7 +58,7 @@ impl Planner {
         let command = match request {
             AdminChange::CreateTopic { name, config } => {
                 validate_name(&name).map_err(invalid)?;
-                config.validate().map_err(invalid)?;
+                check_config(cx.meta, &config)?;
                 if cx.meta.topic_named(&name).is_some() {
                     return Err(WireError::from(&Refusal::TopicExists { name }));
                 }
@@ -261,6 +262,18 @@ impl Planner {
     }
 }
 
+/// Checks the bounds of the settings, and that the cluster's format level allows them.
+fn check_config(meta: &Meta, config: &TopicConfig) -> Result<(), WireError> {
+    config.validate().map_err(invalid)?;
+    match config.setting_above(meta.format_level().number.max(OLDEST_LEVEL)) {
+        None => Ok(()),
+        Some(setting) => Err(invalid(format!(
+            "{} needs format level {}: run `seam cluster finish-upgrade` first",
+            setting.flag, setting.level
+        ))),
+    }
+}
+
 /// Returns the command that raises the log starts of the ranges with these indices.
 fn delete_records(
     meta: &Meta,
@@ -295,7 +308,7 @@ fn altered_config(
     if patch.ack_quorum.is_none() && old.ack_quorum == majority(old) {
         new.ack_quorum = majority(&new);
     }
-    new.validate().map_err(invalid)?;
+    check_config(meta, &new)?;
     let retention =
         |config: &TopicConfig| (config.retention_bytes, config.retention_ms, config.cleanup);
     if is_internal(&topic.name) && retention(&new) != retention(old) {

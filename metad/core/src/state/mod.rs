@@ -205,7 +205,7 @@ impl Meta {
         let node = changed.node.and_then(|id| self.node(id).cloned());
         let node = node.or(changed.forgotten_node);
         let mut items = Vec::from_iter(node.map(MetaItem::Node));
-        items.extend(changed.topic.iter().flat_map(|id| self.topic_items(*id)));
+        items.extend(changed.topic.and_then(|id| self.topic_item(id)));
         items.extend(changed.floors.iter().filter_map(|id| self.floor_item(*id)));
         for (id, final_view) in changed.segments {
             let view = self.segment(id).or(final_view.map(|view| *view));

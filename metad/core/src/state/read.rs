@@ -3,9 +3,7 @@
 use super::records::SegmentRecord;
 use super::{CandidateCounts, Meta};
 use crate::RollRecord;
-use seam_wire::meta::{
-    BeginRight, MetaItem, NodeView, SegmentSpec, SegmentView, TopicAdditions, TopicView,
-};
+use seam_wire::meta::{BeginRight, MetaItem, NodeView, SegmentSpec, SegmentView, TopicView};
 use seam_wire::{NodeId, Offset, RangeId, SegmentId, TopicId};
 
 /// A range as operators see it.
@@ -78,22 +76,13 @@ impl Meta {
             config: t.config().clone(),
             ranges: t.ranges.clone(),
             deleted: t.deleted,
+            has_grown: t.config().ranges > t.configs[0].ranges,
         })
     }
 
-    /// Returns what watchers see of a topic, which must exist.
-    pub(super) fn topic_items(&self, id: TopicId) -> impl Iterator<Item = MetaItem> {
-        let record = &self.topics[&id];
-        let config = record.config();
-        let additions = TopicAdditions {
-            topic: id,
-            max_record_bytes: config.max_record_bytes,
-            cleanup: config.cleanup,
-            has_grown: config.ranges > record.configs[0].ranges,
-        };
-        let has_any = additions.has_grown || *config != config.without_additions();
-        let view = self.topic(id).map(MetaItem::Topic).into_iter();
-        view.chain(has_any.then_some(MetaItem::Additions(additions)))
+    /// Returns what watchers see of a topic.
+    pub(super) fn topic_item(&self, id: TopicId) -> Option<MetaItem> {
+        self.topic(id).map(MetaItem::Topic)
     }
 
     /// Returns what watchers see of a range's floor, if it has one.
@@ -164,7 +153,7 @@ impl Meta {
                 replicas: s.replicas.clone(),
                 ack_quorum: s.ack_quorum,
                 begin_right: s.begin_right,
-                config: self.prepared_config(s).without_additions(),
+                config: self.prepared_config(s).clone(),
             },
             state: s.state.clone(),
             holders: s.holders().to_vec(),
@@ -264,7 +253,7 @@ impl Meta {
     /// Like [`Meta::all_items`], but builds each segment's view only when it is needed.
     pub fn into_items(self) -> impl Iterator<Item = MetaItem> {
         let mut first: Vec<_> = self.nodes().cloned().map(MetaItem::Node).collect();
-        first.extend(self.topics.keys().flat_map(|id| self.topic_items(*id)));
+        first.extend(self.topics.keys().filter_map(|id| self.topic_item(*id)));
         first.extend(self.ranges.keys().filter_map(|id| self.floor_item(*id)));
         let next_segment = self.next_segment();
         let ids = (next_segment > SegmentId(1)).then_some(MetaItem::Ids { next_segment });

@@ -584,7 +584,7 @@ fn all_items_holds_nodes_topics_segments_and_the_ids_given_out() {
     let items = meta.all_items();
     let kinds = items.iter().map(|i| match i {
         MetaItem::Node(_) => 0,
-        MetaItem::Topic(_) | MetaItem::Additions(_) | MetaItem::Floor { .. } => 1,
+        MetaItem::Topic(_) | MetaItem::Floor { .. } => 1,
         MetaItem::Segment(_) => 2,
         MetaItem::Ids { .. }
         | MetaItem::History(_)

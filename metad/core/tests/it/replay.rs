@@ -261,7 +261,6 @@ impl Watcher {
             let key = match &item {
                 MetaItem::Node(n) => (0, u64::from(n.id.0)),
                 MetaItem::Topic(t) => (1, t.id.0),
-                MetaItem::Additions(a) => (4, a.topic.0),
                 MetaItem::Floor { range, .. } => (5, range.0),
                 MetaItem::Segment(s) => (2, s.spec.id.0),
                 MetaItem::History(_) | MetaItem::Routers(_) | MetaItem::Policy(_) => continue,

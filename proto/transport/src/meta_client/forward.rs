@@ -35,6 +35,13 @@ impl MetaClient {
         clone
     }
 
+    /// Asks for admin answers that a release which knows no format level above `level` can decode.
+    #[must_use]
+    pub fn knowing(mut self, level: u32) -> MetaClient {
+        self.config.release.newest_level = level.min(self.config.release.newest_level);
+        self
+    }
+
     /// Returns a clone whose calls end after `limit`.
     ///
     /// The limit is at most this client's own, and at least that of one attempt: a shorter one
@@ -60,7 +67,7 @@ impl MetaClient {
     pub(super) fn admin_call<T>(&self, message: T) -> Request<T> {
         let mut call = self.members.seen.attach(traced(message));
         call.metadata_mut()
-            .insert(LEVEL_KEY, codec::NEWEST_LEVEL.into());
+            .insert(LEVEL_KEY, self.config.release.newest_level.into());
         if let Some(client) = &self.forwards_for {
             name_client(call.metadata_mut(), client);
         }

@@ -8,19 +8,12 @@ use tonic::Status;
 pub const WRONG_RELEASE_KEY: &str = "seam-wrong-release";
 
 #[derive(Default)]
-pub(super) struct KnownLevel {
-    level: watch::Sender<u32>,
+pub(super) struct LevelRefusal {
     /// Why metad refuses this release; empty while it does not.
     refusal: watch::Sender<String>,
 }
 
-impl KnownLevel {
-    /// Keeps the higher level, because a member may lag.
-    pub fn note(&self, level: u32) {
-        self.level
-            .send_if_modified(|known| std::mem::replace(known, level.max(*known)) < level);
-    }
-
+impl LevelRefusal {
     /// Wakes [`MetaClient::release_refused`] if `status` refuses this release.
     pub fn note_failure(&self, status: &Status) {
         if status.metadata().contains_key(WRONG_RELEASE_KEY) {
@@ -32,7 +25,7 @@ impl KnownLevel {
 impl MetaClient {
     /// Follows the cluster's format level. It only rises, and is 0 until a watch has told it.
     pub fn format_level(&self) -> watch::Receiver<u32> {
-        self.members.level.level.subscribe()
+        self.cluster().level.subscribe()
     }
 
     /// Waits until metad refuses a watch because this release does not know the cluster's format

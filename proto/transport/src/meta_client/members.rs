@@ -1,7 +1,7 @@
 //! The members of the metadata cluster, and which of them this process takes for the leader.
 
 use super::config::MetaMember;
-use super::level::KnownLevel;
+use super::level::LevelRefusal;
 use super::seen::Seen;
 use crate::cluster::KnownCluster;
 use crate::grpc::Channel;
@@ -64,7 +64,7 @@ pub(super) struct Members {
     announced: Mutex<(u64, String)>,
     /// How much of the members' history this process knows.
     pub seen: Seen,
-    pub level: KnownLevel,
+    pub level: LevelRefusal,
 }
 
 impl Members {
@@ -89,7 +89,7 @@ impl Members {
             leader: watch::Sender::new(None),
             failed: Mutex::new(None),
             announced: Mutex::default(),
-            level: KnownLevel::default(),
+            level: LevelRefusal::default(),
             seen: Seen::new(cluster),
         })
     }

@@ -38,6 +38,7 @@ use seam_wire::access::Principal;
 use seam_wire::admin::request::{self, CreateTopic, DescribeTopic};
 use seam_wire::admin::{AdminRequest, TopicInfo};
 use seam_wire::identity::Admission;
+use seam_wire::message::Body;
 use seam_wire::report::Report;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{Incarnation, NodeId, TraceContext};
@@ -126,7 +127,7 @@ impl MetaClient {
                 .await
         };
         let answer = self.call("register", &request, attempt).await?;
-        seam_wire::codec::decode(&answer.admission).map_err(|why| {
+        Admission::decode(&answer.admission).map_err(|why| {
             MetaError::Undecodable(Status::internal(format!(
                 "the answer does not parse: {why}"
             )))
@@ -194,7 +195,7 @@ impl MetaClient {
         report: &Report,
         trace: Option<TraceContext>,
     ) -> Result<rpc::ReportResponse, MetaError> {
-        let body = seam_wire::codec::encode(report);
+        let body = report.encode(self.cluster().form());
         let request = rpc::ReportRequest {
             node_id: node.0,
             incarnation: incarnation.0,

@@ -243,7 +243,7 @@ impl WatchLoop {
             };
             *tries = 0;
             self.members.learn(&message.members);
-            let update = match seam_wire::codec::decode(&message.update) {
+            let update = match MetaUpdate::decode(&message.update, &mut source.parts) {
                 Ok(update) => assemble(&mut source.parts, update),
                 Err(why) => return format!("an update does not parse: {why}"),
             };
@@ -254,7 +254,7 @@ impl WatchLoop {
                     return "the member belongs to another lineage or cluster".to_owned();
                 }
                 self.version = update.version;
-                self.members.level.note(message.format_level);
+                self.members.seen.cluster.note_level(message.format_level);
                 // Dropping the receiver aborts this task.
                 let _ = self.sender.send(update).await;
             }

@@ -13,6 +13,7 @@ use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
 use quinn::{ConnectError as StartError, ConnectionError};
 use rustls::AlertDescription;
+use seam_wire::identity::Levels;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -93,7 +94,7 @@ impl Dialer {
         timeout: Duration,
     ) -> Result<(Connection, Guard), ConnectError> {
         let (cluster, trust) = (Some(&self.cluster), Some((&self.tls, self.role)));
-        let (connection, guard) =
+        let (connection, guard, _) =
             dial(cluster, trust, &self.endpoint, addr, server_name, timeout).await?;
         Ok((connection, guard.expect("a dial for a role has a guard")))
     }
@@ -132,7 +133,8 @@ pub async fn connect_in(
 ///
 /// A load balancer sends all packets from one UDP port to one server, even if that has died. This
 /// function therefore dials from a new socket, and from further ones while the first dial waits.
-/// The first connection wins. It fails when the first dial fails.
+/// The first connection wins. It fails when the first dial fails. It also returns the levels in the
+/// router's greeting.
 pub async fn connect_from_new_sockets(
     cluster: &KnownCluster,
     tls: &TlsMaterial,
@@ -140,18 +142,16 @@ pub async fn connect_from_new_sockets(
     addr: &str,
     server_name: &str,
     timeout: Duration,
-) -> Result<(Connection, Guard), ConnectError> {
+) -> Result<(Connection, Guard, Levels), ConnectError> {
     let dial_after = |delay_ms: u64| async move {
         if delay_ms > 0 {
             tokio::time::sleep(Duration::from_millis(delay_ms)).await;
         }
-        let dialer = Dialer {
-            cluster: cluster.clone(),
-            endpoint: client_endpoint(tls, config)?,
-            tls: tls.clone(),
-            role: Role::Router,
-        };
-        dialer.connect(addr, server_name, timeout).await
+        let (endpoint, trust) = (client_endpoint(tls, config)?, Some((tls, Role::Router)));
+        let (connection, guard, levels) =
+            dial(Some(cluster), trust, &endpoint, addr, server_name, timeout).await?;
+        let guard = guard.expect("a dial for a role has a guard");
+        Ok::<_, ConnectError>((connection, guard, levels))
     };
     let mut first = dial_after(0).boxed();
     let mut spares = FuturesUnordered::new();
@@ -177,7 +177,7 @@ async fn dial(
     addr: &str,
     server_name: &str,
     timeout: Duration,
-) -> Result<(Connection, Option<Guard>), ConnectError> {
+) -> Result<(Connection, Option<Guard>, Levels), ConnectError> {
     let deadline = tokio::time::Instant::now() + timeout;
     let unresolved = |source| ConnectError::Resolve {
         addr: addr.to_owned(),
@@ -216,11 +216,11 @@ async fn dial(
             source: Box::new(why),
         })?;
         let Some(cluster) = cluster else {
-            return Ok((connection, guard));
+            return Ok((connection, guard, Levels::OF_0_2));
         };
         let greeted = greet(&connection, cluster).await;
         match greeted {
-            Ok(()) => Ok((connection, guard)),
+            Ok(levels) => Ok((connection, guard, levels)),
             Err(GreetingError::Stream(StreamError::Connection(source))) => Err(failed(source)),
             Err(source) => Err(ConnectError::Greeting {
                 addr: addr.to_owned(),

@@ -9,9 +9,9 @@ use super::{Acceptor, Connection, close, code};
 use crate::cluster::{KnownCluster, OtherCluster};
 use crate::handshake::HandshakeFailures;
 use crate::stream::{FrameReader, FrameWriter, StreamError};
-use seam_wire::codec::RELEASE;
+use seam_wire::codec::{NEWEST_LEVEL, RELEASE};
 use seam_wire::frame::{Frame, MAX_CLIENT_MESSAGE_BYTES};
-use seam_wire::identity::{ClusterId, Hello};
+use seam_wire::identity::{ClusterId, Hello, Levels};
 use seam_wire::traps::{self, Trap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,33 +45,55 @@ pub fn both_greet(connection: &Connection) -> bool {
     super::guard::speaks(connection, crate::tls::ALPN_QUIC_GREETING)
 }
 
-async fn send(connection: &Connection, cluster: Option<ClusterId>) -> Result<(), StreamError> {
+async fn send(connection: &Connection, cluster: &KnownCluster) -> Result<(), StreamError> {
+    let levels = Levels {
+        known: NEWEST_LEVEL,
+        cluster: *cluster.level.borrow(),
+    };
+    let first = Frame::new(Hello::Cluster(cluster.id()));
     let mut writer = FrameWriter::new(connection.open_uni().await?);
-    writer.write(&Frame::new(Hello::Cluster(cluster))).await?;
-    let _ = writer.finish(); // The peer reads only this frame, and may have stopped the stream.
+    writer.write(&first).await?;
+    // Release 0.2 reads only the first frame, and may have stopped the stream.
+    let _ = writer.write(&Frame::new(Hello::Levels(levels))).await;
+    let _ = writer.finish();
     Ok(())
 }
 
-async fn receive(connection: &Connection) -> Result<Option<ClusterId>, GreetingError> {
+async fn receive(connection: &Connection) -> Result<(Option<ClusterId>, Levels), GreetingError> {
     let stream = connection.accept_uni().await.map_err(StreamError::from)?;
     let mut reader = FrameReader::new(stream);
-    reader.peek(MAX_CLIENT_MESSAGE_BYTES, 0).await?;
-    let frame = reader.read::<Hello>().await?;
-    let Hello::Cluster(theirs) = frame.ok_or(GreetingError::Unfinished)?.msg;
-    Ok(theirs.filter(|_| !traps::active(Trap::StrangerServed)))
+    let Some(Hello::Cluster(theirs)) = next(&mut reader).await? else {
+        return Err(GreetingError::Unfinished);
+    };
+    let levels = match next(&mut reader).await? {
+        Some(Hello::Levels(levels)) => levels,
+        Some(Hello::Cluster(_)) => return Err(GreetingError::Unfinished),
+        None => Levels::OF_0_2,
+    };
+    let theirs = theirs.filter(|_| !traps::active(Trap::StrangerServed));
+    Ok((theirs, levels))
 }
 
-/// Greets the listener of a dialed connection. A dialer without a cluster adopts the listener's.
+async fn next(reader: &mut FrameReader) -> Result<Option<Hello>, StreamError> {
+    if reader.peek(MAX_CLIENT_MESSAGE_BYTES, 0).await?.is_none() {
+        return Ok(None);
+    }
+    Ok(reader.read().await?.map(|frame| frame.msg))
+}
+
+/// Greets the listener of a dialed connection, and returns the listener's levels. A dialer without
+/// a cluster adopts the listener's.
 pub(super) async fn greet(
     connection: &Connection,
     cluster: &KnownCluster,
-) -> Result<(), GreetingError> {
+) -> Result<Levels, GreetingError> {
     if !both_greet(connection) {
         return Err(GreetingError::Unnamed);
     }
-    send(connection, cluster.id()).await?;
-    let theirs = receive(connection).await?;
-    Ok(cluster.learn(theirs)?)
+    send(connection, cluster).await?;
+    let (theirs, levels) = receive(connection).await?;
+    cluster.learn(theirs)?;
+    Ok(levels)
 }
 
 /// Answers the greetings on a listener's connections, and closes those of other clusters. Each
@@ -94,24 +116,33 @@ impl Greeter {
         }
     }
 
+    pub fn cluster(&self) -> &KnownCluster {
+        &self.cluster
+    }
+
     /// Runs `serving` unless the client names another cluster. If this process learns its own
     /// cluster only later, it closes the connection then, so that the client greets again.
     ///
-    /// Unless [`both_greet`], `serving` must refuse each request.
-    pub async fn serve_client(&self, connection: &Connection, serving: impl Future<Output = ()>) {
+    /// `serving` gets the client's levels. Unless [`both_greet`], it must refuse each request.
+    pub async fn serve_client<F: Future<Output = ()>>(
+        &self,
+        connection: &Connection,
+        serving: impl FnOnce(Levels) -> F,
+    ) {
         if !both_greet(connection) {
-            return serving.await;
+            return serving(Levels::OF_0_2).await;
         }
         let is_early = self.cluster.id().is_none();
-        if let Err(why) = self.answer(connection).await {
-            return self.refuse(connection, &why);
-        }
+        let levels = match self.answer(connection).await {
+            Ok(levels) => levels,
+            Err(why) => return self.refuse(connection, &why),
+        };
         tokio::select! {
             biased;
             _ = self.cluster.learned(), if is_early => {
                 close(connection, code::DONE, "this process has learned its cluster; dial again");
             }
-            () = serving => {}
+            () = serving(levels) => {}
         }
     }
 
@@ -123,17 +154,17 @@ impl Greeter {
         }
         tokio::select! {
             biased;
-            _ = self.cluster.learned() => self.serve_client(connection, serving).await,
+            _ = self.cluster.learned() => self.serve_client(connection, |_| serving).await,
             _ = connection.closed() => {}
         }
     }
 
-    async fn answer(&self, connection: &Connection) -> Result<(), GreetingError> {
+    async fn answer(&self, connection: &Connection) -> Result<Levels, GreetingError> {
         let exchange = async {
-            let theirs = receive(connection).await?;
+            let (theirs, levels) = receive(connection).await?;
             self.cluster.check(theirs)?;
-            send(connection, self.cluster.id()).await?;
-            Ok::<(), GreetingError>(())
+            send(connection, &self.cluster).await?;
+            Ok::<_, GreetingError>(levels)
         };
         let answered = tokio::time::timeout(self.timeout, exchange).await;
         answered.unwrap_or(Err(GreetingError::Unfinished))

@@ -3,8 +3,10 @@
 use crate::world::{PATIENCE, World, any_port, soon};
 use seam_transport::cluster::KnownCluster;
 use seam_transport::quic::{self, Acceptor, ConnectError, Connection, Greeter, QuicConfig};
+use seam_transport::stream::FrameWriter;
 use seam_transport::{Role, TlsMaterial};
-use seam_wire::identity::ClusterId;
+use seam_wire::frame::Frame;
+use seam_wire::identity::{ClusterId, Hello, Levels};
 
 fn cluster(id: u64) -> KnownCluster {
     let known = KnownCluster::default();
@@ -25,7 +27,7 @@ fn listen(tls: &TlsMaterial, own: &KnownCluster) -> String {
                 let connection = &accepted.connection;
                 let serving = async { while connection.accept_bi().await.is_ok() {} };
                 if accepted.principal.role == Role::Client {
-                    greeter.serve_client(connection, serving).await;
+                    greeter.serve_client(connection, |_| serving).await;
                 } else {
                     greeter.serve_service(connection, serving).await;
                 }
@@ -109,4 +111,47 @@ async fn a_service_of_the_first_release_is_refused_in_both_directions_with_the_r
     for why in [to_old.to_string(), from_old] {
         assert!(why.contains("upgrade it to 0.2.0"), "{why}");
     }
+}
+
+#[tokio::test]
+async fn both_ends_name_their_levels_and_release_0_2_names_none() {
+    let (world, own, config) = (World::new(), cluster(1), QuicConfig::default());
+    own.note_level(7);
+    let router = world.member("router-1", Role::Router).with_greetings();
+    let endpoint = quic::endpoint(any_port(), &router, &config).unwrap();
+    let addr = endpoint.local_addr().unwrap().to_string();
+    let mut acceptor = Acceptor::new(endpoint, PATIENCE);
+    let greeter = Greeter::new(own, &acceptor, PATIENCE);
+    let (tell, mut heard) = tokio::sync::mpsc::unbounded_channel();
+    tokio::spawn(async move {
+        while let Some(accepted) = acceptor.accept().await {
+            let (greeter, tell) = (greeter.clone(), tell.clone());
+            let serving = move |levels| {
+                let _ = tell.send(levels);
+                std::future::pending()
+            };
+            tokio::spawn(async move { greeter.serve_client(&accepted.connection, serving).await });
+        }
+    });
+
+    let (tls, name) = (
+        world.member("app", Role::Client).with_greetings(),
+        "router-1",
+    );
+    let endpoint = quic::client_endpoint(&tls, &config).unwrap();
+    let old = quic::connect(&endpoint, &addr, name, PATIENCE)
+        .await
+        .unwrap();
+    let mut writer = FrameWriter::new(old.open_uni().await.unwrap());
+    writer
+        .write(&Frame::new(Hello::Cluster(None)))
+        .await
+        .unwrap();
+    writer.finish().unwrap();
+    assert_eq!(soon("a greeting", heard.recv()).await, Some(Levels::OF_0_2));
+
+    let (none, known) = (KnownCluster::default(), seam_wire::codec::NEWEST_LEVEL);
+    let new = quic::connect_from_new_sockets(&none, &tls, &config, &addr, name, PATIENCE);
+    assert_eq!(new.await.unwrap().2, Levels { known, cluster: 7 });
+    assert_eq!(heard.recv().await, Some(Levels { known, cluster: 0 }));
 }

@@ -52,7 +52,9 @@ impl Open {
         let greeter = Greeter::new(Default::default(), &acceptor, PATIENCE);
         let greet = async {
             let accepted = soon("it is accepted", acceptor.accept()).await.unwrap();
-            greeter.serve_client(&accepted.connection, async {}).await;
+            greeter
+                .serve_client(&accepted.connection, |_| async {})
+                .await;
             accepted.connection
         };
         let (dialed, accepted) = tokio::join!(dial(dialer, &addr), greet);

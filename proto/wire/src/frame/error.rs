@@ -27,11 +27,9 @@ pub enum FrameError {
     Crc { stored: u32, computed: u32 },
     #[error("a {found:?} frame on a stream of {expected:?}")]
     WrongFamily { expected: Family, found: Family },
-    /// postcard cannot encode or decode the message; `fault` is its error text.
+    /// The message does not decode, and `fault` says why.
     #[error("{family:?} message: {fault}; bring both ends to the same release")]
     Message { family: Family, fault: String },
-    #[error("{extra} bytes follow the message; bring both ends to the same release")]
-    TrailingMeta { extra: usize },
 }
 
 impl From<FrameError> for WireError {

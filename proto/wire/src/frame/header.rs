@@ -3,6 +3,7 @@
 
 use super::error::FrameError;
 use crate::field::field;
+use crate::message::Form;
 use crate::{Epoch, RangeId, SegmentId, TraceContext};
 
 /// Bytes of the header.
@@ -15,6 +16,7 @@ pub const MAX_PAYLOAD_BYTES: usize = 16 << 20;
 const MAGIC: u16 = 0x4C53;
 const VERSION: u8 = crate::codec::MESSAGE_VERSION;
 const FLAG_TRACE: u8 = 1;
+const FLAG_NAMED: u8 = 2;
 const AT_FLAGS: usize = 36;
 const AT_TRACE: usize = 37;
 const AT_PADDING: usize = 62;
@@ -59,6 +61,7 @@ impl Family {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameHeader {
     pub family: Family,
+    pub form: Form,
     /// Bytes of the message.
     pub meta_len: u32,
     /// Bytes of the payload.
@@ -92,6 +95,10 @@ impl FrameHeader {
         check_lengths(meta_len.into(), payload_len.into())?;
         Ok(FrameHeader {
             family,
+            form: match bytes[AT_FLAGS] & FLAG_NAMED {
+                0 => Form::Positional,
+                _ => Form::Named,
+            },
             meta_len,
             payload_len,
             range: RangeId(u64::from_le_bytes(field(bytes, 12))),
@@ -126,6 +133,9 @@ impl FrameHeader {
             put(AT_TRACE + 24, &[trace.flags]);
         }
         put(AT_CRC, &self.crc.to_le_bytes());
+        if self.form == Form::Named {
+            out[AT_FLAGS] |= FLAG_NAMED;
+        }
         out
     }
 }
@@ -138,7 +148,7 @@ fn parse_trace(bytes: &[u8; HEADER_LEN]) -> Result<Option<TraceContext>, FrameEr
     } else {
         &bytes[AT_TRACE..AT_CRC]
     };
-    if flags & !FLAG_TRACE != 0 || unused.iter().any(|&byte| byte != 0) {
+    if flags & !(FLAG_TRACE | FLAG_NAMED) != 0 || unused.iter().any(|&byte| byte != 0) {
         return Err(FrameError::Reserved(flags));
     }
     Ok(present.then(|| TraceContext {

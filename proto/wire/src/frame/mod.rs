@@ -1,7 +1,7 @@
 //! Encodes and decodes frames, which carry a message of [`crate::msg`] and its payload on a QUIC
 //! stream. `seam-transport` does the I/O.
 //!
-//! A header of 72 bytes, little-endian, then the message in postcard, then the payload as it is:
+//! A header of 72 bytes, little-endian, then the message, then the payload as it is:
 //!
 //! | at | field | type | meaning |
 //! | --- | --- | --- | --- |
@@ -13,7 +13,7 @@
 //! | 12 | range | u64 | 0 where it does not matter |
 //! | 20 | segment | u64 | 0 where it does not matter |
 //! | 28 | epoch | u64 | the sender's epoch of the segment, 0 for a primary |
-//! | 36 | flags | u8 | bit 0: a trace is present; the others are 0 |
+//! | 36 | flags | u8 | bit 0: a trace is present; bit 1: the message is named; the others are 0 |
 //! | 37 | trace | 25 bytes | trace id u128, span id u64, flags u8; zeroes without a trace |
 //! | 62 | padding | 6 bytes | zeroes |
 //! | 68 | crc | u32 | CRC-32C of the 68 bytes before, the message and the payload |
@@ -27,18 +27,17 @@ mod header;
 pub use error::FrameError;
 pub use header::{Family, FrameHeader, HEADER_LEN, MAX_META_BYTES, MAX_PAYLOAD_BYTES};
 
+use crate::message::{Body, Form};
 use crate::msg::{FromRouter, FromSegd, Peer, ToRouter, ToSegd};
 use crate::{Epoch, RangeId, SegmentId, TraceContext};
 use bytes::Bytes;
 use header::{AT_CRC, check_lengths};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 /// The largest message that a router takes from a client, without header and payload.
 pub const MAX_CLIENT_MESSAGE_BYTES: usize = 1 << 10;
 
 /// A message that travels in frames: one enum per family.
-pub trait Message: Serialize + DeserializeOwned {
+pub trait Message: Body {
     const FAMILY: Family;
 }
 
@@ -69,6 +68,8 @@ pub struct Frame<M> {
     pub epoch: Epoch,
     pub trace: Option<TraceContext>,
     pub msg: M,
+    /// How `msg` is encoded. The first answer on a stream takes the form of the request.
+    pub form: Form,
     /// Record batches, an admin message, or empty. Each message's documentation says which.
     pub payload: Bytes,
 }
@@ -100,7 +101,7 @@ impl EncodedFrame {
 }
 
 impl<M> Frame<M> {
-    /// A frame without address, trace and payload.
+    /// A positional frame without address, trace and payload.
     pub fn new(msg: M) -> Self {
         Frame {
             range: RangeId::default(),
@@ -108,6 +109,7 @@ impl<M> Frame<M> {
             epoch: Epoch::default(),
             trace: None,
             msg,
+            form: Form::Positional,
             payload: Bytes::new(),
         }
     }
@@ -137,6 +139,12 @@ impl<M> Frame<M> {
     }
 
     #[must_use]
+    pub fn form(mut self, form: Form) -> Self {
+        self.form = form;
+        self
+    }
+
+    #[must_use]
     pub fn payload(mut self, payload: Bytes) -> Self {
         self.payload = payload;
         self
@@ -146,12 +154,14 @@ impl<M> Frame<M> {
 impl<M: Message> Frame<M> {
     /// Encodes the frame. Fails if the message or the payload exceeds its limit.
     pub fn encode(&self) -> Result<EncodedFrame, FrameError> {
-        let mut head =
-            postcard::to_extend(&self.msg, vec![0; HEADER_LEN]).map_err(bad_message::<M>)?;
+        let mut head = Vec::with_capacity(2 * HEADER_LEN);
+        head.resize(HEADER_LEN, 0);
+        let form = self.msg.write(self.form, &mut head);
         let (meta_len, payload_len) =
             check_lengths((head.len() - HEADER_LEN) as u64, self.payload.len() as u64)?;
         let mut header = FrameHeader {
             family: M::FAMILY,
+            form,
             meta_len,
             payload_len,
             range: self.range,
@@ -182,11 +192,6 @@ impl<M: Message> Frame<M> {
     }
 }
 
-fn bad_message<M: Message>(error: postcard::Error) -> FrameError {
-    let (family, fault) = (M::FAMILY, error.to_string());
-    FrameError::Message { family, fault }
-}
-
 /// Decodes a frame from its header, parsed and raw, and the [`FrameHeader::body_len`] bytes after
 /// it. Checks the length, the checksum and the family. The payload shares `body`'s memory.
 pub fn decode<M: Message>(
@@ -210,16 +215,17 @@ pub fn decode<M: Message>(
         return Err(FrameError::WrongFamily { expected, found });
     }
     let payload = body.split_off(header.meta_len as usize);
-    let (msg, rest) = postcard::take_from_bytes(&body).map_err(bad_message::<M>)?;
-    if !rest.is_empty() {
-        return Err(FrameError::TrailingMeta { extra: rest.len() });
-    }
+    let msg = M::read(header.form, &body).map_err(|error| FrameError::Message {
+        family: found,
+        fault: error.to_string(),
+    })?;
     Ok(Frame {
         range: header.range,
         segment: header.segment,
         epoch: header.epoch,
         trace: header.trace,
         msg,
+        form: header.form,
         payload,
     })
 }

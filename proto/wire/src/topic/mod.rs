@@ -1,12 +1,10 @@
 //! The settings of a topic, and the rules for its name.
 //!
 //! Each setting is declared once, in the table below. Its bound check, its flag, its help and its
-//! line in `seam topic describe` all come from there. To add a setting, add a row and regenerate
-//! `docs/reference/settings.md` as that page says. Stored settings that lack the row get its
-//! default, so the default must mean what such topics did before. `docs/internals/formats.md` says
-//! how to keep upgrades safe.
+//! line in `seam topic describe` all come from there. To add a setting, add a row that ends with
+//! the newest format level. Stored settings that lack the row get its default, so the default must
+//! mean what such topics did before. `docs/internals/formats.md` lists the other steps.
 
-pub(crate) mod original;
 mod setting;
 
 pub use crate::choice::UnknownWord;
@@ -15,6 +13,7 @@ pub use setting::{ANY, SettingUnit, TopicSetting};
 use crate::Quorum;
 use crate::batch::MAX_RECORD_BYTES;
 use crate::choice::Choice;
+use crate::codec::LEVEL_OF_0_2;
 use SettingUnit::{Bytes, Count, Millis, Word};
 use serde::{Deserialize, Serialize};
 use setting::topic_settings;
@@ -26,7 +25,7 @@ pub const MAX_RANGES: u32 = 256;
 /// The most characters in a topic's name.
 pub const MAX_NAME_LEN: usize = 249;
 
-// name: type = default, flag, unit, bounds;
+// name: type = default, flag, unit, bounds[, the format level that added it];
 topic_settings! {
     fixed {
         /// Number of ranges: parts of the topic that are each ordered and written independently.
@@ -63,20 +62,14 @@ topic_settings! {
         /// How long a record is kept, such as 7d; 0 means no limit. It is deleted within a further
         /// tenth of that time, plus some seconds. Only time during which metad has a leader counts.
         retention_ms: u64 = 0, "retention-age", Millis, ANY;
-    }
-    added {
         /// The largest record that routers accept, with its key and headers. For a Kafka client
         /// it limits the whole batch, after compression. A router's limits for batches apply too.
         max_record_bytes: u32 = MAX_RECORD_BYTES as u32,
-            "max-record-bytes", Bytes, 1..=i32::MAX as u64, "is_default_record_limit";
+            "max-record-bytes", Bytes, 1..=i32::MAX as u64, LEVEL_OF_0_2;
         /// Whether retention applies, and whether records need a key. Seamlog compacts nothing.
         cleanup: Cleanup = Cleanup::default(),
-            "cleanup", Word(Cleanup::words), ANY, "Cleanup::is_default";
+            "cleanup", Word(Cleanup::words), ANY, LEVEL_OF_0_2;
     }
-}
-
-fn is_default_record_limit(bytes: &u32) -> bool {
-    *bytes as usize == MAX_RECORD_BYTES
 }
 
 /// What happens to a topic's old records. It is Kafka's `cleanup.policy`.
@@ -108,10 +101,6 @@ impl Cleanup {
     /// Returns whether the topic's retention limits apply.
     pub fn applies_retention(self) -> bool {
         self != Cleanup::Compact
-    }
-
-    fn is_default(&self) -> bool {
-        *self == Cleanup::default()
     }
 }
 

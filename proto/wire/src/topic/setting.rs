@@ -39,6 +39,8 @@ pub struct TopicSetting {
     pub unit: SettingUnit,
     /// The valid values; [`ANY`] if the setting has no bounds.
     pub bounds: RangeInclusive<u64>,
+    /// The format level that a value other than the default needs; 0 if it needs none.
+    pub level: u32,
     /// Reads this setting's value from a config.
     pub value: fn(&TopicConfig) -> u64,
 }
@@ -84,49 +86,51 @@ impl TopicSetting {
     }
 }
 
+impl TopicConfig {
+    /// Returns a setting whose value needs a higher format level than `level`, if there is one.
+    #[doc(hidden)]
+    pub fn setting_above(&self, level: u32) -> Option<&'static TopicSetting> {
+        let mut later = Self::SETTINGS.iter().filter(|it| it.level > level);
+        later.find(|it| (it.value)(self) != (it.value)(&Self::default()))
+    }
+}
+
 /// Declares [`TopicConfig`], [`super::AlterTopic`] and their `SETTINGS` from one table. A row is a
-/// doc comment followed by `name: type = default, flag, unit, bounds;`. A row under `added` is
-/// alterable too, and ends with the name of a function that recognizes its default.
+/// doc comment followed by `name: type = default, flag, unit, bounds;`. The row of an added setting
+/// ends with its format level.
 macro_rules! topic_settings {
-    (fixed { $($fixed:tt)* } alterable { $($alterable:tt)* } added { $($added:tt)* }) => {
-        topic_settings!(@config $($fixed)* $($alterable)* $($added)*);
-        topic_settings!(@alter $($alterable)* $($added)*);
-        topic_settings!(@original $($fixed)* $($alterable)*);
+    (fixed { $($fixed:tt)* } alterable { $($alterable:tt)* }) => {
+        topic_settings!(@config $($fixed)* $($alterable)*);
+        topic_settings!(@alter $($alterable)*);
     };
-    (@original $($(#[$doc:meta])+ $name:ident: $type:ty = $($rest:expr),+;)*) => {
-        /// The settings that release 0.1.0 knows, in its layout.
-        #[derive(Serialize, Deserialize)]
-        #[serde(deny_unknown_fields, default)]
-        struct OriginalSettings {
-            $($name: $type,)*
-        }
-
-        impl From<&TopicConfig> for OriginalSettings {
-            fn from(config: &TopicConfig) -> Self {
-                Self { $($name: config.$name,)* }
-            }
-        }
-
-        impl From<OriginalSettings> for TopicConfig {
-            fn from(original: OriginalSettings) -> Self {
-                Self { $($name: original.$name,)* ..Self::default() }
-            }
-        }
-    };
+    (@level) => { 0 };
+    (@level $level:expr) => { $level };
     (@config $(
         $(#[doc = $doc:literal])+
         $name:ident: $type:ty = $default:expr, $flag:literal, $unit:expr, $bounds:expr
-        $(, $is_default:literal)?;
+        $(, $level:expr)?;
     )*) => {
         /// The settings of a topic. `Default` is what `seam topic create` gives without flags.
-        #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize)]
         #[serde(deny_unknown_fields, default)]
         pub struct TopicConfig {
-            $(
-                $(#[doc = $doc])+
-                $(#[serde(skip_serializing_if = $is_default)])?
-                pub $name: $type,
-            )*
+            $($(#[doc = $doc])+ pub $name: $type,)*
+        }
+
+        /// Leaves out an added setting that has its default, because earlier releases refuse it.
+        impl Serialize for TopicConfig {
+            fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+                use serde::ser::SerializeStruct;
+                let is_written = |level: u32, is_default: bool| level == 0 || !is_default;
+                $(let $name =
+                    is_written(topic_settings!(@level $($level)?), self.$name == $default);)*
+                let count = [$($name),*].into_iter().filter(|it| *it).count();
+                let mut fields = to.serialize_struct("TopicConfig", count)?;
+                $(if $name {
+                    fields.serialize_field(stringify!($name), &self.$name)?;
+                })*
+                fields.end()
+            }
         }
 
         impl Default for TopicConfig {
@@ -144,8 +148,19 @@ macro_rules! topic_settings {
                 meaning: concat!($($doc),+).trim_ascii(),
                 unit: $unit,
                 bounds: $bounds,
+                level: topic_settings!(@level $($level)?),
                 value: |config| config.$name as u64,
             }),*];
+
+            /// Returns a copy in which the settings above this format level have their defaults.
+            #[doc(hidden)]
+            pub fn at_level(&self, level: u32) -> TopicConfig {
+                let (mut config, default) = (self.clone(), Self::default());
+                $($(if level < $level {
+                    config.$name = default.$name;
+                })?)*
+                config
+            }
         }
     };
     (@alter $($(#[$doc:meta])+ $name:ident: $type:ty = $($rest:expr),+;)*) => {

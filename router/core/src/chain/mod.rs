@@ -76,13 +76,6 @@ impl Chains {
         for item in update.items {
             match item {
                 MetaItem::Topic(topic) => self.upsert_topic(topic, &mut changes),
-                MetaItem::Additions(added) => {
-                    if let Some(topic) = self.topics.get_mut(&added.topic) {
-                        topic.config.max_record_bytes = added.max_record_bytes;
-                        topic.config.cleanup = added.cleanup;
-                        changes.ranges.extend(&topic.ranges);
-                    }
-                }
                 MetaItem::Floor { range, floor } => {
                     self.ranges.entry(range).or_default().floor = floor;
                     changes.ranges.insert(range);

@@ -107,6 +107,7 @@ pub fn topic() -> MetaItem {
         config: TopicConfig::default(),
         ranges: vec![RANGE],
         deleted: false,
+        has_grown: false,
     })
 }
 

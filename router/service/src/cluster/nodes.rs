@@ -11,6 +11,7 @@ use seam_transport::quic;
 use seam_transport::quic::{Connection, Dialer, SendStream};
 use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
 use seam_wire::frame::Frame;
+use seam_wire::message::Form;
 use seam_wire::meta::NodeView;
 use seam_wire::msg::ToSegd;
 use seam_wire::{NodeId, WireError};
@@ -102,9 +103,15 @@ impl NodeConnections {
     ) -> Result<FrameReader, WireError> {
         let (send, reader) = self.open(node).await?;
         let mut writer = FrameWriter::new(send);
+        let frame = frame.form(self.form());
         writer.write(&frame).await.map_err(unavailable)?;
         writer.finish().map_err(unavailable)?;
         Ok(reader)
+    }
+
+    /// Returns the form for the first frame of a stream.
+    pub fn form(&self) -> Form {
+        self.dialer.cluster.form()
     }
 
     /// Returns whether a connection to `node` is established now.

@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use seam_grpc::{AdminMessage, StatusRequest};
 use seam_transport::meta_client::{MetaClient, MetaError};
 use seam_wire::admin::AdminRequest;
+use seam_wire::codec::NEWEST_LEVEL;
 use seam_wire::{ErrorCode, WireError};
 use std::time::Duration;
 use tokio::sync::SemaphorePermit;
@@ -32,7 +33,19 @@ impl Session {
         request: AdminRequest,
         limit: Duration,
     ) -> BoxFuture<'_, Result<AdminAnswer<'_>, WireError>> {
-        let call = |metad: MetaClient| async move { metad.admin_encoded(request).await };
+        self.admin_knowing(NEWEST_LEVEL, request, limit)
+    }
+
+    /// Like [`Self::admin`], for a client that knows no format level above `level`.
+    pub fn admin_knowing(
+        &self,
+        level: u32,
+        request: AdminRequest,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<AdminAnswer<'_>, WireError>> {
+        let call = move |metad: MetaClient| async move {
+            metad.knowing(level).admin_encoded(request).await
+        };
         Box::pin(self.forward_to_metad(limit, call))
     }
 

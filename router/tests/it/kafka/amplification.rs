@@ -56,6 +56,7 @@ async fn the_copies_in_unfinished_answers_stay_within_a_share() {
         config: Default::default(),
         ranges: vec![RangeId(8)],
         deleted: false,
+        has_grown: false,
     };
     world.publish(MetaItem::Topic(log)).await;
     let stuck = kafka_protocol::messages::GroupId("stuck".into());

@@ -118,6 +118,7 @@ async fn a_fetch_fails_at_once_outside_the_log_and_when_its_topic_is_deleted() {
             config: Default::default(),
             ranges: vec![RangeId(7)],
             deleted: true,
+            has_grown: false,
         };
         world.publish(MetaItem::Topic(view)).await;
     };

@@ -251,6 +251,7 @@ pub async fn join_of_new(world: &World, group: &'static str) -> kafka::JoinGroup
         config: Default::default(),
         ranges: vec![RangeId(7)],
         deleted: false,
+        has_grown: false,
     };
     world.publish(MetaItem::Topic(log)).await;
     let mut join = kafka::JoinGroupRequest::default()

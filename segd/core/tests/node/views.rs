@@ -18,6 +18,7 @@ fn topic(deleted: bool) -> MetaItem {
         config: Default::default(),
         ranges: vec![RangeId(1)],
         deleted,
+        has_grown: false,
     })
 }
 
