@@ -7,7 +7,7 @@ use seam_service::metrics::Registry;
 use seam_transport::tls::{ClientCert, Lease};
 use seam_transport::{CertWatch, Principal, TlsError, TlsMaterial, TlsPaths};
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -48,13 +48,12 @@ pub fn acceptor(
 pub async fn open(
     router: &TlsMaterial,
     acceptor: Option<&TlsAcceptor>,
-    tcp: TcpStream,
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
 ) -> Result<(Option<Lease>, (Reader, Writer)), End> {
-    tcp.set_nodelay(true)?;
     let Some(acceptor) = acceptor else {
-        return Ok((None, frames::split(tcp)));
+        return Ok((None, frames::split(stream)));
     };
-    let stream = timeout(HANDSHAKE_LIMIT, Box::pin(handshake(acceptor, tcp))).await;
+    let stream = timeout(HANDSHAKE_LIMIT, Box::pin(handshake(acceptor, stream))).await;
     let stream = stream.map_err(|_| End::cut("tls", "the handshake timed out"))??;
     let chain = stream.get_ref().1.peer_certificates();
     let lease = chain.map(|chain| router.lease(chain)).transpose();
@@ -80,17 +79,22 @@ pub async fn until_distrusted(lease: Option<Lease>) -> End {
     End::cut("revoked", format!("{}: {why}", lease.principal().user))
 }
 
-async fn handshake(acceptor: &TlsAcceptor, tcp: TcpStream) -> Result<TlsStream<TcpStream>, End> {
-    let mut first = [0];
+async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
+    acceptor: &TlsAcceptor,
+    stream: S,
+) -> Result<TlsStream<BufReader<S>>, End> {
+    // The buffer shows the first byte. All later reads are larger, and bypass it.
+    let mut stream = BufReader::with_capacity(1, stream);
+    let first = stream.fill_buf().await?;
     // A load balancer's health check connects and leaves, which is no fault.
-    if tcp.peek(&mut first).await? == 0 {
+    if first.is_empty() {
         return Err(End::Quiet);
     }
     if first != [TLS_HANDSHAKE] {
         let detail = "the client does not speak TLS; set its security.protocol to SSL or SASL_SSL";
         return Err(End::cut("tls", detail));
     }
-    acceptor.accept(tcp).await.map_err(|why| {
+    acceptor.accept(stream).await.map_err(|why| {
         let remedy = "check both certificates and their CAs; the client needs TLS 1.3, and its \
                       certificate must be X.509 version 3";
         End::cut("tls", format!("the handshake failed: {why}; {remedy}"))

@@ -16,13 +16,13 @@ use futures::future::BoxFuture;
 use router_service::{Service, Session};
 use seam_service::metrics::Registry;
 use seam_transport::handshake_slots::{HandshakeSlot, HandshakeSlots, Queue};
+use seam_transport::net::port::{BoundPort, ByteStream, OpenPort};
 use seam_transport::tls::Lease;
 use seam_transport::{TlsMaterial, TlsPaths};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::sleep;
 use tokio_rustls::TlsAcceptor;
 
@@ -35,7 +35,7 @@ const SLOT_BYTES: usize = 4 * SMALL_BYTES;
 
 /// A port that is bound, and does not listen yet.
 pub struct Listener {
-    socket: TcpSocket,
+    socket: BoundPort,
     config: KafkaConfig,
     acceptor: Option<TlsAcceptor>,
     tls: TlsMaterial,
@@ -66,7 +66,7 @@ impl Listener {
         registry: &Registry,
     ) -> anyhow::Result<Listener> {
         let addr = config.listen;
-        let socket = bind(addr).with_context(|| {
+        let socket = BoundPort::bind(addr).with_context(|| {
             format!("cannot bind {addr}; stop what uses that port, or change kafka.listen")
         })?;
         config.listen = socket.local_addr()?;
@@ -90,7 +90,7 @@ impl Listener {
         let metrics = KafkaMetrics::new(&self.registry);
         service.until_broker().await;
         let (listen, advertise) = (self.config.listen, self.config.advertised());
-        let listener = start_listening(self.socket, listen).await;
+        let mut listener = start_listening(self.socket, listen).await;
         service.note_kafka_listens();
         tracing::info!(%listen, %advertise, "serving Kafka clients");
         tokio::spawn(warn_if_unresolved(advertise));
@@ -118,20 +118,8 @@ impl Listener {
     }
 }
 
-fn bind(addr: SocketAddr) -> io::Result<TcpSocket> {
-    let socket = match addr {
-        SocketAddr::V4(_) => TcpSocket::new_v4()?,
-        SocketAddr::V6(_) => TcpSocket::new_v6()?,
-    };
-    socket.set_reuseaddr(true)?;
-    // Connections inherit this. It ends a long wait for a client whose machine has gone.
-    socket.set_keepalive(true)?;
-    socket.bind(addr)?;
-    Ok(socket)
-}
-
 /// Tries until it succeeds. Another program can take a port that is only bound.
-async fn start_listening(socket: TcpSocket, addr: SocketAddr) -> TcpListener {
+async fn start_listening(socket: BoundPort, addr: SocketAddr) -> OpenPort {
     let mut attempt = socket.listen(BACKLOG);
     if let Err(error) = &attempt {
         tracing::error!(%error, %addr, "cannot listen; free the port, or change kafka.listen");
@@ -141,7 +129,7 @@ async fn start_listening(socket: TcpSocket, addr: SocketAddr) -> TcpListener {
             return listener;
         }
         sleep(RETRY_PAUSE).await;
-        attempt = bind(addr).and_then(|socket| socket.listen(BACKLOG));
+        attempt = BoundPort::bind(addr).and_then(|socket| socket.listen(BACKLOG));
     }
 }
 
@@ -154,7 +142,7 @@ async fn warn_if_unresolved(advertise: String) {
 }
 
 impl Shared {
-    fn spawn(self: &Arc<Self>, tcp: TcpStream, peer: SocketAddr) {
+    fn spawn(self: &Arc<Self>, tcp: ByteStream, peer: SocketAddr) {
         let slot = self.slots.enter(peer.ip());
         self.metrics.connections.inc();
         let shared = self.clone();
@@ -169,7 +157,7 @@ impl Shared {
     /// Runs the TLS handshake and the login, as far as the listener has them.
     async fn enter(
         &self,
-        tcp: TcpStream,
+        tcp: ByteStream,
         peer: SocketAddr,
         queue: &Queue,
     ) -> Result<(Session, Option<Lease>, Reader, Writer), End> {
@@ -192,7 +180,7 @@ impl Shared {
     /// Serves one connection to its end. Fails if the client does not get in.
     async fn serve(
         &self,
-        tcp: TcpStream,
+        tcp: ByteStream,
         peer: SocketAddr,
         slot: HandshakeSlot,
     ) -> Result<(), End> {

@@ -219,7 +219,7 @@ impl Connection {
         Connection { link, side, clones }
     }
 
-    pub(super) async fn dial(
+    pub(crate) async fn dial(
         target: SocketAddr,
         dialer: Principal,
     ) -> Result<Self, ConnectionError> {
@@ -287,6 +287,13 @@ impl Connection {
         self.link.state.lock().streams[send.1][1 - self.side].is_bi = true;
         let recv = RecvStream(self.clone(), send.1);
         Ok((send, recv))
+    }
+
+    /// Returns this side's halves of the one stream of a connection that stands for TCP.
+    pub(crate) fn only_stream(&self) -> (SendStream, RecvStream) {
+        let streams = &mut self.link.state.lock().streams;
+        streams.resize_with(1, Default::default);
+        (SendStream(self.clone(), 0), RecvStream(self.clone(), 0))
     }
 
     async fn accept_stream(&self, is_bi: bool) -> Result<RecvStream, ConnectionError> {

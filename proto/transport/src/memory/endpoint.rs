@@ -33,13 +33,18 @@ pub fn endpoint(
     config: &QuicConfig,
 ) -> Result<Endpoint, EndpointError> {
     config.validate()?;
-    let (sender, backlog) = mpsc::unbounded_channel();
-    LISTENERS.with_borrow_mut(|listeners| listeners.insert(addr, sender));
     Ok(Endpoint {
         addr,
         principal: tls.principal(),
-        backlog: Arc::new(backlog.into()),
+        backlog: Arc::new(listen(addr).into()),
     })
+}
+
+/// Takes over `addr`, and returns the backlog of its connections.
+pub(crate) fn listen(addr: SocketAddr) -> mpsc::UnboundedReceiver<Incoming> {
+    let (sender, backlog) = mpsc::unbounded_channel();
+    LISTENERS.with_borrow_mut(|listeners| listeners.insert(addr, sender));
+    backlog
 }
 
 /// Creates an endpoint that only dials.

@@ -1,4 +1,4 @@
-//! In-memory stand-ins for QUIC and TLS, for the simulator (feature `sim`).
+//! In-memory stand-ins for QUIC, TCP and TLS, for the simulator (feature `sim`).
 //!
 //! The types have the methods of quinn's that Seamlog uses. Whatever a process sends becomes a
 //! [`Packet`] in this thread's outbox, and the simulator decides if and when to deliver it. There
@@ -10,6 +10,7 @@ mod endpoint;
 mod stream;
 
 pub use connection::{Connection, Link, Packet};
+pub(crate) use endpoint::listen;
 pub use endpoint::{Endpoint, EndpointError, Incoming, client_endpoint, endpoint};
 pub use stream::{RecvStream, SendStream};
 

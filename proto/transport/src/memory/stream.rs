@@ -6,7 +6,7 @@ use quinn::{ConnectionError, ReadError, StoppedError, VarInt, WriteError};
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use tokio::io::{AsyncRead, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The writing half. Dropping it finishes the stream.
 #[derive(Debug)]
@@ -78,6 +78,28 @@ impl SendStream {
                 end.write_closed.map(Ok).map_or(Poll::Pending, Poll::Ready)
             })
         })
+    }
+}
+
+impl AsyncWrite for SendStream {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        // The reader would take an empty packet for the end of the stream.
+        if !bytes.is_empty() {
+            self.send(Bytes::copy_from_slice(bytes))?;
+        }
+        Poll::Ready(Ok(bytes.len()))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(self.finish()?))
     }
 }
 

@@ -3,6 +3,9 @@
 pub mod buffers;
 #[cfg(not(feature = "sim-full"))]
 mod machine;
+#[cfg(feature = "tcp-server")]
+#[cfg_attr(feature = "sim", path = "../memory/port.rs")]
+pub mod port;
 pub(crate) mod race;
 #[cfg(feature = "sim-full")]
 pub mod simulated;
