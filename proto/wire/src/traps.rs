@@ -154,6 +154,22 @@ traps! {
     AbsentGivenUp = "absent-given-up",
     /// A primary accepts appends from a producer's earlier epoch.
     OldEpochWrites = "old-epoch-writes",
+    /// A router tells a Kafka producer an offset that is one too high.
+    KafkaAckOffByOne = "kafka-ack-off-by-one",
+    /// A Kafka fetch goes on from its cursor although the client asks for an earlier offset.
+    FetchSkips = "fetch-skips",
+    /// A coordinator confirms a commit before it has written it.
+    CommitConfirmedEarly = "commit-confirmed-early",
+    /// A rebalance makes a Kafka group forget its commits.
+    RebalanceDropsCommits = "rebalance-drops-commits",
+    /// A coordinator goes on confirming commits after another has taken its group over.
+    SupersededConfirms = "superseded-confirms",
+    /// A coordinator returns commits without proof that no other has taken its group over.
+    StaleCommitRead = "stale-commit-read",
+    /// A coordinator takes a commit without checking its member and its generation.
+    OldGenerationCommits = "old-generation-commits",
+    /// A router never starts a group's task again once it has ended.
+    GroupTaskStaysDown = "group-task-stays-down",
 }
 
 #[cfg(feature = "traps")]

@@ -88,7 +88,7 @@ pub struct Resend(Option<ProducerStamp>);
 impl Resend {
     /// Notes that the log holds `batch`.
     pub fn acked(&mut self, batch: ProducerStamp) {
-        // The ack of an earlier batch can arrive after the refusal of a later one.
+        // A client may repeat an earlier batch after the refusal of a later one.
         self.0 = self.0.filter(|failed| follows(*failed, batch));
     }
 

@@ -10,6 +10,7 @@ use crate::entry::Writer;
 use crate::kafka::{
     KafkaChange, KafkaMember, MAX_NAME_BYTES, MAX_ROUND_BYTES, RangeCommit, Round, TopicCommits,
 };
+use seam_wire::traps::{self, Trap};
 use seam_wire::{Offset, TopicId, codec};
 use serde::{Deserialize, Serialize};
 
@@ -90,6 +91,9 @@ impl Group {
 
     /// Whether somebody else has made a change that `writer` had not read. That is final.
     pub fn has_superseded(&self, writer: Writer) -> bool {
+        if traps::active(Trap::SupersededConfirms) {
+            return false;
+        }
         self.kafka.as_ref().is_some_and(|kafka| {
             kafka.last_writer != Some(writer.id) && kafka.last_entry >= writer.read_until
         })
@@ -149,6 +153,9 @@ impl Group {
         }
         if let Some(refusal) = self.refusal_of_change(change) {
             return refusal;
+        }
+        if traps::active(Trap::RebalanceDropsCommits) && matches!(change, KafkaChange::Round(_)) {
+            self.topics.clear();
         }
         let kafka = self.kafka.get_or_insert_default();
         (kafka.last_entry, kafka.last_writer) = (at, Some(writer.id));

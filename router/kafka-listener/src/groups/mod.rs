@@ -16,6 +16,7 @@ use seam_wire::RangeId;
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;
 use seam_wire::topic::TopicConfig;
+use seam_wire::traps::{self, Trap};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -147,6 +148,9 @@ impl Groups {
             if let Err(error) = GroupTask::run(&self.session, &self.model, &name, &mut inbox).await
             {
                 self.warn(&name, &error.to_string());
+            }
+            if traps::active(Trap::GroupTaskStaysDown) {
+                return;
             }
             // Senders hold this lock, so no request arrives between the check and the removal.
             let mut inboxes = self.inboxes.lock();

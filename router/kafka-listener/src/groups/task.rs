@@ -17,6 +17,7 @@ use seam_transport::pool::Held;
 use seam_wire::Tick;
 use seam_wire::policy::Operation;
 use seam_wire::topic::TopicConfig;
+use seam_wire::traps::{self, Trap};
 use std::collections::BTreeSet;
 use tokio::sync::mpsc;
 
@@ -61,7 +62,7 @@ pub struct GroupTask<'a> {
     coordinator: Coordinator<Reply<JoinAnswer>, Reply<Synced>>,
     /// The admitted commits that the next append takes.
     commits: Vec<(KafkaChange, Reply<()>)>,
-    /// When this task last wrote to the log.
+    /// When this task last wrote to the log. `None` makes a group with members write at once.
     written_at: Option<Tick>,
     /// When the task ends, if the group has no members then.
     idle_at: Tick,
@@ -147,7 +148,12 @@ impl<'a> GroupTask<'a> {
                 self.start_from(log);
             }
             Some(log) if requests.iter().any(|(_, it, _)| it.needs_latest()) => {
-                log.refresh().await?
+                log.refresh().await?;
+                // A replaced primary may have named an old end. A group with members therefore
+                // writes before it answers, which fails if another router has taken it over.
+                if !traps::active(Trap::StaleCommitRead) {
+                    self.written_at = None;
+                }
             }
             Some(_) => {}
         }
@@ -226,6 +232,11 @@ impl<'a> GroupTask<'a> {
                 topics,
                 reply,
             } => match self.coordinator.admit_commit(now, &who, generation) {
+                Ok(()) if traps::active(Trap::CommitConfirmedEarly) => {
+                    answer(reply, Ok(()));
+                    let (unheard, _) = tokio::sync::oneshot::channel();
+                    self.commits.push((KafkaChange::Offsets(topics), unheard));
+                }
                 Ok(()) => self.commits.push((KafkaChange::Offsets(topics), reply)),
                 Err(error) => answer(reply, Err(error)),
             },

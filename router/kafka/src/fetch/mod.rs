@@ -13,6 +13,7 @@ mod wait;
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{FetchRequest, TopicName};
+use seam_wire::traps::{self, Trap};
 use seam_wire::{Offset, Tick};
 use session::FetchSession;
 use std::collections::BTreeMap;
@@ -141,7 +142,10 @@ impl<C: Cursor> Fetcher<C> {
             };
             let offset = u64::try_from(wanted.offset).map(Offset);
             let offset = offset.map_err(|_| ResponseError::OffsetOutOfRange);
-            if !matches!(&partition.cursor, Some(Ok(cursor)) if Ok(cursor.offset()) == offset) {
+            let fits = |at: Offset| {
+                offset.is_ok_and(|it| it == at || (traps::active(Trap::FetchSkips) && it < at))
+            };
+            if !matches!(&partition.cursor, Some(Ok(cursor)) if fits(cursor.offset())) {
                 partition.cursor = Some(offset.and_then(|offset| open(topic, *index, offset)));
                 fetch.opened = true;
             }

@@ -19,6 +19,7 @@ use kafka_protocol::error::ResponseError;
 use member::Member;
 use seam_group::kafka::{CONSUMER_PROTOCOL, KafkaMember, Round, subscribed_topics};
 use seam_wire::Tick;
+use seam_wire::traps::{self, Trap};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,7 +105,7 @@ impl<J, S> Coordinator<J, S> {
     /// Decides whether `who` may commit. A client that is no member names a negative generation,
     /// and may commit while the group is empty.
     pub fn admit_commit(&mut self, now: Tick, who: &Identity, generation: i32) -> Outcome<()> {
-        if generation < 0 && !self.has_members() {
+        if (generation < 0 && !self.has_members()) || traps::active(Trap::OldGenerationCommits) {
             return Ok(());
         }
         self.renew(now, who, generation)?;

@@ -14,8 +14,9 @@ use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use partition::{Ack, Acks, Partition};
 use router_service::{RangeName, Session};
-use seam_wire::batch::BatchHeader;
+use seam_wire::batch::{BatchHeader, ProducerStamp};
 use seam_wire::topic::validate_user_name;
+use seam_wire::traps::{self, Trap};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -48,6 +49,7 @@ pub struct Produced {
 struct SentBatch {
     index: i32,
     partition: Option<Arc<Partition>>,
+    producer: Option<ProducerStamp>,
     ack: Result<Ack, Failure>,
 }
 
@@ -56,6 +58,7 @@ impl SentBatch {
         SentBatch {
             index,
             partition: None,
+            producer: None,
             ack: Err(failure),
         }
     }
@@ -119,10 +122,11 @@ impl Producing {
         let producer = header.and_then(|header| header.producer);
         match self.partition(session, topic, index) {
             Ok(partition) => {
-                let ack = partition.send(batch, producer, acks).await;
+                let ack = partition.send(batch, acks).await;
                 SentBatch {
                     index,
                     partition: Some(partition),
+                    producer,
                     ack,
                 }
             }
@@ -206,16 +210,22 @@ impl Produced {
 }
 
 async fn respond(batch: SentBatch) -> PartitionProduceResponse {
-    let outcome = match batch.ack {
+    let mut outcome = match batch.ack {
         Ok(ack) => ack.wait().await,
         Err(failure) => Err(failure),
     };
+    if let Some((partition, producer)) = batch.partition.as_ref().zip(batch.producer) {
+        partition.conclude(producer, &mut outcome);
+    }
     // A failure needs the log start too: without it, Java retries UNKNOWN_PRODUCER_ID in vain.
     let start = batch.partition.and_then(|known| known.appender.log_start());
     let response = PartitionProduceResponse::default()
         .with_index(batch.index)
         .with_log_start_offset(start.map_or(-1, |start| start.0 as i64));
     let failure = match outcome {
+        Ok(offset) if traps::active(Trap::KafkaAckOffByOne) => {
+            return response.with_base_offset(offset.0 as i64 + 1);
+        }
         Ok(offset) => return response.with_base_offset(offset.0 as i64),
         Err(failure) => failure,
     };

@@ -34,32 +34,18 @@ pub struct Partition {
 #[derive(Default)]
 struct State {
     last_seq: u64,
-    unanswered: BTreeMap<u64, (Option<ProducerStamp>, oneshot::Sender<Outcome>)>,
+    unanswered: BTreeMap<u64, oneshot::Sender<Outcome>>,
     resend: Resend,
     /// True after a batch with [`Acks::None`], which must reach the log even if its client leaves.
     outlives_client: bool,
-}
-
-impl State {
-    fn fail(&mut self, producer: Option<ProducerStamp>, mut failure: Failure) -> Failure {
-        if let Some(batch) = producer {
-            self.resend.failed(batch, &mut failure);
-        }
-        failure
-    }
 }
 
 struct Sink(Arc<Mutex<State>>);
 
 impl AnswerSink for Sink {
     fn try_send(&self, answer: Answer) -> Result<(), SinkError> {
-        let state = &mut *self.0.lock();
-        if let Some((producer, request)) = state.unanswered.remove(&answer.seq) {
-            if let (Some(batch), Ok(_)) = (producer, &answer.result) {
-                state.resend.acked(batch);
-            }
-            let fail = |error| state.fail(producer, Failure::from(error));
-            let _ = request.send(answer.result.map_err(fail));
+        if let Some(request) = self.0.lock().unanswered.remove(&answer.seq) {
+            let _ = request.send(answer.result.map_err(Failure::from));
         }
         Ok(())
     }
@@ -86,21 +72,15 @@ impl Partition {
         })
     }
 
-    /// Verifies `batch`, whose header names `producer`, and hands it to the range.
-    pub async fn send(
-        &self,
-        batch: Bytes,
-        producer: Option<ProducerStamp>,
-        acks: Acks,
-    ) -> Result<Ack, Failure> {
-        let verified = self.appender.verify_kafka::<Failure>(batch).await;
-        let batch = verified.map_err(|error| self.state.lock().fail(producer, error))?;
+    /// Verifies `batch`, and hands it to the range.
+    pub async fn send(&self, batch: Bytes, acks: Acks) -> Result<Ack, Failure> {
+        let batch = self.appender.verify_kafka::<Failure>(batch).await?;
         let (request, ack) = oneshot::channel();
         let seq = {
             let state = &mut *self.state.lock();
             state.outlives_client |= matches!(acks, Acks::None);
             state.last_seq += 1;
-            state.unanswered.insert(state.last_seq, (producer, request));
+            state.unanswered.insert(state.last_seq, request);
             state.last_seq
         };
         let timeout_ms = match acks {
@@ -109,6 +89,16 @@ impl Partition {
         };
         self.appender.forward(seq, batch, timeout_ms, None).await;
         Ok(Ack(ack))
+    }
+
+    /// Makes a sequence error retriable if an earlier batch has caused it. Call this in the order
+    /// of the batches: the range may refuse a later one first.
+    pub fn conclude(&self, batch: ProducerStamp, outcome: &mut Outcome) {
+        let resend = &mut self.state.lock().resend;
+        match outcome {
+            Ok(_) => resend.acked(batch),
+            Err(failure) => resend.failed(batch, failure),
+        }
     }
 }
 
