@@ -57,7 +57,7 @@ pub fn measure(seed: u64, setting: RunSetup) -> Result<WorstLatencies, Violation
 /// Returns the plan that [`measure`] runs.
 pub fn plan(seed: u64, setting: RunSetup) -> Plan {
     let hop_us = setting.hop_us;
-    let mut plan = Plan::draw(seed, FaultMode::None);
+    let mut plan = Plan::draw_without_kafka(seed, FaultMode::None);
     plan.sizes.routers = 1;
     plan.sizes.producers = 1;
     plan.sizes.consumers = 1;

@@ -117,7 +117,7 @@ impl Summary {
             ("trims", stats.trims),
             ("trimmed replicas deleted", stats.trimmed_replicas),
         ];
-        if mode == FaultMode::All {
+        if mode != FaultMode::None {
             required.extend([
                 ("reclaimed candidates", stats.reclaimed),
                 ("crashes", stats.crashes),

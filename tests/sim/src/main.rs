@@ -139,6 +139,7 @@ fn run(args: &RunArgs) -> Result<()> {
     let flag = match faults {
         FaultMode::None => " --faults none",
         FaultMode::All => "",
+        FaultMode::Kafka => " --faults kafka",
     };
     let summary = campaign.run(|seed, summary| {
         if let Some(violation) = summary.violations.last().filter(|last| last.seed == seed) {

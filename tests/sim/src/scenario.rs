@@ -18,6 +18,11 @@ const NAMED_RULES: &[&str] = &[
     "copies",
     "traffic",
     "precaution",
+    "fetch",
+    "commit",
+    "superseded",
+    "generation",
+    "protocol",
 ];
 
 /// The number of seeds with which a scenario runs.

@@ -146,20 +146,42 @@ fn calmer(plan: &Plan) -> Vec<Plan> {
 }
 
 fn clients(plan: &Plan) -> Vec<Plan> {
-    let mut plans = Vec::new();
-    for (producers, consumers) in [(1, plan.sizes.consumers), (plan.sizes.producers, 1)] {
-        if (producers, consumers) != (plan.sizes.producers, plan.sizes.consumers) {
-            plans.push(changed(plan, |plan| {
-                plan.sizes.producers = producers;
-                plan.sizes.consumers = consumers;
-                plan.drift.clear();
-            }));
-        }
-    }
+    let (mut plans, sizes) = (Vec::new(), plan.sizes);
+    let mut add = |change: fn(&mut Plan)| {
+        let mut plan = changed(plan, change);
+        // Faults name only Kafka clients, which come last. Those that remain may get other roles.
+        (plan.sizes.clients()..sizes.clients()).for_each(|n| forget(&mut plan, Proc::Client(n)));
+        plans.extend((plan.sizes.clients() < sizes.clients()).then_some(plan));
+    };
+    add(|plan| {
+        (
+            plan.kafka,
+            plan.sizes.kafka_producers,
+            plan.sizes.kafka_members,
+        ) = (None, 0, 0)
+    });
+    add(|plan| plan.sizes.kafka_members = plan.sizes.kafka_members.min(1));
+    add(|plan| plan.sizes.kafka_producers = 0);
+    add(|plan| plan.sizes.producers = 1);
+    add(|plan| plan.sizes.consumers = 1);
     if plan.topic.ranges > 1 {
         plans.push(changed(plan, |plan| plan.topic.ranges = 1));
     }
     plans
+}
+
+/// Removes all that names a process which the plan no longer has.
+fn forget(plan: &mut Plan, gone: Proc) {
+    plan.drift.clear();
+    for (_, fault) in &mut plan.faults {
+        if let Fault::Cut { from, to, .. } = fault {
+            from.retain(|who| *who != gone);
+            to.retain(|who| *who != gone);
+        }
+    }
+    for faults in plan.episodes.iter_mut().chain([&mut plan.faults]) {
+        faults.retain(|(_, fault)| !fault.targets(gone));
+    }
 }
 
 /// Returns plans that each lack the last server of one kind, and the faults that target it.
@@ -169,16 +191,7 @@ fn nodes(plan: &Plan) -> Vec<Plan> {
     let mut without = |gone: Proc, change: fn(&mut Plan)| {
         plans.push(changed(plan, |plan| {
             change(plan);
-            plan.drift.clear();
-            for (_, fault) in &mut plan.faults {
-                if let Fault::Cut { from, to, .. } = fault {
-                    from.retain(|who| *who != gone);
-                    to.retain(|who| *who != gone);
-                }
-            }
-            for faults in plan.episodes.iter_mut().chain([&mut plan.faults]) {
-                faults.retain(|(_, fault)| !fault.targets(gone));
-            }
+            forget(plan, gone);
         }));
     };
     if sizes.segds > plan.topic.replicas {

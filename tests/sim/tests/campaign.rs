@@ -44,7 +44,11 @@ fn seeds_that_once_failed_now_pass() {
         };
         let mode = clap::ValueEnum::from_str(mode, false).expect("a fault mode");
         let seed: u64 = seed.parse().expect("a seed is a number");
-        campaign::run_plan(Plan::draw(seed, mode), TraceMode::Off)
+        let plan = match mode {
+            FaultMode::None | FaultMode::All => Plan::draw_without_kafka(seed, mode),
+            FaultMode::Kafka => Plan::draw(seed, mode),
+        };
+        campaign::run_plan(plan, TraceMode::Off)
             .unwrap_or_else(|violation| panic!("{line}: {}", violation.what));
         ran += 1;
     }

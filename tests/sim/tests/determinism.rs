@@ -20,7 +20,8 @@ fn sim(args: &[&str]) -> Output {
 #[test]
 fn two_processes_give_the_same_trace() {
     let mut hashes = Vec::new();
-    for seed in ["3", "17", "42"] {
+    // The last two have Kafka clients.
+    for seed in ["3", "17", "42", "8", "20"] {
         let first = sim(&["replay", seed, "--trace"]).stdout;
         let second = sim(&["replay", seed, "--trace"]).stdout;
         assert!(
@@ -38,5 +39,5 @@ fn two_processes_give_the_same_trace() {
     }
     hashes.sort();
     hashes.dedup();
-    assert_eq!(hashes.len(), 3, "different seeds gave the same trace");
+    assert_eq!(hashes.len(), 5, "different seeds gave the same trace");
 }

@@ -63,7 +63,7 @@ pub async fn run(n: u8) {
     .await;
 }
 
-async fn wait_until(condition: fn(&mut World) -> bool) {
+pub async fn wait_until(condition: fn(&mut World) -> bool) {
     while !world(condition) {
         host::sleep_us(50 * MS).await;
     }

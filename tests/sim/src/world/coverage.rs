@@ -124,6 +124,26 @@ situations! {
     HolesAccepted WithFaults "an operator gives up sealed records",
     LeaderClockJumps WithFaults "the leader's wall clock jumps by days",
     EpisodeSkipped Never "an episode waits in vain for a healthy cluster",
+    KafkaIdempotentAck Always "an idempotent Kafka producer gets an ack",
+    KafkaPlainAck Always "a Kafka producer without idempotence gets an ack",
+    KafkaIdempotentResend WithFaults "an idempotent Kafka batch that may be stored is resent",
+    KafkaPlainResend WithFaults "a Kafka batch without idempotence is resent",
+    KafkaPlainInDoubt Never "a router leaves a Kafka batch without idempotence in doubt",
+    KafkaStaleRefusal Never "a replaced primary calls a Kafka batch out of sequence",
+    KafkaFetched Always "a Kafka fetch returns records",
+    KafkaSessionFetch Always "a Kafka fetch continues a session",
+    KafkaEmptyFetch Never "a Kafka fetch is empty below its watermark",
+    KafkaOvertaken Always "retention overtakes a Kafka member",
+    KafkaLossFetched WithFaults "a Kafka fetch crosses an accepted loss",
+    KafkaCommitRead Always "a Kafka member reads a commit back",
+    KafkaCommitUnanswered WithFaults "a Kafka commit gets no answer",
+    KafkaCommitFenced WithFaults "a superseded Kafka coordinator writes a commit",
+    KafkaTakeover WithFaults "another router confirms the Kafka group's next commit",
+    KafkaRebalance WithFaults "the Kafka group rebalances",
+    KafkaMemberDropped WithFaults "a coordinator no longer knows a Kafka member",
+    GroupLogRolled Always "the Kafka group's log rolls as planned",
+    GroupLogRecovered WithFaults "the Kafka group's log is recovered",
+    GroupLogLost Never "an operator accepts a loss in the Kafka group's log",
 }
 
 /// A count for each situation, indexed by the variant's number.
@@ -168,7 +188,7 @@ impl Coverage {
     pub fn missing(&self, mode: FaultMode) -> impl Iterator<Item = Situation> + '_ {
         let due = move |state: &Situation| match state.required() {
             Required::Always => true,
-            Required::WithFaults => mode == FaultMode::All,
+            Required::WithFaults => mode != FaultMode::None,
             Required::Never => false,
         };
         Situation::ALL

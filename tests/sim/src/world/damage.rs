@@ -51,7 +51,7 @@ pub fn rot_heads() {
     }
     (0..plan().sizes.segds).for_each(|n| crash(Proc::Segd(n), 5 * MS));
     let heads = world(|world| {
-        let ranges = world.ranges().into_iter();
+        let ranges = world.all_ranges();
         Vec::from_iter(ranges.filter_map(|id| world.meta.segment(world.meta.range(id)?.head?)))
     });
     for SegmentView { spec, .. } in heads {
@@ -154,7 +154,8 @@ impl World {
     }
 
     fn pick_closed_segment(&mut self) -> Option<SegmentView> {
-        let views = self.whole_segments();
+        let mut views = self.whole_segments();
+        views.retain(|view| !self.is_group_log(view.spec.range));
         let index = self.proc(Proc::Metad(0)).rng.index(views.len());
         views.into_iter().nth(index)
     }

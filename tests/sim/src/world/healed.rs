@@ -47,7 +47,7 @@ impl World {
 
     fn find_flaw(&self, view: &SegmentView) -> Option<String> {
         let (id, holders, digest) = (view.spec.id, &view.holders, self.meta.digest(view.spec.id));
-        if digest.is_none() || holders.len() != self.wanted_copies() {
+        if digest.is_none() || holders.len() != self.wanted_copies(view) {
             return Some(format!(
                 "{id} has the holders {holders:?} and the digest {digest:?}"
             ));

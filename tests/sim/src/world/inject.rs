@@ -278,17 +278,20 @@ impl World {
 
     /// Picks an ack quorum of the head's nodes in the range with index `range`. Returns `None` if
     /// their disks hold the last copy of a segment that may be decided: this fault costs only a
-    /// head.
+    /// head, and perhaps that of the Kafka group's log.
     fn ruin_victims(&mut self, range: u32) -> Option<Vec<NodeId>> {
         let range = self.meta.range(*self.ranges().get(range as usize)?)?;
         let head = self.meta.segment(range.head?)?;
-        if head.recovery.is_some() || self.primary_of(&head)?.phase() != Phase::Open {
+        if !self.is_open(&head) {
             return None;
         }
         let mut victims = head.spec.replicas.clone();
         while victims.len() > usize::from(head.spec.ack_quorum) {
             victims.swap_remove(self.proc(Proc::Metad(0)).rng.index(victims.len()));
         }
+        let log_head = self.group.log.and_then(|log| self.meta.range(log)?.head);
+        let log_head =
+            log_head.filter(|id| self.meta.segment(*id).is_some_and(|it| self.is_open(&it)));
         let survives = |SegmentView {
                             spec,
                             state,
@@ -299,9 +302,15 @@ impl World {
             match state {
                 SegmentState::Sealed { start, end, .. } => others
                     .any(|node| start == end || self.node_by_id(*node).synced(spec.id).end >= end),
-                _ => spec.id == head.spec.id || others.count() == spec.replicas.len(),
+                _ if spec.id == head.spec.id || Some(spec.id) == log_head => true,
+                _ => others.count() == spec.replicas.len(),
             }
         };
         self.chains().all(survives).then_some(victims)
+    }
+
+    fn is_open(&self, head: &SegmentView) -> bool {
+        let primary = self.primary_of(head);
+        head.recovery.is_none() && primary.is_some_and(|it| it.phase() == Phase::Open)
     }
 }

@@ -4,6 +4,8 @@
 use super::coverage::Situation;
 use super::episodes::track;
 use super::files::sealed_offsets;
+use super::kafka::{GROUP, GROUP_LOG};
+use super::operator::topics;
 use super::process::{Proc, id_of};
 use super::servers::{crash, draw, replace_disk};
 use super::{MS, TOPIC, after, plan, world};
@@ -43,7 +45,9 @@ async fn try_for_a_while(request: impl AsyncFn() -> bool) -> bool {
 
 /// Asks all ranges to roll. Gives up silently after `TRIES` failures.
 pub async fn roll(client: Client) {
-    try_for_a_while(async || client.admin().roll_topic(TOPIC, None).await.is_ok()).await;
+    for name in topics() {
+        try_for_a_while(async || client.admin().roll_topic(name, None).await.is_ok()).await;
+    }
 }
 
 /// Alters the topic, and does not wait for the copies. Gives up silently after `TRIES` failures.
@@ -188,10 +192,14 @@ async fn read(client: &Client, range: u32, view: &SegmentView) {
     }
 }
 
-/// Repeats the request until metad no longer has the topic. Does not wait for the nodes' files.
+/// Deletes the topic and the Kafka group in metad. Does not wait for the nodes' files.
 pub async fn delete_topic(client: Client) {
     while world(|world| world.meta.topic_named(TOPIC).is_some()) {
         let _ = client.admin().delete_topic(TOPIC).await;
+        host::sleep_us(RETRY_US).await;
+    }
+    while world(|world| world.meta.topic_named(GROUP_LOG).is_some()) {
+        let _ = client.groups().delete(GROUP, true).await;
         host::sleep_us(RETRY_US).await;
     }
 }

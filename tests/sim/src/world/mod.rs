@@ -4,7 +4,7 @@
 //! `servers` starts the services, `clients` and `operator` use them, and `inject` breaks them as
 //! the seed's `plan` says. `probe` shows every step of the cores to the `oracle`, and `settle` ends
 //! the run. `episodes` destroy data each time that the cluster has healed. A violation panics, and
-//! the campaign reports the seed.
+//! the campaign reports the seed. Some plans also have the clients of `kafka`.
 //!
 //! In these modules `n` is the index of a process among those of its kind, from 0. Times are
 //! microseconds since the start of the run.
@@ -20,6 +20,7 @@ mod files;
 mod healed;
 mod inject;
 mod journal_harm;
+pub mod kafka;
 mod maintenance;
 mod metalog;
 mod observe;
@@ -46,6 +47,7 @@ use plan::Plan;
 use process::Proc;
 use rng::{Rng, lane};
 use seam_wire::meta::SegmentView;
+use seam_wire::topic::TopicConfig;
 use seam_wire::{NodeId, RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
 use servers::ProcState;
@@ -56,7 +58,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use trace::{Trace, TraceMode};
 
-/// The name of the only topic in a run.
+/// The name of the topic that all clients use.
 const TOPIC: &str = "t";
 /// One millisecond in microseconds.
 const MS: u64 = 1_000;
@@ -80,6 +82,7 @@ struct World {
     procs: Vec<ProcState>,
     nodes: Vec<NodeShadow>,
     consumers: Vec<ConsumerProgress>,
+    group: kafka::progress::GroupProgress,
     /// The number of producers that have not finished the batches of the current stage.
     busy_producers: u8,
     /// The `Fault::At` faults that wait for their trigger, each with its delay in microseconds.
@@ -121,7 +124,8 @@ pub async fn run(plan: Plan, mode: TraceMode) -> Outcome {
         procs: sizes.procs().map(state).collect(),
         nodes: (0..sizes.segds).map(|_| NodeShadow::default()).collect(),
         consumers: vec![ConsumerProgress::default(); sizes.consumers.into()],
-        busy_producers: sizes.producers,
+        group: Default::default(),
+        busy_producers: sizes.producers + sizes.kafka_producers,
         armed: Vec::new(),
         running_faults: 0,
         operator: None,
@@ -191,7 +195,30 @@ impl World {
         topic.map(|topic| topic.ranges).unwrap_or_default()
     }
 
+    /// Returns the topic's ranges, and then the log of the Kafka group if it exists.
+    fn all_ranges(&self) -> impl Iterator<Item = RangeId> + use<> {
+        self.ranges().into_iter().chain(self.group.log)
+    }
+
+    fn is_group_log(&self, range: RangeId) -> bool {
+        self.group.log == Some(range)
+    }
+
+    /// Returns the settings of the range's topic, or `None` once that is deleted.
+    fn config_of(&self, range: RangeId) -> Option<TopicConfig> {
+        let name = if self.is_group_log(range) {
+            kafka::GROUP_LOG
+        } else {
+            TOPIC
+        };
+        Some(self.meta.topic_named(name)?.config)
+    }
+
+    /// Returns the oracle's index of a range. The group's log comes after the topic's ranges.
     fn range_index(&self, range: RangeId) -> u32 {
+        if self.is_group_log(range) {
+            return self.plan.topic.ranges;
+        }
         self.meta.range(range).expect("no range is deleted").index
     }
 
@@ -210,7 +237,7 @@ impl World {
 
     /// Returns the segments in the chains of all ranges.
     fn chains(&self) -> impl Iterator<Item = SegmentView> {
-        let ids = self.ranges().into_iter().flat_map(|id| self.meta.chain(id));
+        let ids = self.all_ranges().flat_map(|id| self.meta.chain(id));
         ids.map(|id| self.meta.segment(id).expect("a chain's segments exist"))
     }
 }

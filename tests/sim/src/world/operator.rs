@@ -4,6 +4,7 @@
 
 use super::coverage::Situation;
 use super::fault::Fault;
+use super::kafka::{GROUP_LOG, progress};
 use super::rng::Rng;
 use super::settle::Stage;
 use super::trace::trace;
@@ -29,11 +30,12 @@ pub async fn start(client: Client) {
     }
     world(|world| world.operator = Some(client.clone()));
     let mut rng = Rng::new(plan.seed, 4);
-    for _ in 0..plan.load.rolls_by_hand {
+    let log_rolls = (0..plan.kafka.map_or(0, |it| it.log_rolls)).map(|_| GROUP_LOG);
+    for topic in (0..plan.load.rolls_by_hand).map(|_| TOPIC).chain(log_rolls) {
         let (client, at) = (client.clone(), rng.between(200 * MS, plan.heal_at_us));
         tokio::spawn(async move {
             sleep_until(at).await;
-            client.admin().roll_topic(TOPIC, None).await
+            client.admin().roll_topic(topic, None).await
         });
     }
     for (at, fault) in &plan.faults {
@@ -49,9 +51,19 @@ pub async fn start(client: Client) {
         tokio::spawn(add_ranges(client.clone(), interval_us));
         tokio::spawn(delete_records(client.clone(), interval_us));
     }
-    if let Some(patience_us) = plan.operator_us {
-        tokio::spawn(accept_losses(client, patience_us));
+    if plan.kafka.is_some() {
+        tokio::spawn(progress::audit(client.clone()));
     }
+    if let Some(patience_us) = plan.operator_us {
+        for name in topics() {
+            tokio::spawn(accept_losses(client.clone(), name, patience_us));
+        }
+    }
+}
+
+/// Returns the names of the topic and, if the plan has Kafka clients, of their group's log.
+pub fn topics() -> impl Iterator<Item = &'static str> {
+    std::iter::once(TOPIC).chain(plan().kafka.map(|_| GROUP_LOG))
 }
 
 async fn sleep_until(at: u64) {
@@ -102,15 +114,15 @@ async fn drain(client: Client, node: u32, during: std::ops::Range<u64>) {
     }
 }
 
-/// Accepts the loss of each head that has been stuck for `patience_us`.
-async fn accept_losses(client: Client, mut patience_us: u64) {
+/// Accepts the loss of each head of the topic `name` that has been stuck for `patience_us`.
+async fn accept_losses(client: Client, name: &str, mut patience_us: u64) {
     let (admin, mut stuck_since) = (client.admin(), BTreeMap::new());
     loop {
         host::sleep_us(50 * MS).await;
         if world(|world| world.stage != Stage::Faults) {
             patience_us = patience_us.max(HEALED_PATIENCE_US);
         }
-        let topic = admin.describe_topic(TOPIC).await;
+        let topic = admin.describe_topic(name).await;
         for range in topic.map(|topic| topic.ranges).unwrap_or_default() {
             let Some(head) = range.head() else { continue };
             let now = host::now_us();
@@ -118,7 +130,7 @@ async fn accept_losses(client: Client, mut patience_us: u64) {
                 stuck_since.remove(&head.id);
             } else if now - *stuck_since.entry(head.id).or_insert(now) >= patience_us {
                 world(|world| trace!(world, "the operator accepts the loss of seg-{}", head.id));
-                let _ = admin.accept_loss(TOPIC, range.index, head.id).await;
+                let _ = admin.accept_loss(name, range.index, head.id).await;
             }
         }
     }

@@ -5,6 +5,7 @@
 
 use super::MS;
 use super::fault::Fault;
+use super::kafka::{self, plan::KafkaPlan};
 use super::process::Proc;
 use super::rng::Rng;
 use super::{draw_episodes, draw_faults};
@@ -20,10 +21,19 @@ pub struct Sizes {
     pub routers: u8,
     pub producers: u8,
     pub consumers: u8,
+    /// Every second one, from the first on, is idempotent.
+    #[serde(default)]
+    pub kafka_producers: u8,
+    #[serde(default)]
+    pub kafka_members: u8,
 }
 
 impl Sizes {
     pub fn clients(&self) -> u8 {
+        self.sdk_clients() + self.kafka_producers + self.kafka_members
+    }
+
+    pub fn sdk_clients(&self) -> u8 {
         self.producers + self.consumers
     }
 
@@ -49,7 +59,7 @@ impl Sizes {
         self.procs().take(self.index(Proc::Client(0))).collect()
     }
 
-    /// Returns all processes: metad members, nodes, routers, producers, consumers.
+    /// Returns all processes: metad members, nodes, routers, clients.
     pub fn procs(&self) -> impl Iterator<Item = Proc> + use<> {
         let metads = (0..self.metads).map(Proc::Metad);
         let segds = (0..self.segds).map(Proc::Segd);
@@ -162,6 +172,8 @@ pub enum FaultMode {
     None,
     /// Each seed draws from all kinds of faults.
     All,
+    /// Like `all`, but every seed has Kafka clients, and not only every fourth.
+    Kafka,
 }
 
 /// Everything that determines a run.
@@ -172,6 +184,9 @@ pub struct Plan {
     pub sizes: Sizes,
     pub topic: TopicConfig,
     pub load: LoadPlan,
+    /// If set, the routers serve Kafka clients, and `sizes` has at least one member of a group.
+    #[serde(default)]
+    pub kafka: Option<KafkaPlan>,
     pub net: NetPlan,
     pub disk: DiskPlan,
     pub metad: MetadPlan,
@@ -222,6 +237,15 @@ pub struct Plan {
 impl Plan {
     /// Derives the plan of `seed`.
     pub fn draw(seed: u64, mode: FaultMode) -> Plan {
+        let mut plan = Plan::draw_without_kafka(seed, mode);
+        if mode == FaultMode::Kafka || seed.is_multiple_of(4) {
+            kafka::plan::draw(&mut plan, mode, &mut Rng::new(seed, 82));
+        }
+        plan
+    }
+
+    /// Derives the plan of `seed` with the SDK's clients alone.
+    pub fn draw_without_kafka(seed: u64, mode: FaultMode) -> Plan {
         let mut rng = Rng::new(seed, 1);
         let sizes = Sizes {
             metads: 3,
@@ -229,6 +253,8 @@ impl Plan {
             routers: u8::try_from(rng.between(1, 2)).expect("small"),
             producers: u8::try_from(rng.between(1, 3)).expect("small"),
             consumers: u8::try_from(rng.between(1, 3)).expect("small"),
+            kafka_producers: 0,
+            kafka_members: 0,
         };
         let load = draw_load(&mut rng);
         let heal_at_us = 500 * MS + u64::from(load.batches) * load.gap_us * 12 / 10;
@@ -237,6 +263,7 @@ impl Plan {
             sizes,
             topic: draw_topic(&mut rng, &load, mode),
             load,
+            kafka: None,
             net: draw_net(&mut rng),
             disk: DiskPlan {
                 sync_min_us: 50,
@@ -270,7 +297,7 @@ impl Plan {
         plan.load.tail_step_us = Rng::new(seed, 9).pick(&[0, 0, 0, MS, 20 * MS, 100 * MS]);
         let long = long_patience_us();
         plan.load.append_patience_us = Rng::new(seed, 14).pick(&[long, long, long, 300 * MS]);
-        if mode == FaultMode::All {
+        if mode != FaultMode::None {
             let has_episodes = Rng::new(seed, 16).percent(50);
             if has_episodes {
                 draw_episodes::prepare(&mut plan, &mut Rng::new(seed, 17));
@@ -327,7 +354,7 @@ fn draw_topic(rng: &mut Rng, load: &LoadPlan, mode: FaultMode) -> TopicConfig {
     let (replicas, ack_quorum) = match mode {
         FaultMode::None => rng.pick(&[(3, 2), (3, 2), (3, 2), (3, 3), (2, 2), (4, 3), (1, 1)]),
         // `draw_damage` destroys no disk where the recovery quorum is smaller than the ack quorum.
-        FaultMode::All => rng.pick(&[
+        FaultMode::All | FaultMode::Kafka => rng.pick(&[
             (3, 2),
             (3, 2),
             (3, 2),

@@ -2,6 +2,7 @@
 //! metad commits. Passes them to the oracle, the coverage counters and the trace.
 
 use super::coverage::Situation;
+use super::kafka::GROUP_LOG;
 use super::metalog::LogEvent;
 use super::process::{Proc, id_of};
 use super::servers::{crash, replace_disk};
@@ -15,7 +16,7 @@ use seam_wire::meta::MetaItem;
 use seam_wire::msg::{FromSegd, Peer};
 use seam_wire::report::Report;
 use seam_wire::topic::AckMode;
-use seam_wire::{Offset, SegmentId};
+use seam_wire::{ErrorCode, Offset, SegmentId};
 use segd_core::io::{Counter, Effect, Input};
 use segd_core::node::Node;
 use std::any::Any;
@@ -256,6 +257,20 @@ impl World {
                 self.reached(Situation::DuplicateAcross, Some(base_offset) < start);
                 self.check_ack(n, segment, base_offset);
             }
+            Effect::Reply {
+                stream,
+                reply: FromSegd::AppendError { ref error, .. },
+                ..
+            } if error.code == ErrorCode::OutOfSequence => {
+                let segment = self.node(n).process.streams[&stream];
+                if self
+                    .meta
+                    .segment(segment)
+                    .is_none_or(|it| it.recovery.is_some())
+                {
+                    self.oracle.stale_refusal_at = Some(host::now_us());
+                }
+            }
             Effect::Publish {
                 segment,
                 start,
@@ -361,6 +376,8 @@ impl World {
             LogEvent::Committed(command, applied, meta) => {
                 trace!(self, "metad commits {command:?}: {:?}", applied.outcome);
                 let before = std::mem::replace(&mut self.meta, meta.clone());
+                let created = || meta.topic_named(GROUP_LOG).map(|log| log.ranges[0]);
+                self.group.log = self.group.log.or_else(created);
                 self.check_command(&before, command, applied);
                 self.note_losses(&applied.items);
                 self.oracle.decided.recorded(&applied.items);
@@ -403,6 +420,10 @@ impl World {
             {
                 self.reached(Situation::LossAccepted, true);
                 self.reached(Situation::LossOverrules, overruled);
+                if self.is_group_log(view.spec.range) {
+                    self.oracle.commits.loss_accepted();
+                    self.reached(Situation::GroupLogLost, true);
+                }
             }
         }
     }

@@ -10,7 +10,7 @@ pub enum Proc {
     Metad(u8),
     Segd(u8),
     Router(u8),
-    /// An application. The producers come first, then the consumers.
+    /// An application. The SDK's producers come first, then its consumers, then Kafka clients.
     Client(u8),
 }
 

@@ -8,7 +8,7 @@ use super::process::Proc;
 use super::rng::Rng;
 use super::settle::Stage;
 use super::trace::trace;
-use super::{MS, after, clients, log, plan, world};
+use super::{MS, after, clients, kafka, log, plan, world};
 use crate::host;
 use seam_journal::sim::{Fault as DiskFault, SimDisk};
 use segd_core::node::NodeSettings;
@@ -89,6 +89,7 @@ pub fn start(who: Proc) {
         Proc::Metad(n) => host::start(who, run_metad(n)),
         Proc::Segd(n) => host::start(who, run_segd(n)),
         Proc::Router(_) => host::start(who, run_router(who)),
+        Proc::Client(n) if n >= plan().sizes.sdk_clients() => host::start(who, kafka::run(n)),
         Proc::Client(n) => host::start(who, clients::run(n)),
     }
 }
@@ -225,9 +226,11 @@ async fn run_metad(n: u8) {
         },
     });
     if plan.has_rules {
+        let mut rules = vec!["allow User:* write topic:*", "allow User:* read topic:*"];
+        rules.extend(plan.kafka.map(|_| "allow User:* read group:*"));
         settings["access"] = json!({
             "admins": [format!("{:?}", Proc::Client(0))],
-            "first_rules": ["allow User:* write topic:*", "allow User:* read topic:*"],
+            "first_rules": rules,
         });
     }
     let clock = seam_transport::clock::Clock::new();
@@ -239,7 +242,7 @@ async fn run_metad(n: u8) {
 
 async fn run_router(who: Proc) {
     let plan = plan();
-    let settings = json!({
+    let mut settings = json!({
         "metad": peers(Proc::Metad, plan.sizes.metads),
         "limits": {
             "append_deadline_ms": plan.load.append_patience_us / MS,
@@ -248,6 +251,13 @@ async fn run_router(who: Proc) {
             "tail_silence_ms": 500,
         },
     });
+    if plan.kafka.is_some() {
+        // A majority acks the group's log. It must not exceed the topic's ack quorum, by which the
+        // plan limits its faults.
+        let replicas = plan.topic.replicas.min(2 * plan.topic.ack_quorum - 1);
+        settings["kafka"] =
+            json!({ "listen": kafka::addr(who), "auth": "none", "replicas": replicas });
+    }
     let router = router::Server::start(config(who, settings)).await;
     let _running = router.expect("the router starts");
     pending().await

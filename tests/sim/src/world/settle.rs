@@ -41,7 +41,7 @@ pub async fn settle() {
     wait_for(World::unsettled).await;
     world(|world| {
         world.stage = Stage::Probing;
-        world.busy_producers = world.plan.sizes.producers;
+        world.busy_producers = world.plan.sizes.producers + world.plan.sizes.kafka_producers;
     });
     wait_for(World::unsettled).await;
     world(|world| {
@@ -108,7 +108,14 @@ impl World {
                     missing.push(format!("consumer {n} is at {next:?} of {end} in {range}"));
                 }
             }
+            missing.extend(self.group_lag(index as u32, end));
             self.note_candidates(*range, head, &mut missing);
+        }
+        missing.extend(self.unsettled_members());
+        if let Some(log) = self.group.log
+            && let Some(head) = self.meta.range(log).and_then(|range| range.head)
+        {
+            self.note_candidates(log, head, &mut missing);
         }
         self.note_leftovers(&mut missing);
         if self.leader.is_none() {

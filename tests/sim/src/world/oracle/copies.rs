@@ -9,11 +9,11 @@
 //! metad's log now, whatever others believe.
 
 use crate::host;
+use crate::world::World;
 use crate::world::coverage::Situation;
 use crate::world::files::{digest_on, sealed_offsets};
 use crate::world::process::id_of;
 use crate::world::servers::DELETE_ORDER_US;
-use crate::world::{TOPIC, World};
 use seam_wire::copies::{CopyState, Digest};
 use seam_wire::meta::SegmentView;
 use seam_wire::{Incarnation, NodeId, SegmentId};
@@ -34,10 +34,10 @@ pub struct Copies {
 }
 
 impl World {
-    /// Returns the topic's replica count, or 0 if there is no topic.
-    pub(in crate::world) fn wanted_copies(&self) -> usize {
-        let topic = self.meta.topic_named(TOPIC);
-        topic.map_or(0, |topic| topic.config.replicas.into())
+    /// Returns the replica count of the segment's topic, or 0 if that is deleted.
+    pub(in crate::world) fn wanted_copies(&self, view: &SegmentView) -> usize {
+        let config = self.config_of(view.spec.range);
+        config.map_or(0, |config| config.replicas.into())
     }
 
     /// Returns whether the registered incarnation of `node` has listed a closed copy of `segment`
@@ -65,7 +65,7 @@ impl World {
     /// Asserts that the leader may count at least as many holders as the topic asks for. The
     /// panic's message begins with `occasion`.
     pub(super) fn assert_enough_copies(&self, view: &SegmentView, occasion: &str) {
-        let (id, wanted, mut good) = (view.spec.id, self.wanted_copies(), view.holders.clone());
+        let (id, wanted, mut good) = (view.spec.id, self.wanted_copies(view), view.holders.clone());
         good.retain(|node| self.may_count(*node, id));
         assert!(
             good.len() >= wanted,
@@ -151,7 +151,7 @@ impl World {
             let holders = view.holders.iter();
             let sound = holders.filter(|it| !self.hides_rot(**it, segment)).count();
             assert!(
-                sound >= self.wanted_copies(),
+                sound >= self.wanted_copies(&view),
                 "H15: the leader has a spare of {segment} deleted, and relies on a harmed copy"
             );
         }
@@ -229,7 +229,7 @@ impl World {
             assert!(
                 is_empty
                     || is_wiped(node)
-                    || left.count() + 1 >= self.wanted_copies().min(view.holders.len()),
+                    || left.count() + 1 >= self.wanted_copies(&view).min(view.holders.len()),
                 "H10: {node} may be wiped, although another copy of {} is lost",
                 view.spec.id
             );

@@ -82,7 +82,10 @@ impl World {
             Seen::Stepped => {
                 self.backlog = planner.backlog();
                 let is_due = host::now_us() >= self.oracle.health.asked_at + ASK_INTERVAL_US;
-                if is_due && planner.leads() && self.leader_is_current() && self.wanted_copies() > 0
+                if is_due
+                    && planner.leads()
+                    && self.leader_is_current()
+                    && !self.ranges().is_empty()
                 {
                     self.ask(planner, self.oracle.health.clocks[&n].now());
                 }

@@ -4,8 +4,10 @@
 
 mod acks;
 mod commands;
+mod commits;
 mod copies;
 mod decided;
+mod fetches;
 mod health;
 mod log;
 mod precautions;
@@ -15,8 +17,9 @@ mod records;
 mod testimony;
 mod zones;
 
+pub use commits::CommitId;
 pub use log::SeenLog;
-pub use records::RecordId;
+pub use records::{RecordId, Resend};
 
 use super::plan::Plan;
 use decided::Boundaries;
@@ -33,12 +36,16 @@ fn slowest_us(us: u64) -> u64 {
 }
 
 pub struct Oracle {
+    /// The commits of the Kafka group.
+    pub commits: commits::Commits,
     /// The closed copies that each node has had.
     pub copies: copies::Copies,
     /// What metad's leader says about copies.
     pub health: health::Health,
     /// The outcome of each record that a producer sent.
     pub records: Records,
+    /// When a primary that a recovery has replaced last called a batch out of sequence.
+    pub stale_refusal_at: Option<u64>,
     /// What each consumer has received.
     pub readers: Readers,
     /// The start and end of each segment.
@@ -52,10 +59,13 @@ pub struct Oracle {
 impl Oracle {
     pub fn new(plan: &Plan) -> Self {
         Oracle {
+            commits: Default::default(),
             copies: Default::default(),
             health: Default::default(),
+            stale_refusal_at: None,
             records: Records::default(),
-            readers: Readers::new(plan.topic.ranges, plan.sizes.consumers),
+            // The last range is the log of the Kafka group.
+            readers: Readers::new(plan.topic.ranges + 1, plan.sizes.consumers),
             decided: Boundaries::default(),
             promises: Promises::default(),
             testimony: Default::default(),

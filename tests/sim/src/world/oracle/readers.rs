@@ -113,6 +113,21 @@ impl Readers {
         self.shown[range as usize].add_gap(base, lost.end);
     }
 
+    pub fn has_loss(&self, range: u32) -> bool {
+        !self.losses[range as usize].is_empty()
+    }
+
+    /// Checks and records that a Kafka fetch skips offsets. It does not tell where their gap began.
+    pub fn stepped_over(&mut self, range: u32, skipped: Range<Offset>) {
+        let mut holes = self.holes.iter().filter(|it| it.0 == range).map(|it| &it.1);
+        let hole = holes.find(|it| it.contains(&skipped.start) && it.end == skipped.end);
+        let loss = self.losses[range as usize].range(..=skipped.start).last();
+        let Some(&base) = hole.map(|it| &it.start).or(loss) else {
+            panic!("fetch: a member skips {skipped:?}, a loss that nobody accepted");
+        };
+        self.shown[range as usize].add_gap(base, skipped.end);
+    }
+
     fn advance(&mut self, consumer: u8, range: u32, from: Offset, to: Offset) {
         let next = &mut self.next[usize::from(consumer)];
         let due = match *next {
@@ -130,6 +145,11 @@ impl Readers {
     /// Checks and records the delivery of one record.
     pub fn delivered(&mut self, consumer: u8, range: u32, offset: Offset, value: RecordId) {
         self.advance(consumer, range, offset, offset.plus(1));
+        self.shown(range, offset, value);
+    }
+
+    /// Checks and records that some reader has got `value` at `offset`.
+    pub fn shown(&mut self, range: u32, offset: Offset, value: RecordId) {
         let before = self.shown[range as usize].show(offset, value);
         assert_eq!(
             before, value,

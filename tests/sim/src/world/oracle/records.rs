@@ -4,6 +4,8 @@
 //! definitely failed is absent, and any other appears at most once. Each producer's records keep
 //! their order. An accepted loss may drop the records in its gap. It also drops the producer table,
 //! so earlier records may be written again after the gap.
+//!
+//! A Kafka producer without idempotence weakens these rules only for the records that it resends.
 
 use super::SeenLog;
 use seam_wire::Offset;
@@ -49,6 +51,17 @@ enum AppendResult {
     Unknown,
 }
 
+/// Why a Kafka producer sends a batch again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resend {
+    /// The connection ended before the answer came.
+    Unanswered,
+    /// The router answered that the batch may be stored.
+    InDoubt,
+    /// The router answered that the batch is not stored.
+    Refused,
+}
+
 #[derive(Clone, Debug)]
 struct Record {
     /// The index of the range.
@@ -60,6 +73,10 @@ struct Record {
     /// Whether the delivery latency has been measured.
     is_delivered: bool,
     result: AppendResult,
+    /// How often the record may be in the log.
+    max_copies: usize,
+    /// Whether the record must keep its place among those of its producer.
+    keeps_order: bool,
 }
 
 #[derive(Default)]
@@ -84,11 +101,24 @@ impl Records {
             is_probe,
             is_delivered: false,
             result: AppendResult::Open,
+            max_copies: 1,
+            keeps_order: true,
         };
         assert!(
             self.records.insert(value, record).is_none(),
             "{value:?} is sent once"
         );
+    }
+
+    /// Allows what a resend can cause: later records overtake this one, and each attempt that may
+    /// be stored adds a copy.
+    pub fn resent_without_idempotence(&mut self, value: RecordId, why: Resend) {
+        let record = self.records.get_mut(&value).expect("it was sent before");
+        record.keeps_order = false;
+        match why {
+            Resend::Unanswered | Resend::InDoubt => record.max_copies += 1,
+            Resend::Refused => {}
+        }
     }
 
     /// Records that metad has committed an accepted loss of the offsets from `end` on.
@@ -110,9 +140,10 @@ impl Records {
         record.result = AppendResult::Acked(offset);
         let range = record.range;
         self.ack_latencies.push((now, now - record.sent_at));
-        if let Some((last, at)) = self
-            .last_acked
-            .insert(value.producer, (value.record, offset))
+        if record.keeps_order
+            && let Some((last, at)) = self
+                .last_acked
+                .insert(value.producer, (value.record, offset))
         {
             let ordered = (last < value.record) == (at < offset);
             let apart = (range, at.min(offset).plus(1))..=(range, at.max(offset));
@@ -163,7 +194,7 @@ impl Records {
     /// missing.
     pub fn check_log(&self, range: u32, log: &SeenLog, log_start: Offset) {
         let mut at: BTreeMap<RecordId, Vec<Offset>> = BTreeMap::new();
-        let mut since_gap: BTreeSet<RecordId> = BTreeSet::new();
+        let mut since_gap: BTreeMap<RecordId, usize> = BTreeMap::new();
         let mut last: BTreeMap<u8, u32> = BTreeMap::new();
         let mut due = Offset(0);
         for entry in log.entries() {
@@ -179,11 +210,19 @@ impl Records {
                 continue;
             };
             let before = at.entry(value).or_default();
+            let (sent, copies) = (
+                self.records.get(&value),
+                since_gap.entry(value).or_default(),
+            );
+            *copies += 1;
             assert!(
-                since_gap.insert(value),
+                *copies <= sent.map_or(1, |it| it.max_copies),
                 "R9: {value:?} is at {before:?} and at {offset}"
             );
             before.push(offset);
+            if sent.is_some_and(|it| !it.keeps_order) {
+                continue;
+            }
             let before = last.insert(value.producer, value.record);
             assert!(
                 before < Some(value.record),
@@ -197,7 +236,8 @@ impl Records {
         {
             let found = at.remove(value).unwrap_or_default();
             match &record.result {
-                AppendResult::Acked(offset) if *offset < log_start && found.is_empty() => {}
+                AppendResult::Acked(offset)
+                    if *offset < log_start && found.len() < record.max_copies => {}
                 AppendResult::Acked(offset) => assert!(
                     found.contains(offset) || log.is_in_gap(*offset),
                     "R1: {value:?} was acked at {offset}; the log has it at {found:?}"
@@ -293,6 +333,23 @@ mod tests {
     #[should_panic(expected = "R9")]
     fn a_record_twice_is_detected() {
         records(&[(0, Some(0))]).check_log(0, &log(&[0, 0]), Offset(0));
+    }
+
+    fn check_doubled_after(why: Resend) {
+        let mut records = records(&[(0, Some(0)), (1, Some(1))]);
+        records.resent_without_idempotence(value(0), why);
+        records.check_log(0, &log(&[0, 1, 0]), Offset(0));
+    }
+
+    #[test]
+    fn an_unanswered_record_without_idempotence_may_double() {
+        check_doubled_after(Resend::Unanswered);
+    }
+
+    #[test]
+    #[should_panic(expected = "R9")]
+    fn a_refused_record_without_idempotence_must_not_double() {
+        check_doubled_after(Resend::Refused);
     }
 
     #[test]

@@ -21,14 +21,19 @@ impl World {
             .collect()
     }
 
-    /// Returns whether `copies` lie in too few zones, given the nodes `in_service`.
-    fn lie_in_too_few_zones(&self, copies: &[NodeId], in_service: &[NodeId]) -> bool {
+    /// Returns whether a segment's `copies` lie in too few zones, given the nodes `in_service`.
+    fn lie_in_too_few_zones(
+        &self,
+        view: &SegmentView,
+        copies: &[NodeId],
+        in_service: &[NodeId],
+    ) -> bool {
         let zones = |ids: &[NodeId]| {
             let nodes = self.meta.nodes().filter(|node| ids.contains(&node.id));
             BTreeSet::from_iter(nodes.map(|node| node.zone.clone()))
         };
         let used = zones(copies);
-        used.len() < self.wanted_copies() && !zones(in_service).is_subset(&used)
+        used.len() < self.wanted_copies(view) && !zones(in_service).is_subset(&used)
     }
 
     /// Returns whether a sealed segment has records, and its good copies lie in too few zones.
@@ -38,7 +43,7 @@ impl World {
         let holes = self.meta.holes(id);
         let lost: u64 = holes.iter().map(|hole| hole.start.until(hole.end)).sum();
         sealed_offsets(view).is_some_and(|offsets| offsets.start.plus(lost) < offsets.end)
-            && self.lie_in_too_few_zones(&good, in_service)
+            && self.lie_in_too_few_zones(view, &good, in_service)
     }
 
     /// Panics if the leader has `said` healthy although a sealed segment or a head is crowded.
@@ -62,10 +67,10 @@ impl World {
         }
         nodes.retain(|id| !planner.suspects().contains(id));
         let head_of = |range| self.meta.segment(self.meta.range(range)?.head?);
-        for head in self.ranges().into_iter().filter_map(head_of) {
+        for head in self.all_ranges().filter_map(head_of) {
             let stays = head.spec.replicas.iter().all(|id| nodes.contains(id));
             assert!(
-                !stays || !self.lie_in_too_few_zones(&head.spec.replicas, &nodes),
+                !stays || !self.lie_in_too_few_zones(&head, &head.spec.replicas, &nodes),
                 "H9: the leader says healthy, but {head:?} lacks a zone of {nodes:?}"
             );
         }

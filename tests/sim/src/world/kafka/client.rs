@@ -1,0 +1,187 @@
+//! A Kafka client's connections, and its questions for leaders and coordinators.
+//!
+//! A call returns `None` if its connection breaks or its answer is late. The client has then closed
+//! that connection, and the request may still take effect.
+
+use super::fetch::FetchSession;
+use super::{GROUP, addr, settings};
+use crate::host;
+use crate::world::process::Proc;
+use crate::world::servers::draw;
+use crate::world::trace::trace;
+use crate::world::{MS, TOPIC, plan, world};
+use bytes::Bytes;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{
+    FindCoordinatorRequest, MetadataRequest, RequestHeader, ResponseHeader, TopicName,
+};
+use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
+use seam_transport::net::port::{ByteStream, connect};
+use std::collections::{BTreeMap, btree_map::Entry};
+use std::fmt::Debug;
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+pub fn topic_name() -> TopicName {
+    TopicName(TOPIC.into())
+}
+
+/// Waits before a client repeats what has failed.
+pub async fn back_off() {
+    host::sleep_us(30 * MS).await;
+}
+
+pub struct KafkaClient {
+    pub who: Proc,
+    connections: BTreeMap<Proc, Connection>,
+    /// The router of each partition. Empty if the client must ask again.
+    leaders: Vec<Proc>,
+    /// A fetch session outlives its connection here, as in Kafka's clients, but not in the router.
+    pub sessions: BTreeMap<Proc, FetchSession>,
+}
+
+struct Connection {
+    stream: ByteStream,
+    /// The correlation ids of the last request and of the last answer.
+    sent: i32,
+    answered: i32,
+}
+
+impl KafkaClient {
+    pub fn new(who: Proc) -> Self {
+        KafkaClient {
+            who,
+            connections: BTreeMap::new(),
+            leaders: Vec::new(),
+            sessions: BTreeMap::new(),
+        }
+    }
+
+    pub async fn call<R>(&mut self, router: Proc, version: i16, request: &R) -> Option<R::Response>
+    where
+        R: Request<Response: Debug> + Debug,
+    {
+        self.send(router, version, request).await?;
+        self.receive::<R>(router, version).await
+    }
+
+    /// Sends a request, and does not wait for its answer.
+    pub async fn send<R>(&mut self, router: Proc, version: i16, request: &R) -> Option<()>
+    where
+        R: Request + Debug,
+    {
+        let who = self.who;
+        world(|world| trace!(world, "{who:?} asks {router:?}: {request:?}"));
+        let sent = in_time(async {
+            let connection = match self.connections.entry(router) {
+                Entry::Occupied(open) => open.into_mut(),
+                Entry::Vacant(place) => place.insert(Connection {
+                    stream: connect(addr(router)).await?,
+                    sent: 0,
+                    answered: 0,
+                }),
+            };
+            connection.sent += 1;
+            let frame = encode(connection.sent, version, request);
+            // TCP may split a request anywhere, and a break may lose the second part.
+            let (first, second) = frame.split_at(draw(who, |rng| rng.index(frame.len())));
+            connection.stream.write_all(first).await?;
+            connection.stream.write_all(second).await
+        });
+        let sent = sent.await;
+        self.close_if_failed(router, sent)
+    }
+
+    /// Reads the answer to the oldest unanswered request.
+    pub async fn receive<R>(&mut self, router: Proc, version: i16) -> Option<R::Response>
+    where
+        R: Request<Response: Debug>,
+    {
+        let connection = self.connections.get_mut(&router)?;
+        connection.answered += 1;
+        let (stream, expected) = (&mut connection.stream, connection.answered);
+        let frame = in_time(async {
+            let mut frame = vec![0; stream.read_u32().await? as usize];
+            stream.read_exact(&mut frame).await?;
+            Ok(Bytes::from(frame))
+        });
+        let frame = frame.await;
+        let mut frame = self.close_if_failed(router, frame)?;
+        let header = ResponseHeader::decode(&mut frame, R::Response::header_version(version));
+        let id = header.expect("protocol: a bad header").correlation_id;
+        assert_eq!(id, expected, "protocol: {router:?} answers out of order");
+        let answer = R::Response::decode(&mut frame, version).expect("protocol: a bad answer");
+        world(|world| trace!(world, "{:?} hears {router:?}: {answer:?}", self.who));
+        Some(answer)
+    }
+
+    fn close_if_failed<T>(&mut self, router: Proc, result: io::Result<T>) -> Option<T> {
+        if let Err(error) = &result {
+            world(|world| trace!(world, "{:?} loses {router:?}: {error}", self.who));
+            self.connections.remove(&router);
+            self.forget_leaders();
+        }
+        result.ok()
+    }
+
+    pub fn any_router(&self) -> Proc {
+        let routers = plan().sizes.routers;
+        Proc::Router(draw(self.who, |rng| rng.below(routers.into())) as u8)
+    }
+
+    pub fn forget_leaders(&mut self) {
+        self.leaders.clear();
+    }
+
+    /// Returns the leader of a partition. Also `None` if the router that it asks knows none.
+    pub async fn leader(&mut self, partition: u32) -> Option<Proc> {
+        if self.leaders.len() <= partition as usize {
+            let topic = MetadataRequestTopic::default().with_name(Some(topic_name()));
+            let request = MetadataRequest::default()
+                .with_topics(Some(vec![topic]))
+                .with_allow_auto_topic_creation(false);
+            let answer = self.call(self.any_router(), 9, &request).await?;
+            let leaders = answer.topics[0].partitions.iter().map(|partition| {
+                let mut brokers = answer.brokers.iter();
+                let broker = brokers.find(|it| it.node_id == partition.leader_id);
+                let broker = broker.expect("protocol: a leader is not among the brokers");
+                router_at(&broker.host, broker.port)
+            });
+            self.leaders = leaders.collect();
+        }
+        self.leaders.get(partition as usize).copied()
+    }
+
+    pub async fn find_coordinator(&mut self) -> Option<Proc> {
+        let request = FindCoordinatorRequest::default().with_key(GROUP.into());
+        let answer = self.call(self.any_router(), 3, &request).await?;
+        (answer.error_code == 0).then(|| router_at(&answer.host, answer.port))
+    }
+}
+
+fn router_at(host: &str, port: i32) -> Proc {
+    let named = format!("{host}:{port}").parse::<SocketAddr>().ok();
+    let mut routers = (0..plan().sizes.routers).map(Proc::Router);
+    let router = routers.find(|router| Some(addr(*router)) == named);
+    router.expect("protocol: a broker has the address of no router")
+}
+
+fn encode<R: Request>(correlation_id: i32, version: i16, request: &R) -> Vec<u8> {
+    let header = RequestHeader::default()
+        .with_request_api_key(R::KEY)
+        .with_request_api_version(version)
+        .with_correlation_id(correlation_id);
+    let mut body = Vec::new();
+    header
+        .encode(&mut body, R::header_version(version))
+        .and_then(|()| request.encode(&mut body, version))
+        .expect("the version has all fields of the request");
+    [&(body.len() as u32).to_be_bytes()[..], &body].concat()
+}
+
+async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let limit = Duration::from_micros(settings().request_timeout_us);
+    tokio::time::timeout(limit, step).await?
+}

@@ -1,0 +1,214 @@
+//! A Kafka producer with `acks=all`. It has up to five batches in flight, and repeats each until it
+//! has an ack.
+
+use super::client::{KafkaClient, back_off, topic_name};
+use crate::host;
+use crate::world::clients::wait_until;
+use crate::world::coverage::Situation;
+use crate::world::oracle::{RecordId, Resend};
+use crate::world::process::Proc;
+use crate::world::servers::draw;
+use crate::world::settle::Stage;
+use crate::world::{plan, world};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
+use seam_wire::batch::{BatchBuilder, Compression};
+use seam_wire::{Offset, ProducerId};
+
+const VERSION: i16 = 9;
+/// Kafka's limit for an idempotent producer.
+const MAX_IN_FLIGHT: usize = 5;
+
+struct Producer {
+    client: KafkaClient,
+    /// The client's index.
+    n: u8,
+    partition: u32,
+    /// `None` without idempotence.
+    id: Option<ProducerId>,
+    next_sequence: i32,
+    next_record: u32,
+    /// The batches that have no ack yet, oldest first.
+    unacked: Vec<Batch>,
+}
+
+struct Batch {
+    records: Vec<RecordId>,
+    sequence: i32,
+}
+
+/// Runs client `n` through the plan's load and the probes.
+pub async fn run(n: u8, is_idempotent: bool) {
+    let (plan, who) = (plan(), Proc::Client(n));
+    let mut producer = Producer {
+        client: KafkaClient::new(who),
+        n,
+        partition: draw(who, |rng| rng.below(plan.topic.ranges.into())) as u32,
+        id: None,
+        next_sequence: 0,
+        next_record: 0,
+        unacked: Vec::new(),
+    };
+    if is_idempotent {
+        producer.take_new_id().await;
+    }
+    producer.produce(plan.load.batches as usize).await;
+    wait_until(|world| world.stage == Stage::Probing).await;
+    producer.produce(plan.load.probe_batches as usize).await;
+}
+
+impl Producer {
+    async fn produce(&mut self, mut batches: usize) {
+        let (load, stage) = (&plan().load, world(|world| world.stage));
+        // A producer that the faults have held up drops the rest of its load when they end.
+        while batches > 0 && world(|world| world.stage == stage) {
+            let count = batches.min(load.in_flight).min(MAX_IN_FLIGHT);
+            batches -= count;
+            (0..count).for_each(|_| self.add_batch(load.max_records));
+            self.attempt().await;
+            while !self.unacked.is_empty() {
+                back_off().await;
+                self.client.forget_leaders();
+                self.attempt().await;
+            }
+            host::sleep_us(load.gap_us * count as u64).await;
+        }
+        world(|world| world.busy_producers -= 1);
+    }
+
+    fn add_batch(&mut self, max_records: u32) {
+        let count = draw(self.client.who, |rng| rng.between(1, max_records.into())) as u32;
+        let (producer, numbers) = (self.n, self.next_record..self.next_record + count);
+        let records = Vec::from_iter(numbers.map(|record| RecordId { producer, record }));
+        for &id in &records {
+            let now = host::now_us();
+            world(|world| world.oracle.records.sent(id, self.partition, now, false));
+        }
+        let sequence = self.next_sequence;
+        self.unacked.push(Batch { records, sequence });
+        self.next_record += count;
+        self.next_sequence += count as i32;
+    }
+
+    /// Gets a producer id, and numbers the waiting batches from 0.
+    async fn take_new_id(&mut self) {
+        let request = InitProducerIdRequest::default().with_transactional_id(None);
+        self.id = loop {
+            let answer = self
+                .client
+                .call(self.client.any_router(), 4, &request)
+                .await;
+            match answer.filter(|it| it.error_code == 0) {
+                Some(answer) => break Some(ProducerId(answer.producer_id.0 as u64)),
+                None => back_off().await,
+            }
+        };
+        self.next_sequence = 0;
+        for batch in &mut self.unacked {
+            batch.sequence = self.next_sequence;
+            self.next_sequence += batch.records.len() as i32;
+        }
+    }
+
+    /// Sends all waiting batches on one connection, and keeps those that get no ack.
+    async fn attempt(&mut self) {
+        let Some(router) = self.client.leader(self.partition).await else {
+            return;
+        };
+        for (sent, batch) in self.unacked.iter().enumerate() {
+            let request = self.request(batch);
+            if self.client.send(router, VERSION, &request).await.is_none() {
+                let unanswered = self.unacked[..sent].iter();
+                return unanswered.for_each(|it| self.note_resend(it, Resend::Unanswered));
+            }
+        }
+        let (sent_at, mut is_forgotten) = (host::now_us(), false);
+        for batch in std::mem::take(&mut self.unacked) {
+            let answer = self.client.receive::<ProduceRequest>(router, VERSION).await;
+            let answer = answer
+                .as_ref()
+                .map(|it| &it.responses[0].partition_responses[0]);
+            let outcome = answer.map(|it| (ResponseError::try_from_code(it.error_code), it));
+            let why = match outcome {
+                Some((None, answer)) => {
+                    self.note_ack(&batch, Offset(answer.base_offset as u64));
+                    continue;
+                }
+                None => Resend::Unanswered,
+                Some((Some(ResponseError::NotEnoughReplicasAfterAppend), _)) => Resend::InDoubt,
+                Some((Some(error), _)) if error.is_retriable() => Resend::Refused,
+                Some((Some(error), _)) => {
+                    is_forgotten |= self.check_forgotten(error, sent_at) && self.unacked.is_empty();
+                    Resend::Refused
+                }
+            };
+            self.note_resend(&batch, why);
+            self.unacked.push(batch);
+        }
+        if is_forgotten {
+            self.take_new_id().await;
+        }
+    }
+
+    /// Returns whether an accepted loss, which drops the producer table, explains `error`. Panics
+    /// if neither that nor a replaced primary does. A cut-off router passes such a primary's
+    /// sequence errors on, which is a known weakness and only counted.
+    fn check_forgotten(&self, error: ResponseError, sent_at: u64) -> bool {
+        use ResponseError::{OutOfOrderSequenceNumber, UnknownProducerId};
+        let is_stale = world(|world| world.oracle.stale_refusal_at >= Some(sent_at));
+        let has_loss = world(|world| world.oracle.readers.has_loss(self.partition));
+        assert!(
+            (is_stale || has_loss) && matches!(error, OutOfOrderSequenceNumber | UnknownProducerId),
+            "protocol: the producer {:?} gets the fatal error {error:?}",
+            self.client.who
+        );
+        world(|world| world.reached(Situation::KafkaStaleRefusal, is_stale));
+        !is_stale
+    }
+
+    fn request(&self, batch: &Batch) -> ProduceRequest {
+        let stamp = self.id.map(|id| (id, 0, batch.sequence));
+        let mut builder = BatchBuilder::new(Compression::None, stamp);
+        for id in &batch.records {
+            let value = id.encode(plan().load.value_bytes);
+            let pushed = builder.push(1, None, Some(&value), &[]);
+            pushed.expect("the record is small");
+        }
+        let partition = PartitionProduceData::default()
+            .with_index(self.partition as i32)
+            .with_records(Some(builder.build().expect("the batch has a record")));
+        let topic = TopicProduceData::default()
+            .with_name(topic_name())
+            .with_partition_data(vec![partition]);
+        // Without a timeout the router uses its own, which the plan sets.
+        ProduceRequest::default()
+            .with_acks(-1)
+            .with_topic_data(vec![topic])
+    }
+
+    fn note_ack(&self, batch: &Batch, base: Offset) {
+        world(|world| {
+            for (index, id) in (0..).zip(&batch.records) {
+                let offset = base.plus(index);
+                world.stats.acks += 1;
+                world.oracle.records.acked(host::now_us(), *id, offset);
+            }
+            world.reached(Situation::KafkaIdempotentAck, self.id.is_some());
+            world.reached(Situation::KafkaPlainAck, self.id.is_none());
+        });
+    }
+
+    fn note_resend(&self, batch: &Batch, why: Resend) {
+        world(|world| {
+            if self.id.is_some() {
+                return world.reached(Situation::KafkaIdempotentResend, why != Resend::Refused);
+            }
+            world.reached(Situation::KafkaPlainResend, true);
+            world.reached(Situation::KafkaPlainInDoubt, why == Resend::InDoubt);
+            for id in &batch.records {
+                world.oracle.records.resent_without_idempotence(*id, why);
+            }
+        });
+    }
+}

@@ -1,0 +1,93 @@
+//! Follows the group's progress. After the faults each member must be in the group, and the group
+//! must commit the end of each partition. The operator then reads the group's log for the oracle.
+
+use super::GROUP_LOG;
+use crate::host;
+use crate::world::clients::{retry, wait_until};
+use crate::world::coverage::Situation;
+use crate::world::oracle::CommitId;
+use crate::world::process::Proc;
+use crate::world::settle::Stage;
+use crate::world::{World, world};
+use seam_group::entry::GroupEntry;
+use seam_wire::{Offset, RangeId};
+use seamlog::{Client, ConsumeError, ReadFrom};
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+pub struct GroupProgress {
+    /// The range of the group's log, once a router has created it.
+    pub log: Option<RangeId>,
+    /// The number of members that have made their last request.
+    pub(super) finished: u8,
+    /// The stage of each member's last good heartbeat.
+    heartbeats: BTreeMap<Proc, Stage>,
+    /// The router that confirmed the last commit.
+    coordinator: Option<Proc>,
+    is_audited: bool,
+}
+
+impl World {
+    pub(super) fn note_heartbeat(&mut self, member: Proc) {
+        self.group.heartbeats.insert(member, self.stage);
+    }
+
+    pub(super) fn note_commit(&mut self, router: Proc, id: CommitId) {
+        self.oracle.commits.confirmed(host::now_us(), id);
+        let before = self.group.coordinator.replace(router);
+        self.reached(
+            Situation::KafkaTakeover,
+            before.is_some_and(|it| it != router),
+        );
+    }
+
+    /// Describes what the members have yet to do in this stage.
+    pub(in crate::world) fn unsettled_members(&self) -> Option<String> {
+        self.plan.kafka?;
+        let (group, members) = (&self.group, self.plan.sizes.kafka_members);
+        if self.stage == Stage::FinalRead {
+            let waiting = members - group.finished;
+            let missing = format!("the group's log is unread, and {waiting} members wait");
+            return (!group.is_audited).then_some(missing);
+        }
+        let present = group.heartbeats.values().filter(|it| **it == self.stage);
+        let absent = usize::from(members) - present.count();
+        (absent > 0).then(|| format!("{absent} Kafka members are not in their group"))
+    }
+
+    /// Describes the group's lag in a partition that ends at `end`, while the members run.
+    pub(in crate::world) fn group_lag(&self, partition: u32, end: Offset) -> Option<String> {
+        self.plan.kafka?;
+        let at = self.oracle.commits.last_confirmed(partition);
+        (at < Some(end) && self.stage != Stage::FinalRead)
+            .then(|| format!("the Kafka group is at {at:?} of {end} in partition {partition}"))
+    }
+}
+
+/// Waits until all members have finished, and then checks the group's log.
+pub async fn audit(client: Client) {
+    wait_until(|world| world.group.finished == world.plan.sizes.kafka_members).await;
+    let builder = || client.consumer(GROUP_LOG).range(0).from(ReadFrom::Earliest);
+    let mut consumer = retry(|| builder().follow(false).build()).await;
+    let mut entries = Vec::new();
+    while let Some(item) = consumer.next().await {
+        match item {
+            Ok(record) => {
+                let entry = GroupEntry::decode(&record.value.unwrap_or_default());
+                entries.push((record.offset, entry.expect("only routers write this log")));
+            }
+            Err(ConsumeError::Lost { .. } | ConsumeError::NoCopy { .. }) => {}
+            Err(error) => panic!("R6: the reader of the group's log failed: {error}"),
+        }
+    }
+    world(|world| {
+        let fenced = world.oracle.commits.check_log(&entries);
+        world.reached(Situation::KafkaCommitFenced, fenced > 0);
+        let log = world.group.log.expect("the operator has read it");
+        for by_recovery in Vec::from_iter(world.meta.history(log, 0).map(|it| it.by_recovery)) {
+            world.reached(Situation::GroupLogRecovered, by_recovery);
+            world.reached(Situation::GroupLogRolled, !by_recovery);
+        }
+        world.group.is_audited = true;
+    });
+}

@@ -1,0 +1,62 @@
+//! Checks each answer to a Kafka fetch. Its records join those of the SDK's consumers, so all
+//! readers must agree on each offset (invariant R7).
+
+use super::RecordId;
+use crate::world::World;
+use crate::world::coverage::Situation;
+use kafka_protocol::records::Record;
+use seam_wire::Offset;
+
+impl World {
+    /// Checks the answer to a fetch at `from`, and returns the next offset to fetch.
+    pub(in crate::world) fn check_fetch(
+        &mut self,
+        range: u32,
+        from: Offset,
+        records: &[Record],
+        watermark: Option<Offset>,
+    ) -> Offset {
+        let mut next = from;
+        // The first batch may start below the offset that the client asks for.
+        for record in records.iter().skip_while(|it| it.offset < from.0 as i64) {
+            let offset = Offset(record.offset as u64);
+            if record.control {
+                self.oracle
+                    .readers
+                    .stepped_over(range, next..offset.plus(1));
+                self.reached(Situation::KafkaLossFetched, true);
+            } else {
+                assert!(
+                    offset == next,
+                    "fetch: a member was due {next} of range {range} and got {offset}"
+                );
+                let id = RecordId::decode(record.value.as_deref().unwrap_or_default());
+                self.oracle.readers.shown(range, offset, id);
+                self.stats.deliveries += 1;
+            }
+            next = offset.plus(1);
+        }
+        assert!(
+            next == from || watermark.is_none_or(|end| next <= end),
+            "fetch: range {range} has records up to {next} and the watermark {watermark:?}"
+        );
+        self.reached(Situation::KafkaFetched, next > from);
+        // Kafka never answers so. A router does if its node is slow, so this is only counted.
+        self.reached(
+            Situation::KafkaEmptyFetch,
+            next == from && watermark > Some(from),
+        );
+        next
+    }
+
+    /// Checks the error `OFFSET_OUT_OF_RANGE`, after which a client skips or repeats records. A
+    /// member asks for no offset above those that the group has read.
+    pub(in crate::world) fn check_out_of_range(&mut self, range: u32, from: Offset) {
+        let start = self.oracle.readers.log_start(range);
+        assert!(
+            from < start,
+            "fetch: a router calls {from} out of range, and range {range} starts at {start}"
+        );
+        self.reached(Situation::KafkaOvertaken, true);
+    }
+}
