@@ -29,8 +29,8 @@ jobs:
           rustup toolchain install "$version" --profile minimal --component rustfmt,clippy
           rustup default "$version"
 
-      - name: Install the tools that break links
-        run: sudo apt-get update && sudo apt-get install --yes iproute2 nftables
+      - name: Install kcat, and the tools that break links
+        run: sudo apt-get update && sudo apt-get install --yes iproute2 nftables kcat
 
       - uses: actions/cache@v4
         with:

@@ -14,7 +14,7 @@ cluster        15        2  what users and operators do to a cluster
 faults          7        2  kills, cut links and failing disks        root, FUSE, ip**, nft**
 upgrade        35           from the last release and back            git history, a quiet machine
 ship           50           the package, image, chart and alerts      root, Debian 12, micromamba
-kafka         120           Kafka's clients, their tests and tools    Python, Go, Java**, npm**
+kafka         120        4  Kafka's clients, their tests and tools    Python, Go, Java**, npm**
 console        11           its pages in a browser, and their cost    chromium**, npm**
 fuzz           25        5  the parsers of clients' bytes             g++**
 costs           2           instructions and allocations per append   valgrind**
@@ -146,7 +146,15 @@ suite_ship() {
     done
 }
 
-suite_kafka() { step trials count_trials tests/kafka/run; }
+# The short form needs neither Go nor Java, and leaves out the tests that need a quiet machine.
+suite_kafka() {
+    if [ "$length" = short ]; then
+        build && PROGRAMS=$bin step tests count_trials tests/kafka/run \
+            file tls transactions mistakes login-librdkafka revocation clients-rolling
+    else
+        step tests count_trials tests/kafka/run
+    fi
+}
 
 suite_console() { step trials count_trials tests/console/run; }
 

@@ -53,6 +53,7 @@ mod soft_mark;
 mod starts;
 mod strangers;
 mod tenants;
+mod threads;
 mod time;
 mod traces;
 mod upgrade;

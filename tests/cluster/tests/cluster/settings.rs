@@ -79,12 +79,8 @@ fn all_mistakes_are_told_at_once_and_so_is_an_address_that_nobody_reaches() {
     assert_mistakes(&cluster, "metad", &expected);
     change(&cluster, "segd", &[("127.0.0.1", "0.0.0.0")], "");
     assert_mistakes(&cluster, "segd", &["set advertise to"]);
-    change(
-        &cluster,
-        "segd",
-        &[("", "limits.heartbeat_ms = 5000\n")],
-        "",
-    );
+    let only_unwise = ("[limits]", "[limits]\nheartbeat_ms = 5000");
+    change(&cluster, "segd", &[only_unwise], "");
     assert_mistakes(&cluster, "segd", &["heartbeat_ms: 5000 is too long"]);
     change(
         &cluster,
@@ -95,9 +91,9 @@ fn all_mistakes_are_told_at_once_and_so_is_an_address_that_nobody_reaches() {
     assert_mistakes(&cluster, "metad", &["watch_idle_ms: 800 is too"]);
 
     cluster.kill("segd-1");
-    let wrong = "advertise = '127.0.0.1:9'\nlimits.reach_wait_ms = 200\n";
-    let only_unwise = "limits.heartbeat_ms = 5000\n";
-    change(&cluster, "segd", &[("", wrong), ("", only_unwise)], "");
+    let wrong = ("", "advertise = '127.0.0.1:9'\n");
+    let impatient = ("[limits]", "[limits]\nreach_wait_ms = 200");
+    change(&cluster, "segd", &[wrong, impatient, only_unwise], "");
     let log = cluster.scratch().join("said");
     let mut segd = cluster.program("segd", "--config changed.toml");
     let _segd = Background::start(segd.stderr(fs::File::create(&log).expect("created")));

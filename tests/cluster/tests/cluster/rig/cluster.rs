@@ -4,7 +4,7 @@
 //! A `line` is the arguments of a command, separated by spaces. A `pattern` is a process name, a
 //! role or `all`.
 
-use super::{TIMEOUT, array, assert_contains, find, footprint::Footprint};
+use super::{TIMEOUT, array, assert_contains, find, footprint::Footprint, threads};
 use lab::{Lab, LabRole, Process, ProcessState, Progress, Signal};
 use parking_lot::{Mutex, MutexGuard};
 use seamlog::{Client, ClientConfig};
@@ -59,6 +59,9 @@ impl Cluster {
     /// Like [`Cluster::up`], with extra environment variables for the services.
     pub fn up_with(flags: &str, environment: &[(&str, &str)]) -> Self {
         let mut cluster = Cluster::not_started();
+        let count = threads::of_this_test();
+        println!("To run this test with the same threads again, set SEAM_THREADS={count}.");
+        let flags = format!("{} {flags}", threads::flags(count));
         // A child starts the cluster, because this process cannot move into its network.
         let mut up = cluster.command(&format!("dev up --any-kafka-port {flags}"));
         stdout_of(up.envs(environment.to_vec()).output().expect("seam runs"));

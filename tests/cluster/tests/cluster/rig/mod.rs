@@ -8,6 +8,7 @@ pub mod kafka;
 mod load;
 pub mod otlp;
 pub mod raw;
+pub mod threads;
 mod topic;
 
 pub use cluster::{Background, Cluster};
