@@ -261,13 +261,10 @@ impl AdminService {
 impl Admin for AdminService {
     async fn call(&self, call: Request<AdminMessage>) -> Result<Response<AdminMessage>, Status> {
         let caller = Caller::of(&self.engine, &call)?;
-        let request: AdminRequest = call
-            .get_ref()
-            .unpack_at_most(seam_grpc::MAX_REQUEST_BYTES)
-            .or_else(|status| {
-                caller.check(&self.engine, Action::Administer, Resource::Cluster)?;
-                Err(bad_request(&self.engine, status.message()))
-            })?;
+        let request: AdminRequest = call.get_ref().unpack_request().or_else(|status| {
+            caller.check(&self.engine, Action::Administer, Resource::Cluster)?;
+            Err(bad_request(&self.engine, status.message()))
+        })?;
         caller.check_release(&self.engine)?;
         let audit = {
             let need = needed_for(&request, caller.principal.role);

@@ -128,7 +128,7 @@ impl Metadata for NodesService {
         history::check_caller(&self.engine, request.metadata()).await?;
         let (answers, stream) = mpsc::channel(session::ANSWER_CAPACITY);
         let (engine, heartbeats) = (self.engine.clone(), request.into_inner());
-        tokio::spawn(session::serve(engine, principal, heartbeats, answers));
+        seam_work::spawn(session::serve(engine, principal, heartbeats, answers));
         let mut response = Response::new(ReceiverStream::new(stream));
         name_leader(&self.engine, response.metadata_mut());
         Ok(response)

@@ -47,7 +47,7 @@ fn run(args: Args) -> anyhow::Result<()> {
         let (telemetry, stop) =
             seam_service::init("metad", &config.name, seam_service::STOP_LIMIT)?;
         let server = Metad::start(config).await?;
-        tokio::spawn(seam_service::ready::announce(server.ready_check()));
+        seam_work::spawn(seam_service::ready::announce(server.ready_check()));
         let outcome = server.run_until(stop).await;
         telemetry.shutdown().await;
         if matches!(outcome, Err(StartError::AddedAgain)) {

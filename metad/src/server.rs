@@ -158,7 +158,7 @@ impl Metad {
                 engine.log().shutdown().await;
                 return Err(why);
             }
-            tasks.spawn(crate::cluster_file::write(dir, cluster));
+            tasks.spawn(seam_work::task(crate::cluster_file::write(dir, cluster)));
         }
 
         let reaction = "this member refuses new topics while it leads";
@@ -170,12 +170,14 @@ impl Metad {
         let server = server.with_clients_in(registry.pool("connections", connections));
         let (stop_serving, stopped) = oneshot::channel::<()>();
         let serving = tokio::spawn(server.serve(routes, async move { drop(stopped.await) }));
-        tasks.spawn(leadership::follow_leadership(engine.clone()));
-        tasks.spawn(run_timers(engine.clone()));
-        tasks.spawn(crate::releases::keep_folder_marked(
+        tasks.spawn(seam_work::task(leadership::follow_leadership(
+            engine.clone(),
+        )));
+        tasks.spawn(seam_work::task(run_timers(engine.clone())));
+        tasks.spawn(seam_work::task(crate::releases::keep_folder_marked(
             engine.clone(),
             config.data_dir.clone(),
-        ));
+        )));
 
         metrics::register(&registry, engine.clone(), log.clone());
         registry.show_handshakes(failures);

@@ -75,7 +75,7 @@ impl PeerLinks {
             peer: peer.clone(),
             connection: None,
             streams: BTreeMap::new(),
-            dialer: tokio::spawn(dialer),
+            dialer: seam_work::spawn(dialer),
         };
         self.links.insert(peer.id, link);
     }

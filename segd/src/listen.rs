@@ -54,7 +54,7 @@ pub struct StreamContext {
 /// Serves each incoming connection on its own task, until the endpoint closes.
 pub async fn accept_loop(mut acceptor: Acceptor, greeter: Greeter, shared: StreamContext) {
     while let Some(accepted) = acceptor.accept().await {
-        tokio::spawn(serve_connection(accepted, greeter.clone(), shared.clone()));
+        seam_work::spawn(serve_connection(accepted, greeter.clone(), shared.clone()));
     }
 }
 
@@ -91,7 +91,7 @@ async fn serve_router(connection: Connection, router: Principal, shared: StreamC
     let shares = TailShares::new(&shared.tail_pool, &router.name);
     while let Some((send, recv, open)) = streams.accept().await {
         let (router, shares, shared) = (router.clone(), shares.clone(), shared.clone());
-        tokio::spawn(async move {
+        seam_work::spawn(async move {
             router_stream(&router, send, recv, &shares, shared).await;
             drop(open);
         });
@@ -103,12 +103,12 @@ async fn serve_node(connection: Connection, node: NodeId, shared: StreamContext)
     incoming.send_modify(|open| *open += 1);
     let messages = async {
         while let Ok(recv) = connection.accept_uni().await {
-            tokio::spawn(peer_stream(node, recv, shared.clone()));
+            seam_work::spawn(peer_stream(node, recv, shared.clone()));
         }
     };
     let fetches = async {
         while let Ok((send, recv)) = connection.accept_bi().await {
-            tokio::spawn(Fills::serve(node, send, recv, shared.clone()));
+            seam_work::spawn(Fills::serve(node, send, recv, shared.clone()));
         }
     };
     tokio::join!(messages, fetches);

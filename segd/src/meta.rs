@@ -42,7 +42,7 @@ impl MetadLink {
     /// if it should repeat the report. A refused report counts as done.
     pub fn report(self: &Arc<Self>, id: ReportId, report: Report, trace: Option<TraceContext>) {
         let (link, node) = (Arc::clone(self), NodeId(self.config.id));
-        tokio::spawn(async move {
+        seam_work::spawn(async move {
             let call = link.client.report(node, link.incarnation, &report, trace);
             let answer = call.await.map(|answer| (answer.done, answer.why));
             let (done, why) = answer.unwrap_or_else(|error| (false, error.to_string()));

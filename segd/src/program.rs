@@ -38,7 +38,7 @@ async fn serve(config: SegdConfig) -> anyhow::Result<()> {
     let name = config.name.clone();
     let started = Server::start(config).await;
     let mut server = started.with_context(|| format!("{name} cannot start"))?;
-    tokio::spawn(seam_service::ready::announce(server.ready_check()));
+    seam_work::spawn(seam_service::ready::announce(server.ready_check()));
     let exit = tokio::select! {
         () = stop => None,
         exit = server.refused() => Some(exit),

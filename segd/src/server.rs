@@ -202,19 +202,21 @@ impl Server {
         let node_loop = tokio::spawn(node_loop.run(stop.clone()));
         let (refuse, refusal) = oneshot::channel();
         let mut tasks = JoinSet::new();
-        tasks.spawn(scrub);
-        tasks.spawn(Arc::clone(&fills).run_verifications());
-        tasks.spawn(space);
-        tasks.spawn(fills.run());
-        tasks.spawn(backups);
-        tasks.spawn(trim);
-        tasks.spawn(accept_loop(acceptor, greeter, shared));
-        tasks.spawn(Arc::clone(&metad).watch());
-        tasks.spawn(Arc::clone(&metad).keep_history_stored());
-        tasks.spawn(Arc::clone(&metad).keep_folder_marked());
-        tasks.spawn(crate::reach::check(Arc::clone(&metad)));
+        tasks.spawn(seam_work::task(scrub));
+        tasks.spawn(seam_work::task(Arc::clone(&fills).run_verifications()));
+        tasks.spawn(seam_work::task(space));
+        tasks.spawn(seam_work::task(fills.run()));
+        tasks.spawn(seam_work::task(backups));
+        tasks.spawn(seam_work::task(trim));
+        tasks.spawn(seam_work::task(accept_loop(acceptor, greeter, shared)));
+        tasks.spawn(seam_work::task(Arc::clone(&metad).watch()));
+        tasks.spawn(seam_work::task(Arc::clone(&metad).keep_history_stored()));
+        tasks.spawn(seam_work::task(Arc::clone(&metad).keep_folder_marked()));
+        tasks.spawn(seam_work::task(crate::reach::check(Arc::clone(&metad))));
         let registered = Arc::clone(&metad).stay_registered();
-        tasks.spawn(async move { drop(refuse.send(registered.await)) });
+        tasks.spawn(seam_work::task(async move {
+            drop(refuse.send(registered.await))
+        }));
         Ok(Server {
             stop,
             node_loop,

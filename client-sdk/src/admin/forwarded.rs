@@ -92,7 +92,7 @@ fn decode<A: DeserializeOwned>(what: &str, answer: Result<Bytes, WireError>) -> 
 fn call(client: &Client, request: Option<AdminRequest>) -> BoxFuture<'_, Result<Bytes, WireError>> {
     Box::pin(repeat(
         client,
-        request.map(|it| AdminMessage::pack(&it).body),
+        request.map(|it| AdminMessage::pack_request(&it).body),
     ))
 }
 

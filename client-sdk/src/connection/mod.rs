@@ -248,7 +248,7 @@ impl RouterConnector {
                         _ => SILENCE_PATIENCE,
                     };
                     let ping = Duration::from_millis(self.config.quic.keep_alive_ms);
-                    tokio::spawn(close_when_silent(Arc::downgrade(&router), patience, ping));
+                    seam_work::spawn(close_when_silent(Arc::downgrade(&router), patience, ping));
                     return Ok(self.current.lock().insert(router).clone());
                 }
                 Err(error) => error,

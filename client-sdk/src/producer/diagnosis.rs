@@ -17,7 +17,7 @@ impl Diagnosis {
     /// `reason`; a failed query clears it.
     pub fn refresh(&self, client: &Client, topic: &str, range: u32) {
         let (admin, topic, reason) = (client.admin(), topic.to_owned(), Arc::clone(&self.reason));
-        tokio::spawn(async move {
+        seam_work::spawn(async move {
             let topic = admin.describe_heads(&topic).await.into_iter();
             let found = topic.flat_map(|it| it.ranges).find(|it| it.index == range);
             *reason.lock() = found.and_then(|range| range.stuck.or(range.unserved));

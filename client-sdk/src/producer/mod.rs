@@ -110,7 +110,7 @@ impl ProducerShared {
             let id = ProducerId::of_principal(&principal.user, rand::random());
             let mut machine = RangeProducer::new(id, sending);
             machine.router_names = routers.router_names();
-            tokio::spawn(ProducerLoop::new(Arc::clone(self), range as u32, machine).run());
+            seam_work::spawn(ProducerLoop::new(Arc::clone(self), range as u32, machine).run());
         }
     }
 
@@ -202,7 +202,7 @@ impl Producer {
             settings,
         });
         shared.start_ranges(found.ranges, &routers);
-        let growth = may_grow.then(|| tokio::spawn(Arc::clone(&shared).follow_growth(routers)));
+        let growth = may_grow.then(|| seam_work::spawn(Arc::clone(&shared).follow_growth(routers)));
         Ok(Producer {
             reported: Failures::default(),
             _close_on_drop: Arc::new(CloseOnDrop {

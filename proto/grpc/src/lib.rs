@@ -5,6 +5,7 @@
 
 #![allow(clippy::all, missing_docs)]
 
+use seam_wire::admin::AdminRequest;
 use seam_wire::codec;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
@@ -34,6 +35,16 @@ impl AdminMessage {
     /// Decodes the body. Fails with `InvalidArgument` unless it is exactly one `T`.
     pub fn unpack<T: DeserializeOwned>(&self) -> Result<T, tonic::Status> {
         self.unpack_at_most(MAX_ADMIN_BYTES)
+    }
+
+    /// Like [`Self::pack`]. It is not generic, so only this crate compiles the large encoder.
+    pub fn pack_request(request: &AdminRequest) -> Self {
+        Self::pack(request)
+    }
+
+    /// Like [`Self::unpack`], for a request of at most [`MAX_REQUEST_BYTES`].
+    pub fn unpack_request(&self) -> Result<AdminRequest, tonic::Status> {
+        self.unpack_at_most(MAX_REQUEST_BYTES)
     }
 
     /// Like [`Self::unpack`], and also fails if the body expands to more than `max_bytes`.

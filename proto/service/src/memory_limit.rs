@@ -77,7 +77,7 @@ impl MemoryLimit {
         metrics.memory_limit_bytes.set(limit_bytes as i64);
         if !seam_transport::net::IS_SIMULATED {
             let (marks, checks) = (Marks::of(limit_bytes), resident.subscribe());
-            tokio::spawn(announce_shortages(marks, checks, short, reaction, metrics));
+            seam_work::spawn(announce_shortages(marks, checks, short, reaction, metrics));
             std::thread::spawn(move || keep_checking(marks, &resident));
         }
         limit

@@ -11,6 +11,7 @@
 
 use std::fmt::Display;
 
+use crate::typed_reader::TypedReader;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -48,9 +49,6 @@ pub const MESSAGE_VERSION: u8 = 2;
 /// The release of this program, as errors and folders name it.
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
-/// The deepest nesting that [`load`] accepts, so that bad bytes cannot overflow the stack.
-const DEPTH_MAX: usize = 32;
-
 /// Why bytes did not decode. `found` is their version, and `known` the one that this release
 /// writes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -72,6 +70,7 @@ pub enum CodecError {
 }
 
 /// Encodes `value` for a disk, a log or etcd. The caller adds framing and a checksum.
+#[inline(never)]
 pub fn store<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     let mut bytes = vec![STORAGE_VERSION];
     rmp_serde::encode::write_named(&mut bytes, value).expect("plain data always encodes");
@@ -80,27 +79,34 @@ pub fn store<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
 
 /// Decodes what [`store`] wrote. Skips fields that `T` does not have. Refuses trailing bytes.
 pub fn load<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-    let mut decoder = rmp_serde::Deserializer::new(body(bytes, STORAGE_VERSION)?);
-    decoder.set_max_depth(DEPTH_MAX);
+    let mut decoder = TypedReader::new(body(bytes, STORAGE_VERSION)?);
     let value = T::deserialize(&mut decoder).map_err(malformed)?;
-    nothing_left(decoder.get_ref())?;
+    nothing_left(decoder.rest)?;
     Ok(value)
 }
 
 /// Like [`store`], but compresses the result as one LZ4 block behind its length, a little-endian
 /// u32. Use it inside another stored value, for a long list that repeats its field names.
 pub fn store_compressed<T: Serialize + ?Sized>(value: &T) -> Box<[u8]> {
-    lz4_flex::compress_prepend_size(&store(value))[..].into()
+    compress(&store(value))
+}
+
+fn compress(bytes: &[u8]) -> Box<[u8]> {
+    lz4_flex::compress_prepend_size(bytes)[..].into()
 }
 
 /// Decodes what [`store_compressed`] wrote.
 pub fn load_compressed<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
+    load(&decompress(bytes)?)
+}
+
+fn decompress(bytes: &[u8]) -> Result<Vec<u8>, CodecError> {
     let (len, block) = lz4_flex::block::uncompressed_size(bytes).map_err(malformed)?;
     // LZ4 expands by less than this factor, so a wrong length cannot exhaust the memory.
     if len / 256 > block.len() {
         return Err(malformed("the length of a compressed block is too large"));
     }
-    load(&lz4_flex::decompress(block, len).map_err(malformed)?)
+    lz4_flex::decompress(block, len).map_err(malformed)
 }
 
 /// Encodes `value` by position, so its type can never gain a field.

@@ -40,6 +40,7 @@ pub mod space;
 pub mod table;
 pub mod topic;
 pub mod traps;
+mod typed_reader;
 pub mod units;
 
 pub use backoff::backoff;

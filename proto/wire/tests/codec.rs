@@ -10,6 +10,9 @@ use seam_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId, TraceC
 use seam_wire::{copies, fetch, msg, report, space};
 use serde::de::DeserializeOwned;
 
+use std::collections::BTreeMap;
+use std::marker::PhantomData;
+
 #[test]
 fn settings_stored_before_others_were_added_still_load() {
     #[derive(serde::Serialize)]
@@ -183,4 +186,65 @@ fn names_do_not_make_a_snapshot_larger() {
     }
     println!("{count} segments take {positional} bytes by position, and {named} with names");
     assert!(named <= positional);
+}
+
+/// Has each shape that serde knows.
+#[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+enum Shape {
+    Unit,
+    Nested(Box<Shape>),
+    Numbers(u8, u64, i16, i64, u128, i128),
+    Named {
+        text: (String, char),
+        bytes: (bytes::Bytes, Vec<u8>, [u8; 2]),
+        map: BTreeMap<u32, Option<bool>>,
+        empty: ((), PhantomData<u8>),
+    },
+}
+
+fn shapes() -> Vec<Shape> {
+    vec![
+        Shape::Nested(Shape::Unit.into()),
+        Shape::Numbers(200, u64::MAX, -300, i64::MIN, u128::MAX, -1),
+        Shape::Named {
+            text: ("x".repeat(40), 'é'),
+            bytes: ("abc".into(), vec![1, 255], [0, 128]),
+            map: [(1, None), (70_000, Some(true))].into(),
+            empty: ((), PhantomData),
+        },
+    ]
+}
+
+#[test]
+fn each_shape_loads_as_it_was_stored() {
+    let value = (shapes(), 0.1f32, 0.1f64);
+    assert_eq!(codec::load(&codec::store(&value)), Ok(value));
+}
+
+#[test]
+fn a_changed_byte_is_refused_or_means_what_it_means_to_rmp_serde() {
+    let good = codec::store(&shapes());
+    for at in 1..good.len() {
+        assert!(codec::load::<Vec<Shape>>(&good[..at]).is_err());
+        for byte in 0..=255 {
+            let mut bytes = good.clone();
+            bytes[at] = byte;
+            if let Ok(ours) = codec::load::<Vec<Shape>>(&bytes) {
+                assert_eq!(rmp_serde::from_slice(&bytes[1..]).ok(), Some(ours));
+            }
+        }
+    }
+}
+
+#[test]
+fn deeply_nested_variants_and_a_false_length_are_malformed() {
+    let deep = [
+        vec![STORAGE_VERSION, 0x91],
+        b"\x81\xa6Nested".repeat(100_000),
+    ]
+    .concat();
+    for bytes in [deep, vec![STORAGE_VERSION, 0xdd, 0xff, 0xff, 0xff, 0xff]] {
+        let loaded = codec::load::<Vec<Shape>>(&bytes);
+        assert!(matches!(loaded, Err(CodecError::Malformed(_))));
+    }
 }

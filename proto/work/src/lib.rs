@@ -1,5 +1,5 @@
 //! Runs blocking work beside async tasks: loops that block on a disk or need finer timers than
-//! tokio's, and single blocking calls.
+//! tokio's, and single blocking calls. It also [spawns](spawn) the async tasks.
 //!
 //! In production each loop has its own thread. With the feature `simulated` each loop is a task on
 //! the current runtime, so a whole process runs repeatably on one thread and a simulated clock. The
@@ -7,13 +7,17 @@
 
 #[cfg(feature = "simulated")]
 pub mod simulated;
+mod tasks;
 #[cfg(not(feature = "simulated"))]
 mod threads;
 
 #[cfg(feature = "simulated")]
-pub use simulated::{Bell, Worker, blocking};
+use simulated as runtime;
 #[cfg(not(feature = "simulated"))]
-pub use threads::{Bell, Worker, blocking};
+use threads as runtime;
+
+pub use runtime::{Bell, Worker};
+pub use tasks::{Blocking, Task, blocking, spawn, task};
 
 use std::time::Instant;
 

@@ -1,8 +1,10 @@
 //! Runs loops as tasks, for simulations. The simulator may delay each turn and blocking call, so
 //! that work piles up as it does behind a busy thread.
 
+use crate::tasks::Call;
 use crate::{Next, Panicked, Work};
 use parking_lot::Mutex;
+use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::sync::Arc;
@@ -116,7 +118,7 @@ impl Worker {
 }
 
 /// Runs `call` as a task, after a simulated disk latency.
-pub fn blocking<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+pub(crate) fn start_blocking(call: Call) -> JoinHandle<Box<dyn Any + Send>> {
     tokio::spawn(async move {
         busy(true).await;
         call()

@@ -1,7 +1,9 @@
 //! Runs each loop on its own thread.
 
+use crate::tasks::Call;
 use crate::{Next, Panicked, Work};
 use parking_lot::{Condvar, Mutex};
+use std::any::Any;
 use std::io;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
@@ -66,8 +68,6 @@ impl Worker {
 }
 
 /// Runs `call` on tokio's blocking pool. The call continues if the handle is dropped.
-pub fn blocking<T: Send + 'static>(
-    call: impl FnOnce() -> T + Send + 'static,
-) -> task::JoinHandle<T> {
+pub(crate) fn start_blocking(call: Call) -> task::JoinHandle<Box<dyn Any + Send>> {
     task::spawn_blocking(call)
 }

@@ -67,11 +67,11 @@ pub async fn greet_all(raft: Raft, peers: Arc<Peers>) {
         let metrics = raft.server_metrics().borrow_watched().clone();
         let has_leader = metrics.current_leader.is_some();
         for contact in peers.update(metrics.membership_config.membership(), has_leader) {
-            tasks.spawn(keep_greeting(
+            tasks.spawn(seam_work::task(keep_greeting(
                 raft.clone(),
                 peers.clone(),
                 Arc::downgrade(&contact),
-            ));
+            )));
         }
         while tasks.try_join_next().is_some() {}
         tokio::time::sleep(peers.settings.timing.retry_pause()).await;

@@ -209,25 +209,41 @@ impl RaftLog {
 
         let (leaders, leadership) = watch::channel(Leadership::default());
         let mut tasks = JoinSet::new();
-        tasks.spawn(publish_leadership(raft.clone(), leaders));
-        tasks.spawn(greeter::greet_all(raft.clone(), peers.clone()));
-        tasks.spawn(takeover::replace_lost_leaders(raft.clone(), peers.clone()));
-        tasks.spawn(form_cluster(raft.clone(), peers.clone()));
-        tasks.spawn(membership::replace_folders(raft.clone(), peers.clone()));
+        tasks.spawn(seam_work::task(publish_leadership(raft.clone(), leaders)));
+        tasks.spawn(seam_work::task(greeter::greet_all(
+            raft.clone(),
+            peers.clone(),
+        )));
+        tasks.spawn(seam_work::task(takeover::replace_lost_leaders(
+            raft.clone(),
+            peers.clone(),
+        )));
+        tasks.spawn(seam_work::task(form_cluster(raft.clone(), peers.clone())));
+        tasks.spawn(seam_work::task(membership::replace_folders(
+            raft.clone(),
+            peers.clone(),
+        )));
         if was_leader {
-            tasks.spawn(campaign_after_restart(
+            tasks.spawn(seam_work::task(campaign_after_restart(
                 raft.clone(),
                 settings.timing.retry_pause(),
-            ));
+            )));
         }
         let keep_bytes = settings.storage.keep_log_bytes;
-        tasks.spawn(snapshot_by_bytes(raft.clone(), store.clone()));
-        tasks.spawn(purge_by_bytes(raft.clone(), store.clone(), keep_bytes));
-        tasks.spawn(damage::watch_files(
+        tasks.spawn(seam_work::task(snapshot_by_bytes(
+            raft.clone(),
+            store.clone(),
+        )));
+        tasks.spawn(seam_work::task(purge_by_bytes(
+            raft.clone(),
+            store.clone(),
+            keep_bytes,
+        )));
+        tasks.spawn(seam_work::task(damage::watch_files(
             store.clone(),
             progress.clone(),
             peers.clone(),
-        ));
+        )));
         let disk = space::Reading::default();
         let watch = space::SpaceWatch {
             raft: raft.clone(),
@@ -237,7 +253,7 @@ impl RaftLog {
             journal_file_bytes: settings.storage.journal_file_bytes,
             reading: disk.clone(),
         };
-        tasks.spawn(watch.run());
+        tasks.spawn(seam_work::task(watch.run()));
         Ok(Arc::new(RaftLog {
             disk,
             in_flight: Semaphore::new(settings.limits.proposals),

@@ -258,7 +258,7 @@ impl RaftLogStorage<Types> for LogStore {
         self.image.write().apply(base, lsn.0, 0)?;
         // Older records may be deleted only when the base that replaces them is durable.
         let (journal, below) = (self.journal.clone(), self.image().release_below());
-        tokio::spawn(async move {
+        seam_work::spawn(async move {
             if let (Ok(Ok(_)), Some(below)) = (durable.await, below) {
                 journal.release(Lsn(below));
             }

@@ -66,7 +66,7 @@ pub async fn serve_health(
 ) -> io::Result<MetricsServer> {
     if !HAS_SOCKETS {
         // The simulator has no sockets, and nobody scrapes it.
-        let (local_addr, task) = (addr, tokio::spawn(async {}));
+        let (local_addr, task) = (addr, seam_work::spawn(async {}));
         return Ok(MetricsServer { local_addr, task });
     }
     let explain = |error: io::Error| {
@@ -78,6 +78,18 @@ pub async fn serve_health(
     let listener = TcpListener::bind(addr).await.map_err(explain)?;
     let local_addr = listener.local_addr()?;
     let (health, ready, status) = (Arc::new(health), Arc::new(ready), Arc::new(status));
+    let task = spawn_server(listener, registry, health, ready, status);
+    Ok(MetricsServer { local_addr, task })
+}
+
+/// Starts to serve the pages. It is not generic, so only this crate compiles the HTTP server.
+fn spawn_server(
+    listener: TcpListener,
+    registry: Registry,
+    health: Arc<dyn Fn() -> Result<String, String> + Send + Sync>,
+    ready: Arc<dyn Fn() -> Readiness + Send + Sync>,
+    status: Arc<dyn Fn() -> String + Send + Sync>,
+) -> JoinHandle<()> {
     let health = async move || page_of(health());
     let ready = async move || page_of(ready().map(|()| "ok".to_owned()));
     let routes = Router::new()
@@ -91,8 +103,7 @@ pub async fn serve_health(
             "/status",
             get(async move || ([(CONTENT_TYPE, "application/json")], status())),
         );
-    let task = tokio::spawn(accept_loop(listener, routes));
-    Ok(MetricsServer { local_addr, task })
+    seam_work::spawn(accept_loop(listener, routes))
 }
 
 fn page_of(verdict: Result<String, String>) -> (StatusCode, String) {

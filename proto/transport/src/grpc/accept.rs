@@ -47,7 +47,7 @@ pub(super) async fn accept_loop(
         let (tls, failures) = (server.tls.clone(), server.failures());
         let (sender, killed, clients) = (sender.clone(), killed.clone(), server.clients.clone());
         let timeout = Duration::from_millis(server.config.connect_timeout_ms);
-        tokio::spawn(async move {
+        seam_work::spawn(async move {
             let opening = async {
                 if let Some(stream) = handshake(tcp, addr, &tls, &clients, killed).await? {
                     drop(sender.send(Ok(stream)).await);

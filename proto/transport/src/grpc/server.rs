@@ -76,7 +76,7 @@ impl GrpcServer {
         // Dropping `_kill` cuts all connections, however this function ends.
         let (_kill, killed) = watch::channel(());
         let (sender, accepted) = mpsc::channel(BACKLOG);
-        tokio::spawn(accept_loop(self, killed, sender));
+        seam_work::spawn(accept_loop(self, killed, sender));
 
         let (draining, drain) = oneshot::channel();
         let serving = Server::builder()

@@ -7,10 +7,15 @@ use super::members::Members;
 use crate::cluster::cluster_named_in;
 use crate::grpc::Channel;
 use crate::grpc::{NoConnection, root_cause};
+use futures::future::{BoxFuture, FutureExt, TryFutureExt};
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::{Response, Status};
+
+type AnyAnswer = Box<dyn Any + Send>;
+type Attempt<'a> = BoxFuture<'a, Result<Response<AnyAnswer>, Status>>;
 
 /// Chooses the member for each attempt of one call. Members are named by their index.
 struct MemberRotation {
@@ -99,11 +104,12 @@ impl MetaClient {
         &self,
         name: &'static str,
         request: &Q,
-        attempt: impl Fn(Channel, Q) -> F,
+        attempt: impl Fn(Channel, Q) -> F + Sync,
     ) -> Result<A, MetaError>
     where
-        Q: Clone,
-        F: Future<Output = Result<Response<A>, Status>>,
+        Q: Clone + Sync,
+        A: Send + 'static,
+        F: Future<Output = Result<Response<A>, Status>> + Send,
     {
         self.call_noting(name, request, attempt, &mut false).await
     }
@@ -113,13 +119,31 @@ impl MetaClient {
         &self,
         name: &'static str,
         request: &Q,
-        attempt: impl Fn(Channel, Q) -> F,
+        attempt: impl Fn(Channel, Q) -> F + Sync,
         unsure: &mut bool,
     ) -> Result<A, MetaError>
     where
-        Q: Clone,
-        F: Future<Output = Result<Response<A>, Status>>,
+        Q: Clone + Sync,
+        A: Send + 'static,
+        F: Future<Output = Result<Response<A>, Status>> + Send,
     {
+        let attempt = |channel| {
+            let answer = attempt(channel, request.clone());
+            answer
+                .map_ok(|answer| answer.map(|body| Box::new(body) as AnyAnswer))
+                .boxed()
+        };
+        let answer = self.repeat(name, &attempt, unsure).await?;
+        Ok(*answer.downcast().expect("each attempt returns an A"))
+    }
+
+    /// The loop of all calls. It knows no types of messages, so the compiler builds it once.
+    async fn repeat<'a>(
+        &self,
+        name: &'static str,
+        attempt: &(dyn Fn(Channel) -> Attempt<'a> + Sync),
+        unsure: &mut bool,
+    ) -> Result<AnyAnswer, MetaError> {
         let (config, members, started) = (&self.config, &self.members, Instant::now());
         let deadline = started + Duration::from_millis(config.call_timeout_ms);
         let mut changes = members.follow_leader();
@@ -129,7 +153,7 @@ impl MetaClient {
         let mut busy = None;
         while Instant::now() < deadline {
             let until = deadline.min(Instant::now() + config.attempt_timeout());
-            let answer = attempt(members.get(rotation.at).channel.clone(), request.clone());
+            let answer = attempt(members.get(rotation.at).channel.clone());
             let answer = tokio::select! {
                 biased;
                 answer = tokio::time::timeout_at(until, answer) => answer,

@@ -2,7 +2,7 @@
 //!
 //! A call goes to the last known leader, and any other member redirects it. Each call has one
 //! deadline and ends in an answer or a [`MetaError`]. All calls are idempotent, so the client
-//! repeats one whose answer was lost.
+//! repeats one whose answer was lost. The futures are boxed so that only this crate compiles gRPC.
 
 mod backup;
 mod call;
@@ -30,6 +30,7 @@ use crate::grpc::Channel;
 use crate::grpc::{ChannelError, GrpcConfig, MAX_MESSAGE_BYTES};
 use crate::telemetry::{inject, inject_context};
 use crate::tls::TlsMaterial;
+use futures::future::BoxFuture;
 use members::Members;
 use seam_grpc as rpc;
 use seam_grpc::admin_client::AdminClient;
@@ -42,7 +43,6 @@ use seam_wire::message::Body;
 use seam_wire::report::Report;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{Incarnation, NodeId, TraceContext};
-use std::pin::Pin;
 use std::sync::Arc;
 use tonic::{Code, Request, Status};
 
@@ -136,54 +136,62 @@ impl MetaClient {
 
     /// Asks the leader whether the other nodes can do without the damaged journal of `node`. A yes
     /// also reserves `node` for a wipe, so that checks of other nodes count it as absent.
-    pub async fn give_up_journal(
+    pub fn give_up_journal(
         &self,
         node: NodeId,
-    ) -> Result<rpc::GiveUpJournalResponse, MetaError> {
-        let request = rpc::GiveUpJournalRequest { node_id: node.0 };
-        let attempt = |channel, body| async move {
-            let request = self.members.seen.attach(traced(body));
-            metadata(channel).give_up_journal(request).await
-        };
-        self.call("give up a journal", &request, attempt).await
+    ) -> BoxFuture<'_, Result<rpc::GiveUpJournalResponse, MetaError>> {
+        Box::pin(async move {
+            let request = rpc::GiveUpJournalRequest { node_id: node.0 };
+            let attempt = |channel, body| async move {
+                let request = self.members.seen.attach(traced(body));
+                metadata(channel).give_up_journal(request).await
+            };
+            self.call("give up a journal", &request, attempt).await
+        })
     }
 
     /// Returns the status of the first member that answers, which is the leader if one is known.
-    pub async fn status(
+    pub fn status(
         &self,
         request: rpc::StatusRequest,
-    ) -> Result<rpc::StatusResponse, MetaError> {
-        let attempt =
-            |channel, body| async move { admin(channel).status(self.admin_call(body)).await };
-        self.call("status", &request, attempt).await
+    ) -> BoxFuture<'_, Result<rpc::StatusResponse, MetaError>> {
+        Box::pin(async move {
+            let attempt =
+                |channel, body| async move { admin(channel).status(self.admin_call(body)).await };
+            self.call("status", &request, attempt).await
+        })
     }
 
     /// Opens a session with the leader and sends the heartbeat `first`. The caller must read its
     /// answer next.
-    pub async fn open_session(
+    pub fn open_session(
         &self,
         first: rpc::HeartbeatRequest,
-    ) -> Result<MetaSession, MetaError> {
-        let open = |channel, first| session::open(channel, first, &self.members);
-        let (beats, answers) = self.call("session", &first, open).await?;
-        Ok(MetaSession::new(
-            self.members.clone(),
-            &self.config,
-            beats,
-            answers,
-        ))
+    ) -> BoxFuture<'_, Result<MetaSession, MetaError>> {
+        Box::pin(async move {
+            let open = |channel, first| session::open(channel, first, &self.members);
+            let (beats, answers) = self.call("session", &first, open).await?;
+            Ok(MetaSession::new(
+                self.members.clone(),
+                &self.config,
+                beats,
+                answers,
+            ))
+        })
     }
 
     /// Tells the leader that `nodes` do not answer this router.
-    pub async fn unreachable(&self, nodes: &[NodeId]) -> Result<(), MetaError> {
-        let node_ids = nodes.iter().map(|node| node.0).collect();
-        let request = rpc::UnreachableRequest { node_ids };
-        let attempt = |channel, request: rpc::UnreachableRequest| async move {
-            metadata(channel)
-                .unreachable(self.cluster().request(request))
-                .await
-        };
-        self.call("unreachable", &request, attempt).await.map(drop)
+    pub fn unreachable<'a>(&'a self, nodes: &'a [NodeId]) -> BoxFuture<'a, Result<(), MetaError>> {
+        Box::pin(async move {
+            let node_ids = nodes.iter().map(|node| node.0).collect();
+            let request = rpc::UnreachableRequest { node_ids };
+            let attempt = |channel, request: rpc::UnreachableRequest| async move {
+                metadata(channel)
+                    .unreachable(self.cluster().request(request))
+                    .await
+            };
+            self.call("unreachable", &request, attempt).await.map(drop)
+        })
     }
 
     /// Sends a node's report to the leader, under `trace` if given and else under the current span.
@@ -215,13 +223,12 @@ impl MetaClient {
     }
 
     /// Sends `request`, and sets `unsure` if an attempt may have taken effect without an answer.
-    /// The future is boxed so that the compiler builds the call once, for all requests and crates.
     fn send_admin<'a>(
         &'a self,
         request: AdminRequest,
         unsure: &'a mut bool,
-    ) -> Pin<Box<dyn Future<Output = EncodedAnswer> + Send + 'a>> {
-        let request = rpc::AdminMessage::pack(&request);
+    ) -> BoxFuture<'a, EncodedAnswer> {
+        let request = rpc::AdminMessage::pack_request(&request);
         let attempt = move |channel, request| async move {
             admin(channel).call(self.admin_call(request)).await
         };

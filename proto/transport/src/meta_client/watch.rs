@@ -45,7 +45,7 @@ impl MetaWatch {
         };
         MetaWatch {
             updates,
-            task: tokio::spawn(watch.run()),
+            task: seam_work::spawn(watch.run()),
         }
     }
 

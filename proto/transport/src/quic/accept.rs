@@ -53,7 +53,7 @@ impl Acceptor {
     fn start(endpoint: Endpoint, tls: Option<TlsMaterial>, timeout: Duration) -> Acceptor {
         let (sender, accepted) = mpsc::channel(BACKLOG);
         let failures = Arc::new(HandshakeFailures::default());
-        let task = tokio::spawn(accept_loop(
+        let task = seam_work::spawn(accept_loop(
             endpoint,
             tls,
             sender,
@@ -114,7 +114,7 @@ async fn accept_loop(
         let (slot, failures) = (slots.enter(peer), Arc::clone(&failures));
         let opening = handshake(incoming, tls.clone(), sender.clone());
         let failed = Arc::clone(&failed);
-        tokio::spawn(async move {
+        seam_work::spawn(async move {
             match slot
                 .hold(tokio::time::timeout(handshake_timeout, opening))
                 .await

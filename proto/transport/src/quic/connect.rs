@@ -10,6 +10,7 @@ use crate::quic::{Connection, Endpoint, EndpointError, QuicConfig, client_endpoi
 use crate::stream::StreamError;
 use crate::tls::{Distrust, TlsMaterial};
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use quinn::{ConnectError as StartError, ConnectionError};
 use rustls::AlertDescription;
@@ -170,72 +171,75 @@ pub async fn connect_from_new_sockets(
     }
 }
 
-async fn dial(
-    cluster: Option<&KnownCluster>,
-    trust: Option<(&TlsMaterial, Role)>,
-    endpoint: &Endpoint,
-    addr: &str,
-    server_name: &str,
+// The future is boxed so that only this crate compiles it.
+fn dial<'a>(
+    cluster: Option<&'a KnownCluster>,
+    trust: Option<(&'a TlsMaterial, Role)>,
+    endpoint: &'a Endpoint,
+    addr: &'a str,
+    server_name: &'a str,
     timeout: Duration,
-) -> Result<(Connection, Option<Guard>, Levels), ConnectError> {
-    let deadline = tokio::time::Instant::now() + timeout;
-    let unresolved = |source| ConnectError::Resolve {
-        addr: addr.to_owned(),
-        source,
-    };
-    let local = endpoint.local_addr().map_err(unresolved)?;
-    let reachable = move |mut targets: Vec<SocketAddr>| {
-        // An IPv6 socket reaches IPv4 addresses too, but not the reverse.
-        targets.retain(|target| local.is_ipv6() || target.is_ipv4());
-        targets
-    };
-    let targets = reachable(race::addresses(addr, deadline).await.map_err(unresolved)?);
-    if targets.is_empty() {
-        let addr = addr.to_owned();
-        return Err(ConnectError::NoAddress { addr, local });
-    }
-    let attempt = |target| async move {
-        // The chain is read first, so that a reload during the handshake causes a renewal.
-        let trust = trust.map(|(tls, role)| (tls, role, tls.chain()));
-        let started = endpoint.connect(target, server_name);
-        let handshake = started.map_err(|source| ConnectError::Start {
+) -> BoxFuture<'a, Result<(Connection, Option<Guard>, Levels), ConnectError>> {
+    Box::pin(async move {
+        let deadline = tokio::time::Instant::now() + timeout;
+        let unresolved = |source| ConnectError::Resolve {
             addr: addr.to_owned(),
-            server_name: server_name.to_owned(),
-            source,
-        })?;
-        let failed = |source| ConnectError::Handshake {
-            addr: addr.to_owned(),
-            server_name: server_name.to_owned(),
             source,
         };
-        let connection = handshake.await.map_err(failed)?;
-        let guard =
-            trust.map(|(tls, role, shown)| guard::dialed(endpoint, &connection, tls, role, shown));
-        let guard = guard.transpose().map_err(|why| ConnectError::Distrusted {
-            addr: addr.to_owned(),
-            source: Box::new(why),
-        })?;
-        let Some(cluster) = cluster else {
-            return Ok((connection, guard, Levels::OF_0_2));
+        let local = endpoint.local_addr().map_err(unresolved)?;
+        let reachable = move |mut targets: Vec<SocketAddr>| {
+            // An IPv6 socket reaches IPv4 addresses too, but not the reverse.
+            targets.retain(|target| local.is_ipv6() || target.is_ipv4());
+            targets
         };
-        let greeted = greet(&connection, cluster).await;
-        match greeted {
-            Ok(levels) => Ok((connection, guard, levels)),
-            Err(GreetingError::Stream(StreamError::Connection(source))) => Err(failed(source)),
-            Err(source) => Err(ConnectError::Greeting {
-                addr: addr.to_owned(),
-                source,
-            }),
+        let targets = reachable(race::addresses(addr, deadline).await.map_err(unresolved)?);
+        if targets.is_empty() {
+            let addr = addr.to_owned();
+            return Err(ConnectError::NoAddress { addr, local });
         }
-    };
-    // A name may be missing while its host moves, so a later look-up may fail.
-    let look_up =
-        || async move { reachable(race::addresses(addr, deadline).await.unwrap_or_default()) };
-    let connected = race::first_success_with_lookups(targets, look_up, attempt, deadline).await;
-    connected.map_err(|mut errors| {
-        errors.pop().unwrap_or_else(|| ConnectError::Timeout {
-            addr: addr.to_owned(),
-            after_ms: timeout.as_millis(),
+        let attempt = |target| async move {
+            // The chain is read first, so that a reload during the handshake causes a renewal.
+            let trust = trust.map(|(tls, role)| (tls, role, tls.chain()));
+            let started = endpoint.connect(target, server_name);
+            let handshake = started.map_err(|source| ConnectError::Start {
+                addr: addr.to_owned(),
+                server_name: server_name.to_owned(),
+                source,
+            })?;
+            let failed = |source| ConnectError::Handshake {
+                addr: addr.to_owned(),
+                server_name: server_name.to_owned(),
+                source,
+            };
+            let connection = handshake.await.map_err(failed)?;
+            let guard = trust
+                .map(|(tls, role, shown)| guard::dialed(endpoint, &connection, tls, role, shown));
+            let guard = guard.transpose().map_err(|why| ConnectError::Distrusted {
+                addr: addr.to_owned(),
+                source: Box::new(why),
+            })?;
+            let Some(cluster) = cluster else {
+                return Ok((connection, guard, Levels::OF_0_2));
+            };
+            let greeted = greet(&connection, cluster).await;
+            match greeted {
+                Ok(levels) => Ok((connection, guard, levels)),
+                Err(GreetingError::Stream(StreamError::Connection(source))) => Err(failed(source)),
+                Err(source) => Err(ConnectError::Greeting {
+                    addr: addr.to_owned(),
+                    source,
+                }),
+            }
+        };
+        // A name may be missing while its host moves, so a later look-up may fail.
+        let look_up =
+            || async move { reachable(race::addresses(addr, deadline).await.unwrap_or_default()) };
+        let connected = race::first_success_with_lookups(targets, look_up, attempt, deadline).await;
+        connected.map_err(|mut errors| {
+            errors.pop().unwrap_or_else(|| ConnectError::Timeout {
+                addr: addr.to_owned(),
+                after_ms: timeout.as_millis(),
+            })
         })
     })
 }

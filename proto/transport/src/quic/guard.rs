@@ -35,7 +35,10 @@ pub(super) fn dialed(
     let redial: Redial =
         Box::new(move || renew(endpoint.clone(), tls.clone(), addr, role, id).boxed());
     let ended = lease.ended_unrenewed(shown, redial);
-    Ok(Guard(tokio::spawn(close_after(connection.clone(), ended))))
+    Ok(Guard(seam_work::spawn(close_after(
+        connection.clone(),
+        ended,
+    ))))
 }
 
 /// Dials from the open connection's socket, so that a load balancer picks the same server.
@@ -78,7 +81,7 @@ pub(super) async fn admit(
 
 /// Guards an accepted connection until it is closed.
 pub(super) fn accepted(connection: Connection, lease: Lease) {
-    tokio::spawn(close_after(connection, async move { lease.ended().await }));
+    seam_work::spawn(close_after(connection, async move { lease.ended().await }));
 }
 
 async fn close_after(connection: Connection, ended: impl Future<Output = Distrust>) {

@@ -8,7 +8,9 @@ fn tokio_threads(cluster: &Cluster, name: &str) -> usize {
     let process = &cluster.lab.select(name).expect("known")[0];
     let pid = process.pid().expect("readable").expect("running");
     let tasks = fs::read_dir(format!("/proc/{pid}/task")).expect("running");
-    let names = tasks.flatten().flat_map(|it| fs::read(it.path().join("comm")));
+    let names = tasks
+        .flatten()
+        .flat_map(|it| fs::read(it.path().join("comm")));
     names.filter(|name| name.starts_with(b"tokio-")).count()
 }
 
