@@ -55,7 +55,7 @@ count_libtest() {
 }
 
 # A judge in tests/ship, tests/kafka or tests/speed: "5 passed, 1 failed".
-count_trials() {
+count_summary() {
     local line
     line=$(grep -E '^[0-9]+ passed, ' "$2" | tail -n 1)
     settle "$1" "$(total "$line" passed)" "$(total "$line" failed)"

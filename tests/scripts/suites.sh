@@ -142,23 +142,23 @@ suite_ship() {
     rm -rf "$dist"
     step build count_one deploy/release --out "$dist" ${PROGRAMS:+--programs "$PROGRAMS"} || return
     for judge in harness release chart watch compose machines kube; do
-        DIST=$dist PROGRAMS=${PROGRAMS:-$target/release} step $judge count_trials tests/ship/$judge
+        DIST=$dist PROGRAMS=${PROGRAMS:-$target/release} step $judge count_summary tests/ship/$judge
     done
 }
 
 # The short form needs neither Go nor Java, and leaves out the tests that need a quiet machine.
 suite_kafka() {
     if [ "$length" = short ]; then
-        build && PROGRAMS=$bin step tests count_trials tests/kafka/run \
+        build && PROGRAMS=$bin step tests count_summary tests/kafka/run \
             file tls transactions mistakes login-librdkafka revocation clients-rolling
     else
-        step tests count_trials tests/kafka/run
+        step tests count_summary tests/kafka/run
     fi
 }
 
-suite_console() { step trials count_trials tests/console/run; }
+suite_console() { step tests count_summary tests/console/run; }
 
-suite_fuzz() { step targets count_trials tests/fuzz/run $([ "$length" != short ] || say 60); }
+suite_fuzz() { step targets count_summary tests/fuzz/run $([ "$length" != short ] || say 60); }
 
 suite_costs() {
     need valgrind valgrind
@@ -173,4 +173,4 @@ suite_compare() {
     step run count_one deploy/compare "${flags[@]}"
 }
 
-suite_network() { step claims count_trials tests/speed/network; }
+suite_network() { step claims count_summary tests/speed/network; }
