@@ -34,7 +34,7 @@ async fn serve(config: RouterConfig) -> anyhow::Result<()> {
     let (telemetry, stop) = seam_service::init("router", &config.name, seam_service::STOP_LIMIT)?;
     let failure = format!("{} cannot start", config.name);
     let server = Server::start(config).await.context(failure)?;
-    tokio::spawn(seam_service::ready::announce(server.ready_check()));
+    seam_work::spawn(seam_service::ready::announce(server.ready_check()));
     let start_again = tokio::select! {
         () = stop => Ok(false),
         () = server.founded_again() => Ok(true),

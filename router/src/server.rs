@@ -129,14 +129,19 @@ impl Server {
         let mut tasks = JoinSet::new();
         router.start(updates, &mut tasks);
         if let Some(list) = router.brokers() {
-            tasks.spawn(dial_peers(list, dialer(Role::Router, quic)?));
+            tasks.spawn(seam_work::task(dial_peers(
+                list,
+                dialer(Role::Router, quic)?,
+            )));
         }
         if let Some(listener) = kafka_listener {
-            tasks.spawn(listener.run(router.service()));
+            tasks.spawn(seam_work::task(listener.run(router.service())));
         }
         let service = router.service();
         let greeter = Greeter::new(cluster, &acceptor, quic.handshake_timeout());
-        tasks.spawn(accept_loop(acceptor, greeter, service, listening));
+        tasks.spawn(seam_work::task(accept_loop(
+            acceptor, greeter, service, listening,
+        )));
         let listen = endpoint.local_addr()?;
         tracing::info!(%listen, metrics = %metrics.local_addr(), "serving");
         Ok(Server {

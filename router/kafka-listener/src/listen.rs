@@ -93,7 +93,7 @@ impl Listener {
         let mut listener = start_listening(self.socket, listen).await;
         service.note_kafka_listens();
         tracing::info!(%listen, %advertise, "serving Kafka clients");
-        tokio::spawn(warn_if_unresolved(advertise));
+        seam_work::spawn(warn_if_unresolved(advertise));
         let slots = (own.limits().memory_bytes / SLOT_BYTES).min(BACKLOG as usize);
         let shared = Arc::new(Shared {
             groups: Groups::start(own.clone(), default_topic(&self.config)),
@@ -146,12 +146,12 @@ impl Shared {
         let slot = self.slots.enter(peer.ip());
         self.metrics.connections.inc();
         let shared = self.clone();
-        self.own.tasks().spawn(async move {
+        self.own.tasks().spawn(seam_work::task(async move {
             if let Err(end) = shared.serve(tcp, peer, slot).await {
                 shared.metrics.note_end(peer.ip(), end);
             }
             shared.metrics.connections.dec();
-        });
+        }));
     }
 
     /// Runs the TLS handshake and the login, as far as the listener has them.

@@ -168,7 +168,7 @@ impl Login<'_> {
             Err(end) = self.reader.until_request() => return Err(end.into()),
             turn = turn_to_hash(self.queue) => turn,
         };
-        let checked = tokio::task::spawn_blocking(move || {
+        let checked = seam_work::blocking(move || {
             let _turn = turn;
             scram::is_password(&user, &password).then_some(user)
         });

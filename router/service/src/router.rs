@@ -92,22 +92,35 @@ impl Router {
             ranges,
             ..
         } = self.service();
-        tasks.spawn(apply_updates(tenants.clone(), cluster, updates));
-        tasks.spawn(async move { tenants.access.audit.run().await });
-        tasks.spawn(async move { ranges.sweep().await });
+        tasks.spawn(seam_work::task(apply_updates(
+            tenants.clone(),
+            cluster,
+            updates,
+        )));
+        tasks.spawn(seam_work::task(
+            async move { tenants.access.audit.run().await },
+        ));
+        tasks.spawn(seam_work::task(async move { ranges.sweep().await }));
     }
 
     /// Adds the tasks that call `metad`, and the one that evicts. `max_age` is `access.max_age_ms`.
     pub fn join_cluster(&self, metad: MetaClient, max_age: Duration, tasks: &mut JoinSet<()>) {
         let (tenants, cluster) = (&self.service.tenants, &self.service.cluster);
-        tasks.spawn(pings::run(cluster.clone(), metad.clone()));
-        tasks.spawn(access_report::run(tenants.clone(), metad.clone()));
-        tasks.spawn(tenants.clone().evict());
+        tasks.spawn(seam_work::task(pings::run(cluster.clone(), metad.clone())));
+        tasks.spawn(seam_work::task(access_report::run(
+            tenants.clone(),
+            metad.clone(),
+        )));
+        tasks.spawn(seam_work::task(tenants.clone().evict()));
         if let Some(list) = self.brokers() {
-            tasks.spawn(list.keep_registered(metad.clone()));
+            tasks.spawn(seam_work::task(list.keep_registered(metad.clone())));
         }
         if !max_age.is_zero() {
-            tasks.spawn(policy_age::run(tenants.clone(), metad.clone(), max_age));
+            tasks.spawn(seam_work::task(policy_age::run(
+                tenants.clone(),
+                metad.clone(),
+                max_age,
+            )));
         }
         cluster.metad.get_or_init(|| metad);
     }

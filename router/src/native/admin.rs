@@ -3,7 +3,7 @@
 use super::finish::finish;
 use bytes::Bytes;
 use router_service::{AdminAnswer, Session, off_thread};
-use seam_grpc::{AdminMessage, MAX_REQUEST_BYTES, request_memory_bytes};
+use seam_grpc::{AdminMessage, request_memory_bytes};
 use seam_transport::pool::Held;
 use seam_transport::stream::FrameWriter;
 use seam_wire::admin::AdminRequest;
@@ -20,7 +20,7 @@ const INLINE_BYTES: usize = 512;
 pub async fn decode(session: &Session, body: Bytes) -> Result<(AdminRequest, Held), WireError> {
     let sent_bytes = body.len();
     let held = session.keep_open(request_memory_bytes(sent_bytes))?;
-    let unpack = move || AdminMessage { body }.unpack_at_most::<AdminRequest>(MAX_REQUEST_BYTES);
+    let unpack = move || AdminMessage { body }.unpack_request();
     let request = if sent_bytes <= INLINE_BYTES {
         unpack()
     } else {

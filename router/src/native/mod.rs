@@ -50,7 +50,7 @@ pub async fn accept_loop(
         let connection = accepted.connection;
         if let Some(list) = service.admit_peer(&accepted.principal) {
             let greeter = greeter.clone();
-            tokio::spawn(async move {
+            seam_work::spawn(async move {
                 let heartbeats = peers::serve(&list, greeter.cluster(), &connection);
                 greeter.serve_service(&connection, heartbeats).await;
             });
@@ -64,9 +64,9 @@ pub async fn accept_loop(
             }
         };
         let (greeter, config) = (greeter.clone(), config.clone());
-        tokio::spawn(
-            async move { serve_connection(&session, &connection, &greeter, &config).await },
-        );
+        seam_work::spawn(async move {
+            serve_connection(&session, &connection, &greeter, &config).await
+        });
     }
 }
 
@@ -99,7 +99,7 @@ async fn serve_connection(
             match admitted {
                 Ok(held) => {
                     let (serving, intake) = (session.clone(), intake.clone());
-                    session.tasks().spawn(async move {
+                    session.tasks().spawn(seam_work::task(async move {
                         let received = send.stopped();
                         serve_stream(&serving, paid, &intake, client, send, recv).await;
                         // QUIC keeps the stream until the client acknowledges all of it.
@@ -107,7 +107,7 @@ async fn serve_connection(
                             let _ = serving.stop().run_until_cancelled(received).await;
                         }
                         drop((open, held));
-                    });
+                    }));
                 }
                 Err(error) => {
                     session.count_error(error.code);

@@ -36,7 +36,7 @@ pub async fn dial_peers(list: Arc<BrokerList>, routers: Dialer) {
             let key = (peer.id, peer.addr.clone());
             let dialer = earlier.remove(&key).unwrap_or_else(|| {
                 let dialing = dial(list.clone(), routers.clone(), peer);
-                AbortOnDropHandle::new(tokio::spawn(dialing))
+                AbortOnDropHandle::new(seam_work::spawn(dialing))
             });
             dialers.insert(key, dialer);
         }

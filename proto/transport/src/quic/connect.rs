@@ -171,6 +171,9 @@ pub async fn connect_from_new_sockets(
     }
 }
 
+/// A new connection, the guard that watches its certificates, and the levels that its peer speaks.
+type Dialed = (Connection, Option<Guard>, Levels);
+
 // The future is boxed so that only this crate compiles it.
 fn dial<'a>(
     cluster: Option<&'a KnownCluster>,
@@ -179,7 +182,7 @@ fn dial<'a>(
     addr: &'a str,
     server_name: &'a str,
     timeout: Duration,
-) -> BoxFuture<'a, Result<(Connection, Option<Guard>, Levels), ConnectError>> {
+) -> BoxFuture<'a, Result<Dialed, ConnectError>> {
     Box::pin(async move {
         let deadline = tokio::time::Instant::now() + timeout;
         let unresolved = |source| ConnectError::Resolve {

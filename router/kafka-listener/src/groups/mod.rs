@@ -54,7 +54,9 @@ impl Groups {
             warned_at: Mutex::default(),
         });
         let own = groups.clone();
-        tokio::spawn(async move { own.session.stop().run_until_cancelled(own.adopt()).await });
+        seam_work::spawn(async move {
+            own.session.stop().run_until_cancelled(own.adopt()).await;
+        });
         groups
     }
 
@@ -135,7 +137,7 @@ impl Groups {
             inboxes.insert(name.to_owned(), sender);
             self.session
                 .tasks()
-                .spawn(self.clone().serve(name.to_owned(), inbox));
+                .spawn(seam_work::task(self.clone().serve(name.to_owned(), inbox)));
         }
         inboxes[name]
             .try_send((client.clone(), request, held))

@@ -42,7 +42,7 @@ impl Fetches {
     /// Starts the task that closes idle cursors.
     pub fn new(session: &Session) -> Self {
         let fetcher = Arc::new(Mutex::new(Fetcher::default()));
-        let closer = tokio::spawn(close_idle_cursors(session.clone(), fetcher.clone()));
+        let closer = seam_work::spawn(close_idle_cursors(session.clone(), fetcher.clone()));
         Fetches {
             fetcher,
             news: Arc::default(),

@@ -128,7 +128,7 @@ impl ActiveRange {
             room: Notify::new(),
             closed: CancellationToken::new(),
         });
-        tokio::spawn(range.clone().run());
+        seam_work::spawn(range.clone().run());
         range
     }
 

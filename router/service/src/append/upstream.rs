@@ -55,7 +55,7 @@ impl UpstreamSender {
         up: UpstreamId,
         primary: ReplicaAddress,
     ) -> Self {
-        let reader = tokio::spawn(async move {
+        let reader = seam_work::spawn(async move {
             if let Err(error) = read_answers(&cluster, &range, up, primary).await {
                 let ReplicaAddress { segment, node, .. } = primary;
                 tracing::debug!(%segment, %node, %error, "an append stream broke");

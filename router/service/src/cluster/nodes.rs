@@ -154,7 +154,7 @@ impl NodeConnections {
                 let link = NodeLink {
                     node: node.clone(),
                     connection,
-                    _dialer: AbortOnDropHandle::new(tokio::spawn(dialer)),
+                    _dialer: AbortOnDropHandle::new(seam_work::spawn(dialer)),
                 };
                 links.insert(node.id, link);
             }

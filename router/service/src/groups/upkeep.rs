@@ -74,7 +74,7 @@ impl Upkeep {
         };
         self.raised_at = Some(Instant::now());
         let (session, log) = (self.session.clone(), request.name.clone());
-        tokio::spawn(async move {
+        seam_work::spawn(async move {
             if let Err(error) = session.admin(request.into(), STEP_LIMIT).await {
                 tracing::warn!(%log, %error, "cannot give a group as many copies as its topics");
             }

@@ -90,7 +90,7 @@ impl Cursor {
             room: Notify::new(),
             news,
         });
-        let task = tokio::spawn(
+        let task = seam_work::spawn(
             shared
                 .clone()
                 .run(reads.clone(), client.clone(), name, from),
@@ -345,7 +345,7 @@ impl Shared {
             return;
         };
         let (cluster, range, known) = (self.cluster.clone(), self.range, self.end.clone());
-        tokio::spawn(async move {
+        seam_work::spawn(async move {
             if let Ok(end) = offsets::latest(&cluster, range).await {
                 known.raise(end);
             }

@@ -44,7 +44,7 @@ type OpenResult = Result<(FrameReader, Option<Frame<FromSegd>>), WireError>;
 pub fn join_feed(feeds: &Arc<Feeds>, position: Position, share: &Arc<Share>) -> FeedReader {
     let (reader, new) = FeedReader::new(feeds, position, share);
     if let Some(mut feed) = new {
-        tokio::spawn(async move {
+        seam_work::spawn(async move {
             feed.feeds.cluster.process.metrics.feeds.inc();
             run_feed(&mut feed).await;
             feed.feeds.cluster.process.metrics.feeds.dec();
