@@ -14,7 +14,7 @@ cluster        15        2  what users and operators do to a cluster
 faults          7        2  kills, cut links and failing disks        root, FUSE, ip**, nft**
 upgrade        35           from the last release and back            git history, a quiet machine
 ship           50           the package, image, chart and alerts      root, Debian 12, micromamba
-kafka         120        ?  Kafka's clients, their tests and tools    Python, Go, Java**, npm**
+kafka         120        7  Kafka's clients, their tests and tools    Python, Go, Java**, npm**
 console        11           its pages in a browser, and their cost    chromium**, npm**
 fuzz           25        5  the parsers of clients' bytes             g++**
 costs           2           instructions and allocations per append   valgrind**
