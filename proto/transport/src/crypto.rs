@@ -7,8 +7,8 @@ use rustls::crypto::{CryptoProvider, ring};
 use std::sync::{Arc, OnceLock};
 
 /// Returns the provider. It has only TLS 1.3 suites and prefers AES-128-GCM, which QUIC requires
-/// and which costs least per byte. It prefers X25519 for the key exchange, because rustls's own
-/// first choice changes between versions, and P-384 makes each handshake much slower.
+/// and which costs least per byte. A client offers X25519 first for the key exchange, because
+/// P-384 is much slower. A server of rustls 0.23.49 ignores this order, and chooses P-384.
 pub fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: OnceLock<Arc<CryptoProvider>> = OnceLock::new();
     Arc::clone(PROVIDER.get_or_init(|| {

@@ -34,10 +34,7 @@ impl ClusterCommand {
         let before = admin.status().await?.format_level;
         let level = admin.finish_upgrade().await?;
         let text = if level > before {
-            format!(
-                "the format level rose from {before} to {level}; there is no way back\n\
-                 `seam status` says whether a step is left"
-            )
+            format!("the format level rose from {before} to {level}; there is no way back")
         } else {
             format!("the format level stays {level}: no process knows a newer one")
         };
