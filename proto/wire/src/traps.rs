@@ -158,6 +158,10 @@ traps! {
     KafkaAckOffByOne = "kafka-ack-off-by-one",
     /// A Kafka fetch goes on from its cursor although the client asks for an earlier offset.
     FetchSkips = "fetch-skips",
+    /// A Kafka fetch names its watermark although the records below it have not come.
+    EmptyBelowWatermark = "empty-below-watermark",
+    /// A router's acks do not raise the watermark of its Kafka fetches.
+    WatermarkIgnoresAcks = "watermark-ignores-acks",
     /// A coordinator confirms a commit before it has written it.
     CommitConfirmedEarly = "commit-confirmed-early",
     /// A rebalance makes a Kafka group forget its commits.

@@ -55,6 +55,7 @@ impl Router {
         let cluster = Arc::new(Cluster {
             identity: setup.dialer.cluster.clone(),
             metadata: Default::default(),
+            ends: Default::default(),
             metad: Default::default(),
             brokers: setup.registration.map(list),
             nodes: connections(setup.dialer),

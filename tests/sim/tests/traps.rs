@@ -19,6 +19,7 @@ fn the_campaign_catches_a_sample_of_the_traps() {
                   unread-copies-vouch,\
                   early-reclaim,id-reused,table-dropped,off-by-one-start,retried-as-new,\
                   placement-in-apply,trim-before-start,short-quorum,stranger-served,\
+                  empty-below-watermark,watermark-ignores-acks,\
                   fetch-skips,commit-confirmed-early,superseded-confirms";
     let output = sim(&format!(
         "traps --only {sample} --seeds 600 --jobs 1 --campaign-only --json"

@@ -23,6 +23,7 @@ impl RangeForwarder {
                         client: append.client,
                         seq: append.seq,
                         base_offset,
+                        payload: append.payload,
                         took_us: cx.now.since(append.received),
                     });
                 }

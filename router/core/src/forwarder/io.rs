@@ -109,6 +109,8 @@ pub enum Effect {
         client: ClientStream,
         seq: u64,
         base_offset: Offset,
+        /// The encoded batch.
+        payload: Bytes,
         /// The time since the router received the batch.
         took_us: u64,
     },

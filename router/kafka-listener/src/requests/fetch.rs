@@ -2,7 +2,7 @@
 
 use crate::budget::RequestMemory;
 use bytes::Bytes;
-use kafka_core::fetch::{self, Fetch, Fetcher, Progress, Topic};
+use kafka_core::fetch::{self, Delay, Fetch, Fetcher, Progress, Topic};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use router_service::{Cursor, Meter, News, RangeName, Session};
@@ -73,23 +73,37 @@ impl Fetches {
             Ok(fetch) => fetch,
             Err(error) => return FetchResponse::default().with_error_code(error.code()),
         };
+        let slow_node = Delay::Node(cluster_error(version));
         if !self.held.try_resize(fetcher.memory_bytes()) {
             fetcher.fail(partition_error(&session.overloaded(), version));
             let mut refused = std::mem::take(&mut *fetcher);
             self.held.resize(0);
-            return refused.answer(clock.now(), &fetch).with_session_id(0);
+            return refused
+                .answer(clock.now(), &fetch, slow_node)
+                .with_session_id(0);
         }
-        self.until_due(session, &fetcher, &fetch).await;
+        self.until_due(session, &mut fetcher, &fetch).await;
         part.grow_to(fetcher.ready_bytes(&fetch)).await;
         if session.stop().is_cancelled() {
             fetcher.fail(ResponseError::NotLeaderOrFollower);
         }
-        let answer = fetcher.answer(clock.now(), &fetch);
-        answer.with_throttle_time_ms(self.meter.pause_ms().into())
+        let pause_ms = self.meter.pause_ms();
+        let delay = if pause_ms > 0 {
+            Delay::Quota
+        } else {
+            slow_node
+        };
+        let answer = fetcher.answer(clock.now(), &fetch, delay);
+        answer.with_throttle_time_ms(pause_ms.into())
     }
 
     /// Waits until `fetch` is due or the router stops.
-    async fn until_due(&self, session: &Session, fetcher: &Fetcher<KafkaCursor>, fetch: &Fetch) {
+    async fn until_due(
+        &self,
+        session: &Session,
+        fetcher: &mut Fetcher<KafkaCursor>,
+        fetch: &Fetch,
+    ) {
         let (clock, mut stop) = (session.clock(), pin!(session.stop().cancelled()));
         loop {
             let due = fetcher.due(fetch);
@@ -156,7 +170,13 @@ fn partition_error(error: &WireError, version: i16) -> ResponseError {
         ResponseError::UnknownTopicOrPartition
     } else if code == ErrorCode::NotAuthorized {
         ResponseError::TopicAuthorizationFailed
-    } else if version >= STORAGE_ERROR_VERSION {
+    } else {
+        cluster_error(version)
+    }
+}
+
+fn cluster_error(version: i16) -> ResponseError {
+    if version >= STORAGE_ERROR_VERSION {
         ResponseError::KafkaStorageError
     } else {
         ResponseError::NotLeaderOrFollower

@@ -1,14 +1,37 @@
 //! Builds the answer to a fetch from what its cursors hold.
+//!
+//! Some clients skip an offset if an answer is empty below its watermark, and others stop reading
+//! at a watermark that is too low. So a partition whose records are missing names none (ADR 85).
 
+use super::wait::READING_US;
 use super::{Cursor, Fetch, Fetcher, Partition};
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::FetchResponse;
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use seam_wire::Tick;
+use seam_wire::traps::{self, Trap};
 
 /// Stands for an offset that the router does not know.
 const UNKNOWN: i64 = -1;
+
+/// What explains it if a fetch has waited in vain for committed records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delay {
+    /// The client is over its quota, and the answer tells it to pause.
+    Quota,
+    /// A node is slow or away. The client asks again after this error.
+    Node(ResponseError),
+}
+
+/// What an answer can say about one partition.
+#[allow(clippy::large_enum_variant, reason = "nobody stores it")]
+enum Outcome {
+    Unchanged,
+    Changed(PartitionData),
+    /// The partition may have records that the client has room for, and the answer lacks them.
+    Missing,
+}
 
 impl<C: Cursor> Fetcher<C> {
     /// Makes the running fetch answer `error` for every partition, and drops all cursors.
@@ -20,15 +43,20 @@ impl<C: Cursor> Fetcher<C> {
 
     /// Ends `fetch` with the records that are ready. Within a session the answer names only the
     /// partitions that have records, an error, or a new log start or end.
-    pub fn answer(&mut self, now: Tick, fetch: &Fetch) -> FetchResponse {
+    pub fn answer(&mut self, now: Tick, fetch: &Fetch, delay: Delay) -> FetchResponse {
         // The partition that has waited longest goes first, so each gets past a large batch.
         let mut order: Vec<_> = self.partitions.iter_mut().collect();
         order.sort_by_key(|(_, partition)| partition.turn);
-        let (mut news, mut bytes) = (Vec::new(), 0);
+        let (mut news, mut missing, mut bytes) = (Vec::new(), Vec::new(), 0);
         for (key, partition) in order {
             let room = fetch.max_bytes.saturating_sub(bytes);
-            let Some(data) = partition.answer(now, room, bytes == 0) else {
-                continue;
+            let data = match partition.answer(now, fetch, room, bytes == 0) {
+                Outcome::Unchanged => continue,
+                Outcome::Changed(data) => data,
+                Outcome::Missing => {
+                    missing.push(key);
+                    continue;
+                }
             };
             let taken = data.records.as_ref().map_or(0, Bytes::len);
             if taken > 0 {
@@ -37,6 +65,23 @@ impl<C: Cursor> Fetcher<C> {
                 partition.turn = self.turns;
             }
             news.push((key, data));
+        }
+        let is_in_vain = bytes == 0 && !missing.is_empty() && now.since(fetch.since) >= READING_US;
+        let unknown = PartitionData::default().with_high_watermark(UNKNOWN);
+        match delay {
+            Delay::Node(error) if is_in_vain => {
+                let failed = unknown.with_error_code(error.code());
+                news.extend(missing.into_iter().map(|key| (key, failed.clone())));
+            }
+            Delay::Node(_) | Delay::Quota if fetch.is_incremental => {}
+            // Kafka answers so too, and its clients then start a new session.
+            Delay::Quota if is_in_vain && news.iter().all(|(_, it)| it.error_code == 0) => {
+                news.clear();
+                self.session = None;
+            }
+            Delay::Node(_) | Delay::Quota => {
+                news.extend(missing.into_iter().map(|key| (key, unknown.clone())));
+            }
         }
         news.sort_unstable_by_key(|(key, _)| *key);
         let mut topics: Vec<FetchableTopicResponse> = Vec::new();
@@ -68,15 +113,17 @@ impl<C: Cursor> Fetcher<C> {
 impl<C: Cursor> Partition<C> {
     /// Returns the partition's news, with at most `room` bytes of records. If they are the
     /// answer's first, one batch may exceed every limit.
-    fn answer(&mut self, now: Tick, room: usize, is_first: bool) -> Option<PartitionData> {
-        let (wanted, progress) = self.look()?;
+    fn answer(&mut self, now: Tick, fetch: &Fetch, room: usize, is_first: bool) -> Outcome {
+        let Some((wanted, progress)) = self.look() else {
+            return Outcome::Unchanged;
+        };
         self.used = now;
         let progress = match progress {
             Ok(progress) => progress,
             Err(error) => {
                 (self.cursor, self.told) = (None, None);
                 let data = PartitionData::default().with_error_code(error.code());
-                return Some(data.with_high_watermark(UNKNOWN));
+                return Outcome::Changed(data.with_high_watermark(UNKNOWN));
             }
         };
         // Records that arrive from now on may lie above `progress.end`, so they stay. librdkafka
@@ -86,15 +133,31 @@ impl<C: Cursor> Partition<C> {
             Some(Ok(cursor)) if progress.bytes > 0 => cursor.take(max_bytes, is_first),
             Some(_) | None => Bytes::new(),
         };
-        let bounds = (progress.start, progress.end);
-        if self.told.replace(bounds) == Some(bounds) && records.is_empty() {
-            return None;
+        let is_owed = records.is_empty() && self.may_owe_records(wanted);
+        self.was_late = (is_owed && progress.bytes == 0) || progress.end.is_none();
+        let is_routers_limit = fetch.is_capped && room < wanted.max_bytes;
+        if is_owed
+            && (progress.bytes == 0 || is_routers_limit)
+            && !traps::active(Trap::EmptyBelowWatermark)
+        {
+            self.told = None;
+            return Outcome::Missing;
         }
-        let end = progress.end.map_or(UNKNOWN, |end| end.0 as i64);
+        // An ack during the fetch may have raised the end just before its records arrive.
+        let end = if records.is_empty() {
+            self.first_end
+        } else {
+            progress.end
+        };
+        let bounds = (progress.start, end);
+        if self.told.replace(bounds) == Some(bounds) && records.is_empty() {
+            return Outcome::Unchanged;
+        }
+        let end = end.map_or(UNKNOWN, |end| end.0 as i64);
         let data = PartitionData::default()
             .with_high_watermark(end)
             .with_last_stable_offset(end)
             .with_log_start_offset(progress.start.0 as i64);
-        Some(data.with_records(Some(records)))
+        Outcome::Changed(data.with_records(Some(records)))
     }
 }

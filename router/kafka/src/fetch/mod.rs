@@ -1,5 +1,5 @@
 //! Decides what the fetches of one connection read, how long they wait, and what they answer
-//! (ADR 60). The shell reads the records, and shows them to this module through [`Cursor`]s.
+//! (ADR 60, ADR 85). The shell reads the records, and shows them here through [`Cursor`]s.
 //!
 //! For each fetch the shell calls [`Fetcher::begin`], then [`Fetcher::due`] whenever a cursor has
 //! news, and [`Fetcher::answer`] once that time has come.
@@ -9,6 +9,8 @@ mod session;
 #[cfg(test)]
 mod tests;
 mod wait;
+
+pub use answer::Delay;
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
@@ -77,6 +79,10 @@ struct Partition<C> {
     cursor: Option<Result<C, ResponseError>>,
     /// The log start and the end that the session has told the client.
     told: Option<(Offset, Option<Offset>)>,
+    /// The first end that the running fetch has seen. It covers all acks from before the fetch.
+    first_end: Option<Offset>,
+    /// True if the last answer has left without the partition's committed records or its end.
+    was_late: bool,
     /// The value of [`Fetcher::turns`] when the partition last gave records.
     turn: u64,
     /// When the last fetch that wanted the partition was answered.
@@ -97,6 +103,10 @@ pub struct Fetch {
     max_wait_us: u64,
     min_bytes: usize,
     max_bytes: usize,
+    /// True if the client allows more than `max_bytes`.
+    is_capped: bool,
+    /// True if it continues a session. Any other answer must name all partitions or none.
+    is_incremental: bool,
     /// True if it has opened a cursor.
     opened: bool,
 }
@@ -134,12 +144,15 @@ impl<C: Cursor> Fetcher<C> {
             max_wait_us: not_negative(request.max_wait_ms.min(MAX_WAIT_MS)) as u64 * 1000,
             min_bytes: not_negative(request.min_bytes),
             max_bytes: not_negative(request.max_bytes).min(MAX_ANSWER_BYTES),
+            is_capped: not_negative(request.max_bytes) > MAX_ANSWER_BYTES,
+            is_incremental: !session::is_full(request),
             opened: false,
         };
         for ((topic, index), partition) in &mut self.partitions {
             let Some(wanted) = partition.wanted else {
                 continue;
             };
+            partition.first_end = None;
             let offset = u64::try_from(wanted.offset).map(Offset);
             let offset = offset.map_err(|_| ResponseError::OffsetOutOfRange);
             let fits = |at: Offset| {
@@ -179,6 +192,8 @@ impl<C: Cursor> Partition<C> {
             wanted: None,
             cursor: None,
             told: None,
+            first_end: None,
+            was_late: false,
             turn: 0,
             used: Tick(0),
         }
@@ -189,10 +204,18 @@ impl<C: Cursor> Partition<C> {
     }
 
     /// Returns what the running fetch wants of the partition, and what its cursor has.
-    fn look(&self) -> Option<(Wanted, Result<Progress, ResponseError>)> {
+    fn look(&mut self) -> Option<(Wanted, Result<Progress, ResponseError>)> {
         let (wanted, cursor) = self.wanted.zip(self.cursor.as_ref())?;
         let cursor = cursor.as_ref().map_err(|error| *error);
-        Some((wanted, cursor.and_then(C::progress)))
+        let progress = cursor.and_then(C::progress);
+        self.first_end = self.first_end.or(progress.ok().and_then(|it| it.end));
+        Some((wanted, progress))
+    }
+
+    /// Returns whether records from before the running fetch may lie at the wanted offset.
+    fn may_owe_records(&self, wanted: Wanted) -> bool {
+        self.first_end
+            .is_none_or(|end| end.0 as i64 > wanted.offset)
     }
 }
 

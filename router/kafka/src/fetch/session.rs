@@ -32,7 +32,7 @@ impl<C: Cursor> Fetcher<C> {
         request: &FetchRequest,
         by_id: bool,
     ) -> Result<(), ResponseError> {
-        let is_full = matches!(request.session_epoch, INITIAL_EPOCH | FINAL_EPOCH);
+        let is_full = is_full(request);
         if is_full {
             self.restart(request.session_epoch == INITIAL_EPOCH, by_id);
         } else {
@@ -94,6 +94,11 @@ impl<C: Cursor> Fetcher<C> {
         session.epoch = successor(session.epoch);
         Ok(())
     }
+}
+
+/// Returns whether `request` names all partitions that its client wants.
+pub(super) fn is_full(request: &FetchRequest) -> bool {
+    matches!(request.session_epoch, INITIAL_EPOCH | FINAL_EPOCH)
 }
 
 /// Returns the next id or epoch. After the largest comes 1.

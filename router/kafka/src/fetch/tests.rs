@@ -6,6 +6,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 const BATCH: usize = 100;
+const SLOW_NODE: Delay = Delay::Node(ResponseError::KafkaStorageError);
 
 /// The end of all partitions, or `None` while their heads are silent.
 type End = Rc<Cell<Option<u64>>>;
@@ -14,6 +15,7 @@ struct FakeCursor {
     next: Offset,
     end: End,
     limit: usize,
+    is_stalled: Rc<Cell<bool>>,
 }
 
 impl Cursor for FakeCursor {
@@ -27,7 +29,8 @@ impl Cursor for FakeCursor {
 
     fn progress(&self) -> Result<Progress, ResponseError> {
         let end = self.end.get().map(Offset);
-        let bytes = end.map_or(0, |end| self.next.until(end) as usize * BATCH);
+        let read = end.filter(|_| !self.is_stalled.get());
+        let bytes = read.map_or(0, |end| self.next.until(end) as usize * BATCH);
         Ok(Progress {
             start: Offset(0),
             end,
@@ -49,6 +52,8 @@ struct Rig {
     fetcher: Fetcher<FakeCursor>,
     end: End,
     opened: usize,
+    /// Whether the records of each partition stay away.
+    stalls: [Rc<Cell<bool>>; 2],
 }
 
 impl Rig {
@@ -69,6 +74,7 @@ impl Rig {
                     next,
                     end: self.end.clone(),
                     limit: 0,
+                    is_stalled: self.stalls[index as usize].clone(),
                 })
             })
     }
@@ -76,7 +82,7 @@ impl Rig {
     /// Returns the index and the number of batches of each partition in the answer.
     fn fetch(&mut self, request: &FetchRequest) -> Vec<(i32, usize)> {
         let fetch = self.begin(request).expect("the request fits the session");
-        let topics = self.fetcher.answer(Tick(1), &fetch).responses;
+        let topics = self.fetcher.answer(Tick(1), &fetch, SLOW_NODE).responses;
         let all = topics.into_iter().flat_map(|it| it.partitions);
         all.map(|it| {
             (
@@ -85,6 +91,15 @@ impl Rig {
             )
         })
         .collect()
+    }
+
+    /// Answers when the fetch is due. Returns each partition's index, error and watermark.
+    fn watermarks(&mut self, request: &FetchRequest, delay: Delay) -> Vec<(i32, i16, i64)> {
+        let fetch = self.begin(request).expect("the request fits the session");
+        let due = self.fetcher.due(&fetch);
+        let topics = self.fetcher.answer(due, &fetch, delay).responses;
+        let all = topics.into_iter().flat_map(|it| it.partitions);
+        Vec::from_iter(all.map(|it| (it.partition_index, it.error_code, it.high_watermark)))
     }
 
     fn wait_ms(&mut self, request: &FetchRequest) -> u64 {
@@ -193,7 +208,7 @@ fn a_fetch_waits_for_its_bytes_but_not_with_an_error_or_a_full_cursor() {
     assert_eq!(rig.wait_ms(&request(-1, &[(0, 9), (2, 0)])), 0);
     assert_eq!(rig.wait_ms(&request(-1, &[])), 0);
     rig.end.set(None);
-    assert_eq!(rig.wait_ms(&at(0).with_max_wait_ms(0)), 250);
+    assert_eq!(rig.wait_ms(&at(0).with_max_wait_ms(0)), 500);
 }
 
 #[test]
@@ -206,4 +221,57 @@ fn a_cursor_that_a_fetch_leaves_out_counts_against_the_read_ahead() {
     };
     assert_eq!(rig.wait_ms(&greedy(0)), 500);
     assert_eq!(rig.wait_ms(&greedy(1)), 0, "half of the bytes fill it");
+}
+
+#[test]
+fn a_fetch_below_the_watermark_waits_and_is_then_throttled_or_fails() {
+    let mut rig = Rig::with_end(9);
+    rig.stalls[0].set(true);
+    let eager = request(0, &[(0, 0)])
+        .with_min_bytes(0)
+        .with_max_wait_ms(9_000);
+    assert_eq!(rig.wait_ms(&eager), 9_000);
+    let failed = (0, ResponseError::KafkaStorageError.code(), -1);
+    assert_eq!(rig.watermarks(&eager, SLOW_NODE), [failed]);
+    assert_eq!(rig.watermarks(&eager, Delay::Quota), []);
+    assert!(rig.fetcher.session.is_none());
+    rig.stalls[0].set(false);
+    assert_eq!(rig.fetch(&eager), [(0, 3)]);
+    assert_eq!(rig.opened, 1, "the cursor keeps its turn at the quota");
+}
+
+#[test]
+fn a_late_partition_names_no_watermark_and_holds_up_the_others_once() {
+    let mut rig = Rig::with_end(99);
+    rig.stalls[1].set(true);
+    let full = rig.watermarks(&request(0, &[(0, 0), (1, 0)]), SLOW_NODE);
+    assert_eq!(full, [(0, 0, 99), (1, 0, -1)]);
+    assert_eq!(rig.fetch(&request(1, &[(0, 3)])), [(0, 3)]);
+    let next = request(-1, &[(0, 6), (1, 0)]);
+    assert_eq!(rig.wait_ms(&next), 0);
+    rig.stalls[1].set(false);
+    rig.fetch(&next);
+    rig.stalls[1].set(true);
+    assert_eq!(rig.wait_ms(&request(-1, &[(0, 9), (1, 3)])), 100);
+}
+
+#[test]
+fn an_ack_just_before_the_answer_counts_only_for_the_next_fetch() {
+    let mut rig = Rig::with_end(9);
+    let fetch = rig.begin(&request(-1, &[(0, 9)])).expect("it is full");
+    let due = rig.fetcher.due(&fetch);
+    rig.stalls[0].set(true);
+    rig.end.set(Some(10));
+    let data = &rig.fetcher.answer(due, &fetch, SLOW_NODE).responses[0].partitions[0];
+    assert_eq!((data.error_code, data.high_watermark), (0, 9));
+}
+
+#[test]
+fn only_the_clients_own_limit_excuses_an_empty_partition() {
+    for (max_bytes, watermark) in [(1_000, 1 << 20), (i32::MAX, -1)] {
+        let mut greedy = request(-1, &[(0, 0), (1, 0)]).with_max_bytes(max_bytes);
+        greedy.topics[0].partitions[0].partition_max_bytes = i32::MAX;
+        let answer = Rig::with_end(1 << 20).watermarks(&greedy, SLOW_NODE);
+        assert_eq!(answer[1], (1, 0, watermark));
+    }
 }

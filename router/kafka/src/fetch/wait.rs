@@ -7,29 +7,34 @@ use super::{Cursor, Fetch, Fetcher, Partition};
 use kafka_protocol::ResponseError;
 use seam_wire::Tick;
 
-/// How long a fetch that has opened cursors waits for all partitions to deliver.
-const OPENING_US: u64 = 100_000;
-/// How long a fetch without any records waits for those that are committed.
-const READING_US: u64 = 250_000;
+/// How long a fetch with records waits for its other partitions, if it is full or opens cursors.
+const OTHERS_US: u64 = 100_000;
+/// The least time for which a fetch without any records waits for those that are committed.
+pub(super) const READING_US: u64 = 500_000;
 /// Long waits that find nothing end on a multiple of this, so that one wake-up of the router
 /// answers many idle consumers.
 const IDLE_STEP_US: u64 = 25_000;
 
 impl<C: Cursor> Fetcher<C> {
     /// Returns when the shell must answer `fetch`, unless a cursor has news before.
-    pub fn due(&self, fetch: &Fetch) -> Tick {
+    pub fn due(&mut self, fetch: &Fetch) -> Tick {
         let (mut count, mut bytes) = (0, 0);
-        let (mut is_urgent, mut is_behind) = (false, false);
-        for (wanted, progress) in self.partitions.values().filter_map(Partition::look) {
+        let (mut is_urgent, mut is_behind, mut is_newly_behind) = (false, false, false);
+        for partition in self.partitions.values_mut() {
+            let Some((wanted, progress)) = partition.look() else {
+                continue;
+            };
             count += 1;
             match progress {
                 Ok(progress) => {
                     bytes += progress.bytes;
                     is_urgent |= progress.is_full;
-                    is_behind |= match progress.end {
-                        Some(end) => progress.bytes == 0 && end.0 as i64 > wanted.offset,
-                        None => true,
-                    };
+                    let lacks_records = progress.bytes == 0 && partition.may_owe_records(wanted);
+                    if lacks_records || progress.end.is_none() {
+                        is_behind = true;
+                        // A partition whose node is away holds up the others only once.
+                        is_newly_behind |= !partition.was_late;
+                    }
                 }
                 // Some clients repeat a fetch without a pause, and this error tends to last.
                 Err(ResponseError::KafkaStorageError) => {}
@@ -38,10 +43,11 @@ impl<C: Cursor> Fetcher<C> {
         }
         let is_ready = is_urgent || count == 0 || bytes >= fetch.min_bytes;
         let asked_us = if is_ready { 0 } else { fetch.max_wait_us };
+        let awaits_others = fetch.opened || (!fetch.is_incremental && bytes < fetch.max_bytes);
         let needed_us = if is_behind && bytes == 0 && !is_urgent {
-            READING_US
-        } else if is_behind && fetch.opened {
-            OPENING_US
+            READING_US.max(fetch.max_wait_us)
+        } else if is_newly_behind && awaits_others {
+            OTHERS_US
         } else {
             0
         };
@@ -53,8 +59,8 @@ impl<C: Cursor> Fetcher<C> {
     }
 
     /// Returns how many bytes of records are ready for the answer to `fetch`.
-    pub fn ready_bytes(&self, fetch: &Fetch) -> usize {
-        let looks = self.partitions.values().filter_map(Partition::look);
+    pub fn ready_bytes(&mut self, fetch: &Fetch) -> usize {
+        let looks = self.partitions.values_mut().filter_map(Partition::look);
         let ready = looks.map(|(_, progress)| progress.map_or(0, |it| it.bytes));
         ready.sum::<usize>().min(fetch.max_bytes)
     }

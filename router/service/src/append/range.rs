@@ -6,6 +6,7 @@
 use super::recent_acks::RecentAcks;
 use super::spans::AppendSpans;
 use super::upstream::{UpstreamOwner, UpstreamSender};
+use crate::cluster::ends::KnownEnd;
 use crate::cluster::replica::ReplicaAddress;
 use crate::cluster::state::Cluster;
 use crate::process::topic_metrics::TopicMetrics;
@@ -16,9 +17,11 @@ use router_core::forwarder::{
 use seam_transport::clock::unix_ms;
 use seam_transport::pool::Share;
 use seam_transport::runner::Runner;
+use seam_wire::batch::BatchHeader;
 use seam_wire::frame::Frame;
 use seam_wire::gauges::AckSecond;
 use seam_wire::msg::ToSegd;
+use seam_wire::traps::{self, Trap};
 use seam_wire::{Offset, RangeId, SegmentId, TraceContext, WireError};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -32,6 +35,7 @@ pub struct ActiveRange {
     pub id: RangeId,
     pub cluster: Arc<Cluster>,
     pub metrics: Arc<TopicMetrics>,
+    end: Arc<KnownEnd>,
     state: Mutex<RangeState>,
     /// Wakes the appends that wait because the range is at its in-flight limit.
     room: Notify,
@@ -123,6 +127,7 @@ impl ActiveRange {
         let range = Arc::new(ActiveRange {
             id,
             metrics,
+            end: cluster.ends.of(id),
             cluster,
             state: Mutex::new(state),
             room: Notify::new(),
@@ -215,8 +220,13 @@ impl ActiveRange {
                 client,
                 seq,
                 base_offset,
+                payload,
                 took_us,
             } => {
+                let header = BatchHeader::parse(&payload).expect("the batch was verified");
+                if !traps::active(Trap::WatermarkIgnoresAcks) {
+                    self.end.raise(base_offset.plus(header.record_count.into()));
+                }
                 self.metrics.topic_ack_seconds.observe_us(took_us);
                 state.acks.add(unix_ms(), took_us);
                 (client, seq, Ok(base_offset))

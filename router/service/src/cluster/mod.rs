@@ -1,6 +1,7 @@
 //! The rest of the cluster as this router sees it: the metadata, the nodes and the other routers.
 
 pub mod brokers;
+pub mod ends;
 pub mod metadata;
 pub mod nodes;
 pub mod offsets;

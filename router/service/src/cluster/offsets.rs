@@ -25,14 +25,17 @@ fn no_segment(range: RangeId) -> WireError {
     unavailable(format!("{range} has no segment yet; try again shortly"))
 }
 
-/// Returns the committed end of `range` as of some moment during the call. Retries for
-/// `limits.query_ms`, then fails with an error that names the head and its nodes.
+/// Returns the committed end of `range` as of some moment during the call, and raises its known
+/// end. Retries for `limits.query_ms`, then fails with an error that names the head and its nodes.
 pub async fn latest(cluster: &Cluster, range: RangeId) -> Result<Offset, WireError> {
     let deadline = Instant::now() + cluster.process.limits.query();
     let mut error = no_segment(range);
     while let Ok(result) = timeout_at(deadline, ask_current_head(cluster, range)).await {
         match result {
-            Ok(Some(end)) => return Ok(end),
+            Ok(Some(end)) => {
+                cluster.ends.raise(range, end);
+                return Ok(end);
+            }
             Ok(None) => {}
             Err(newer) => error = newer,
         }

@@ -1,6 +1,7 @@
 //! What a router knows of its cluster, and how it reaches the other processes.
 
 use super::brokers::BrokerList;
+use super::ends::KnownEnds;
 use super::metadata::MetadataCache;
 use super::nodes::NodeConnections;
 use crate::process::state::Process;
@@ -14,6 +15,7 @@ pub struct Cluster {
     /// The router learns it from metad, before it learns of any node.
     pub identity: KnownCluster,
     pub metadata: MetadataCache,
+    pub ends: KnownEnds,
     /// Empty if the updates do not come from metad.
     pub metad: OnceLock<MetaClient>,
     /// `None` if this router has no Kafka listener.

@@ -1,10 +1,10 @@
 //! A *cursor* is a tail for a client that pulls: it stays open between the client's requests, and
 //! a task reads ahead for the next one (ADR 60). An idle cursor has no timer and asks no node.
 
-use super::ends::KnownEnd;
 use super::feeds::FeedItem;
 use super::state::Reads;
 use super::tail::Tail;
+use crate::cluster::ends::KnownEnd;
 use crate::cluster::offsets;
 use crate::cluster::range_name::RangeName;
 use crate::cluster::state::Cluster;
@@ -85,7 +85,7 @@ impl Cursor {
             cluster: reads.cluster.clone(),
             range,
             grant,
-            end: reads.ends.of(range),
+            end: reads.cluster.ends.of(range),
             buffer: Mutex::new(buffer),
             room: Notify::new(),
             news,
@@ -329,8 +329,8 @@ impl Shared {
     /// because its client expects all that was acknowledged before it came. Never returns.
     async fn learn_end(&self) -> Infallible {
         loop {
-            if let Ok(end) = Box::pin(offsets::latest(&self.cluster, self.range)).await {
-                self.end.raise(end);
+            let told = Box::pin(offsets::latest(&self.cluster, self.range)).await;
+            if told.is_ok() {
                 self.publish(|buffer| buffer.knows_end = true);
                 return std::future::pending().await;
             }
@@ -344,11 +344,9 @@ impl Shared {
         let Some(turn) = self.end.turn_to_ask() else {
             return;
         };
-        let (cluster, range, known) = (self.cluster.clone(), self.range, self.end.clone());
+        let (cluster, range) = (self.cluster.clone(), self.range);
         seam_work::spawn(async move {
-            if let Ok(end) = offsets::latest(&cluster, range).await {
-                known.raise(end);
-            }
+            let _ = offsets::latest(&cluster, range).await;
             sleep(END_PAUSE).await;
             drop(turn);
         });

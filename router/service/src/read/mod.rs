@@ -3,7 +3,6 @@
 
 mod bounds;
 pub mod cursor;
-mod ends;
 pub mod feeds;
 pub mod relay;
 mod shared_call;

@@ -1,6 +1,5 @@
 //! What all reads of a router share.
 
-use super::ends::KnownEnds;
 use super::feeds::Feeds;
 use super::shared_call::SharedCalls;
 use crate::cluster::state::Cluster;
@@ -10,7 +9,6 @@ use std::sync::Arc;
 pub struct Reads {
     pub(super) cluster: Arc<Cluster>,
     pub feeds: Arc<Feeds>,
-    pub(super) ends: KnownEnds,
     /// Asks metad's leader for the heads of a topic. The answer is `None` if the call fails.
     pub(super) heads: Arc<SharedCalls<Option<Arc<TopicInfo>>>>,
 }
@@ -19,7 +17,6 @@ impl Reads {
     pub fn new(cluster: Arc<Cluster>) -> Self {
         Reads {
             feeds: Arc::new(Feeds::new(cluster.clone())),
-            ends: KnownEnds::default(),
             heads: Arc::default(),
             cluster,
         }

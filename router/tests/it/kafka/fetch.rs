@@ -201,17 +201,9 @@ async fn a_consumer_over_its_quota_is_told_to_pause_and_waits_if_it_does_not() {
         request.max_wait_ms,
         request.topics[0].partitions[0].fetch_offset,
     ) = (1, 1);
-    let early = client
-        .call(12, &request)
-        .await
-        .responses
-        .remove(0)
-        .partitions
-        .remove(0);
-    assert_eq!(
-        (early.error_code, early.records.unwrap_or_default().len()),
-        (0, 0)
-    );
+    assert_eq!(find(&mut client, -1).await, (2, -1));
+    let early = client.call(12, &request).await;
+    assert!(early.responses.is_empty() && early.throttle_time_ms > 0);
     crate::quotas::set_rates(&world, None, None).await;
     assert_eq!(offsets(fetch(&mut client, 1).await), [1]);
 }
@@ -227,4 +219,20 @@ async fn a_search_by_time_counts_as_a_read() {
         crate::quotas::set_rates(&world, None, None).await;
     });
     assert_eq!(found, (0, 5));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_watermark_covers_each_ack_and_each_end_that_the_router_has_told() {
+    let world = World::start(|_| {}).await;
+    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    for seq in 0..9 {
+        producer.commit(seq, batch(1, 10, None)).await;
+    }
+    // A new cursor names no watermark until the head has answered.
+    while fetch(&mut client, 0).await.high_watermark != 9 {}
+    producer.commit(9, batch(3, 10, None)).await;
+    assert_eq!(fetch(&mut client, 1).await.high_watermark, 12);
+    world.node.store(1, batch(2, 10, None));
+    assert_eq!(find(&mut client, -1).await, (14, -1));
+    assert_eq!(fetch(&mut client, 2).await.high_watermark, 14);
 }

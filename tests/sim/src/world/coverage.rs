@@ -132,7 +132,7 @@ situations! {
     KafkaStaleRefusal Never "a replaced primary calls a Kafka batch out of sequence",
     KafkaFetched Always "a Kafka fetch returns records",
     KafkaSessionFetch Always "a Kafka fetch continues a session",
-    KafkaEmptyFetch Never "a Kafka fetch is empty below its watermark",
+    KafkaFetchBehindAck Always "a Kafka fetch ends below what its router has acknowledged",
     KafkaOvertaken Always "retention overtakes a Kafka member",
     KafkaLossFetched WithFaults "a Kafka fetch crosses an accepted loss",
     KafkaCommitRead Always "a Kafka member reads a commit back",

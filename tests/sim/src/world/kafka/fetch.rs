@@ -14,6 +14,8 @@ use seam_wire::Offset;
 use std::collections::BTreeMap;
 
 const MAX_WAIT_MS: i32 = 60;
+/// Every batch fits into this limit.
+const ROOMY_BYTES: i32 = 1 << 20;
 /// The timestamp with which ListOffsets asks for the log start.
 const EARLIEST: i64 = -2;
 
@@ -54,6 +56,7 @@ impl KafkaClient {
         let session = self.sessions.remove(&router);
         let session = session.filter(|it| it.told.keys().eq(wanted.keys()));
         let session = session.unwrap_or_default();
+        let acked_ends = world(|world| world.oracle.acked_ends.clone());
         let answer = self.call(router, 12, &request(&session, wanted)).await?;
         if answer.session_id != 0 {
             world(|world| world.reached(Situation::KafkaSessionFetch, session.epoch > 0));
@@ -64,6 +67,10 @@ impl KafkaClient {
             };
             self.sessions.insert(router, next);
         }
+        // Only an answer's first batch may exceed the limit of its partition.
+        let mut all = answer.responses.iter().flat_map(|it| &it.partitions);
+        let had_room = settings().fetch_bytes >= ROOMY_BYTES
+            || all.all(|data| data.records.as_ref().is_none_or(|it| it.is_empty()));
         let mut went_well = answer.error_code == 0;
         for data in answer.responses.into_iter().flat_map(|it| it.partitions) {
             let partition = data.partition_index as u32;
@@ -77,7 +84,13 @@ impl KafkaClient {
                     let sets = sets.expect("protocol: a bad batch").into_iter();
                     let records = Vec::from_iter(sets.flat_map(|it| it.records));
                     let watermark = u64::try_from(data.high_watermark).ok().map(Offset);
-                    *at = world(|world| world.check_fetch(partition, *at, &records, watermark));
+                    let from = *at;
+                    *at = world(|world| world.check_fetch(partition, from, &records, watermark));
+                    if let Some(end) = watermark {
+                        let acked = acked_ends.get(&(router, partition));
+                        let acked = acked.copied().unwrap_or_default();
+                        world(|it| it.check_watermark(partition, from..*at, end, acked, had_room));
+                    }
                 }
                 Some(ResponseError::OffsetOutOfRange) => {
                     world(|world| world.check_out_of_range(partition, *at));

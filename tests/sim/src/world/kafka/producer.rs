@@ -132,7 +132,7 @@ impl Producer {
             let outcome = answer.map(|it| (ResponseError::try_from_code(it.error_code), it));
             let why = match outcome {
                 Some((None, answer)) => {
-                    self.note_ack(&batch, Offset(answer.base_offset as u64));
+                    self.note_ack(router, &batch, Offset(answer.base_offset as u64));
                     continue;
                 }
                 None => Resend::Unanswered,
@@ -187,8 +187,14 @@ impl Producer {
             .with_topic_data(vec![topic])
     }
 
-    fn note_ack(&self, batch: &Batch, base: Offset) {
+    fn note_ack(&self, router: Proc, batch: &Batch, base: Offset) {
         world(|world| {
+            let end = world
+                .oracle
+                .acked_ends
+                .entry((router, self.partition))
+                .or_default();
+            *end = base.plus(batch.records.len() as u64).max(*end);
             for (index, id) in (0..).zip(&batch.records) {
                 let offset = base.plus(index);
                 world.stats.acks += 1;

@@ -6,6 +6,7 @@ use crate::world::World;
 use crate::world::coverage::Situation;
 use kafka_protocol::records::Record;
 use seam_wire::Offset;
+use std::ops::Range;
 
 impl World {
     /// Checks the answer to a fetch at `from`, and returns the next offset to fetch.
@@ -41,12 +42,29 @@ impl World {
             "fetch: range {range} has records up to {next} and the watermark {watermark:?}"
         );
         self.reached(Situation::KafkaFetched, next > from);
-        // Kafka never answers so. A router does if its node is slow, so this is only counted.
-        self.reached(
-            Situation::KafkaEmptyFetch,
-            next == from && watermark > Some(from),
-        );
         next
+    }
+
+    /// Checks the watermark of a partition that has delivered `fetched` without an error. Its
+    /// router had acknowledged the offsets below `acked` before the fetch was sent.
+    pub(in crate::world) fn check_watermark(
+        &mut self,
+        range: u32,
+        fetched: Range<Offset>,
+        watermark: Offset,
+        acked: Offset,
+        had_room: bool,
+    ) {
+        assert!(
+            !fetched.is_empty() || !had_room || watermark <= fetched.start,
+            "fetch: range {range} is empty at {} below its watermark {watermark}",
+            fetched.start
+        );
+        assert!(
+            watermark >= acked,
+            "fetch: range {range} has the watermark {watermark} after an ack up to {acked}"
+        );
+        self.reached(Situation::KafkaFetchBehindAck, fetched.end < acked);
     }
 
     /// Checks the error `OFFSET_OUT_OF_RANGE`, after which a client skips or repeats records. A

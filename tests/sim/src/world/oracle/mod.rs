@@ -22,12 +22,14 @@ pub use log::SeenLog;
 pub use records::{RecordId, Resend};
 
 use super::plan::Plan;
+use super::process::Proc;
 use decided::Boundaries;
 use promises::Promises;
 use readers::Readers;
 use records::Records;
 use seam_wire::msg::Decision;
 use seam_wire::{Offset, SegmentId};
+use std::collections::BTreeMap;
 
 /// Returns the longest time that one drifting clock can show while another shows `us`, if one of
 /// the two is exact.
@@ -36,6 +38,8 @@ fn slowest_us(us: u64) -> u64 {
 }
 
 pub struct Oracle {
+    /// The end of what each router has acknowledged to Kafka producers in each range.
+    pub acked_ends: BTreeMap<(Proc, u32), Offset>,
     /// The commits of the Kafka group.
     pub commits: commits::Commits,
     /// The closed copies that each node has had.
@@ -59,6 +63,7 @@ pub struct Oracle {
 impl Oracle {
     pub fn new(plan: &Plan) -> Self {
         Oracle {
+            acked_ends: BTreeMap::new(),
             commits: Default::default(),
             copies: Default::default(),
             health: Default::default(),

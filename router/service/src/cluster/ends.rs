@@ -1,7 +1,7 @@
-//! Keeps the highest committed end that the router has seen of each range that cursors read.
+//! Keeps the highest committed end that the router has seen of each range in use (ADR 85).
 //!
-//! Feeds do not tell how far a range reaches, so the router asks the head. All cursors of a range
-//! share these questions, and an idle range costs none.
+//! Each ack, each answer of a head and each record of a cursor raises it, before a client hears of
+//! them. All cursors of a range share their questions to the head, and an idle range costs none.
 
 use parking_lot::Mutex;
 use seam_wire::{Offset, RangeId};
@@ -12,7 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 type ByRange = Mutex<BTreeMap<RangeId, Weak<KnownEnd>>>;
 
-/// The ends of all ranges that have a cursor.
+/// The ends of all ranges that have a cursor or a producer.
 #[derive(Default)]
 pub struct KnownEnds(Arc<ByRange>);
 
@@ -31,6 +31,15 @@ impl KnownEnds {
         });
         all.insert(range, Arc::downgrade(&end));
         end
+    }
+
+    /// Raises the end of `range`, if anybody holds it.
+    pub fn raise(&self, range: RangeId, end: Offset) {
+        // The last holder takes the lock when it drops the end.
+        let known = self.0.lock().get(&range).and_then(Weak::upgrade);
+        if let Some(known) = known {
+            known.raise(end);
+        }
     }
 }
 
@@ -60,7 +69,7 @@ impl KnownEnd {
 impl Drop for KnownEnd {
     fn drop(&mut self) {
         let mut all = self.all.lock();
-        // A new cursor may have replaced the entry already.
+        // A new holder may have replaced the entry already.
         if all.get(&self.range).map(Weak::strong_count) == Some(0) {
             all.remove(&self.range);
         }
