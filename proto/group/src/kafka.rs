@@ -41,6 +41,9 @@ pub struct Round {
     /// The id of the member that computed the assignments.
     pub leader: Option<String>,
     pub members: Vec<KafkaMember>,
+    /// The topics that the members read, so that a group without commits can tell added ranges.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub topics: Vec<Subscription>,
 }
 
 /// A Kafka client in a group.

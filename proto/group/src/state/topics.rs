@@ -4,6 +4,7 @@ use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, RangeOwnership, Top
 use crate::entry::{GroupEntry, Subscription};
 use seam_wire::{Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// Returns an upper bound for the bytes that a topic takes in a snapshot.
 pub(super) fn snapshot_bytes(name: &str, ranges: usize) -> usize {
@@ -58,6 +59,17 @@ impl Group {
             metadata: BTreeMap::new(),
         };
         self.topics.insert(found.topic.clone(), topic);
+    }
+
+    /// Returns the indices that `topic` has gained since the group's last commit or round in it.
+    pub fn added_ranges(&self, topic: &Subscription) -> Range<u32> {
+        let known = if self.knows(topic) {
+            Some(self.ownerships(&topic.topic).len() as u32)
+        } else {
+            let mut read = self.round().into_iter().flat_map(|round| &round.topics);
+            read.find(|it| it.id == topic.id).map(|it| it.ranges)
+        };
+        known.unwrap_or(topic.ranges)..topic.ranges
     }
 
     /// Returns the entry that adds the ranges of `topic` which the group lacks. `None` if it lacks

@@ -20,6 +20,16 @@ pub fn commits_of(session: &Session, group: &Group) -> Commits {
             }
         }
     }
+    for added in session.unwritten_commits(group) {
+        let of_topic = commits.entry(added.topic.topic).or_default();
+        for commit in added.commits {
+            of_topic.extend(
+                commit
+                    .offset
+                    .map(|at| (commit.range as i32, (at, String::new()))),
+            );
+        }
+    }
     commits
 }
 

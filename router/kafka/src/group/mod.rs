@@ -213,7 +213,7 @@ impl<J, S> Coordinator<J, S> {
             protocol_type: self.protocol_type.clone(),
             protocol: self.protocol.clone(),
             leader: self.leader.clone(),
-            members: Vec::new(),
+            ..Round::default()
         }
     }
 

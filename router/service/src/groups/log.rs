@@ -5,6 +5,7 @@
 
 use super::failure::{GroupLogError, STEP_LIMIT};
 use super::fold::FoldedLog;
+use super::growth;
 use super::upkeep::Upkeep;
 use crate::cluster::offsets;
 use crate::session::handle::Session;
@@ -82,7 +83,7 @@ impl GroupLog {
 
     async fn write_changes(
         &mut self,
-        changes: Vec<KafkaChange>,
+        mut changes: Vec<KafkaChange>,
     ) -> Result<Vec<FoldOutcome>, GroupLogError> {
         // The entries would not apply, and each member of the SDK would have to read them.
         if self.has_native_members().await? {
@@ -94,6 +95,10 @@ impl GroupLog {
             let change = KafkaChange::Name(self.name.clone());
             first.push(GroupEntry::Kafka { writer, change });
         }
+        let metadata = &self.session.cluster.metadata;
+        let starts = growth::prepare(&metadata.read(), self.state(), &mut changes);
+        let starts = starts.filter(|change| self.state().refusal_of_change(change).is_none());
+        first.extend(starts.map(|change| GroupEntry::Kafka { writer, change }));
         self.append(first).await?;
         self.upkeep.raise_copies(&changes);
 

@@ -6,6 +6,7 @@
 pub mod failure;
 mod find;
 mod fold;
+mod growth;
 pub mod log;
 mod own_log;
 mod upkeep;

@@ -72,24 +72,28 @@ impl Member {
         answer.get_i32() as u16
     }
 
-    fn send_join(&self) -> Connection {
+    fn send_join(&self, id: &str) -> Connection {
         let subscription = Fields::default().short(0).int(1).text(TOPIC).int(-1);
-        let member = Fields::default().int(SESSION_TIMEOUT_MS).text("");
+        let member = Fields::default().int(SESSION_TIMEOUT_MS).text(id);
         let offer = member.text("consumer").int(1).text("range");
         self.send(JOIN_GROUP_V0, offer.nested(subscription))
     }
 
     /// Sends a new member's join, and behind it this member's heartbeat and leave.
     pub fn send_behind_a_join(&self) -> Connection {
-        self.send_join()
+        self.send_join("")
             .send(HEARTBEAT_V0, self.body(self.identity()))
             .send(LEAVE_GROUP_V0, self.body(Fields::default().text(&self.id)))
     }
 
     /// Joins as a new member, and assigns the range to itself.
     pub fn join(&mut self) -> i16 {
+        self.join_as("")
+    }
+
+    pub fn join_as(&mut self, id: &str) -> i16 {
         let joined = settled(|| {
-            let mut answer = self.send_join().answer();
+            let mut answer = self.send_join(id).answer();
             let code = answer.get_i16();
             self.generation = answer.get_i32();
             let _protocol_and_leader = (take_text(&mut answer), take_text(&mut answer));
@@ -134,9 +138,14 @@ impl Member {
 
     /// Returns the committed offset, or -1, and its metadata.
     pub fn committed(&self) -> (i64, String) {
+        self.committed_in(0)
+    }
+
+    pub fn committed_in(&self, index: i32) -> (i64, String) {
         let mut place = (0, String::new());
         let code = settled(|| {
-            let mut sent = self.send(OFFSET_FETCH_V1, Fields::default().range());
+            let range = Fields::default().int(1).text(TOPIC).int(1).int(index);
+            let mut sent = self.send(OFFSET_FETCH_V1, range);
             let mut answer = sent.answer_for_range();
             place = (answer.get_i64(), take_text(&mut answer));
             answer.get_i16()

@@ -108,6 +108,24 @@ fn kafka_groups_meet_operators_and_native_members() {
     an_operator_sees_and_resets_a_group(&cluster, router);
     the_kinds_take_turns(&cluster, router);
     a_group_may_have_a_name_that_no_topic_may_have(&cluster, router);
+    a_group_starts_at_the_beginning_of_an_added_range(&cluster, router);
+}
+
+fn a_group_starts_at_the_beginning_of_an_added_range(cluster: &Cluster, router: SocketAddr) {
+    let [mut idle, alone, mut late] = ["idle", "alone", "late"].map(|it| Member::new(router, it));
+    assert_eq!((idle.join(), alone.commit(3, "")), (0, 0));
+    cluster.seam("topic add-ranges events --total 2 --yes");
+    until("the added range", || alone.committed_in(1).0 == 0);
+    assert_eq!(
+        (
+            idle.join_as(&idle.id.clone()),
+            alone.commit(4, ""),
+            late.join()
+        ),
+        (0, 0, 0)
+    );
+    let commits = [idle, alone, late].map(|it| [0, 1].map(|index| it.committed_in(index).0));
+    assert_eq!(commits, [[-1, 0], [4, 0], [-1, -1]]);
 }
 
 fn an_operator_sees_and_resets_a_group(cluster: &Cluster, router: SocketAddr) {

@@ -1,0 +1,93 @@
+//! Starts a Kafka group at the beginning of each range that its topics gain (ADR 85).
+//!
+//! Without a commit there, a member with `auto.offset.reset=latest` would skip all that was written
+//! before it noticed the range.
+
+use crate::session::handle::Session;
+use router_core::Chains;
+use seam_group::entry::Subscription;
+use seam_group::kafka::{KafkaChange, RangeCommit, Round, TopicCommits};
+use seam_group::state::Group;
+use seam_wire::topic::MAX_RANGES;
+use std::collections::BTreeMap;
+
+/// Notes the members' topics in each round of `changes`. Returns the commits in added ranges, which
+/// the log needs before these changes.
+pub fn prepare(chains: &Chains, group: &Group, changes: &mut [KafkaChange]) -> Option<KafkaChange> {
+    let mut added = BTreeMap::new();
+    let mut note = |topic: &Subscription| {
+        let commits = first_commits(chains, group, topic);
+        added.extend(commits.map(|it| ((topic.id, topic.ranges), it)));
+    };
+    for change in changes {
+        match change {
+            KafkaChange::Round(round) => {
+                round.topics = topics_of(chains, round);
+                round.topics.iter().for_each(&mut note);
+            }
+            KafkaChange::Offsets(topics) => topics.iter().for_each(|it| note(&it.topic)),
+            KafkaChange::Alive | KafkaChange::Name(_) => {}
+        }
+    }
+    (!added.is_empty()).then(|| KafkaChange::Offsets(added.into_values().collect()))
+}
+
+impl Session {
+    /// Returns the commits in added ranges that the log of `group` does not have yet.
+    /// A consumer that assigns its own partitions asks for them before it writes.
+    pub fn unwritten_commits(&self, group: &Group) -> Vec<TopicCommits> {
+        let chains = &self.cluster.metadata.read();
+        let topics = group
+            .topics()
+            .keys()
+            .filter_map(|name| look_up(chains, name));
+        Vec::from_iter(topics.filter_map(|topic| first_commits(chains, group, &topic)))
+    }
+}
+
+fn look_up(chains: &Chains, name: &str) -> Option<Subscription> {
+    let view = chains.find_topic(name, None).ok()?;
+    Some(Subscription {
+        topic: view.name.clone(),
+        id: view.id,
+        ranges: view.ranges.len() as u32,
+    })
+}
+
+/// Returns the members' topics. The leader may have heard of more ranges than this router has.
+fn topics_of(chains: &Chains, round: &Round) -> Vec<Subscription> {
+    let mut topics = BTreeMap::new();
+    for member in &round.members {
+        let subscribed = round
+            .topics_of(member)
+            .into_iter()
+            .map(|name| (name, Vec::new()));
+        for (name, indices) in subscribed.chain(round.ranges_of(member)) {
+            let topic = topics
+                .entry(name)
+                .or_insert_with_key(|name| look_up(chains, name));
+            let last = indices
+                .into_iter()
+                .filter(|index| *index < MAX_RANGES)
+                .max();
+            if let Some((topic, last)) = topic.as_mut().zip(last) {
+                topic.ranges = topic.ranges.max(last + 1);
+            }
+        }
+    }
+    topics.into_values().flatten().collect()
+}
+
+/// Commits the log start, because a client resets an offset that retention has passed.
+fn first_commits(chains: &Chains, group: &Group, topic: &Subscription) -> Option<TopicCommits> {
+    let start = |index| chains.earliest(*chains.topic_by_id(topic.id)?.ranges.get(index as usize)?);
+    let commits = Vec::from_iter(group.added_ranges(topic).map(|range| RangeCommit {
+        range,
+        offset: Some(start(range).unwrap_or_default()),
+        metadata: String::new(),
+    }));
+    (!commits.is_empty()).then(|| TopicCommits {
+        topic: topic.clone(),
+        commits,
+    })
+}
