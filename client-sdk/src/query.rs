@@ -26,6 +26,8 @@ pub(crate) struct RangeQuery {
     request: ToRouter,
     /// The time limit for all attempts together.
     timeout: Duration,
+    /// How long one router may take. Default: [`ATTEMPT_TIMEOUT`].
+    pub attempt_timeout: Duration,
     /// How long to retry while routers do not know the topic or range, within `timeout`. Their
     /// metadata may lag. Default: 2 s.
     pub unknown_patience: Duration,
@@ -40,15 +42,12 @@ impl RangeQuery {
         timeout: Duration,
     ) -> Self {
         let topic = topic.to_owned();
-        RangeQuery {
-            request: ToRouter::Offsets {
-                topic,
-                topic_id,
-                range_index,
-            },
-            timeout,
-            unknown_patience: UNKNOWN_PATIENCE,
-        }
+        let request = ToRouter::Offsets {
+            topic,
+            topic_id,
+            range_index,
+        };
+        RangeQuery::of(request, timeout)
     }
 
     /// Makes a query for [`Self::ask`] out of any request that has one answer.
@@ -56,6 +55,7 @@ impl RangeQuery {
         RangeQuery {
             request,
             timeout,
+            attempt_timeout: ATTEMPT_TIMEOUT,
             unknown_patience: UNKNOWN_PATIENCE,
         }
     }
@@ -74,7 +74,7 @@ impl RangeQuery {
     }
 
     /// Asks until a router answers, an error is final or the time is up, and then returns the last
-    /// result. Moves to the next router when one is silent for [`ATTEMPT_TIMEOUT`].
+    /// result. Moves to the next router when one is silent for `attempt_timeout`.
     pub async fn ask<T>(
         &self,
         routers: &RouterConnector,
@@ -82,7 +82,9 @@ impl RangeQuery {
     ) -> Result<T, WireError> {
         let (started, mut avoid) = (Instant::now(), None);
         loop {
-            let limit = ATTEMPT_TIMEOUT.min(self.timeout.saturating_sub(started.elapsed()));
+            let limit = self
+                .attempt_timeout
+                .min(self.timeout.saturating_sub(started.elapsed()));
             let mut used = None;
             let attempt = routers.open_stream(self.request.clone(), avoid, &mut used);
             let error = match timeout(limit, attempt).await {
@@ -99,13 +101,19 @@ impl RangeQuery {
                 }
             };
             let is_early = started.elapsed() < self.unknown_patience;
-            let may_retry = error.retryable || (error.code.is_unknown_topic_or_range() && is_early);
+            let may_retry =
+                is_passing(&error) || (error.code.is_unknown_topic_or_range() && is_early);
             if !may_retry || started.elapsed() + RETRY_PAUSE >= self.timeout {
                 return Err(error);
             }
             sleep(RETRY_PAUSE).await;
         }
     }
+}
+
+/// Returns whether a query repeats after `error`. The application must hear of a missing copy.
+pub(crate) fn is_passing(error: &WireError) -> bool {
+    error.retryable && !matches!(error.code, ErrorCode::NoCopy { .. })
 }
 
 /// The topic that had a name at one moment. Producers and consumers send its id with each request,

@@ -23,6 +23,8 @@ seam_service::metric_struct! {
         pub tail_errors: Counter,
         /// Tails ended because retention deleted their records
         pub tails_trimmed: Counter,
+        /// Copies of earlier releases that the node read in full for a search by time
+        pub time_index_builds: Counter,
         /// Replicas deleted by retention
         pub segments_trimmed: Counter,
         /// Replicas deleted on metad's order, for any reason

@@ -32,6 +32,7 @@ mod space;
 pub mod status;
 pub mod store;
 pub mod tails;
+mod times;
 pub mod traces;
 
 pub use config::SegdConfig;

@@ -12,7 +12,7 @@ use crate::health::NodeHealth;
 use crate::meta_backup::MetaBackup;
 use crate::node_loop::{Inbox, NodeEvent};
 use crate::store::Store;
-use crate::tails;
+use crate::{tails, times};
 use seam_transport::pool::Pool;
 use seam_transport::quic::{
     self, Accepted, Acceptor, Connection, Greeter, RecvStream, SendStream, code,
@@ -47,6 +47,8 @@ pub struct StreamContext {
     pub max_streams: u32,
     pub health: Arc<NodeHealth>,
     pub meta_backup: Arc<MetaBackup>,
+    /// Held while the node reads a copy to build its time index.
+    pub indexing: Arc<tokio::sync::Mutex<()>>,
     /// The id for the next append stream.
     pub next_stream: Arc<AtomicU64>,
 }
@@ -173,6 +175,13 @@ async fn router_stream(
             ToSegd::Committed => tails::committed(frame.segment, frame.form, send, shared).await,
             ToSegd::Ping => answer_ping(frame.form, send, &shared).await,
             ToSegd::Gauge => answer_gauge(frame.segment, frame.form, send, &shared).await,
+            ToSegd::FindTime { offsets, target_ms } => {
+                let message = match times::find(frame.segment, offsets, target_ms, &shared).await {
+                    Ok(hint) => FromSegd::TimeFound { hint },
+                    Err(error) => FromSegd::Error { error },
+                };
+                answer(frame.form, send, message).await;
+            }
             ToSegd::Append { .. } => {
                 shared.counters.bad_frames.inc();
                 reader.stop(code::BAD_FRAME);

@@ -192,6 +192,7 @@ impl Server {
             store: Arc::clone(&store),
             counters,
             limits: config.limits,
+            indexing: Arc::default(),
             next_stream: Arc::new(AtomicU64::new(1)),
         };
         let acceptor = Acceptor::guarded(endpoint.clone(), &tls, handshake_timeout);

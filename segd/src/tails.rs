@@ -157,7 +157,7 @@ async fn wait(
 }
 
 /// Checks that this node may serve a reader whose next offset is `next`.
-fn check_serves(
+pub fn check_serves(
     segment: SegmentId,
     next: Option<Offset>,
     published: &Published,
@@ -198,12 +198,12 @@ fn not_here(tail: TailRequest, shared: &StreamContext) -> WireError {
     }
 }
 
-fn unknown(segment: SegmentId) -> WireError {
+pub fn unknown(segment: SegmentId) -> WireError {
     let detail = format!("this node has no replica of {segment}; look the range up again");
     WireError::retry(ErrorCode::UnknownSegment, detail)
 }
 
-fn cannot_read(segment: SegmentId, error: &ReadError) -> WireError {
+pub fn cannot_read(segment: SegmentId, error: &ReadError) -> WireError {
     // The store has logged the damage once. Readers ask again until it is repaired.
     if !matches!(error, ReadError::Missing { .. }) {
         tracing::error!(%segment, %error, "cannot read a committed record from this replica");

@@ -8,8 +8,9 @@ import { Choice, Dialog, Notice, closeDialog, rangeOptions } from './parts.js';
 const USUAL_SETTINGS = ['ranges', 'replicas', 'segment-bytes', 'retention-age'];
 const POSITIONS = [
   ['latest', 'the live end'], ['earliest', 'the start'], ['offset', 'an offset'],
-  ['time', 'a time'],
+  ['time', 'a time'], ['record-time', 'a record time'],
 ];
+const isTime = kind => kind === 'time' || kind === 'record-time';
 
 /**
  * `build` turns the form's fields into the request, and `then` gets them after a success. With a
@@ -70,12 +71,12 @@ export function PositionFields({ label, from, at }) {
     ${kind === 'offset' && html`
       <input name="at" type="number" min="0" max=${Number.MAX_SAFE_INTEGER} required
         aria-label="Offset" defaultValue=${given} />`}
-    ${kind === 'time' && html`<input name="at" type="datetime-local" step="1" required
+    ${isTime(kind) && html`<input name="at" type="datetime-local" step="1" required
       min="1970-01-02T00:00" aria-label="Local time" defaultValue=${local} />`}`;
 }
 
 export const positionOf = ({ from, at }) =>
-  ({ from, at: at && Number(from === 'time' ? new Date(at) : at) });
+  ({ from, at: at && Number(isTime(from) ? new Date(at) : at) });
 
 function settingField({ flag, help, words, default: usual }) {
   const placeholder = flag === 'ack-quorum' ? 'a majority' : usual.replace(/^0\D*$/, 'no limit');

@@ -24,15 +24,16 @@ const MIB: u64 = 1 << 20;
 /// What a record counts against the allowance, apart from its bytes.
 const RECORD_COST_BYTES: u64 = 64;
 
-/// A kind of position in a range. `Offset`, `Last` and `Time` go with a number.
+/// A kind of position in a range. All but `Earliest` and `Latest` go with a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 pub enum Position {
     Earliest,
     Latest,
     Offset,
     Last,
     Time,
+    RecordTime,
 }
 
 impl Position {
@@ -45,6 +46,7 @@ impl Position {
             Self::Offset => ReadFrom::Offset(Offset(number?)),
             Self::Last => ReadFrom::Last(number?),
             Self::Time => ReadFrom::Timestamp(i64::try_from(number?).unwrap_or(i64::MAX)),
+            Self::RecordTime => ReadFrom::RecordTime(i64::try_from(number?).unwrap_or(i64::MAX)),
         })
     }
 }

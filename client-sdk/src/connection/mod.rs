@@ -11,6 +11,7 @@ use seam_transport::TlsMaterial;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::quic::{self, ConnectError, Connection, code};
 use seam_transport::stream::{self, FrameReader, FrameWriter, StreamError};
+use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
 use seam_wire::message::Form;
@@ -43,6 +44,8 @@ pub(crate) struct RouterConnection {
     dial: DialNumber,
     /// The form of each stream's first frame, by the format level that the router has named.
     form: Form,
+    /// The newest format level that the router's release knows.
+    known_level: u32,
 }
 
 /// A stream whose opening request the router has answered.
@@ -140,6 +143,11 @@ impl RouterConnector {
         used: &mut Option<DialNumber>,
     ) -> Result<(Frame<FromRouter>, RouterStream), WireError> {
         let router = self.connection(avoid).await?;
+        if router.known_level < LEVEL_OF_0_3 && matches!(request.msg, ToRouter::FindTime { .. }) {
+            let remedy = "upgrade it, or use a client of 0.2.0";
+            let detail = format!("{} is too old to search by time: {remedy}", router.name);
+            return Err(WireError::refused(ErrorCode::InvalidArgument, detail));
+        }
         let broken = |error| self.stream_error(&router, &error);
         let opening = stream::open_bi(&router.quic, self.config.quic.open_timeout());
         let (send, recv) = opening.await.map_err(broken)?;
@@ -240,6 +248,7 @@ impl RouterConnector {
                         quic,
                         _guard: guard,
                         form: Form::at_level(levels.cluster),
+                        known_level: levels.known,
                         name,
                         dial,
                     });

@@ -23,6 +23,9 @@ pub enum ReadFrom {
     /// Unix epoch. Records of about a second before may come too. The timestamps that producers
     /// gave to their records do not count.
     Timestamp(i64),
+    /// The first record whose own timestamp is at least this, or the end if there is none. Later
+    /// records may have older timestamps. This is the search of Kafka's `offsetsForTimes`.
+    RecordTime(i64),
 }
 
 /// Configures a [`Consumer`].

@@ -44,9 +44,6 @@ pub(super) struct RangeReader {
     source: Arc<TopicSource>,
     /// The index of the range in its topic.
     range: u32,
-    /// Makes the reader wait for new records and decode batches, whatever `source` says. It starts
-    /// false; a timestamp search sets it before the first read.
-    pub is_probe: bool,
     /// The machine's time. Unless the consumer follows, it stops while nobody polls.
     clock: PausingClock,
     /// The machine, which decides what to deliver and when to reopen the stream.
@@ -83,7 +80,6 @@ impl RangeReader {
             clock: PausingClock::new(source.clock, silence_limit),
             source,
             range,
-            is_probe: false,
             runner,
             stream: None,
             batches: VecDeque::new(),
@@ -195,7 +191,7 @@ impl RangeReader {
     fn offer(&mut self, bytes: Bytes) -> Result<TailInput, BatchError> {
         let header = BatchHeader::parse(&bytes)?;
         let (base, next) = (header.base_offset, header.next_offset());
-        let records = if (self.source.decode || self.is_probe) && header.gap.is_none() {
+        let records = if self.source.decode && header.gap.is_none() {
             batch::records(&bytes)?
         } else {
             batch::verify_crc(&bytes)?;
@@ -245,7 +241,7 @@ impl RangeReader {
             topic_id: Some(self.source.found.id),
             range_index: self.range,
             from,
-            follow: self.source.follow || self.is_probe,
+            follow: self.source.follow,
         };
         let limit = self.silence_limit.unwrap_or(OPEN_TIMEOUT);
         let (connector, now) = (&self.source.connector, self.clock.now());

@@ -10,7 +10,6 @@
 //! | [`state`] | the folded state: members, generation, owners, committed offsets |
 //! | `assign` | the assignment of ranges to members |
 //! | [`replay`] | rebuilding the state from a log that retention may have trimmed |
-//! | [`seek`] | which batches to read to find a timestamp |
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -20,7 +19,6 @@ pub mod entry;
 pub mod kafka;
 pub mod log;
 pub mod replay;
-pub mod seek;
 pub mod state;
 
 pub use log::{TOPIC_PREFIX, group_of, topic_of};

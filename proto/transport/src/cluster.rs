@@ -66,6 +66,11 @@ impl KnownCluster {
             .send_if_modified(|known| std::mem::replace(known, level.max(*known)) < level);
     }
 
+    /// Returns the cluster's format level, or 0 until a watch has told it.
+    pub fn level(&self) -> u32 {
+        *self.level.borrow()
+    }
+
     /// Returns the form in which this process now sends the messages that may grow.
     pub fn form(&self) -> Form {
         Form::at_level(*self.level.borrow())

@@ -16,6 +16,7 @@ use crate::meta::BeginRight;
 use crate::table::TableSnapshot;
 use crate::{Epoch, Offset, RangeId, SegmentId, TopicId};
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 /// Where a tail starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -25,6 +26,24 @@ pub enum TailFrom {
     /// The committed end at the moment the tail opens.
     Latest,
     Offset(Offset),
+}
+
+/// The time by which a search goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TimeKind {
+    /// When a batch reached its primary. The result may be about a second early.
+    Arrival,
+    /// The timestamp of each record. The result is exact.
+    Record,
+}
+
+/// What a time index says about some offsets of its segment. It may overstate their timestamps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimeHint {
+    /// The first offsets that may have a timestamp at or above the target; `None` if none has.
+    pub stretch: Option<Range<Offset>>,
+    /// None of the offsets has a larger timestamp.
+    pub largest_ms: i64,
 }
 
 /// A message from a client to a router. `range_index` counts a topic's ranges from 0.
@@ -67,6 +86,15 @@ pub enum ToRouter {
     HeadGauges { span: RangeSpan },
     /// The only frame of a query stream. Asks how long this router's acks of these ranges took.
     AckLatency { span: RangeSpan },
+    /// The only frame of a query stream. Asks for the first record whose time is at least
+    /// `target_ms`. Needs a router that knows format level 4.
+    FindTime {
+        topic: String,
+        topic_id: Option<TopicId>,
+        range_index: u32,
+        by: TimeKind,
+        target_ms: i64,
+    },
 }
 
 /// A message from a router to a client.
@@ -110,6 +138,8 @@ pub enum FromRouter {
     HeadGauges { heads: Vec<Option<HeadGauge>> },
     /// Answers `AckLatency`.
     AckLatency { report: AckReport },
+    /// Answers `FindTime` with the record's offset, or with the committed end if there is none.
+    TimeFound { offset: Offset },
 }
 
 /// A message from a router to a segd node, about the frame's segment.
@@ -133,6 +163,12 @@ pub enum ToSegd {
     Ping,
     /// The only frame of a query stream. Asks how full the segment is. Needs format level 3.
     Gauge,
+    /// The only frame of a query stream. Looks `target_ms` up in the time index of these committed
+    /// offsets. Needs format level 4.
+    FindTime {
+        offsets: Range<Offset>,
+        target_ms: i64,
+    },
 }
 
 /// A message from a segd node to a router.
@@ -175,6 +211,8 @@ pub enum FromSegd {
     Error { error: WireError },
     /// Answers `Gauge`. `None` unless the node is the segment's primary.
     Gauge { gauge: Option<HeadGauge> },
+    /// Answers `FindTime`. `None` while the node builds the index; the router then asks it again.
+    TimeFound { hint: Option<TimeHint> },
 }
 
 /// The write rate and roll latency that the old primary passes on, so that the new primary can

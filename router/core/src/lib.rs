@@ -2,6 +2,7 @@
 //!
 //! - [`chain`] holds the router's copy of the cluster's metadata.
 //! - [`forwarder`] sends the appends of one range to its head, in order, across rolls and failures.
+//! - [`seek`] chooses the batches that a search by arrival reads.
 //! - [`tail`] delivers one client's records without gap or duplicate, across segments.
 //!
 //! This crate is a pure core: it does no I/O and reads no clock. All its state is in memory, and a
@@ -10,6 +11,7 @@
 pub mod chain;
 pub mod forwarder;
 pub mod reach;
+pub mod seek;
 pub mod tail;
 
 pub use chain::{Chains, Changes};

@@ -31,7 +31,7 @@ pub use process::limits::RouterLimits;
 pub use read::cursor::{Cursor, News};
 pub use read::feeds::{FeedItem, Records};
 pub use read::tail::Tail;
-pub use read::times::TimedOffset;
+pub use read::times::scan::TimedOffset;
 pub use router::{Router, Setup};
 pub use session::admin::AdminAnswer;
 pub use session::handle::Session;

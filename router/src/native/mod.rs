@@ -193,6 +193,21 @@ async fn serve_stream(
                 latest: log.end,
             })
         }
+        Ok(ToRouter::FindTime {
+            topic,
+            topic_id,
+            range_index,
+            by,
+            target_ms,
+        }) => {
+            let name = RangeName::new(topic, topic_id, range_index);
+            let found = tokio::select! {
+                biased;
+                found = session.offset_since(paid, name, by, target_ms) => found,
+                _ = writer.stopped() => return None,
+            };
+            found.map(|offset| FromRouter::TimeFound { offset })
+        }
         Ok(ToRouter::FindTopic { topic }) => {
             let found = session.find_topic(&topic);
             found.map(|(id, ranges)| FromRouter::TopicFound { id, ranges })

@@ -9,7 +9,7 @@ use seam_transport::quic::QuicConfig;
 use seam_wire::batch::{BatchBuilder, Compression};
 use seam_wire::gauges::RangeSpan;
 use seam_wire::meta::{MetaItem, TopicView};
-use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
+use seam_wire::msg::{FromRouter, TailFrom, TimeKind, ToRouter};
 use seam_wire::policy::{Mode, PolicyChange, Rule};
 use seam_wire::{ErrorCode, ProducerId, RangeId, TopicId};
 
@@ -56,7 +56,7 @@ fn batch_of(principal: &str, value: &[u8]) -> Bytes {
 }
 
 /// Returns each request that the router decides itself.
-fn requests(topic: &str) -> [ToRouter; 6] {
+fn requests(topic: &str) -> [ToRouter; 7] {
     let (topic_id, range_index) = (None, 0);
     [
         ToRouter::ProduceOpen {
@@ -79,6 +79,13 @@ fn requests(topic: &str) -> [ToRouter; 6] {
         ToRouter::FindTopic {
             topic: topic.into(),
         },
+        ToRouter::FindTime {
+            topic: topic.into(),
+            topic_id,
+            range_index,
+            by: TimeKind::Record,
+            target_ms: 0,
+        },
         ToRouter::HeadGauges { span: span(topic) },
         ToRouter::AckLatency { span: span(topic) },
     ]
@@ -99,6 +106,7 @@ fn operation_of(request: &ToRouter) -> &'static str {
         ToRouter::TailOpen { .. } => "read",
         ToRouter::Offsets { .. }
         | ToRouter::FindTopic { .. }
+        | ToRouter::FindTime { .. }
         | ToRouter::HeadGauges { .. }
         | ToRouter::AckLatency { .. } => "describe",
         ToRouter::Admin { .. } | ToRouter::MetadStatus { .. } => unreachable!("metad decides"),

@@ -1,6 +1,7 @@
-//! The index, size and digest of a file's batches. They grow with the file, so that closing it
+//! The indexes, size and digest of a file's batches. They grow with the file, so that closing it
 //! needs no read.
 
+use super::time_index::TimeIndex;
 use crate::entry::RawEnvelope;
 use seam_journal::DiskFile;
 use seam_wire::Offset;
@@ -27,6 +28,7 @@ pub struct Contents {
     pub bytes: u64,
     pub digest: Digest,
     pub index: Index,
+    pub times: TimeIndex,
 }
 
 impl Contents {
@@ -41,6 +43,7 @@ impl Contents {
         {
             self.add_to_index(header.base_offset, position);
         }
+        self.times.add(&header);
         self.end = Some(header.next_offset());
         self.bytes += batch.len() as u64;
         self.digest = self.digest.with(&header);

@@ -1,5 +1,6 @@
 //! Reads one segment file in small steps, compares it with the digest that it should have, and
 //! records any damage. For a replica without a footer, it reads what was written when it began.
+//! It also gives a time index to a copy whose footer has none.
 
 use super::contents::STEP_BYTES;
 use super::file_reader::{FileReader, ReadError};
@@ -12,6 +13,9 @@ use segd_core::pace::Lane;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
+
+/// The size of a time index that stays in memory: 4 KiB.
+const KEPT_STRETCHES: usize = 256;
 
 pub struct CopyCheck {
     log: Arc<SegmentLog>,
@@ -74,6 +78,9 @@ impl CopyCheck {
             .unwrap_or(true);
         if self.finished && scan.contents.digest != *digest {
             log.note_damage(*generation, &ReadError::Mismatch(log.id));
+        } else if self.finished && log.lacks_time_index() {
+            scan.contents.times.shrink_to(KEPT_STRETCHES);
+            log.state.lock().contents.times = scan.contents.times.clone();
         }
         Ok(scan.position - before)
     }

@@ -1,9 +1,10 @@
-//! The footer of a closed copy: four envelopes of the kind `Footer` at the end of its file.
+//! The footer of a closed copy: five envelopes of the kind `Footer` at the end of its file.
 //!
 //! | envelope | body |
 //! | --- | --- |
 //! | index | the sparse index |
 //! | table | the producer table at the end, if the node knew it |
+//! | times | the time index; release 0.2.0 neither writes nor reads it |
 //! | summary | a [`Summary`] |
 //! | trailer | 16 bytes, little-endian: the summary's byte position, and the file's tag |
 //!
@@ -63,6 +64,8 @@ pub struct Layout {
     pub data_end: u64,
     pub index_at: u64,
     pub table_at: u64,
+    #[serde(default)]
+    pub times_at: Option<u64>,
 }
 
 /// What metad has committed about a segment whose copy is to be closed.
@@ -100,9 +103,11 @@ pub fn write(
     let index: Index = contents.index.iter().copied().step_by(stride).collect();
     let index = entry::footer(segment, codec::store(&index));
     let table = entry::footer(segment, codec::store(&table));
+    let times = entry::footer(segment, codec::store(&contents.times.stretches));
     let index_at = file.bytes()?;
     let table_at = index_at + index.size() as u64;
-    let summary_at = table_at + table.size() as u64;
+    let times_at = table_at + table.size() as u64;
+    let summary_at = times_at + times.size() as u64;
     let summary = Summary {
         spec: sealed.spec,
         start: sealed.start,
@@ -113,12 +118,13 @@ pub fn write(
             data_end,
             index_at,
             table_at,
+            times_at: Some(times_at),
         },
     };
     let stored = entry::footer(segment, codec::store(&summary));
     let trailer = entry::footer(segment, [summary_at.to_le_bytes(), tag].concat());
     let trailer_at = summary_at + stored.size() as u64;
-    write_envelopes(file, &[index, table, stored], index_at)?;
+    write_envelopes(file, &[index, table, times, stored], index_at)?;
     file.sync_data().map_err(lasting)?;
     write_envelopes(file, &[trailer], trailer_at)?;
     file.sync_data().map_err(lasting)?;
@@ -158,13 +164,16 @@ pub fn read_summary(
     read_piece(segment, file, summary_at).map(Some)
 }
 
-/// Fails unless the envelopes of the index and the table are intact. Does not decode them.
+/// Fails unless the envelopes of the indexes and the table are intact. Does not decode them.
 pub fn check_pieces(
     segment: SegmentId,
     file: &Arc<dyn DiskFile>,
     layout: Layout,
 ) -> Result<(), ReadError> {
     read_body(segment, file, layout.index_at)?;
+    if let Some(position) = layout.times_at {
+        read_body(segment, file, position)?;
+    }
     read_body(segment, file, layout.table_at).map(drop)
 }
 

@@ -2,6 +2,7 @@
 
 use super::contents::{Contents, Index};
 use super::footer::{self, SealedSegment};
+use super::time_index::Stretches;
 use super::{Checkpoint, Summary, clean_stop};
 use crate::entry::{self, Content};
 use seam_golden::{Golden, sample};
@@ -25,6 +26,7 @@ fn golden_values() {
         .stored::<SealEntry>("SealEntry")
         .stored::<Decision>("Decision")
         .stored::<Index>("Index")
+        .stored::<Stretches>("Stretches")
         .stored::<Summary>("Summary")
         .check();
 }

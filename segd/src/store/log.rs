@@ -77,6 +77,7 @@ pub(super) struct LogState {
     /// The byte position after the last envelope given to the journal. The file will grow to here.
     pub reserved_end: u64,
     /// The batches in the file. A closed copy has only their end, and the index while it is read.
+    /// It keeps a time index here only if its footer has none.
     pub contents: Contents,
     /// The segment's range and first offset, once they are known.
     pub range: Option<RangeId>,

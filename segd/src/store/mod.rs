@@ -36,6 +36,7 @@ mod scrub;
 mod start_cost;
 #[cfg(test)]
 mod tests;
+mod time_index;
 
 pub use checkpoint::Checkpoint;
 pub use copy_check::CopyCheck;

@@ -6,12 +6,15 @@ use super::file_reader::{FileReader, ReadError};
 use super::folder::file_name;
 use super::footer::{self, Layout, Summary};
 use super::log::{Batches, SegmentLog};
+use super::time_index::{Stretches, look_up};
 use crate::entry::Content;
 use seam_journal::DiskFile;
 use seam_wire::Offset;
+use seam_wire::msg::TimeHint;
 use seam_wire::table::TableSnapshot;
 use seam_wire::traps::{self, Trap};
 use segd_core::io::ClosedCopy;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// An offset, and the producer table at that offset.
@@ -227,6 +230,44 @@ impl SegmentLog {
                 None => reader.skip_damage(),
             }
         }
+    }
+
+    /// Returns whether the copy has an old footer, and no [`super::CopyCheck`] has indexed it yet.
+    pub fn lacks_time_index(&self) -> bool {
+        let state = self.state.lock();
+        let is_old = state.closed.is_some_and(|(_, it)| it.times_at.is_none());
+        is_old && state.contents.times.stretches.is_empty() && !state.damaged
+    }
+
+    /// Looks `target_ms` up in the time index. Offsets that the index lacks may have any timestamp,
+    /// such as those that only the journal has. Fails if damage has cost the index. Blocks.
+    pub fn find_time(
+        &self,
+        offsets: &Range<Offset>,
+        target_ms: i64,
+    ) -> Result<TimeHint, ReadError> {
+        let (segment, from) = (self.id, offsets.start);
+        let missing = ReadError::Missing { segment, from };
+        let state = self.state.lock();
+        if state.closed.is_none_or(|(_, it)| it.times_at.is_none()) {
+            if state.damaged {
+                return Err(missing);
+            }
+            let mut stretches = state.contents.times.stretches.clone();
+            let end = state.contents.end.filter(|_| !stretches.is_empty());
+            drop(state);
+            stretches.push((end.unwrap_or(from), i64::MAX));
+            return Ok(look_up(&stretches, offsets, target_ms));
+        }
+        drop(state);
+        let mut stored: Option<Stretches> = None;
+        if let Some(open) = self.open()?
+            && let Some(position) = open.closed.and_then(|(_, it)| it.times_at)
+        {
+            let piece = footer::read_piece(segment, &open.file, position);
+            stored = self.unless_damaged(open.generation, piece)?;
+        }
+        Ok(look_up(&stored.ok_or(missing)?, offsets, target_ms))
     }
 
     /// Reads the summary of a closed copy. Returns `None` if the copy is not closed, or if the

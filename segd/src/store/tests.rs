@@ -61,7 +61,9 @@ fn append(store: &Store, id: u64, offset: u64, bytes: usize) {
         ];
     }
     let mut batch = BatchBuilder::new(Compression::None, None);
-    batch.push(1, None, Some(&vec![7; bytes]), &[]).unwrap();
+    batch
+        .push(offset as i64 % 3, None, Some(&vec![7; bytes]), &[])
+        .unwrap();
     let payload = stamped(batch.build().unwrap(), base).unwrap();
     writes.push(Write::Records {
         committed: base,
@@ -261,4 +263,43 @@ fn what_a_start_finds_without_its_journal_survives_a_power_cut() {
     let segments = crashed[2].duplicate();
     segments.power_cut();
     assert!(segments.contents("1.log") == disks[2].contents("1.log"));
+}
+
+#[test]
+fn a_copy_has_a_time_index_while_open_when_closed_and_with_an_old_footer() {
+    let (store, _) = open(&[1, 2, 3].map(SimDisk::new));
+    (0..6).for_each(|offset| append(&store, 1, offset, 33_000));
+    let log = store.log(SegmentId(1)).unwrap();
+    let find = |from, target_ms| {
+        let hint = log
+            .find_time(&(Offset(from)..Offset(6)), target_ms)
+            .unwrap();
+        hint.stretch.map(|it| it.start.0..it.end.0)
+    };
+    let is_exact = || [find(0, 2), find(3, 1), find(0, 3)] == [Some(2..3), Some(4..5), None];
+    assert!(find(3, 2).unwrap().contains(&5), "the file may lack it yet");
+    until(is_exact);
+    let (end, next) = (Offset(6), SegmentId(9));
+    store.close(spec(1), Offset(0), Decision { end, next }, None);
+    until(|| log.is_closed());
+    assert!(is_exact() && !log.lacks_time_index());
+
+    let (mut old, file) = (
+        log.summary().unwrap().unwrap(),
+        log.open().unwrap().unwrap().file,
+    );
+    old.layout.times_at = None;
+    let (at, tag) = (file.bytes().unwrap(), footer::read_tag(&*file).unwrap());
+    let bodies = [
+        seam_wire::codec::store(&old),
+        [at.to_le_bytes(), tag].concat(),
+    ];
+    contents::write_envelopes(&*file, &bodies.map(|it| entry::footer(log.id, it)), at).unwrap();
+    log.set_closed(&old);
+    assert!(log.lacks_time_index() && find(0, 3) == Some(0..6));
+    let mut check = CopyCheck::new(Arc::clone(&log));
+    while !check.is_finished() {
+        check.step().unwrap();
+    }
+    assert!(is_exact() && !log.lacks_time_index());
 }

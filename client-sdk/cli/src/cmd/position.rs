@@ -8,7 +8,8 @@ use std::time::Duration;
 
 /// The accepted forms, for help and error texts.
 pub const POSITION_HELP: &str = "earliest, latest, an offset (5000), the last records of each \
-    range (-10), a time ago (1h), or a timestamp (2026-11-29T12:00:00Z, 1795953600000ms)";
+    range (-10), a time ago (1h), or a timestamp (2026-11-29T12:00:00Z, 1795953600000ms). \
+    Times go by arrival; record-time:1h goes by the records' own timestamps";
 
 /// How long a command waits for the cluster's time. Reading must work without metad.
 const TIME_WAIT: Duration = Duration::from_secs(3);
@@ -18,15 +19,18 @@ pub enum Position {
     At(ReadFrom),
     /// This many milliseconds before now.
     Ago(u64),
+    /// The same, by the records' own timestamps.
+    RecordTimeAgo(u64),
 }
 
 impl Position {
     /// Counts a time ago from the cluster's time, so that this machine's clock does not matter.
     /// Uses that clock, and says so, if metad cannot tell the time.
     pub async fn resolve(self, client: &Client) -> ReadFrom {
-        let ago_ms = match self {
+        let (ago_ms, at): (_, fn(i64) -> ReadFrom) = match self {
             Position::At(from) => return from,
-            Position::Ago(ms) => ms,
+            Position::Ago(ms) => (ms, ReadFrom::Timestamp),
+            Position::RecordTimeAgo(ms) => (ms, ReadFrom::RecordTime),
         };
         let ask = async { i64::try_from(client.admin().cluster_time().await.ok()??).ok() };
         let told_ms = tokio::time::timeout(TIME_WAIT, ask).await.ok().flatten();
@@ -34,12 +38,17 @@ impl Position {
             eprintln!("seam: using this machine's clock; the cluster's needs metad and 3 nodes");
             seam_ops::sample::now_ms()
         });
-        ReadFrom::Timestamp(now_ms.saturating_sub_unsigned(ago_ms))
+        at(now_ms.saturating_sub_unsigned(ago_ms))
     }
 }
 
 /// Parses one of the forms in [`POSITION_HELP`]. A number with `ms` is always a Unix timestamp.
 pub fn parse_position(text: &str) -> Result<Position> {
+    if let Some(time) = text.strip_prefix("record-time:") {
+        let at = timestamp::parse(time).map(|ms| Position::At(ReadFrom::RecordTime(ms)));
+        let ago = units::parse_millis(time).ok().map(Position::RecordTimeAgo);
+        return at.or(ago).context(format!("write {POSITION_HELP}"));
+    }
     Ok(Position::At(match text {
         "earliest" => ReadFrom::Earliest,
         "latest" => ReadFrom::Latest,
@@ -71,12 +80,20 @@ mod tests {
             ("latest", ReadFrom::Latest),
             ("5000", ReadFrom::Offset(Offset(5000))),
             ("-10", ReadFrom::Last(10)),
+            ("record-time:7ms", ReadFrom::RecordTime(7)),
             ("5000ms", ReadFrom::Timestamp(5_000)),
             ("1970-01-01T00:00:01Z", ReadFrom::Timestamp(1_000)),
         ] {
             assert_eq!(parse_position(text).expect(text), Position::At(position));
         }
-        for text in ["-1h", "", "-", "yesterday", "2026-11-29"] {
+        for text in [
+            "-1h",
+            "",
+            "-",
+            "yesterday",
+            "record-time:latest",
+            "2026-11-29",
+        ] {
             let error = parse_position(text).expect_err(text).to_string();
             assert!(error.contains("earliest, latest, an offset"), "{error}");
         }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use parking_lot::Mutex;
 use seam_wire::batch::{self, BatchHeader, stamped};
+use seam_wire::msg::TimeKind;
 use seam_wire::{ErrorCode, Offset, WireError};
 use segd_core::table::{ProducerTable, SequenceCheck, claim};
 use tokio::sync::watch;
@@ -52,6 +53,20 @@ impl RangeLog {
         let batches = self.batches.lock();
         let batch = &batches[batches.partition_point(|batch| next(batch) <= offset)];
         (batch.clone(), next(batch))
+    }
+
+    /// Returns the offset of the first batch whose time is at least `target_ms`, or the end.
+    pub fn offset_since(&self, by: TimeKind, target_ms: i64) -> Offset {
+        let end = *self.end.borrow();
+        let found = self.batches.lock().iter().find_map(|batch| {
+            let header = BatchHeader::parse(batch).unwrap();
+            let time_ms = match by {
+                TimeKind::Arrival => batch::arrived_by_ms(batch),
+                TimeKind::Record => header.max_timestamp_ms,
+            };
+            (time_ms >= target_ms).then_some(header.base_offset)
+        });
+        found.unwrap_or(end)
     }
 
     pub fn batch_count(&self) -> usize {

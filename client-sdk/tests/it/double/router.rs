@@ -89,6 +89,9 @@ impl ServedStream {
         }
         | ToRouter::Offsets {
             topic, range_index, ..
+        }
+        | ToRouter::FindTime {
+            topic, range_index, ..
         }) = &request
         else {
             panic!("{request:?} does not open a stream")
@@ -105,6 +108,16 @@ impl ServedStream {
             (Ok(log), ToRouter::ProduceOpen { .. }) => self.produce(&log).await,
             (Ok(log), ToRouter::TailOpen { from, follow, .. }) => {
                 self.tail(&log, from, follow).await
+            }
+            (Ok(log), ToRouter::FindTime { by, target_ms, .. }) => {
+                let fate = (self.plan.tail.lock())(self.plan.served.fetch_add(1, Relaxed));
+                if let TailFate::NoCopy = fate {
+                    let (from, end) = (Offset(0), Some(*log.end.borrow()));
+                    let error = WireError::retry(ErrorCode::NoCopy { from, end }, "on purpose");
+                    return self.refuse(error).await;
+                }
+                let offset = log.offset_since(by, target_ms);
+                self.send(FromRouter::TimeFound { offset }).await
             }
             (Ok(log), _) => {
                 self.pass(FaultPoint::Offsets).await?;

@@ -6,8 +6,9 @@ use crate::process::error::unavailable;
 use seam_transport::stream::FrameReader;
 use seam_wire::frame::Frame;
 use seam_wire::gauges::HeadGauge;
-use seam_wire::msg::{Decision, FromSegd, ToSegd};
+use seam_wire::msg::{Decision, FromSegd, TimeHint, ToSegd};
 use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, WireError};
+use std::ops::Range;
 
 /// Names the replica of `segment` on `node`.
 #[derive(Clone, Copy)]
@@ -41,6 +42,20 @@ impl ReplicaAddress {
         let request = self.frame(ToSegd::Gauge);
         match next_answer(&mut nodes.request(self.node, request).await?).await? {
             FromSegd::Gauge { gauge } => Ok(gauge),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// Asks the replica's time index; `None` while it builds that. The caller must bound the wait.
+    pub async fn find_time(
+        &self,
+        nodes: &NodeConnections,
+        offsets: Range<Offset>,
+        target_ms: i64,
+    ) -> Result<Option<TimeHint>, WireError> {
+        let request = self.frame(ToSegd::FindTime { offsets, target_ms });
+        match next_answer(&mut nodes.request(self.node, request).await?).await? {
+            FromSegd::TimeFound { hint } => Ok(hint),
             other => Err(self.unexpected(&other)),
         }
     }

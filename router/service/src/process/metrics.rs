@@ -39,6 +39,8 @@ seam_service::metric_struct! {
         pub tail_bytes: Counter,
         /// Tails of known ranges that clients asked for, refused ones included.
         pub tails_opened: Counter,
+        /// Questions to the time indexes of nodes
+        pub time_lookups: Counter,
         /// Admitted tails that ended with an error other than Trimmed.
         pub tails_failed: Counter,
         /// Tails that ended because retention had deleted their next offset.

@@ -6,10 +6,11 @@ use crate::cluster::offsets;
 use crate::cluster::range_name::RangeName;
 use crate::read::cursor::{Cursor, News};
 use crate::read::tail::Tail;
-use crate::read::times::{Search, TimedOffset};
+use crate::read::times::scan::TimedOffset;
+use crate::read::times::search::Search;
 use crate::tenants::charges::Paid;
 use futures::future::BoxFuture;
-use seam_wire::msg::TailFrom;
+use seam_wire::msg::{TailFrom, TimeKind};
 use seam_wire::policy::Operation;
 use seam_wire::{Offset, RangeId, WireError};
 use std::ops::Range;
@@ -74,29 +75,48 @@ impl Session {
         Ok(start.unwrap_or_default())
     }
 
-    /// Searches for the first record whose timestamp is at least `target_ms` (ADR 60).
+    /// Searches for the first record whose timestamp is at least `target_ms` (ADR 85).
     pub fn first_since(
         &self,
         _: Paid,
         name: RangeName,
         target_ms: i64,
     ) -> BoxFuture<'_, Result<Option<TimedOffset>, WireError>> {
-        Box::pin(self.search().first_since(name, target_ms))
+        Box::pin(async move { self.search(name).await?.first_since(target_ms).await })
     }
 
-    /// Searches the newest records for the one with the largest timestamp.
+    /// Searches for the first record with the largest timestamp.
     pub fn max_timestamp(
         &self,
         _: Paid,
         name: RangeName,
     ) -> BoxFuture<'_, Result<Option<TimedOffset>, WireError>> {
-        Box::pin(self.search().max_timestamp(name))
+        Box::pin(async move { self.search(name).await?.largest().await })
     }
 
-    fn search(&self) -> Search<'_> {
-        Search {
-            feeds: &self.reads.feeds,
-            client: &self.client,
-        }
+    /// Returns where a reader starts who wants all records since `target_ms`. Without such a record
+    /// that is the end of what was searched, so the reader misses none that comes meanwhile.
+    pub fn offset_since(
+        &self,
+        _: Paid,
+        name: RangeName,
+        by: TimeKind,
+        target_ms: i64,
+    ) -> BoxFuture<'_, Result<Offset, WireError>> {
+        Box::pin(async move {
+            let search = self.search(name).await?;
+            let found = match by {
+                TimeKind::Arrival => search.first_arrival(target_ms).await,
+                TimeKind::Record => {
+                    let found = search.first_since(target_ms).await;
+                    found.map(|record| record.map_or(search.log.end, |it| it.offset))
+                }
+            };
+            found.map_err(|error| search.explain(error))
+        })
+    }
+
+    async fn search(&self, name: RangeName) -> Result<Search<'_>, WireError> {
+        Search::begin(&self.reads.feeds, &self.reads.times, &self.client, name).await
     }
 }

@@ -173,6 +173,9 @@ async fn a_search_finds_the_first_retained_record_that_is_late_enough() {
     delete_below(&world, 2).await;
     assert_eq!(find(&mut client, -2).await, (2, -1));
     assert_eq!(find(&mut client, 6).await, (2, 7));
+    delete_below(&world, 7).await;
+    producer.commit(3, timed(40_000, &[9])).await;
+    assert_eq!(find(&mut client, -3).await, (8, 9));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

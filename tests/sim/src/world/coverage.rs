@@ -133,6 +133,7 @@ situations! {
     KafkaFetched Always "a Kafka fetch returns records",
     KafkaSessionFetch Always "a Kafka fetch continues a session",
     KafkaFetchBehindAck Always "a Kafka fetch ends below what its router has acknowledged",
+    KafkaSearched Always "a Kafka member finds a record by its timestamp",
     KafkaOvertaken Always "retention overtakes a Kafka member",
     KafkaLossFetched WithFaults "a Kafka fetch crosses an accepted loss",
     KafkaCommitRead Always "a Kafka member reads a commit back",

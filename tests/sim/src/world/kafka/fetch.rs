@@ -91,6 +91,14 @@ impl KafkaClient {
                         let acked = acked.copied().unwrap_or_default();
                         world(|it| it.check_watermark(partition, from..*at, end, acked, had_room));
                     }
+                    let last = records
+                        .last()
+                        .filter(|it| !it.control && it.offset % 4 == 0);
+                    if let Some(record) = last.filter(|_| settings().searches)
+                        && let Some(found) = self.list(router, partition, record.timestamp).await
+                    {
+                        world(|world| world.check_search(partition, record, found));
+                    }
                 }
                 Some(ResponseError::OffsetOutOfRange) => {
                     world(|world| world.check_out_of_range(partition, *at));
@@ -106,17 +114,24 @@ impl KafkaClient {
     }
 
     async fn log_start(&mut self, router: Proc, partition: u32) -> Option<Offset> {
+        let (start, _) = self.list(router, partition, EARLIEST).await?;
+        let start = Offset(start.try_into().ok()?);
+        world(|world| world.oracle.readers.check_log_start(partition, start));
+        Some(start)
+    }
+
+    /// Returns the offset and the timestamp that ListOffsets finds.
+    async fn list(&mut self, router: Proc, partition: u32, timestamp: i64) -> Option<(i64, i64)> {
         let wanted = ListOffsetsPartition::default()
             .with_partition_index(partition as i32)
-            .with_timestamp(EARLIEST);
+            .with_timestamp(timestamp);
         let topic = ListOffsetsTopic::default()
             .with_name(topic_name())
             .with_partitions(vec![wanted]);
         let request = ListOffsetsRequest::default().with_topics(vec![topic]);
         let answer = self.call(router, 6, &request).await?;
-        let start = Offset(answer.topics[0].partitions[0].offset.try_into().ok()?);
-        world(|world| world.oracle.readers.check_log_start(partition, start));
-        Some(start)
+        let found = &answer.topics[0].partitions[0];
+        (found.error_code == 0).then_some((found.offset, found.timestamp))
     }
 }
 

@@ -24,6 +24,9 @@ pub struct KafkaPlan {
     pub commit_percent: u32,
     /// The number of times that an operator rolls the group's log.
     pub log_rolls: u32,
+    /// Whether the members search for the timestamps of some records that they fetch.
+    #[serde(default)]
+    pub searches: bool,
 }
 
 pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
@@ -33,6 +36,7 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
         fetch_sessions: rng.percent(50),
         commit_percent: rng.pick(&[20, 60]),
         log_rolls: rng.pick(&[0, 1, 3]),
+        searches: plan.upgrade_at_us.is_none() && plan.seed.is_multiple_of(3),
     });
     let sizes = &mut plan.sizes;
     sizes.kafka_producers = 2;

@@ -170,9 +170,12 @@ impl Producer {
     fn request(&self, batch: &Batch) -> ProduceRequest {
         let stamp = self.id.map(|id| (id, 0, batch.sequence));
         let mut builder = BatchBuilder::new(Compression::None, stamp);
+        // These timestamps lie ahead of the SDK's, and rise out of order.
+        let number = i64::from(batch.records[0].record);
+        let timestamp_ms = (1 << 42) + number + number * 7 % 10;
         for id in &batch.records {
             let value = id.encode(plan().load.value_bytes);
-            let pushed = builder.push(1, None, Some(&value), &[]);
+            let pushed = builder.push(timestamp_ms, None, Some(&value), &[]);
             pushed.expect("the record is small");
         }
         let partition = PartitionProduceData::default()

@@ -67,6 +67,23 @@ impl World {
         self.reached(Situation::KafkaFetchBehindAck, fetched.end < acked);
     }
 
+    /// Checks what a search for the timestamp of `record` has found: that record or an earlier one.
+    pub(in crate::world) fn check_search(
+        &mut self,
+        range: u32,
+        record: &Record,
+        found: (i64, i64),
+    ) {
+        let (readers, at) = (&self.oracle.readers, record.offset);
+        if readers.keeps(range, Offset(at as u64)) {
+            assert!(
+                (0..=at).contains(&found.0) && found.1 >= record.timestamp,
+                "fetch: a search for the timestamp at {at} of range {range} finds {found:?}"
+            );
+            self.reached(Situation::KafkaSearched, true);
+        }
+    }
+
     /// Checks the error `OFFSET_OUT_OF_RANGE`, after which a client skips or repeats records. A
     /// member asks for no offset above those that the group has read.
     pub(in crate::world) fn check_out_of_range(&mut self, range: u32, from: Offset) {

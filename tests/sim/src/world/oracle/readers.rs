@@ -113,6 +113,15 @@ impl Readers {
         self.shown[range as usize].add_gap(base, lost.end);
     }
 
+    /// Returns whether no deletion and no accepted loss can have taken the record at `offset`.
+    pub fn keeps(&self, range: u32, offset: Offset) -> bool {
+        let is_in_hole = self
+            .holes
+            .iter()
+            .any(|(of, hole)| *of == range && hole.contains(&offset));
+        !is_in_hole && !self.has_loss(range) && self.log_start(range) <= offset
+    }
+
     pub fn has_loss(&self, range: u32) -> bool {
         !self.losses[range as usize].is_empty()
     }

@@ -1,4 +1,4 @@
-//! Finds a time in a range by binary search. There is no time index: the caller reads single
+//! Finds a time of arrival in a range by binary search (ADR 27). The caller reads single
 //! batches, and each batch's header says by when it had arrived.
 //!
 //! The search skips offsets only up to a batch that arrived before the target, and all earlier ones
@@ -63,7 +63,7 @@ mod tests {
             let mut times = batches.concat();
             times.sort_unstable();
             let mut bounds = vec![0];
-            batches.iter().for_each(|batch| bounds.push(bounds.last().unwrap() + batch.len()));
+            batches.iter().for_each(|batch| bounds.push(bounds[bounds.len() - 1] + batch.len()));
             let batch_of = |at: usize| bounds.partition_point(|bound| *bound <= at) - 1;
             let offsets = |of: Range<usize>| Offset(of.start as u64)..Offset(of.end as u64);
             let (earliest, end) = (earliest.min(times.len()), times.len());

@@ -1,0 +1,206 @@
+//! Reads and decodes the batches of a search, within its principal's quota and memory.
+
+use crate::read::feeds::{FeedItem, FeedReader, Feeds, Position};
+use crate::read::relay::join_feed;
+use crate::tenants::client::Client;
+use crate::tenants::meter::Meter;
+use crate::tenants::quotas::bytes_worth;
+use crate::tenants::unpack::{UnpackError, unpack};
+use bytes::Bytes;
+use router_core::seek::{Seek, SeekStep};
+use seam_wire::batch::{self, BatchHeader, BatchLimits};
+use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+use std::cmp::Reverse;
+use std::ops::Range;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// The most that one scan reads. No stretch of a time index is as large.
+const SCAN_BYTES: usize = 1 << 30;
+
+/// A record that a search has found.
+#[derive(Clone, Copy, Debug)]
+pub struct TimedOffset {
+    pub offset: Offset,
+    pub timestamp_ms: i64,
+}
+
+impl TimedOffset {
+    /// Orders by timestamp. Of equal ones, the first record ranks highest.
+    pub(super) fn rank(&self) -> (i64, Reverse<Offset>) {
+        (self.timestamp_ms, Reverse(self.offset))
+    }
+}
+
+/// Reads committed offsets of one range for one client.
+pub struct Scanner<'a> {
+    pub feeds: &'a Arc<Feeds>,
+    pub client: &'a Client,
+    pub range: RangeId,
+    /// Each batch counts as a read, so the principal's next search waits.
+    pub meter: Meter,
+}
+
+impl Scanner<'_> {
+    /// Returns the first record among `offsets` whose timestamp is at least `target_ms`.
+    pub async fn first_since(
+        &self,
+        offsets: Range<Offset>,
+        target_ms: i64,
+    ) -> Result<Option<TimedOffset>, WireError> {
+        let (from, mut scan) = (offsets.start, Scan::new(self, offsets));
+        while let Some((header, batch)) = scan.next().await? {
+            if header.gap.is_none() && header.max_timestamp_ms >= target_ms {
+                // The turn may take long, and the feed would read ahead meanwhile.
+                scan.feed = None;
+                let mut times = decode(self, batch, from).await?;
+                if let Some(found) = times.find(|it| it.timestamp_ms >= target_ms) {
+                    return Ok(Some(found));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the first record with the largest timestamp among `offsets`.
+    pub async fn largest(&self, offsets: Range<Offset>) -> Result<Option<TimedOffset>, WireError> {
+        let (from, mut scan) = (offsets.start, Scan::new(self, offsets));
+        let (mut cut, mut top) = (None, None::<(i64, Bytes)>);
+        while let Some((header, batch)) = scan.next().await? {
+            let time_ms = header.max_timestamp_ms;
+            match header.gap {
+                // The header may name the timestamp of a deleted record.
+                None if header.base_offset < from => cut = Some(batch),
+                None if top.as_ref().is_none_or(|it| it.0 < time_ms) => {
+                    top = Some((time_ms, batch))
+                }
+                None | Some(_) => {}
+            }
+        }
+        drop(scan);
+        let mut best = None;
+        for batch in [cut, top.map(|(_, batch)| batch)].into_iter().flatten() {
+            best = decode(self, batch, from)
+                .await?
+                .chain(best)
+                .max_by_key(TimedOffset::rank);
+        }
+        Ok(best)
+    }
+
+    /// Returns the offset at which `time_of` the batches reaches the target of `seek`.
+    pub async fn bisect(
+        &self,
+        mut seek: Seek,
+        time_of: fn(&BatchHeader, &[u8]) -> i64,
+    ) -> Result<Offset, WireError> {
+        loop {
+            let at = match seek.step() {
+                SeekStep::Read(at) => at,
+                SeekStep::Found(at) => return Ok(at),
+            };
+            let mut scan = Scan::new(self, at..seek.offsets.end);
+            let (mut read, mut time_ms) = (at..at, i64::MAX);
+            // A gap entry has no time, so it counts as a part of the batch after it.
+            while let Some((header, batch)) = scan.next().await? {
+                read = read.start.min(header.base_offset)..header.next_offset();
+                if header.gap.is_none() {
+                    time_ms = time_of(&header, &batch);
+                    break;
+                }
+            }
+            seek.narrow(read, time_ms);
+        }
+    }
+}
+
+/// Returns the timestamps of the records of `batch` from the offset `from` on.
+async fn decode(
+    search: &Scanner<'_>,
+    batch: Bytes,
+    from: Offset,
+) -> Result<impl Iterator<Item = TimedOffset>, WireError> {
+    let (_turn, throttle) = (search.meter.turn(0).await, search.meter.throttle.clone());
+    let (cluster, limits) = (&search.feeds.cluster, BatchLimits::of_stored());
+    let threads = &search.client.shares().threads;
+    let decoded = unpack(&cluster.process.memory, threads, limits, move |limits| {
+        let began = Instant::now();
+        let times = batch::timestamps(&batch, limits);
+        throttle.charge(bytes_worth(began));
+        Ok((BatchHeader::parse(&batch)?.base_offset, times?))
+    });
+    let (base_offset, times) = decoded.await.map_err(|error| match error {
+        UnpackError::Invalid(error) => {
+            let detail = format!("a stored batch at or after offset {from} is invalid: {error}");
+            WireError::refused(ErrorCode::BadBatch, detail)
+        }
+        UnpackError::TryLater(error) => error,
+    })?;
+    let timed = move |(index, timestamp_ms): (usize, i64)| TimedOffset {
+        offset: base_offset.plus(index as u64),
+        timestamp_ms,
+    };
+    let all = times.into_iter().enumerate().map(timed);
+    Ok(all.filter(move |it| it.offset >= from))
+}
+
+/// Reads the batches that hold some committed offsets.
+struct Scan<'a> {
+    search: &'a Scanner<'a>,
+    position: Position,
+    feed: Option<FeedReader>,
+    /// The batches that the feed has delivered and the scan has not returned.
+    unread: Bytes,
+    /// The size of all batches that the scan has returned.
+    bytes: usize,
+}
+
+impl<'a> Scan<'a> {
+    fn new(search: &'a Scanner<'a>, offsets: Range<Offset>) -> Self {
+        let (range, next, until) = (search.range, offsets.start, Some(offsets.end));
+        Scan {
+            search,
+            position: Position { range, next, until },
+            feed: None,
+            unread: Bytes::new(),
+            bytes: 0,
+        }
+    }
+
+    async fn next(&mut self) -> Result<Option<(BatchHeader, Bytes)>, WireError> {
+        if self.bytes >= SCAN_BYTES {
+            let detail = "this search needs the time index: run `seam cluster finish-upgrade`";
+            return Err(WireError::refused(ErrorCode::InvalidArgument, detail));
+        }
+        let (search, share) = (self.search, &self.search.client.shares().feeds);
+        while self.unread.is_empty() {
+            // Even an empty slice may keep its message's part.
+            self.unread = Bytes::new();
+            if self
+                .position
+                .until
+                .is_some_and(|end| self.position.next >= end)
+            {
+                return Ok(None);
+            }
+            let join = || join_feed(search.feeds, self.position, share);
+            match self.feed.get_or_insert_with(join).next().await {
+                Some(FeedItem::Records(records)) => {
+                    // A search keeps a batch while it reads on, so it must leave room for feeds.
+                    if share.held() > share.room() {
+                        return Err(search.client.overloaded());
+                    }
+                    let held = share.force(records.payload.len());
+                    self.unread = held.attach_to(records.payload.clone());
+                    self.position.next = records.next;
+                }
+                Some(FeedItem::End(end)) => return end.map(|_| None),
+                None => self.feed = None,
+            }
+        }
+        let header = BatchHeader::parse(&self.unread).expect("the relay has parsed each header");
+        search.meter.throttle.charge(header.length.into());
+        self.bytes += header.length as usize;
+        Ok(Some((header, self.unread.split_to(header.length as usize))))
+    }
+}

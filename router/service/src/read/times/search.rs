@@ -1,0 +1,161 @@
+//! The three searches by time: for an arrival, for a timestamp, and for the largest timestamp.
+//!
+//! An index only rules offsets out, and the records decide. Below format level 4 a router may not
+//! ask for an index, and reads the batches instead.
+
+use super::index::{Span, TimeIndexes, moved};
+use super::scan::{Scanner, TimedOffset};
+use crate::cluster::offsets;
+use crate::cluster::range_name::RangeName;
+use crate::read::feeds::Feeds;
+use crate::tenants::client::Client;
+use router_core::seek::Seek;
+use seam_transport::pool::Held;
+use seam_wire::batch::arrived_by_ms;
+use seam_wire::codec::LEVEL_OF_0_3;
+use seam_wire::msg::TimeHint;
+use seam_wire::policy::Operation;
+use seam_wire::{ErrorCode, Offset, WireError};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+type Found = Result<Option<TimedOffset>, WireError>;
+
+/// One client's search in one range. It counts against `limits.tails`, and fails as a tail does.
+pub struct Search<'a> {
+    scanner: Scanner<'a>,
+    indexes: &'a TimeIndexes,
+    /// The log start and the committed end when the search began.
+    pub log: Range<Offset>,
+    _place: Held,
+}
+
+impl<'a> Search<'a> {
+    /// Waits for the client's quota. Fails if it may not describe the topic.
+    pub async fn begin(
+        feeds: &'a Arc<Feeds>,
+        indexes: &'a TimeIndexes,
+        client: &'a Client,
+        name: RangeName,
+    ) -> Result<Self, WireError> {
+        let meter = client.fetch_meter();
+        meter.pass(0).await;
+        let range = client.resolve(&feeds.cluster.metadata, Operation::Describe, name)?;
+        Ok(Search {
+            _place: client.tail_place()?,
+            log: offsets::readable(&feeds.cluster, range).await?,
+            scanner: Scanner {
+                feeds,
+                client,
+                range,
+                meter,
+            },
+            indexes,
+        })
+    }
+
+    /// Returns the offset of the first batch that may have arrived since `target_ms`, or the end.
+    pub async fn first_arrival(&self, target_ms: i64) -> Result<Offset, WireError> {
+        self.scanner
+            .bisect(self.seek(target_ms), |_, batch| arrived_by_ms(batch))
+            .await
+    }
+
+    /// Returns the first record whose timestamp is at least `target_ms`.
+    pub async fn first_since(&self, target_ms: i64) -> Found {
+        if !self.has_index() {
+            // Like release 0.2.0, this can pass a record that is stamped later than it arrived.
+            let start = self.scanner.bisect(self.seek(target_ms), |header, batch| {
+                arrived_by_ms(batch).max(header.max_timestamp_ms)
+            });
+            return self
+                .scanner
+                .first_since(start.await?..self.log.end, target_ms)
+                .await;
+        }
+        let (spans, _held) = self.spans().await?;
+        for mut span in spans {
+            while span.largest_ms >= target_ms
+                && !span.offsets.is_empty()
+                && let Some(stretch) = self.look_up(&span, target_ms).await?.stretch
+            {
+                span.offsets.start = stretch.end;
+                if let Some(found) = self.scanner.first_since(stretch, target_ms).await? {
+                    return Ok(Some(found));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the first record with the largest timestamp. It narrows the most promising span down
+    /// until none can beat the best record.
+    pub async fn largest(&self) -> Found {
+        if !self.has_index() {
+            return self.scanner.largest(self.log.clone()).await;
+        }
+        let ranked = |span: Span| ((span.largest_ms, Reverse(span.offsets.start)), span);
+        let (spans, _held) = self.spans().await?;
+        let mut spans = BTreeMap::from_iter(spans.into_iter().map(ranked));
+        let mut best: Option<TimedOffset> = None;
+        while let Some((rank, mut span)) = spans.pop_last()
+            && best.is_none_or(|best| best.rank() < rank)
+        {
+            let hint = self.look_up(&span, span.largest_ms).await?;
+            let Some(stretch) = hint.stretch else {
+                span.largest_ms = hint.largest_ms;
+                spans.extend([ranked(span)]);
+                continue;
+            };
+            let found = self.scanner.largest(stretch.clone()).await?;
+            best = best.into_iter().chain(found).max_by_key(TimedOffset::rank);
+            for offsets in [
+                span.offsets.start..stretch.start,
+                stretch.end..span.offsets.end,
+            ] {
+                if !offsets.is_empty() {
+                    spans.extend([ranked(Span { offsets, ..span })]);
+                }
+            }
+        }
+        Ok(best)
+    }
+
+    /// Makes `error` retryable if the log start has moved, which may have caused it.
+    pub fn explain(&self, error: WireError) -> WireError {
+        let Scanner { feeds, range, .. } = self.scanner;
+        if feeds.cluster.metadata.read().earliest(range) > Some(self.log.start)
+            || matches!(error.code, ErrorCode::Trimmed { .. })
+        {
+            return moved(range);
+        }
+        error
+    }
+
+    fn has_index(&self) -> bool {
+        self.scanner.feeds.cluster.identity.level() >= LEVEL_OF_0_3
+    }
+
+    fn seek(&self, target_ms: i64) -> Seek {
+        let offsets = self.log.clone();
+        Seek { target_ms, offsets }
+    }
+
+    async fn spans(&self) -> Result<(Vec<Span>, Held), WireError> {
+        let spans = self
+            .indexes
+            .spans(self.scanner.range, self.log.clone())
+            .await?;
+        let held = self.scanner.client.keep_open(2 * size_of_val(&spans[..]))?;
+        Ok((spans, held))
+    }
+
+    async fn look_up(&self, span: &Span, target_ms: i64) -> Result<TimeHint, WireError> {
+        self.scanner.client.pay_for_call().await;
+        self.indexes
+            .look_up(self.scanner.range, span, target_ms)
+            .await
+    }
+}

@@ -1,0 +1,63 @@
+//! Answers a router's look-ups in the time index of a segment (ADR 85).
+
+use crate::listen::StreamContext;
+use crate::store::{CopyCheck, SegmentLog};
+use crate::tails::{cannot_read, check_serves, unknown};
+use seam_wire::msg::TimeHint;
+use seam_wire::{ErrorCode, Offset, SegmentId, WireError};
+use std::fmt::Display;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long a look-up waits for an index. A router leaves a node that is silent much longer.
+const BUILD_WAIT: Duration = Duration::from_millis(300);
+
+/// Returns `None` while the node builds the index. Fails if it may not serve all of `offsets`.
+pub async fn find(
+    segment: SegmentId,
+    offsets: Range<Offset>,
+    target_ms: i64,
+    shared: &StreamContext,
+) -> Result<Option<TimeHint>, WireError> {
+    let log = shared.store.log(segment).ok_or_else(|| unknown(segment))?;
+    let published = *log.subscribe().borrow();
+    check_serves(segment, Some(offsets.start), &published)?;
+    if published.committed < offsets.end {
+        return Err(unavailable(format!(
+            "{segment} is not committed up to {} here",
+            offsets.end
+        )));
+    }
+    if log.lacks_time_index() {
+        let Ok(built) = timeout(BUILD_WAIT, build_index(&log, shared)).await else {
+            return Ok(None);
+        };
+        built.map_err(unavailable)?;
+    }
+    let found = seam_work::blocking(move || log.find_time(&offsets, target_ms));
+    let found = found.await.map_err(unavailable)?;
+    found
+        .map(Some)
+        .map_err(|error| cannot_read(segment, &error))
+}
+
+/// Reads the whole copy as background work. Once that has begun, it goes on without the caller.
+async fn build_index(log: &Arc<SegmentLog>, shared: &StreamContext) -> anyhow::Result<()> {
+    let turn = Arc::clone(&shared.indexing).lock_owned().await;
+    if !log.lacks_time_index() {
+        return Ok(());
+    }
+    shared.counters.time_index_builds.inc();
+    let (check, background) = (CopyCheck::new(Arc::clone(log)), shared.background.clone());
+    let build = tokio::spawn(async move {
+        let _turn = turn;
+        check.run(u64::MAX, &background).await
+    });
+    build.await?
+}
+
+fn unavailable(why: impl Display) -> WireError {
+    WireError::retry(ErrorCode::Unavailable, why.to_string())
+}
