@@ -33,6 +33,20 @@ pub fn provider() -> Arc<CryptoProvider> {
     }))
 }
 
+/// Like [`provider`], and adds the suites of TLS 1.2 that have forward secrecy and an AEAD.
+pub fn provider_with_tls12() -> Arc<CryptoProvider> {
+    let mut both = CryptoProvider::clone(&provider());
+    both.cipher_suites.extend([
+        ring::cipher_suite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
+        ring::cipher_suite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
+        ring::cipher_suite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
+        ring::cipher_suite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+        ring::cipher_suite::TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
+        ring::cipher_suite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+    ]);
+    Arc::new(both)
+}
+
 /// Makes `provider()` the process default, for libraries that use it. Later calls do nothing.
 pub fn install_default() {
     let _ = CryptoProvider::install_default(CryptoProvider::clone(&provider()));

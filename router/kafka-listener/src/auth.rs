@@ -95,8 +95,8 @@ async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
         return Err(End::cut("tls", detail));
     }
     acceptor.accept(stream).await.map_err(|why| {
-        let remedy = "check both certificates and their CAs; the client needs TLS 1.3, and its \
-                      certificate must be X.509 version 3";
+        let remedy = "check both certificates and their CAs; the client needs TLS 1.2 or 1.3, and \
+                      its certificate must be X.509 version 3";
         End::cut("tls", format!("the handshake failed: {why}; {remedy}"))
     })
 }

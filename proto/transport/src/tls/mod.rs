@@ -17,11 +17,12 @@ pub(crate) use trust::Side;
 pub use watch::CertWatch;
 
 use crate::Principal;
-use crate::crypto::provider;
+use crate::crypto::{provider, provider_with_tls12};
 use arc_swap::ArcSwap;
 use current::Current;
 use load::{Credentials, PemFiles};
 use rustls::pki_types::CertificateDer;
+use rustls::server::NoServerSessionStorage;
 use rustls::{ClientConfig, ServerConfig, version};
 use std::sync::Arc;
 
@@ -143,20 +144,25 @@ impl TlsMaterial {
     }
 }
 
+/// Only the listener for Kafka's clients has no `alpn`, and only it offers TLS 1.2.
 fn server_config(
     current: &Arc<Current>,
     alpn: Option<&[u8]>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let (clients, shown) = (Arc::clone(current), Arc::clone(current));
-    let builder = ServerConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&version::TLS13])?;
+    let (provider, versions): (_, &[_]) = match alpn {
+        Some(_) => (provider(), &[&version::TLS13]),
+        None => (provider_with_tls12(), &[&version::TLS13, &version::TLS12]),
+    };
+    let builder = ServerConfig::builder_with_provider(provider).with_protocol_versions(versions)?;
     let mut config = builder
         .with_client_cert_verifier(clients)
         .with_cert_resolver(shown);
     if let Some(alpn) = alpn {
         config.alpn_protocols = vec![alpn.to_vec(), ALPN_RENEWAL.to_vec()];
     }
-    // A resumed session could outlive the client's certificate, so there are no session tickets.
+    // A resumed session could outlive the client's certificate, so the server resumes none.
+    config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config))
 }
