@@ -96,6 +96,7 @@ pub use seam_wire::loss::{LossConsent, SealedLoss, SegmentLoss};
 pub use seam_wire::members::{MemberInfo, MemberState};
 pub use seam_wire::routers::RouterView;
 pub use seam_wire::space::{DiskSpace, SpaceLevel, TopicBytes};
+pub use seam_wire::topic::kafka::KafkaSettings;
 pub use seam_wire::topic::{AckMode, Anticipation, Cleanup, Placement, TopicConfig, is_internal};
 pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};
 
@@ -103,8 +104,9 @@ pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};
 pub mod policy {
     pub use seam_transport::scram::{draw_password, new_user};
     pub use seam_wire::policy::{
-        AccessInfo, EVERYBODY, Effect, InvalidPolicy, MAX_CHANGES, Mode, Operation, Pattern,
-        PolicyChange, PolicyChanged, Quota, ResourceType, Rule, RuleFilter, User, WouldRefuse,
+        AccessInfo, ByteRate, EVERYBODY, Effect, InvalidPolicy, MAX_CHANGES, Mode, Operation,
+        Pattern, PolicyChange, PolicyChanged, Quota, ResourceType, Rule, RuleFilter, ScramHash,
+        User, WouldRefuse,
     };
 }
 

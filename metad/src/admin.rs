@@ -116,6 +116,9 @@ impl AdminService {
             (AlterTopic { .. }, Answer::Topic(id)) => {
                 answer_to::<request::AlterTopic>(&caller.readable(self.describe(id)?))
             }
+            (AlterKafkaSettings { .. }, Answer::Topic(id)) => {
+                answer_to::<request::AlterKafkaSettings>(&caller.readable(self.describe(id)?))
+            }
             (AddRanges { .. }, Answer::Topic(id)) => {
                 answer_to::<request::AddRanges>(&caller.readable(self.describe(id)?))
             }

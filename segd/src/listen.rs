@@ -205,8 +205,9 @@ async fn answer_gauge(segment: SegmentId, form: Form, send: SendStream, shared: 
         .inbox
         .network
         .try_send(NodeEvent::Gauge(segment, reply));
-    let gauge = gauge.await.ok().flatten();
-    answer(form, send, FromSegd::Gauge { gauge }).await;
+    let (gauge, bytes) = gauge.await.ok().flatten().unzip();
+    let bytes = bytes.filter(|_| form == Form::Named);
+    answer(form, send, FromSegd::Gauge { gauge, bytes }).await;
 }
 
 async fn answer(form: Form, send: SendStream, message: FromSegd) {

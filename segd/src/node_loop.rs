@@ -60,7 +60,7 @@ pub enum NodeEvent {
     /// A fill asks for its segment and its sources.
     Fill(Box<Fill>, oneshot::Sender<FillFacts>),
     /// A router asks how full this segment is.
-    Gauge(SegmentId, oneshot::Sender<Option<HeadGauge>>),
+    Gauge(SegmentId, oneshot::Sender<Option<(HeadGauge, u64)>>),
 }
 
 impl NodeEvent {

@@ -182,3 +182,27 @@ def acls():
         run(*command(ops, f"--remove --force {rules}"))
         listed = cluster.seam("acl list")
         check("kafka-acls removes only them", "User:bob" not in listed and "User:ann" in listed)
+
+
+def users():
+    def configs(line):
+        return run(*java("org.apache.kafka.tools.ConfigCommand", "--bootstrap-server",
+                         ops.bootstrap, "--command-config", ops.file_for_java(), "--user", "ann",
+                         *line.split()))
+
+    def visit(mechanism, password):
+        login = ann._replace(mechanism=mechanism, password=password)
+        return visit_by_librdkafka(login, "own", unique("own"))
+
+    with tenant() as (cluster, ann):
+        ops = new_user(cluster, "ops")
+        cluster.seam("acl add --principal User:ops --operation alter --cluster")
+        configs("--alter --add-config SCRAM-SHA-512=[iterations=8192,password=chosen]")
+        configs("--alter --add-config producer_byte_rate=5000000")
+        shown = configs("--describe")
+        check("kafka-configs reads a user and its quota back",
+              "SCRAM-SHA-512=iterations=8192" in shown and "byte_rate=5000000" in shown, shown)
+        check("the new password works", visit("SCRAM-SHA-512", "chosen") == "OK")
+        check("the old one has ended", "FAILED" in visit("SCRAM-SHA-256", ann.password))
+        configs("--alter --delete-config SCRAM-SHA-512")
+        check("kafka-configs deletes the user", "ann" not in cluster.seam("user list"))

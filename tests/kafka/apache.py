@@ -47,6 +47,9 @@ def tools(bootstrap):
                   "record_data")
     check("verifiable-consumer reads each once, at its offset", read == acked, len(read))
 
+    shows("log-dirs tells a size", "LogDirsCommand", f"--describe --topic-list {topic}",
+          rf'^.*"{topic}-0","size":[1-9]')
+
     describe, row = f"--describe --group {group}", rf"^{group} +{topic} +\d+ +"
     shows("consumer-groups lists the group", groups, "--list", f"^{group}$")
     shows("consumer-groups shows no lag", groups, describe, row + r"(\d+) +\1 +0 ", 4)

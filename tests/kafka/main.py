@@ -48,7 +48,7 @@ def judged(judge, needs, variant):
 TESTS = {"file": listener.file, "tls": listener.tls, "transactions": listener.transactions}
 TESTS["mistakes"] = listener.mistakes
 TESTS |= {f"login-{name}": partial(access.logins, it) for name, it in access.VISITS.items()}
-TESTS |= {"revocation": access.revocation, "acls": access.acls}
+TESTS |= {"revocation": access.revocation, "acls": access.acls, "users": access.users}
 for variant in ["", "-rolling", "-killed"]:
     TESTS |= {name + variant: partial(judged, *it, variant) for name, it in JUDGES.items()}
 for client in ["librdkafka", "java"]:

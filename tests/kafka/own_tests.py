@@ -21,7 +21,7 @@ LIBRDKAFKA_TESTS = """
     0118 0122 0123 0125 0127 0130 0132 0140 0044 0069 0112""".split()
 
 # kafka-python's tests with these words need requests that routers do not offer.
-NOT_OFFERED = """transactional reassign log_dirs elect_leaders metadata_quorum
+NOT_OFFERED = """transactional replica_log_dirs elect_leaders metadata_quorum
     describe_topic_partitions list_config_resources""".split()
 
 

@@ -6,7 +6,7 @@ import { Chain, Legend } from './chain.js';
 import { Chart } from './chart.js';
 import { count, duration, go, link, number, sum } from './format.js';
 import { html, useEffect, useRef, useState } from './libraries.js';
-import { Card, Choice, Empty, Figures, Notice, Trouble, Waiting } from './parts.js';
+import { Card, Choice, Empty, Figures, Notice, Table, Trouble, Waiting } from './parts.js';
 import { TopicHeading } from './topics.js';
 
 const WINDOW_S = 60;
@@ -67,6 +67,12 @@ function Ranges({ topic, first, named, ...scale }) {
     <//>`;
   const latency = html`<${Latency} key="latency" span=${span} rolls=${rolls} ...${scale} />`;
   const cards = ranges.length > 2 ? [latency, segments] : [segments, latency];
+  if (chains.value?.kafka.length > 0) {
+    cards.push(html`
+      <${Card} key="kafka" title="Set by Kafka's clients">
+        <${Table} heads=${['Key', 'Value', 'Remark']} rows=${chains.value.kafka} words=${3} />
+      <//>`);
+  }
   return html`<div class="stack">${cards}</div>`;
 }
 

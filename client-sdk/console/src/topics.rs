@@ -11,6 +11,7 @@ use seam_ops::roll::timeline::{Timeline, primary, range_index};
 use seam_ops::roll::why;
 use seam_wire::admin::{RecentSegments, TracedRoll};
 use seam_wire::gauges::{RangeSpan, sum_by_second};
+use seam_wire::topic::kafka::remark;
 use seamlog::{Admin, Client, RollRecord, TopicInfo};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -40,8 +41,10 @@ pub async fn chains(console: Shared, Query(span): Query<RangeSpan>) -> Json<Show
 async fn find_chains(admin: Admin, span: RangeSpan) -> Result<Found, Failure> {
     let RecentSegments { topic, rolls } = admin.recent_segments(span).await?;
     let rolls = Vec::from_iter(rolls.iter().map(|(roll, _)| outline(roll, &topic)));
+    let stored = topic.config.kafka.iter();
+    let kafka = Vec::from_iter(stored.map(|(key, value)| (key, value, remark(&topic.config, key))));
     Ok(Found {
-        value: json!({ "topic": topic, "rolls": rolls }),
+        value: json!({ "topic": topic, "rolls": rolls, "kafka": kafka }),
         rest_ms: 200 + 75 * topic.ranges.len() as u64,
     })
 }

@@ -8,8 +8,9 @@ use seam_wire::topic::validate_user_name;
 use seam_wire::{ErrorCode, Offset, WireError};
 
 impl Admin {
-    /// Adds ranges until the topic has `total`, at most 256, and returns the topic. Fails if it has
-    /// more already. Running producers and consumers find the new ranges within about ten seconds.
+    /// Adds ranges until the topic has `total`, at most 1,024, and returns the topic. Fails if it
+    /// has more already. Running producers and consumers find the new ranges within about ten
+    /// seconds.
     ///
     /// Most keys then belong to another range, so a reader may get a key's new records before its
     /// old ones.

@@ -74,7 +74,9 @@ fn needed_for_group(needs: &GroupNeeds) -> Need<'_> {
 fn needed_for_change(change: &AdminChange) -> Need<'_> {
     match change {
         AdminChange::CreateTopic { name, .. } => Need::rule(Create, Topic(name)),
-        AdminChange::AlterTopic { name, .. } => Need::rule(AlterConfigs, Topic(name)),
+        AdminChange::AlterTopic { name, .. } | AdminChange::AlterKafkaSettings { name, .. } => {
+            Need::rule(AlterConfigs, Topic(name))
+        }
         AdminChange::AddRanges { name, .. } | AdminChange::RollTopic { name, .. } => {
             Need::rule(Alter, Topic(name))
         }

@@ -87,6 +87,10 @@ impl AdminService {
             .iter()
             .try_for_each(PolicyChange::check)
             .map_err(invalid)?;
+        let level = self.lock_current().await?.meta().format_level().number;
+        for change in &changes {
+            change.check_level(level).map_err(invalid)?;
+        }
         let changed = {
             let policy = self.current_policy().await?;
             if policy.mode() == Mode::Off {

@@ -7,6 +7,7 @@
 use super::kafka::KafkaChange;
 use super::state::Group;
 use seam_wire::codec::{self, CodecError, STORAGE_VERSION};
+use seam_wire::topic::MAX_RANGES_OF_0_2;
 use seam_wire::{Offset, TopicId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -15,6 +16,8 @@ use thiserror::Error;
 /// The first byte of the entries that release 0.2.0 introduced. The other bytes are encoded as in
 /// every entry.
 const FORMAT_OF_0_2: u8 = 3;
+/// The same for release 0.3.0.
+pub(crate) const FORMAT_OF_0_3: u8 = 4;
 
 /// Identifies a member from its join until it leaves or is evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -51,7 +54,7 @@ pub struct Subscription {
     pub topic: String,
     /// Ids only rise, so a re-created topic of the same name has a higher one.
     pub id: TopicId,
-    /// The number of ranges: 1 to 256.
+    /// The number of ranges: 1 to 1,024.
     pub ranges: u32,
 }
 
@@ -141,7 +144,7 @@ pub enum GroupEntry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum GroupEntryError {
     /// A newer version wrote the entry, with this format byte. The reader must stop.
-    #[error("the entry has format {0}, but this client reads up to {FORMAT_OF_0_2}; update it")]
+    #[error("the entry has format {0}, but this client reads up to {FORMAT_OF_0_3}; update it")]
     Newer(u8),
     /// The value is not an entry at all. Every reader skips it.
     #[error("the record is not a group entry")]
@@ -154,7 +157,32 @@ impl GroupEntry {
         if self.needs_0_2() {
             bytes[0] = FORMAT_OF_0_2;
         }
+        if self.has_many_ranges() {
+            bytes[0] = FORMAT_OF_0_3;
+        }
         bytes
+    }
+
+    /// Whether a topic in this entry has more ranges than release 0.2 allows. That release would
+    /// fold the entry differently, so it must stop there.
+    pub(crate) fn has_many_ranges(&self) -> bool {
+        let is_large = |topic: &Subscription| topic.ranges > MAX_RANGES_OF_0_2;
+        match self {
+            GroupEntry::Member {
+                act: Action::Join { topics, .. },
+                ..
+            } => topics.iter().any(is_large),
+            GroupEntry::Kafka {
+                change: KafkaChange::Offsets(all),
+                ..
+            } => all.iter().any(|it| is_large(&it.topic)),
+            GroupEntry::Reset { topic, .. } | GroupEntry::Grow { topic } => is_large(topic),
+            GroupEntry::Snapshot { group, .. } => group.most_ranges() > MAX_RANGES_OF_0_2 as usize,
+            GroupEntry::Member { .. }
+            | GroupEntry::Kafka { .. }
+            | GroupEntry::Evict { .. }
+            | GroupEntry::Forget { .. } => false,
+        }
     }
 
     /// Whether this entry is stored with [`FORMAT_OF_0_2`].
@@ -171,7 +199,9 @@ impl GroupEntry {
 
     pub fn decode(value: &[u8]) -> Result<GroupEntry, GroupEntryError> {
         let loaded = match value {
-            [FORMAT_OF_0_2, body @ ..] => codec::load(&[&[STORAGE_VERSION][..], body].concat()),
+            [FORMAT_OF_0_2 | FORMAT_OF_0_3, body @ ..] => {
+                codec::load(&[&[STORAGE_VERSION][..], body].concat())
+            }
             _ => codec::load(value),
         };
         loaded.map_err(|why| match why {

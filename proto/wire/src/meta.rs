@@ -53,6 +53,7 @@ pub struct SegmentSpec {
     pub begin_right: BeginRight,
     /// The topic's settings when the segment was prepared. A spec that metad sent below format
     /// level 4 has the defaults of `max_record_bytes` and `cleanup`; [`TopicView`] always has both.
+    /// Only that view has Kafka's keys.
     pub config: TopicConfig,
 }
 

@@ -210,7 +210,12 @@ pub enum FromSegd {
     /// The stream failed. This is its last frame.
     Error { error: WireError },
     /// Answers `Gauge`. `None` unless the node is the segment's primary.
-    Gauge { gauge: Option<HeadGauge> },
+    Gauge {
+        gauge: Option<HeadGauge>,
+        /// The size of the segment's batches. Only a request in the named form gets it.
+        #[serde(default)]
+        bytes: Option<u64>,
+    },
     /// Answers `FindTime`. `None` while the node builds the index; the router then asks it again.
     TimeFound { hint: Option<TimeHint> },
 }

@@ -62,7 +62,12 @@ impl RouterView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RouterHeartbeat {
     /// The router with this name serves Kafka clients.
-    Serving { name: String },
+    Serving {
+        name: String,
+        /// The version of the router's metadata; 0 below format level 4.
+        #[serde(default)]
+        version: u64,
+    },
 }
 
 impl Message for RouterHeartbeat {

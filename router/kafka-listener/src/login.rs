@@ -14,8 +14,8 @@ use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use kafka_protocol::protocol::StrBytes;
 use router_service::{Service, Session};
 use seam_transport::handshake_slots::Queue;
-use seam_transport::scram::{self, Hash};
-use seam_wire::policy::{User, check_user_name};
+use seam_transport::scram;
+use seam_wire::policy::{ScramHash, User, Verifier, check_user_name};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -28,11 +28,11 @@ const REFUSAL_DELAY: Duration = Duration::from_millis(100);
 const MAX_OPENING_REQUESTS: usize = 3;
 
 /// The name of a SASL mechanism, and its hash if it is SCRAM.
-type Mechanism = (&'static str, Option<Hash>);
+type Mechanism = (&'static str, Option<ScramHash>);
 
 const MECHANISMS: [Mechanism; 3] = [
-    ("SCRAM-SHA-512", Some(Hash::Sha512)),
-    ("SCRAM-SHA-256", Some(Hash::Sha256)),
+    ("SCRAM-SHA-512", Some(ScramHash::Sha512)),
+    ("SCRAM-SHA-256", Some(ScramHash::Sha256)),
     ("PLAIN", None),
 ];
 
@@ -144,17 +144,18 @@ impl Login<'_> {
         })
     }
 
-    async fn by_scram(&mut self, hash: Hash) -> Result<User, Failure> {
+    async fn by_scram(&mut self, hash: ScramHash) -> Result<User, Failure> {
         let first = self.receive().await?;
         let first = ClientFirst::parse(&first)?;
         let user = self.find_user(first.user);
-        let verifier = hash.verifier(&user);
+        let verifier = self.verifier_of(user.as_ref(), first.user, hash);
         let challenge = first.challenge(&verifier.salt, verifier.iterations, rand::random());
         self.send(challenge.message.clone()).await?;
         let last = self.receive().await?;
         let last = ClientFinal::parse(&last)?;
-        let signature = hash.check_proof(&user, &challenge.transcript(&last)?, &last.proof);
-        let signature = signature.ok_or(LoginError::Credentials)?;
+        let signature =
+            scram::check_proof(hash, &verifier, &challenge.transcript(&last)?, &last.proof);
+        let (user, signature) = user.zip(signature).ok_or(LoginError::Credentials)?;
         self.send(server_final(&signature)).await?;
         Ok(user)
     }
@@ -163,6 +164,11 @@ impl Login<'_> {
         let message = self.receive().await?;
         let plain = Plain::parse(&message)?;
         let (user, password) = (self.find_user(plain.user), plain.password.to_owned());
+        let hash = match &user {
+            Some(user) if user.sha256.is_none() => ScramHash::Sha512,
+            Some(_) | None => ScramHash::Sha256,
+        };
+        let verifier = self.verifier_of(user.as_ref(), plain.user, hash);
         let turn = tokio::select! {
             biased;
             Err(end) = self.reader.until_request() => return Err(end.into()),
@@ -170,7 +176,7 @@ impl Login<'_> {
         };
         let checked = seam_work::blocking(move || {
             let _turn = turn;
-            scram::is_password(&user, &password).then_some(user)
+            scram::is_password(hash, &verifier, &password).then_some(user)?
         });
         // The task fails only if the runtime ends.
         let user = checked.await.map_err(|_| End::Quiet)?;
@@ -179,15 +185,23 @@ impl Login<'_> {
         Ok(user)
     }
 
-    /// Returns the user `name`, or else a stand-in, after the same work. Notes the name.
-    fn find_user(&mut self, name: &str) -> User {
+    /// Returns the user `name`, and notes the name.
+    fn find_user(&mut self, name: &str) -> Option<User> {
         if check_user_name(name).is_ok() {
             self.name = name.to_owned();
         }
-        self.service.with_policy(|policy| {
-            let unknown = scram::unknown_user(name, policy.salt_key());
-            policy.user(name).unwrap_or(&unknown).clone()
-        })
+        self.service
+            .with_policy(|policy| policy.user(name).cloned())
+    }
+
+    /// Returns the user's verifier, or else a stand-in, after the same work.
+    fn verifier_of(&self, user: Option<&User>, name: &str, hash: ScramHash) -> Verifier {
+        let unknown = self
+            .service
+            .with_policy(|policy| scram::stand_in(hash, name, policy.salt_key()));
+        user.and_then(|it| it.verifier(hash))
+            .unwrap_or(&unknown)
+            .clone()
     }
 
     /// Returns the client's next message of its mechanism.

@@ -44,6 +44,7 @@ const I8: Field = Fixed(1);
 const I16: Field = Fixed(2);
 const I32: Field = Fixed(4);
 const I64: Field = Fixed(8);
+const F64: Field = Fixed(8);
 const UUID: Field = Fixed(16);
 /// An ACL binding, or a filter for bindings.
 const ACL: &[Field] = &[I8, Text, I8, Text, Text, I8, I8];
@@ -137,6 +138,8 @@ offer! {
         Structs(&[I8, Text, Array(&Text)]),
         I8, Since(3, &I8),
     ];
+    AlterConfigs(AlterConfigsRequest), 0..=2, &[Structs(&[I8, Text, Structs(&[Text, Text])]), I8];
+    DescribeLogDirs(DescribeLogDirsRequest), 1..=4, &[Structs(&[Text, Array(&I32)])];
     SaslAuthenticate(SaslAuthenticateRequest), 0..=2, &[Blob];
     CreatePartitions(CreatePartitionsRequest), 0..=3, &[
         Structs(&[Text, I32, Structs(&[Array(&I32)])]),
@@ -147,7 +150,23 @@ offer! {
         Structs(&[I8, Text, Structs(&[Text, I8, Text])]),
         I8,
     ];
+    AlterPartitionReassignments(AlterPartitionReassignmentsRequest), 0..=1, &[
+        I32, Since(1, &I8), Structs(&[Text, Structs(&[I32, Array(&I32)])]),
+    ];
+    ListPartitionReassignments(ListPartitionReassignmentsRequest), 0..=0, &[
+        I32, Structs(&[Text, Array(&I32)]),
+    ];
     OffsetDelete(OffsetDeleteRequest), 0..=0, &[Text, Structs(&[Text, Structs(&[I32])])];
+    DescribeClientQuotas(DescribeClientQuotasRequest), 0..=1, &[Structs(&[Text, I8, Text]), I8];
+    AlterClientQuotas(AlterClientQuotasRequest), 0..=1, &[
+        Structs(&[Structs(&[Text, Text]), Structs(&[Text, F64, I8])]),
+        I8,
+    ];
+    DescribeUserScramCredentials(DescribeUserScramCredentialsRequest), 0..=0, &[Structs(&[Text])];
+    AlterUserScramCredentials(AlterUserScramCredentialsRequest), 0..=0, &[
+        Structs(&[Text, I8]),
+        Structs(&[Text, I8, I32, Blob, Blob]),
+    ];
     DescribeCluster(DescribeClusterRequest), 0..=1, &[I8, Since(1, &I8)];
 }
 

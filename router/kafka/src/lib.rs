@@ -9,7 +9,9 @@
 //! | `produce` | which error a failed batch gets |
 //! | `fetch` | what a fetch reads, and how long it waits |
 //! | `group` | how a group rebalances |
-//! | `configs` | what Kafka's settings mean for a topic |
+//! | `configs` | which settings a client sees, and what its edits ask for |
+//! | `reassign` | how many replicas a reassignment asks for |
+//! | `quotas` | which quotas Kafka's entities and keys stand for |
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -21,4 +23,6 @@ pub mod group;
 pub mod guard;
 pub mod leaders;
 pub mod produce;
+pub mod quotas;
+pub mod reassign;
 pub mod sasl;

@@ -91,13 +91,26 @@ async fn send(
     silent_rounds: &AtomicU32,
 ) -> Result<(), StreamError> {
     list.until_registered().await;
-    let name = list.own_name().to_owned();
-    let mut heartbeat = Frame::new(RouterHeartbeat::Serving { name });
+    let mut changes = list.versions.topic_changes();
     let mut writer = FrameWriter::new(connection.open_uni().await?);
     while silent_rounds.fetch_add(1, Ordering::Relaxed) < SILENT_ROUNDS {
-        heartbeat.form = cluster.form();
-        writer.write(&heartbeat).await?;
-        sleep(HEARTBEAT_INTERVAL).await;
+        let mut round = std::pin::pin!(sleep(HEARTBEAT_INTERVAL));
+        loop {
+            let (name, form) = (list.own_name().to_owned(), cluster.form());
+            let version = if form == seam_wire::message::Form::Named {
+                list.versions.own()
+            } else {
+                0
+            };
+            writer
+                .write(&Frame::new(RouterHeartbeat::Serving { name, version }).form(form))
+                .await?;
+            tokio::select! {
+                biased;
+                () = &mut round => break,
+                Ok(()) = changes.changed() => {}
+            }
+        }
     }
     Ok(())
 }
@@ -108,9 +121,10 @@ async fn receive(
     silent_rounds: &AtomicU32,
 ) -> Result<(), StreamError> {
     let mut reader = FrameReader::new(connection.accept_uni().await?);
-    let mut link = None;
+    let (mut link, peer) = (None, list.versions.peer());
     while let Some(frame) = reader.read::<RouterHeartbeat>().await? {
-        let RouterHeartbeat::Serving { name } = frame.msg;
+        let RouterHeartbeat::Serving { name, version } = frame.msg;
+        peer.note(version);
         silent_rounds.store(0, Ordering::Relaxed);
         link.get_or_insert_with(|| list.link(name));
     }

@@ -158,7 +158,10 @@ impl FakeNode {
             ToSegd::AppendOpen => self.appends(id, reader, writer).await?,
             ToSegd::TailOpen { from, until: None } => self.tail(id, from, writer).await?,
             ToSegd::Ping => FromSegd::Pong { keeps_up: true },
-            ToSegd::Gauge => FromSegd::Gauge { gauge: None },
+            ToSegd::Gauge => FromSegd::Gauge {
+                gauge: None,
+                bytes: None,
+            },
             ToSegd::Committed => FromSegd::Committed {
                 start: segment.start,
                 committed: segment.end,

@@ -11,6 +11,9 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         Ok(AdminRequest::Change(AdminChange::CreateTopic { name, config })) => {
             let _ = (validate_name(&name), config.validate());
         }
+        Ok(AdminRequest::Change(AdminChange::AlterKafkaSettings { edits, .. })) => {
+            let _ = edits.applied_to(&Default::default());
+        }
         Ok(AdminRequest::Change(AdminChange::AlterTopic { patch, .. })) => {
             let _ = patch.applied_to(&TopicConfig::default()).validate();
         }

@@ -57,7 +57,7 @@ Examples:
     #[command(after_help = "Example:\n  seam topic add-ranges events --total 8 --yes")]
     AddRanges {
         topic: String,
-        /// The number of ranges that the topic has afterwards: at most 256.
+        /// The number of ranges that the topic has afterwards: at most 1024.
         #[arg(long, value_name = "N")]
         total: u32,
         #[command(flatten)]

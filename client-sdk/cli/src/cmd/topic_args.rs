@@ -127,7 +127,7 @@ mod tests {
         for (flags, reason) in [
             ("--ack-quorum 1", "ack quorum 1 of 3 replicas"),
             ("--ack-quorum 4", "larger than the number of replicas"),
-            ("--ranges 0", "ranges must be 1 to 256, not 0"),
+            ("--ranges 0", "ranges must be 1 to 1024, not 0"),
             ("--segment-bytes 1KiB", "must be 16KiB to 64GiB, not 1KiB"),
             ("--retention-age -1", "write 0 for no limit"),
             ("--replicas 300", "'300' for '--replicas"),

@@ -4,7 +4,7 @@ use crate::output::{Out, or_dash, spaced};
 use crate::units;
 use anyhow::Result;
 use seam_ops::copies_view;
-use seam_wire::topic::SettingUnit;
+use seam_wire::topic::{SettingUnit, kafka};
 use seamlog::{HealthState, RangeInfo, SegmentInfo, TopicConfig, TopicInfo};
 
 /// Prints a table with one row for each topic.
@@ -99,6 +99,13 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
             value => setting.unit.format(value),
         };
         out.line(format!("  {:<16} {value}", setting.flag.replace('-', " ")))?;
+    }
+    if !topic.config.kafka.is_empty() {
+        out.line("set by Kafka's clients")?;
+    }
+    for (key, value) in topic.config.kafka.iter() {
+        let remark = kafka::remark(&topic.config, key).map(|it| format!(" ({it})"));
+        out.line(format!("  {key}={value}{}", remark.unwrap_or_default()))?;
     }
     if !topic.config.cleanup.applies_retention() {
         out.line("this topic grows without bound: Seamlog compacts nothing, and retention is off")?;

@@ -7,11 +7,14 @@ use super::rolls::roll_request;
 use super::{Answer, Context, Planner, ReplyId};
 use crate::{Command, Departure, Meta, Refusal};
 use seam_wire::admin::AdminChange;
-use seam_wire::codec::OLDEST_LEVEL;
+use seam_wire::codec::{LEVEL_OF_0_3, OLDEST_LEVEL};
 use seam_wire::error::WireError;
 use seam_wire::health::{CheckAnswer, CheckFor};
 use seam_wire::meta::{NodeState, RollReason, TopicView};
-use seam_wire::topic::{AlterTopic, TopicConfig, is_internal, validate_name, validate_user_name};
+use seam_wire::topic::{
+    AlterTopic, MAX_RANGES_OF_0_2, TopicConfig, is_internal, kafka, validate_name,
+    validate_user_name,
+};
 use seam_wire::{NodeId, Offset, RangeId, TopicId};
 use std::collections::BTreeMap;
 
@@ -59,6 +62,7 @@ impl Planner {
             AdminChange::CreateTopic { name, config } => {
                 validate_name(&name).map_err(invalid)?;
                 check_config(cx.meta, &config)?;
+                let config = kafka::reconcile(config).map_err(invalid)?;
                 if cx.meta.topic_named(&name).is_some() {
                     return Err(WireError::from(&Refusal::TopicExists { name }));
                 }
@@ -78,6 +82,17 @@ impl Planner {
             AdminChange::AlterTopic { name, patch } => {
                 let topic = find_topic(cx.meta, &name)?;
                 let config = altered_config(cx.meta, &topic, patch)?;
+                Command::AlterTopic {
+                    topic: topic.id,
+                    expected: topic.config,
+                    config,
+                }
+            }
+            AdminChange::AlterKafkaSettings { name, edits } => {
+                validate_user_name(&name).map_err(invalid)?;
+                let topic = find_topic(cx.meta, &name)?;
+                let config = edits.applied_to(&topic.config).map_err(invalid)?;
+                check_config(cx.meta, &config)?;
                 Command::AlterTopic {
                     topic: topic.id,
                     expected: topic.config,
@@ -198,7 +213,7 @@ impl Planner {
             ranges,
             ..topic.config.clone()
         };
-        with_ranges(total).validate().map_err(invalid)?;
+        check_config(cx.meta, &with_ranges(total))?;
         let Some(added) = total.checked_sub(expected).map(with_ranges) else {
             let why = format!("topic {name:?} has {expected} ranges, and cannot lose any");
             return Err(invalid(why));
@@ -265,13 +280,19 @@ impl Planner {
 /// Checks the bounds of the settings, and that the cluster's format level allows them.
 fn check_config(meta: &Meta, config: &TopicConfig) -> Result<(), WireError> {
     config.validate().map_err(invalid)?;
-    match config.setting_above(meta.format_level().number.max(OLDEST_LEVEL)) {
-        None => Ok(()),
-        Some(setting) => Err(invalid(format!(
-            "{} needs format level {}: run `seam cluster finish-upgrade` first",
-            setting.flag, setting.level
-        ))),
-    }
+    let level = meta.format_level().number.max(OLDEST_LEVEL);
+    let (what, needed) = if let Some(setting) = config.setting_above(level) {
+        (setting.flag, setting.level)
+    } else if level < LEVEL_OF_0_3 && config.ranges > MAX_RANGES_OF_0_2 {
+        ("a topic with more than 256 ranges", LEVEL_OF_0_3)
+    } else if level < LEVEL_OF_0_3 && !config.kafka.is_empty() {
+        ("a topic that stores Kafka's keys", LEVEL_OF_0_3)
+    } else {
+        return Ok(());
+    };
+    Err(invalid(format!(
+        "{what} needs format level {needed}: run `seam cluster finish-upgrade` first"
+    )))
 }
 
 /// Returns the command that raises the log starts of the ranges with these indices.
@@ -308,6 +329,9 @@ fn altered_config(
     if patch.ack_quorum.is_none() && old.ack_quorum == majority(old) {
         new.ack_quorum = majority(&new);
     }
+    if let (None, Some(least)) = (patch.ack_quorum, kafka::least_quorum(&new)) {
+        new.ack_quorum = new.ack_quorum.clamp(least, new.replicas);
+    }
     check_config(meta, &new)?;
     let retention =
         |config: &TopicConfig| (config.retention_bytes, config.retention_ms, config.cleanup);
@@ -324,5 +348,5 @@ fn altered_config(
             left,
         }));
     }
-    Ok(new)
+    kafka::reconcile(new).map_err(invalid)
 }

@@ -153,7 +153,7 @@ impl Meta {
                 replicas: s.replicas.clone(),
                 ack_quorum: s.ack_quorum,
                 begin_right: s.begin_right,
-                config: self.prepared_config(s).clone(),
+                config: self.prepared_config(s).without_kafka(),
             },
             state: s.state.clone(),
             holders: s.holders().to_vec(),

@@ -59,6 +59,19 @@ impl TopicRecord {
     pub fn config(&self) -> &TopicConfig {
         self.configs.last().expect("a topic always has settings")
     }
+
+    /// Adds a version of the settings.
+    pub fn set_config(&mut self, config: TopicConfig) {
+        self.forget_kafka_keys();
+        self.configs.push(config);
+    }
+
+    /// The record stays for ever, so only a live topic's current settings keep these keys.
+    pub fn forget_kafka_keys(&mut self) {
+        if let Some(current) = self.configs.last_mut() {
+            current.kafka = Default::default();
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -55,7 +55,8 @@ impl Meta {
         owner: Option<&str>,
     ) -> CommandResult {
         if let Some(&holder) = self.names.get(name) {
-            if holder == id && self.topics[&id].configs.first() == Some(config) {
+            let first = &self.topics[&holder].configs[0];
+            if holder == id && first.without_kafka() == config.without_kafka() {
                 return Ok(Outcome::Created { topic: id });
             }
             return Err(Refusal::TopicExists { name: name.into() });
@@ -116,7 +117,7 @@ impl Meta {
         for replicas in placements {
             self.check_replicas(replicas, &config, config.quorum().open())?;
         }
-        self.topic_mut(id).configs.push(config);
+        self.topic_mut(id).set_config(config);
         self.create_ranges(id, placements);
         Ok(Outcome::Done)
     }
@@ -161,7 +162,7 @@ impl Meta {
             return Err(Refusal::RangesFixed(expected.ranges));
         }
         config.validate().map_err(bad_config)?;
-        topic.configs.push(config.clone());
+        topic.set_config(config.clone());
         self.changed.topic = Some(id);
         Ok(Outcome::Done)
     }
@@ -174,6 +175,7 @@ impl Meta {
             return Ok(Outcome::Done);
         }
         topic.deleted = true;
+        topic.forget_kafka_keys();
         self.names.remove(&topic.name);
         self.changed.topic = Some(id);
         for range in topic.ranges.clone() {

@@ -2,8 +2,10 @@
 
 use crate::common::*;
 use crate::rig::Rig;
-use metad_core::{Answer, Command, Refusal};
+use metad_core::{Answer, Command, FormatLevel, Refusal};
 use seam_wire::admin::AdminChange;
+use seam_wire::codec::LEVEL_OF_0_3;
+use seam_wire::topic::kafka::KafkaEdits;
 use seam_wire::topic::{AlterTopic, Cleanup, TopicConfig};
 use seam_wire::{Offset, RangeId, TopicId};
 
@@ -59,5 +61,76 @@ fn added_ranges_follow_the_old_ones_and_a_repetition_adds_none() {
     assert_eq!(topic.config.ranges, 3);
     assert_eq!(meta.range(RangeId(4)).unwrap().index, 2);
     assert_refused!(meta, add(1, 1), Refusal::StaleConfig(_));
-    assert_refused!(meta, add(3, 254), Refusal::BadConfig(_));
+    assert_refused!(meta, add(3, 1022), Refusal::BadConfig(_));
+}
+
+fn set_key(key: &str, value: &str) -> AdminChange {
+    let (name, edits) = (
+        "t".into(),
+        KafkaEdits([(key.into(), Some(value.into()))].into()),
+    );
+    AdminChange::AlterKafkaSettings { name, edits }
+}
+
+fn finish_upgrade(rig: &mut Rig) {
+    let (number, release) = (LEVEL_OF_0_3, "0.3.0".into());
+    rig.commit(None, Command::RaiseLevel(FormatLevel { number, release }));
+}
+
+#[test]
+fn stored_keys_and_many_ranges_wait_for_the_upgrade() {
+    let config = config_with(|it| it.ranges = 257);
+    let changes = [
+        set_key("flush.ms", "1"),
+        AdminChange::AddRanges {
+            name: "t".into(),
+            total: 257,
+        },
+        AdminChange::CreateTopic {
+            name: "u".into(),
+            config,
+        },
+    ];
+    let mut rig = Rig::with_topic(3);
+    for change in changes.clone() {
+        assert!(format!("{:?}", rig.call(change)).contains("finish-upgrade"));
+    }
+    finish_upgrade(&mut rig);
+    for change in changes {
+        assert!(matches!(rig.call(change), Answer::Topic(_)));
+    }
+}
+
+#[test]
+fn a_stored_key_stays_until_a_setting_contradicts_it() {
+    let mut rig = Rig::with_topic(5);
+    finish_upgrade(&mut rig);
+    rig.call(set_key("min.insync.replicas", "3"));
+    rig.call(set_key("cleanup.policy", "delete,compact"));
+    for (replicas, quorum) in [(1, 1), (3, 3), (2, 2), (5, 3)] {
+        let patch = AlterTopic {
+            replicas: Some(replicas),
+            ..AlterTopic::default()
+        };
+        rig.call(AdminChange::AlterTopic {
+            name: "t".into(),
+            patch,
+        });
+        let config = rig.meta.topic_named("t").unwrap().config;
+        assert_eq!((config.replicas, config.ack_quorum), (replicas, quorum));
+        assert_eq!(config.kafka.iter().count(), 2);
+    }
+    rig.call(set_cleanup(Cleanup::Delete));
+    let stored = rig.meta.topic_named("t").unwrap().config.kafka;
+    assert_eq!(
+        Vec::from_iter(stored.iter()),
+        [("min.insync.replicas", "3")]
+    );
+    assert!(!String::from_utf8_lossy(&rig.meta.snapshot()).contains("cleanup.policy"));
+    rig.prepare_successor(1);
+    assert!(
+        rig.segments()
+            .iter()
+            .all(|it| it.spec.config.kafka.is_empty())
+    );
 }

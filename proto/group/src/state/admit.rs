@@ -4,7 +4,7 @@
 //! append only what the SDK could have written.
 
 use super::{Group, MAX_MEMBERS, MAX_RANGES};
-use crate::entry::{Action, GroupEntry};
+use crate::entry::{Action, FORMAT_OF_0_3, GroupEntry};
 use crate::kafka::MAX_NAME_BYTES;
 use seam_wire::batch::{self, BatchHeader, Codec};
 use seam_wire::topic::MAX_NAME_LEN;
@@ -38,6 +38,9 @@ pub fn admit_batch(payload: &bytes::Bytes) -> Result<(), WireError> {
 
 fn admit_value(value: &[u8]) -> Result<(), &'static str> {
     let entry = GroupEntry::decode(value).map_err(|_| "the record is none of its entries")?;
+    if entry.has_many_ranges() && value[0] < FORMAT_OF_0_3 {
+        return Err("only a client of 0.3.0 or later may add a topic with more than 256 ranges");
+    }
     let is_plausible = match &entry {
         // The work of a rebalance grows with the square of a member's topics, and their names.
         GroupEntry::Member {
@@ -124,6 +127,21 @@ mod tests {
             KafkaChange::Alive,
         );
         assert!(!is_admitted(&GroupEntry::Kafka { writer, change }));
+    }
+
+    #[test]
+    fn release_0_2_neither_folds_nor_writes_an_entry_with_more_ranges_than_it_allows() {
+        let grow = |ranges| GroupEntry::Grow {
+            topic: Subscription { ranges, ..topic() },
+        };
+        let (old, mut new) = (grow(256).encode(), grow(257).encode());
+        assert_eq!((old[0], new[0], admit_value(&new)), (3, 4, Ok(())));
+        new[0] = old[0];
+        assert!(admit_value(&new).is_err());
+        let (at, mut group) = (Offset(2), Group::default());
+        group.fold(Offset(0), 1, Some(&join(1)));
+        group.fold(Offset(1), 1, Some(&grow(MAX_RANGES)));
+        assert_eq!(GroupEntry::Snapshot { at, group }.encode()[0], 4);
     }
 
     #[test]

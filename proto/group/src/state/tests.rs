@@ -209,5 +209,5 @@ fn added_ranges_get_an_owner_and_start_at_offset_0() {
     for late in [grow(1, 3), grow(1, 2), grow(2, 4)] {
         assert_eq!(fold(&mut group, &late), Stale);
     }
-    assert_eq!(fold(&mut group, &grow(1, 257)), Full("ranges in a topic"));
+    assert_eq!(fold(&mut group, &grow(1, 1025)), Full("ranges in a topic"));
 }

@@ -19,6 +19,15 @@ impl Group {
             .is_some_and(|it| it.id == topic.id)
     }
 
+    /// Returns the number of ranges in the group's largest topic.
+    pub(crate) fn most_ranges(&self) -> usize {
+        self.topics
+            .values()
+            .map(|it| it.ownerships.len())
+            .max()
+            .unwrap_or(0)
+    }
+
     /// Returns why the group cannot take `topics`: it has no room, or knows a newer one.
     pub(super) fn refusal_of(&self, topics: &[Subscription]) -> Option<FoldOutcome> {
         let mut added = 0;

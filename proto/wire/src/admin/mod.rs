@@ -117,6 +117,11 @@ pub enum AdminChange {
         id: TopicId,
         starts: Vec<(u32, Offset)>,
     },
+    /// Like `AlterTopic`, by Kafka's keys, which the topic stores. It needs format level 4.
+    AlterKafkaSettings {
+        name: String,
+        edits: crate::topic::kafka::KafkaEdits,
+    },
 }
 
 impl From<AdminChange> for AdminRequest {

@@ -63,6 +63,8 @@ requests! {
         = Self::Change(AdminChange::CreateTopic { name, config });
     AlterTopic { name: String, patch: topic::AlterTopic } -> TopicInfo
         = Self::Change(AdminChange::AlterTopic { name, patch });
+    AlterKafkaSettings { name: String, edits: topic::kafka::KafkaEdits } -> TopicInfo
+        = Self::Change(AdminChange::AlterKafkaSettings { name, edits });
     DeleteTopic { name: String } -> () = Self::Change(AdminChange::DeleteTopic { name });
     AddRanges { name: String, total: u32 } -> TopicInfo
         = Self::Change(AdminChange::AddRanges { name, total });

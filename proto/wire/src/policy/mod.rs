@@ -14,12 +14,12 @@ pub use admin::{
     AccessInfo, AccessRequest, PolicyChanged, REPORT_EVERY_MS, RouterReport, WouldRefuse,
 };
 pub use decide::{AccessDecision, Refusal};
-pub use quota::Quota;
+pub use quota::{ByteRate, Quota};
 pub use rule::{
     ANY_NAME, CLUSTER_NAME, Effect, MAX_NAME_BYTES, Mode, Operation, Pattern, ResourceType, Rule,
     RuleFilter,
 };
-pub use user::{EVERYBODY, SaltKey, User, Verifier, check_principal, check_user_name};
+pub use user::{EVERYBODY, SaltKey, ScramHash, User, Verifier, check_principal, check_user_name};
 
 use crate::choice::UnknownWord;
 use crate::meta::{MetaItem, MetaUpdate};
@@ -63,6 +63,8 @@ pub enum InvalidPolicy {
     ModeOff,
     #[error("only metad sets the key for salts")]
     SaltKey,
+    #[error("this change needs `seam cluster finish-upgrade` first")]
+    NeedsUpgrade,
     #[error("a request holds at most {} changes; send them in parts", MAX_CHANGES)]
     TooManyChanges,
     #[error("a cluster holds at most {most} {what}; remove some first")]
@@ -88,9 +90,31 @@ pub enum PolicyChange {
     SetMode(Mode),
     /// metad makes this change itself, with the first mode.
     SetSaltKey(SaltKey),
+    /// Sets or removes the user's verifier for one mechanism. That ends a password from `SetUser`
+    /// for both. A user exists while it has a verifier. It needs format level 4.
+    SetVerifier {
+        name: String,
+        hash: ScramHash,
+        verifier: Option<Box<Verifier>>,
+    },
+    /// Sets or removes one limit of a quota, and keeps the others. It needs format level 4.
+    SetByteRate {
+        principal: String,
+        rate: ByteRate,
+        per_s: Option<u64>,
+    },
 }
 
 impl PolicyChange {
+    /// Refuses a change that a cluster at this format level cannot store.
+    pub fn check_level(&self, level: u32) -> Result<(), InvalidPolicy> {
+        let is_partial = matches!(self, Self::SetVerifier { .. } | Self::SetByteRate { .. });
+        if is_partial && level < crate::codec::LEVEL_OF_0_3 {
+            return Err(InvalidPolicy::NeedsUpgrade);
+        }
+        Ok(())
+    }
+
     /// Refuses a change that no client may ask for, whatever the policy holds.
     pub fn check(&self) -> Result<(), InvalidPolicy> {
         match self {
@@ -101,6 +125,14 @@ impl PolicyChange {
             Self::SetMode(Mode::Off) => Err(InvalidPolicy::ModeOff),
             Self::SetMode(Mode::Warn | Mode::Enforce) => Ok(()),
             Self::SetSaltKey(_) => Err(InvalidPolicy::SaltKey),
+            Self::SetVerifier {
+                hash,
+                verifier: Some(it),
+                ..
+            } if !it.fits(*hash) => Err(InvalidPolicy::Verifier),
+            Self::SetVerifier { name, .. } => check_user_name(name),
+            Self::SetByteRate { per_s: Some(0), .. } => Err(InvalidPolicy::ZeroRate),
+            Self::SetByteRate { principal, .. } => check_principal(principal),
         }
     }
 }
@@ -187,6 +219,19 @@ impl Policy {
             PolicyChange::SetQuota { principal, quota } => self.own_quota(principal) == *quota,
             PolicyChange::SetMode(mode) => self.mode == *mode,
             PolicyChange::SetSaltKey(key) => self.salt_key == *key,
+            PolicyChange::SetVerifier {
+                name,
+                hash,
+                verifier,
+            } => {
+                let old = self.user(name);
+                User::with_verifier(old, name, *hash, verifier.as_deref()).as_ref() == old
+            }
+            PolicyChange::SetByteRate {
+                principal,
+                rate,
+                per_s,
+            } => self.own_quota(principal).byte_rate(*rate) == per_s,
         }
     }
 
@@ -199,7 +244,8 @@ impl Policy {
             match change {
                 AddRule(_) => rules += 1,
                 SetUser(user) => users += usize::from(!self.users.contains_key(&user.name)),
-                SetQuota { principal, .. } => {
+                SetVerifier { name, .. } => users += usize::from(!self.users.contains_key(name)),
+                SetQuota { principal, .. } | SetByteRate { principal, .. } => {
                     quotas += usize::from(!self.quotas.contains_key(principal))
                 }
                 RemoveRule(_) | RemoveUser(_) | SetMode(_) | SetSaltKey(_) => {}
@@ -235,6 +281,23 @@ impl Policy {
             }
             SetMode(mode) => std::mem::replace(&mut self.mode, *mode) != *mode,
             SetSaltKey(key) => std::mem::replace(&mut self.salt_key, key.clone()) != *key,
+            SetVerifier {
+                name,
+                hash,
+                verifier,
+            } => match User::with_verifier(self.user(name), name, *hash, verifier.as_deref()) {
+                Some(user) => self.apply(&SetUser(Box::new(user))),
+                None => self.users.remove(name).is_some(),
+            },
+            SetByteRate {
+                principal,
+                rate,
+                per_s,
+            } => {
+                let (mut quota, principal) = (self.own_quota(principal), principal.clone());
+                *quota.byte_rate(*rate) = *per_s;
+                self.apply(&SetQuota { principal, quota })
+            }
         }
     }
 

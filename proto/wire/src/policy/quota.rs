@@ -18,6 +18,13 @@ pub struct Quota {
     pub rolls_per_s: Option<u64>,
 }
 
+/// One of the two byte rates of a [`Quota`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum ByteRate {
+    Producer,
+    Consumer,
+}
+
 impl Quota {
     /// The limits that apply where no quota sets one.
     pub const BUILT_IN: Quota = Quota {
@@ -36,6 +43,14 @@ impl Quota {
             ranges: self.ranges.or(default.ranges),
             changes_per_s: self.changes_per_s.or(default.changes_per_s),
             rolls_per_s: self.rolls_per_s.or(default.rolls_per_s),
+        }
+    }
+
+    /// Returns the field that holds `rate`.
+    pub fn byte_rate(&mut self, rate: ByteRate) -> &mut Option<u64> {
+        match rate {
+            ByteRate::Producer => &mut self.producer_byte_rate,
+            ByteRate::Consumer => &mut self.consumer_byte_rate,
         }
     }
 

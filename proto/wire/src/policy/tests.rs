@@ -209,3 +209,38 @@ proptest! {
         assert_eq!(policy, enforcing(&[]));
     }
 }
+
+#[test]
+fn a_verifier_keeps_the_other_unless_both_had_one_password() {
+    use ScramHash::{Sha256, Sha512};
+    let verifier = |iterations| Verifier {
+        iterations,
+        salt: Vec::new(),
+        stored_key: Vec::new(),
+        server_key: Vec::new(),
+    };
+    let mut policy = Policy::default();
+    policy.apply(&PolicyChange::SetUser(Box::new(User {
+        name: "ann".into(),
+        sha256: Some(verifier(1)),
+        sha512: Some(verifier(1)),
+        is_by_mechanism: false,
+    })));
+    for (hash, new, expected) in [
+        (Sha512, Some(2), Some([None, Some(2)])),
+        (Sha256, Some(3), Some([Some(3), Some(2)])),
+        (Sha512, None, Some([Some(3), None])),
+        (Sha256, None, None),
+    ] {
+        let (name, verifier) = ("ann".into(), new.map(verifier).map(Box::new));
+        let change = PolicyChange::SetVerifier {
+            name,
+            hash,
+            verifier,
+        };
+        assert!(change.check_level(3).is_err() && !policy.holds(&change));
+        assert!(policy.apply(&change) && policy.holds(&change) && !policy.apply(&change));
+        let both = |user: &User| [Sha256, Sha512].map(|it| Some(user.verifier(it)?.iterations));
+        assert_eq!(policy.user("ann").map(both), expected);
+    }
+}

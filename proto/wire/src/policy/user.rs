@@ -9,6 +9,23 @@ use std::fmt;
 /// The principal whose rules apply to all, and whose quota is the default.
 pub const EVERYBODY: &str = "User:*";
 
+/// The hash function of a SCRAM mechanism.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum ScramHash {
+    Sha256,
+    Sha512,
+}
+
+impl ScramHash {
+    /// Returns the length of a hash.
+    pub fn bytes(self) -> usize {
+        match self {
+            ScramHash::Sha256 => 32,
+            ScramHash::Sha512 => 64,
+        }
+    }
+}
+
 /// What a server needs to check a password by SCRAM (RFC 5802). `Debug` shows none of it.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Verifier {
@@ -22,11 +39,11 @@ pub struct Verifier {
 }
 
 impl Verifier {
-    fn fits(&self, hash_bytes: usize) -> bool {
+    pub(super) fn fits(&self, hash: ScramHash) -> bool {
         (4_096..=16_384).contains(&self.iterations)
             && (1..=64).contains(&self.salt.len())
-            && self.stored_key.len() == hash_bytes
-            && self.server_key.len() == hash_bytes
+            && self.stored_key.len() == hash.bytes()
+            && self.server_key.len() == hash.bytes()
     }
 }
 
@@ -50,14 +67,52 @@ impl fmt::Debug for SaltKey {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct User {
     pub name: String,
-    pub sha256: Verifier,
-    pub sha512: Verifier,
+    /// A user has at least one verifier, and both below format level 4.
+    pub sha256: Option<Verifier>,
+    pub sha512: Option<Verifier>,
+    /// Kafka's tools have set each verifier by itself. Otherwise both stem from one password.
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub is_by_mechanism: bool,
 }
 
 impl User {
+    /// Returns `None` if the user cannot log in with this mechanism.
+    pub fn verifier(&self, hash: ScramHash) -> Option<&Verifier> {
+        match hash {
+            ScramHash::Sha256 => self.sha256.as_ref(),
+            ScramHash::Sha512 => self.sha512.as_ref(),
+        }
+    }
+
+    /// Returns what the user `name` is after a change of one verifier; `None` if it has none left.
+    /// A password for both mechanisms ends whole, or it would stay valid unnoticed.
+    pub(super) fn with_verifier(
+        old: Option<&User>,
+        name: &str,
+        hash: ScramHash,
+        verifier: Option<&Verifier>,
+    ) -> Option<User> {
+        let kept = old.filter(|old| old.is_by_mechanism);
+        let [sha256, sha512] = [ScramHash::Sha256, ScramHash::Sha512].map(|it| {
+            if it == hash {
+                verifier.cloned()
+            } else {
+                kept?.verifier(it).cloned()
+            }
+        });
+        (sha256.is_some() || sha512.is_some()).then(|| User {
+            name: name.to_owned(),
+            sha256,
+            sha512,
+            is_by_mechanism: true,
+        })
+    }
+
+    /// Checks a user that a client sets whole.
     pub(super) fn check(&self) -> Result<(), InvalidPolicy> {
         check_user_name(&self.name)?;
-        let fits = self.sha256.fits(32) && self.sha512.fits(64);
+        let has = |hash| self.verifier(hash).is_some_and(|it| it.fits(hash));
+        let fits = has(ScramHash::Sha256) && has(ScramHash::Sha512) && !self.is_by_mechanism;
         fits.then_some(()).ok_or(InvalidPolicy::Verifier)
     }
 }

@@ -5,6 +5,7 @@
 //! the newest format level. Stored settings that lack the row get its default, so the default must
 //! mean what such topics did before. `docs/internals/formats.md` lists the other steps.
 
+pub mod kafka;
 mod setting;
 
 pub use crate::choice::UnknownWord;
@@ -21,7 +22,9 @@ use strum::{Display, EnumMessage, EnumString, VariantArray, VariantNames};
 use thiserror::Error;
 
 /// The most ranges of one topic.
-pub const MAX_RANGES: u32 = 256;
+pub const MAX_RANGES: u32 = 1024;
+/// Release 0.2 allows no more ranges than this, so more need format level 4.
+pub const MAX_RANGES_OF_0_2: u32 = 256;
 /// The most characters in a topic's name.
 pub const MAX_NAME_LEN: usize = 249;
 

@@ -87,6 +87,15 @@ impl TopicSetting {
 }
 
 impl TopicConfig {
+    /// Returns a copy with only the settings that have an effect.
+    #[doc(hidden)]
+    pub fn without_kafka(&self) -> TopicConfig {
+        TopicConfig {
+            kafka: Default::default(),
+            ..*self
+        }
+    }
+
     /// Returns a setting whose value needs a higher format level than `level`, if there is one.
     #[doc(hidden)]
     pub fn setting_above(&self, level: u32) -> Option<&'static TopicSetting> {
@@ -115,6 +124,9 @@ macro_rules! topic_settings {
         #[serde(deny_unknown_fields, default)]
         pub struct TopicConfig {
             $($(#[doc = $doc])+ pub $name: $type,)*
+            /// What Kafka's clients have set, in their words. It has no effect of its own, and
+            /// needs format level 4.
+            pub kafka: kafka::KafkaSettings,
         }
 
         /// Leaves out an added setting that has its default, because earlier releases refuse it.
@@ -124,18 +136,22 @@ macro_rules! topic_settings {
                 let is_written = |level: u32, is_default: bool| level == 0 || !is_default;
                 $(let $name =
                     is_written(topic_settings!(@level $($level)?), self.$name == $default);)*
-                let count = [$($name),*].into_iter().filter(|it| *it).count();
+                let has_kafka = !self.kafka.is_empty();
+                let count = [$($name,)* has_kafka].into_iter().filter(|it| *it).count();
                 let mut fields = to.serialize_struct("TopicConfig", count)?;
                 $(if $name {
                     fields.serialize_field(stringify!($name), &self.$name)?;
                 })*
+                if has_kafka {
+                    fields.serialize_field("kafka", &self.kafka)?;
+                }
                 fields.end()
             }
         }
 
         impl Default for TopicConfig {
             fn default() -> Self {
-                Self { $($name: $default,)* }
+                Self { $($name: $default,)* kafka: Default::default() }
             }
         }
 
@@ -159,6 +175,9 @@ macro_rules! topic_settings {
                 $($(if level < $level {
                     config.$name = default.$name;
                 })?)*
+                if level < $crate::codec::LEVEL_OF_0_3 {
+                    config.kafka = default.kafka;
+                }
                 config
             }
         }

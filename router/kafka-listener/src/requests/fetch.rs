@@ -1,5 +1,6 @@
 //! `Fetch`: the shell around a connection's [`Fetcher`]. It opens the cursors, and waits on them.
 
+use super::offsets_topic::check_fetch;
 use crate::budget::RequestMemory;
 use bytes::Bytes;
 use kafka_core::fetch::{self, Delay, Fetch, Fetcher, Progress, Topic};
@@ -145,12 +146,14 @@ fn range_name(
     if by_id {
         let view = session.topic_by_uuid(topic.id.as_u128());
         let view = view.ok_or(ResponseError::UnknownTopicId)?;
+        check_fetch(session, &view.name)?;
         return Ok(RangeName::new(view.name, Some(view.id), index));
     }
     let name = topic.name.as_str();
     if validate_user_name(name).is_err() {
         return Err(unknown);
     }
+    check_fetch(session, name)?;
     Ok(RangeName::new(name.to_owned(), None, index))
 }
 

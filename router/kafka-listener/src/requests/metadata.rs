@@ -4,6 +4,8 @@
 //! unknown topics that a client names, if the client and the settings allow it.
 
 use super::context::Context;
+use super::offsets_topic::OFFSETS_TOPIC;
+use super::rights::authorized_operations;
 use crate::config::default_topic;
 use crate::refusal::require;
 use futures::future::join_all;
@@ -35,8 +37,6 @@ use uuid::Uuid;
 const CREATE_WAIT: Duration = Duration::from_secs(1);
 /// The most topics that one request creates at the same time.
 const CREATIONS_AT_ONCE: usize = 16;
-/// Kafka keeps commits in this topic, and some clients wait until it exists. Here it stays empty.
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The values of DescribeCluster's `endpoint_type`.
 const BROKER_ENDPOINTS: i8 = 1;
 const CONTROLLER_ENDPOINTS: i8 = 2;
@@ -75,7 +75,17 @@ pub async fn metadata(cx: &Context, request: MetadataRequest) -> MetadataRespons
             .with_host(StrBytes::from_string(router.kafka_host.clone()))
             .with_port(router.kafka_port.into())
     });
-    MetadataResponse::default()
+    let mut response = MetadataResponse::default();
+    if request.include_cluster_authorized_operations {
+        response.cluster_authorized_operations = authorized_operations(session, Resource::Cluster);
+    }
+    if request.include_topic_authorized_operations {
+        for topic in topics.iter_mut().filter(|it| it.error_code == 0) {
+            let name = Resource::Topic(topic.name.as_ref().map_or("", |it| it.as_str()));
+            topic.topic_authorized_operations = authorized_operations(session, name);
+        }
+    }
+    response
         .with_brokers(listed.collect())
         .with_cluster_id(Some(cluster_id(session)))
         .with_controller_id(BrokerId(brokers.controller().id as i32))
@@ -103,7 +113,12 @@ pub async fn describe_cluster(
             .with_host(StrBytes::from_string(router.kafka_host.clone()))
             .with_port(router.kafka_port.into())
     });
-    DescribeClusterResponse::default()
+    let mut response = DescribeClusterResponse::default();
+    if request.include_cluster_authorized_operations {
+        response.cluster_authorized_operations =
+            authorized_operations(&cx.session, Resource::Cluster);
+    }
+    response
         .with_brokers(listed.collect())
         .with_cluster_id(cluster_id(&cx.session))
         .with_controller_id(BrokerId(brokers.controller().id as i32))

@@ -1,6 +1,5 @@
 //! Passes each request to its handler.
 
-mod acls;
 mod context;
 mod fetch;
 mod find_coordinator;
@@ -8,7 +7,10 @@ mod groups;
 mod init_producer_id;
 mod list_offsets;
 mod metadata;
+mod offsets_topic;
+mod policy;
 mod produce;
+mod rights;
 mod sasl;
 mod topics;
 
@@ -21,6 +23,7 @@ use fetch::Fetches;
 use futures::future::BoxFuture;
 use kafka_core::apis::{self, Request};
 use kafka_protocol::messages::RequestHeader;
+use policy::{acls, quotas, users};
 use produce::Producing;
 use std::future::ready;
 
@@ -109,11 +112,21 @@ impl Handlers {
             Request::CreatePartitions(it) => reply(topics::create_partitions::serve(cx, it)),
             Request::DeleteRecords(it) => reply(topics::delete_records::serve(cx, it)),
             Request::DescribeConfigs(it) => reply(topics::describe_configs::serve(cx, it)),
-            Request::IncrementalAlterConfigs(it) => reply(topics::alter_configs::serve(cx, it)),
+            Request::IncrementalAlterConfigs(it) => reply(topics::alter_configs::edit(cx, it)),
+            Request::AlterConfigs(it) => reply(topics::alter_configs::replace(cx, it)),
+            Request::AlterPartitionReassignments(it) => reply(topics::reassign::alter(cx, it)),
+            Request::ListPartitionReassignments(it) => {
+                reply(ready(topics::reassign::list(session, &it)))
+            }
+            Request::DescribeLogDirs(it) => reply(topics::log_dirs::serve(cx, it)),
 
             Request::DescribeAcls(it) => reply(acls::describe(cx, it)),
             Request::CreateAcls(it) => reply(acls::create(cx, it)),
             Request::DeleteAcls(it) => reply(acls::delete(cx, it)),
+            Request::DescribeClientQuotas(it) => reply(ready(quotas::describe(session, &it))),
+            Request::AlterClientQuotas(it) => reply(quotas::alter(session, it)),
+            Request::DescribeUserScramCredentials(it) => reply(ready(users::describe(session, it))),
+            Request::AlterUserScramCredentials(it) => reply(users::alter(session, it)),
         }
     }
 }

@@ -22,6 +22,7 @@ const REGISTER_PAUSE: Duration = Duration::from_secs(1);
 
 /// What a router with a Kafka listener knows about all such routers.
 pub struct BrokerList {
+    pub versions: super::versions::Versions,
     own: RouterRegistration,
     /// metad's registry, or `None` before the first update.
     registry: watch::Sender<Option<Vec<RouterView>>>,
@@ -54,6 +55,7 @@ impl BrokerList {
     /// Creates the list of the router `own`, whose shutdown cancels `stop`.
     pub(crate) fn new(own: RouterRegistration, stop: CancellationToken) -> Self {
         BrokerList {
+            versions: Default::default(),
             live: watch::Sender::new(Arc::new(Brokers::new(own.with_id(0), []))),
             own,
             registry: watch::Sender::new(None),

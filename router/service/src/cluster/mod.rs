@@ -9,3 +9,4 @@ pub mod pings;
 pub mod range_name;
 pub mod replica;
 pub mod state;
+pub mod versions;

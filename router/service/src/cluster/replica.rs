@@ -5,7 +5,7 @@ use super::state::Cluster;
 use crate::process::error::unavailable;
 use seam_transport::stream::FrameReader;
 use seam_wire::frame::Frame;
-use seam_wire::gauges::HeadGauge;
+use seam_wire::gauges::{GaugeUnit, HeadGauge};
 use seam_wire::msg::{Decision, FromSegd, TimeHint, ToSegd};
 use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, WireError};
 use std::ops::Range;
@@ -41,7 +41,19 @@ impl ReplicaAddress {
     pub async fn gauge(&self, nodes: &NodeConnections) -> Result<Option<HeadGauge>, WireError> {
         let request = self.frame(ToSegd::Gauge);
         match next_answer(&mut nodes.request(self.node, request).await?).await? {
-            FromSegd::Gauge { gauge } => Ok(gauge),
+            FromSegd::Gauge { gauge, .. } => Ok(gauge),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// Asks the primary for the size of its segment. Below format level 4, it tells that only if
+    /// the size is the segment's nearest limit. The caller must bound the wait.
+    pub async fn bytes(&self, nodes: &NodeConnections) -> Result<Option<u64>, WireError> {
+        let request = self.frame(ToSegd::Gauge);
+        match next_answer(&mut nodes.request(self.node, request).await?).await? {
+            FromSegd::Gauge { gauge, bytes } => Ok(bytes.or(gauge
+                .filter(|it| it.unit == GaugeUnit::Bytes)
+                .map(|it| it.used))),
             other => Err(self.unexpected(&other)),
         }
     }

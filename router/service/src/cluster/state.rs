@@ -29,7 +29,11 @@ pub struct Cluster {
 impl Cluster {
     /// Applies an update from metad, dials new nodes, and wakes the tasks that it concerns.
     pub fn follow(&self, update: MetaUpdate) {
-        let changes = self.metadata.apply(update, &self.process.metrics);
+        let apply = |update| self.metadata.apply(update, &self.process.metrics);
+        let changes = match &self.brokers {
+            Some(list) => list.versions.follow(update, apply),
+            None => apply(update),
+        };
         if changes.nodes {
             self.nodes.update(&self.metadata, &self.process);
             self.tail_nodes.update(&self.metadata, &self.process);

@@ -7,4 +7,5 @@ mod gauges;
 pub mod handle;
 mod records;
 pub mod service;
+mod sizes;
 mod topics;

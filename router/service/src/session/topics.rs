@@ -1,6 +1,6 @@
-//! Changes topics for a client, and waits until this router's metadata shows each change.
+//! Changes topics for a client, and waits until the routers' metadata shows each change.
 //!
-//! The client's next request to this router therefore sees it. Each call fails as
+//! The client's next request to any router therefore sees it. Each call fails as
 //! [`Session::admin`] does, or with `DeadlineExceeded` if the change does not show within `limit`.
 
 use super::handle::Session;
@@ -12,14 +12,17 @@ use seam_wire::admin::TopicInfo;
 use seam_wire::admin::request::{self, Request};
 use seam_wire::meta::TopicView;
 use seam_wire::policy::Operation;
+use seam_wire::topic::kafka::KafkaEdits;
 use seam_wire::topic::{AlterTopic, TopicConfig};
 use seam_wire::{ErrorCode, Offset, RangeId, TopicId, WireError};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
 /// The pause between two reads of the router's metadata.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// The time after which a router asks metad whether it still waits for the right settings.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A checked request to delete the records of one range.
 struct NewStart {
@@ -35,6 +38,14 @@ impl Session {
         self.cluster.metadata.read().node_count()
     }
 
+    /// Returns the cluster's format level, or 0 until metad has told it.
+    pub fn format_level(&self) -> u32 {
+        self.cluster
+            .metad
+            .get()
+            .map_or(0, |metad| *metad.format_level().borrow())
+    }
+
     /// Creates a topic, and waits until each range has a segment.
     pub fn create_topic<'a>(
         &'a self,
@@ -47,7 +58,7 @@ impl Session {
             let topic = self
                 .call_metad(request::CreateTopic { name, config }, limit)
                 .await?;
-            self.until_shown(by, |chains| is_open(chains, &topic))
+            self.until_shown_by_all(by, |chains| is_open(chains, &topic))
                 .await?;
             Ok(TopicId(topic.id))
         })
@@ -65,28 +76,62 @@ impl Session {
             let topic = self
                 .call_metad(request::AddRanges { name, total }, limit)
                 .await?;
-            self.until_shown(by, |chains| is_open(chains, &topic)).await
+            self.until_shown_by_all(by, |chains| is_open(chains, &topic))
+                .await
         })
     }
 
-    /// Changes the settings of the topic that the router knew as `old`.
+    /// Changes the settings of a topic.
     pub fn alter_topic<'a>(
         &'a self,
-        old: &'a TopicView,
+        name: &'a str,
         patch: AlterTopic,
         limit: Duration,
     ) -> BoxFuture<'a, Result<(), WireError>> {
         Box::pin(async move {
-            let (name, by) = (old.name.clone(), Instant::now() + limit);
-            let new = self
-                .call_metad(request::AlterTopic { name, patch }, limit)
-                .await?;
-            // Any change of the topic counts, because another may overwrite ours between two polls.
-            let is_shown = |chains: &Chains| {
-                new.config == old.config || chains.find_topic(&old.name, None).ok() != Some(old)
-            };
-            self.until_shown(by, is_shown).await
+            let (name, by) = (name.to_owned(), Instant::now() + limit);
+            let new = self.call_metad(request::AlterTopic { name, patch }, limit);
+            self.until_altered(new.await?, by).await
         })
+    }
+
+    /// Changes the settings of a topic by Kafka's keys. It needs format level 4.
+    pub fn alter_kafka_settings<'a>(
+        &'a self,
+        name: &'a str,
+        edits: KafkaEdits,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<(), WireError>> {
+        Box::pin(async move {
+            let (name, by) = (name.to_owned(), Instant::now() + limit);
+            let new = self.call_metad(request::AlterKafkaSettings { name, edits }, limit);
+            self.until_altered(new.await?, by).await
+        })
+    }
+
+    /// Waits until the topic shows the settings in `new`, or later ones.
+    async fn until_altered(&self, mut new: TopicInfo, by: Instant) -> Result<(), WireError> {
+        loop {
+            let is_shown =
+                |chains: &Chains| match chains.find_topic(&new.name, Some(TopicId(new.id))) {
+                    Ok(topic) => topic.config == new.config,
+                    Err(error) => error.code == ErrorCode::TopicDeleted,
+                };
+            let until = by.min(Instant::now() + RECHECK_INTERVAL);
+            match self.until_shown(until, is_shown).await {
+                Err(_) if until < by => {}
+                Err(late) => return Err(late),
+                Ok(()) => return self.until_shown_by_all(by, |_| true).await,
+            }
+            // Another change may have overwritten these settings between two polls.
+            let metad = self.cluster.metad.get().expect("metad has answered");
+            let newest = metad.admin(request::DescribeHeads {
+                name: new.name.clone(),
+            });
+            if let Ok(Ok(newest)) = timeout_at(by, newest).await {
+                new = newest;
+            }
+        }
     }
 
     /// Deletes a topic with all its records.
@@ -101,7 +146,7 @@ impl Session {
             let known = id_in(&self.cluster.metadata.read());
             let delete = request::DeleteTopic { name: name.into() };
             self.call_metad(delete, limit).await?;
-            self.until_shown(by, |chains| known.is_none() || id_in(chains) != known)
+            self.until_shown_by_all(by, |chains| known.is_none() || id_in(chains) != known)
                 .await
         })
     }
@@ -182,7 +227,7 @@ impl Session {
                     .earliest(new.range)
                     .is_none_or(|start| start >= new.start)
             };
-            self.until_shown(by, is_shown).await?;
+            self.until_shown_by_all(by, is_shown).await?;
         }
         Ok(())
     }
@@ -200,6 +245,18 @@ impl Session {
         let answer = self.admin(request.into(), limit).await?;
         let decoded = answer.message.unpack();
         decoded.map_err(|status| WireError::unknown(ErrorCode::Internal, status.message()))
+    }
+
+    async fn until_shown_by_all(
+        &self,
+        by: Instant,
+        is_shown: impl Fn(&Chains) -> bool,
+    ) -> Result<(), WireError> {
+        self.until_shown(by, is_shown).await?;
+        if let Some(list) = &self.cluster.brokers {
+            list.versions.until_shared(by).await;
+        }
+        Ok(())
     }
 
     pub(crate) async fn until_shown(

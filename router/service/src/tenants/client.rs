@@ -74,6 +74,13 @@ impl Client {
         decision.is_ok_and(|decision| decision.allows())
     }
 
+    /// Calls `read` with the policy, if the client may describe the cluster. Updates wait for it,
+    /// so it must be quick.
+    pub fn describe_policy<T>(&self, read: impl FnOnce(&Policy) -> T) -> Result<T, WireError> {
+        self.check(Operation::Describe, Resource::Cluster)?;
+        Ok(read(&self.tenants.access.policy()))
+    }
+
     /// Waits until [`Self::check`] fails. Cancel safe.
     pub async fn until_refused(&self, operation: Operation, resource: Resource<'_>) -> WireError {
         let check = || self.check(operation, resource);

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use tokio_rustls::rustls::{ClientConfig, HandshakeKind, RootCertStore, version};
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
@@ -38,24 +38,44 @@ impl World {
 
     /// Connects with TLS, and shows no certificate.
     pub async fn kafka_stranger(&self) -> KafkaClient {
-        let mut roots = RootCertStore::empty();
-        let ca = CertificateDer::from_pem_file(self.ca.ca_cert()).unwrap();
-        roots.add(ca).unwrap();
         let config = ClientConfig::builder_with_provider(seam_transport::provider())
             .with_safe_default_protocol_versions()
             .unwrap()
-            .with_root_certificates(roots)
+            .with_root_certificates(self.roots())
             .with_no_client_auth();
         self.kafka_with(Arc::new(config)).await
     }
 
-    async fn kafka_with(&self, config: Arc<ClientConfig>) -> KafkaClient {
+    /// Returns the settings of a client that has only TLS 1.2.
+    pub fn tls_1_2(&self, tls: &TlsMaterial) -> Arc<ClientConfig> {
+        let config =
+            ClientConfig::builder_with_provider(seam_transport::crypto::provider_with_tls12())
+                .with_protocol_versions(&[&version::TLS12])
+                .unwrap()
+                .with_root_certificates(self.roots())
+                .with_client_cert_resolver(tls.grpc_client().client_auth_cert_resolver.clone());
+        Arc::new(config)
+    }
+
+    fn roots(&self) -> RootCertStore {
+        let mut roots = RootCertStore::empty();
+        let ca = CertificateDer::from_pem_file(self.ca.ca_cert()).unwrap();
+        roots.add(ca).unwrap();
+        roots
+    }
+
+    /// Panics if the router resumes a session.
+    pub async fn kafka_with(&self, config: Arc<ClientConfig>) -> KafkaClient {
         let (name, tcp) = (
             ServerName::try_from("localhost").unwrap(),
             self.kafka_tcp().await,
         );
-        let stream = TlsConnector::from(config).connect(name, tcp).await;
-        KafkaClient::new(Box::new(stream.unwrap()))
+        let stream = TlsConnector::from(config).connect(name, tcp).await.unwrap();
+        assert_eq!(
+            stream.get_ref().1.handshake_kind(),
+            Some(HandshakeKind::Full)
+        );
+        KafkaClient::new(Box::new(stream))
     }
 
     async fn kafka_tcp(&self) -> TcpStream {

@@ -18,6 +18,7 @@ async fn a_broker_tells_its_listener_and_a_topic_its_limits() {
     let listener = format!("PLAINTEXT://{}", world.server.kafka_addr().unwrap());
     for (kind, name, key, value) in [
         (BROKER, "1", "advertised.listeners", listener.as_str()),
+        (BROKER, "1", "inter.broker.protocol.version", "3.9-IV0"),
         (TOPIC, "t", "retention.bytes", "-1"),
         (TOPIC, "t", "max.message.bytes", "1000"),
     ] {

@@ -16,7 +16,7 @@ use router::KafkaAuth;
 use seam_transport::Role;
 use seam_transport::scram::new_user;
 use seam_wire::meta::MetaItem;
-use seam_wire::policy::{Mode, PolicyChange};
+use seam_wire::policy::{Mode, PolicyChange, ScramHash};
 
 /// Starts a router on which only the user `ann`, with the password `secret`, may use the topic.
 async fn start() -> World {
@@ -159,4 +159,38 @@ async fn a_waiting_fetch_ends_with_its_user() {
     world.publish(MetaItem::Policy(change)).await;
     world.await_metric("kafka_connections", 0).await;
     world.await_metric("tails", 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_password_for_one_mechanism_also_serves_plain_and_ends_the_old_one() {
+    for hash in [ScramHash::Sha256, ScramHash::Sha512] {
+        let world = start().await;
+        let verifier = new_user("ann", "new").verifier(hash).cloned().map(Box::new);
+        let change = PolicyChange::SetVerifier {
+            name: "ann".into(),
+            hash,
+            verifier,
+        };
+        world.publish(MetaItem::Policy(change)).await;
+        assert!(sees_topic(plain(&world, "ann", "new").await.unwrap()).await);
+        assert_eq!(
+            scram(&world, "ann", "new").await.is_ok(),
+            hash == ScramHash::Sha512
+        );
+        assert!(plain(&world, "ann", "secret").await.is_err());
+        assert!(scram(&world, "ann", "secret").await.is_err());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tls_1_2_admits_a_certificate_and_resumes_no_session() {
+    let world = start().await;
+    let rule = "allow User:CN=old all topic:t".parse().unwrap();
+    world
+        .publish(MetaItem::Policy(PolicyChange::AddRule(rule)))
+        .await;
+    let config = world.tls_1_2(&tls(&world.ca, "old", Role::Client));
+    for _ in 0..2 {
+        assert!(sees_topic(world.kafka_with(config.clone()).await).await);
+    }
 }

@@ -141,6 +141,17 @@ async fn probe_topic(probe: &mut Probe, name: &'static str) {
     add(&mut alter.resources).resource_type = 2;
     alter.resources[0].resource_name = topic(name).0;
     probe.needs("alter-configs", TOPIC, 1, &alter).await;
+    let mut replace = kafka::AlterConfigsRequest::default();
+    add(&mut replace.resources).resource_type = 2;
+    replace.resources[0].resource_name = topic(name).0;
+    probe.needs("alter-configs", TOPIC, 2, &replace).await;
+    let mut assign = kafka::AlterPartitionReassignmentsRequest::default();
+    add(&mut assign.topics).name = topic(name);
+    add(&mut assign.topics[0].partitions);
+    probe.needs("alter-configs", TOPIC, 0, &assign).await;
+    let mut moves = kafka::ListPartitionReassignmentsRequest::default();
+    add(moves.topics.insert(Vec::new())).name = topic(name);
+    probe.needs("describe", TOPIC, 0, &moves).await;
 
     probe.edit(AddRule, "allow", "read group:*").await;
     probe.needs("read", TOPIC, 8, &commit(name)).await;
@@ -185,6 +196,51 @@ async fn probe_cluster(probe: &mut Probe) {
     probe.needs("alter", CLUSTER, 3, &create).await;
     let delete = kafka::DeleteAclsRequest::default().with_filters(vec![Default::default()]);
     probe.needs("alter", CLUSTER, 3, &delete).await;
+    let sizes = kafka::DescribeLogDirsRequest::default();
+    probe.needs("describe", CLUSTER, 4, &sizes).await;
+    assert!(probe.client.call(1, &sizes).await.results.is_empty());
+    let quotas = kafka::DescribeClientQuotasRequest::default();
+    probe.needs("describe", CLUSTER, 1, &quotas).await;
+    let limit = kafka::AlterClientQuotasRequest::default().with_entries(vec![Default::default()]);
+    probe.needs("alter", CLUSTER, 1, &limit).await;
+    let users = kafka::DescribeUserScramCredentialsRequest::default();
+    probe.needs("describe", CLUSTER, 0, &users).await;
+    let mut password = kafka::AlterUserScramCredentialsRequest::default();
+    add(&mut password.upsertions);
+    probe.needs("alter", CLUSTER, 0, &password).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_learns_exactly_its_rights() {
+    let (write, alter, describe) = (1 << 4, 1 << 7, 1 << 8);
+    let mut probe = Probe::start().await;
+    probe.edit(AddRule, "allow", "write topic:t").await;
+    let both = metadata("t")
+        .with_include_topic_authorized_operations(true)
+        .with_include_cluster_authorized_operations(true);
+    let answer = probe.client.call(10, &both).await;
+    assert_eq!(
+        answer.topics[0].topic_authorized_operations,
+        write | describe
+    );
+    assert_eq!(answer.cluster_authorized_operations, 0);
+    probe.edit(AddRule, "allow", "alter cluster").await;
+    let cluster =
+        kafka::DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
+    let answer = probe.client.call(1, &cluster).await;
+    assert_eq!(answer.cluster_authorized_operations, alter | describe);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_monitor_learns_that_it_cannot_read_commits_from_a_topic() {
+    let mut probe = Probe::start().await;
+    probe.edit(AddRule, "allow", "all topic:*").await;
+    let mut fetch = long_fetch();
+    fetch.topics[0].topic = topic("__consumer_offsets");
+    assert_eq!(probe.errors(12, &fetch).await, [TOPIC]);
+    let mut produce = request(-1, batch(1, 9, None));
+    produce.topic_data[0].name = topic("__consumer_offsets");
+    assert_eq!(probe.errors(9, &produce).await, [17]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -364,10 +364,10 @@ impl Node {
         segments.filter_map(|segment| Some(&segment.role.replica()?.state))
     }
 
-    /// Returns how full `segment` is, if this process is its primary.
-    pub fn gauge(&self, now: Tick, segment: SegmentId) -> Option<HeadGauge> {
+    /// Returns how full `segment` is, and its bytes, if this process is its primary.
+    pub fn gauge(&self, now: Tick, segment: SegmentId) -> Option<(HeadGauge, u64)> {
         let writer = self.segments.get(&segment)?.role.writer()?;
-        Some(writer.marks().gauge(now, segment))
+        Some((writer.marks().gauge(now, segment), writer.marks().bytes()))
     }
 
     pub fn id(&self) -> NodeId {

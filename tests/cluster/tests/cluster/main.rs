@@ -24,6 +24,7 @@ mod identity;
 mod kafka_brokers;
 mod kafka_client;
 mod kafka_groups;
+mod kafka_tools;
 mod links_and_disks;
 mod loss;
 mod many_ranges;

@@ -87,7 +87,7 @@ enums! {
         7 Pong { keeps_up },
         8 Committed { start, committed, end },
         9 Error { error },
-        10 Gauge { gauge },
+        10 Gauge { gauge; bytes },
     }
     Peer {
         0 Open,
@@ -134,6 +134,6 @@ enums! {
     }
     Hello { 0 Cluster(it) }
     RouterHeartbeat {
-        0 Serving { name },
+        0 Serving { name; version },
     }
 }

@@ -29,7 +29,6 @@ structs! {
     NodeView { id, name, addr, zone, incarnation, state }
     RouterView { id, name, addr, kafka_host, kafka_port }
     Rule { principal, effect, operation, resource_type, pattern, name }
-    User { name, sha256, sha512 }
     Verifier { iterations, salt, stored_key, server_key }
     Quota { producer_byte_rate, consumer_byte_rate, ranges, changes_per_s, rolls_per_s }
     SaltKey { 0 }
@@ -72,11 +71,30 @@ enums! {
     Mode { 0 Off, 1 Warn, 2 Enforce }
 }
 
+impl Layout for User {
+    fn put(&self, out: &mut Vec<u8>) -> Option<()> {
+        (!self.is_by_mechanism).then_some(())?;
+        self.name.put(out)?;
+        self.sha256.as_ref()?.put(out)?;
+        self.sha512.as_ref()?.put(out)
+    }
+
+    fn take(from: &mut &[u8]) -> Option<Self> {
+        Some(User {
+            name: Layout::take(from)?,
+            sha256: Some(Layout::take(from)?),
+            sha512: Some(Layout::take(from)?),
+            is_by_mechanism: false,
+        })
+    }
+}
+
 macro_rules! settings {
     ($($name:ident)*) => {
         impl Layout for TopicConfig {
             fn put(&self, out: &mut Vec<u8>) -> Option<()> {
                 self.setting_above(LEVEL_OF_0_2).is_none().then_some(())?;
+                self.kafka.is_empty().then_some(())?;
                 $(self.$name.put(out)?;)*
                 Some(())
             }

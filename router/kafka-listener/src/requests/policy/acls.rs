@@ -1,11 +1,10 @@
 //! Answers DescribeAcls, CreateAcls and DeleteAcls from metad's list of rules (ADR 72).
-//!
-//! metad decides each call again. The check here keeps a refused client's work away from it.
 
-use super::context::Context;
+use super::{LIMIT, admit_changes, check_count, commit, refusal_of};
 use crate::refusal::{Refusal, require, status};
+use crate::requests::context::Context;
 use kafka_core::acls;
-use kafka_protocol::ResponseError::{ClusterAuthorizationFailed, InvalidRequest};
+use kafka_protocol::ResponseError::InvalidRequest;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::delete_acls_response::DeleteAclsFilterResult;
@@ -15,15 +14,11 @@ use kafka_protocol::messages::{
 };
 use router_service::Session;
 use seam_wire::access::Resource;
-use seam_wire::admin::request::{ChangePolicy, ListRules};
-use seam_wire::policy::{InvalidPolicy, MAX_CHANGES, Operation, PolicyChange, Rule, RuleFilter};
-use seam_wire::{ErrorCode, WireError};
+use seam_wire::admin::request::ListRules;
+use seam_wire::policy::{Operation, PolicyChange, Rule, RuleFilter};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// The time for one request. Clients wait 30 s by default.
-const LIMIT: Duration = Duration::from_secs(25);
 
 pub async fn describe(cx: &Context, request: DescribeAclsRequest) -> DescribeAclsResponse {
     let rules = match require(&cx.session, Operation::Describe, Resource::Cluster) {
@@ -87,19 +82,6 @@ async fn remove(
     Ok(by_filter)
 }
 
-fn admit_changes(session: &Session, count: usize) -> Result<(), Refusal> {
-    require(session, Operation::Alter, Resource::Cluster)?;
-    check_count(count)
-}
-
-fn check_count(changes: usize) -> Result<(), Refusal> {
-    if changes > MAX_CHANGES {
-        let why = InvalidPolicy::TooManyChanges.to_string();
-        return Err(Refusal::new(InvalidRequest, why));
-    }
-    Ok(())
-}
-
 async fn list(
     session: &Session,
     filter: Option<RuleFilter>,
@@ -110,31 +92,4 @@ async fn list(
     };
     let rules = session.call_metad(ListRules { filter }, limit).await;
     rules.map_err(refusal_of)
-}
-
-async fn commit(
-    session: &Session,
-    changes: Vec<PolicyChange>,
-    limit: Duration,
-) -> Result<(), Refusal> {
-    if changes.is_empty() {
-        return Ok(());
-    }
-    let changed = session.call_metad(ChangePolicy { changes }, limit).await;
-    let routers = changed.map_err(refusal_of)?.lagging_routers;
-    if !routers.is_empty() {
-        // Kafka's answer has no place for this.
-        tracing::warn!(
-            ?routers,
-            "these routers may still use the old rules; run `seam status`"
-        );
-    }
-    Ok(())
-}
-
-fn refusal_of(error: WireError) -> Refusal {
-    if error.code == ErrorCode::NotAuthorized {
-        return Refusal::new(ClusterAuthorizationFailed, error.detail);
-    }
-    Refusal::of(error, InvalidRequest)
 }

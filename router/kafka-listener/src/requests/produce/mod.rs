@@ -156,6 +156,10 @@ impl Producing {
             partition.appender.check_grant()?;
             return Ok(partition.clone());
         }
+        if topic == super::offsets_topic::OFFSETS_TOPIC {
+            let why = "the topic is internal; commit with OffsetCommit";
+            return Err(Failure::new(ResponseError::InvalidTopicException, why));
+        }
         let range = session.writable(RangeName::new(topic.to_owned(), None, index as u32))?;
         // Sweep only before the table grows, so that opening many partitions takes linear time.
         if known.len() == known.capacity() {

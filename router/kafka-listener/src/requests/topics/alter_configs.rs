@@ -1,8 +1,9 @@
-//! Answers `IncrementalAlterConfigs`. All edits of one topic apply together, or none does.
+//! Answers `IncrementalAlterConfigs`, and `AlterConfigs`, which also resets each key that it does
+//! not name. All edits of one topic apply together, or none does.
 
 use super::{
-    DEFAULT_TIMEOUT_MS, Deadline, Named, Refusal, TOPIC_RESOURCE, TOPICS_AT_ONCE, distinct, find,
-    status,
+    BROKER_RESOURCE, DEFAULT_TIMEOUT_MS, Deadline, Named, Refusal, TOPIC_RESOURCE, TOPICS_AT_ONCE,
+    distinct, find, require, status,
 };
 use crate::requests::context::Context;
 use futures::future::join_all;
@@ -12,27 +13,63 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
-use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
+use kafka_protocol::messages::{
+    AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse, alter_configs_response,
+};
 use router_service::Session;
+use seam_wire::access::Resource;
+use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::policy::Operation;
-use seam_wire::topic::AlterTopic;
 use std::collections::BTreeMap;
 use tokio::task::coop::consume_budget;
 
-pub async fn serve(
+pub async fn edit(
     cx: &Context,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
-    let (by, only_checks) = (Deadline::after(DEFAULT_TIMEOUT_MS), request.validate_only);
-    let resources = distinct(request.resources, |it| {
-        (it.resource_type, it.resource_name.clone())
+    let results = alter_all(cx, request.resources, request.validate_only, false).await;
+    IncrementalAlterConfigsResponse::default().with_responses(results)
+}
+
+pub async fn replace(cx: &Context, request: AlterConfigsRequest) -> AlterConfigsResponse {
+    let resources = Vec::from_iter(request.resources.into_iter().map(|resource| {
+        let sets = resource.configs.into_iter();
+        let sets = sets.map(|it| {
+            AlterableConfig::default()
+                .with_name(it.name)
+                .with_value(it.value)
+        });
+        AlterConfigsResource::default()
+            .with_resource_type(resource.resource_type)
+            .with_resource_name(resource.resource_name)
+            .with_configs(sets.collect())
+    }));
+    let results = alter_all(cx, resources, request.validate_only, true).await;
+    let results = results.into_iter().map(|it| {
+        alter_configs_response::AlterConfigsResourceResponse::default()
+            .with_resource_type(it.resource_type)
+            .with_resource_name(it.resource_name)
+            .with_error_code(it.error_code)
+            .with_error_message(it.error_message)
     });
+    AlterConfigsResponse::default().with_responses(results.collect())
+}
+
+async fn alter_all(
+    cx: &Context,
+    resources: Vec<AlterConfigsResource>,
+    only_checks: bool,
+    replaces: bool,
+) -> Vec<AlterConfigsResourceResponse> {
+    let by = Deadline::after(DEFAULT_TIMEOUT_MS);
+    let resources = distinct(resources, |it| (it.resource_type, it.resource_name.clone()));
     let mut results = Vec::new();
     for some in resources.chunks(TOPICS_AT_ONCE) {
         consume_budget().await;
         let calls = Vec::from_iter(
             some.iter()
-                .map(|it| alter(&cx.session, it, only_checks, by)),
+                .map(|it| alter(&cx.session, it, only_checks, replaces, by)),
         );
         let outcomes = join_all(calls).await;
         for (Named { item, .. }, outcome) in some.iter().zip(outcomes) {
@@ -43,27 +80,41 @@ pub async fn serve(
             results.push(result.with_error_code(code).with_error_message(message));
         }
     }
-    IncrementalAlterConfigsResponse::default().with_responses(results)
+    results
 }
 
 async fn alter(
     session: &Session,
     resource: &Named<AlterConfigsResource>,
     only_checks: bool,
+    replaces: bool,
     by: Deadline,
 ) -> Result<(), Refusal> {
     let resource = resource.once()?;
+    let edits = edits(&resource.configs)?;
+    // No client has set a broker's key. Kafka's tool for reassignments resets some all the same.
+    if resource.resource_type == BROKER_RESOURCE && edits.iter().all(|it| it.1 == Edit::Reset) {
+        return require(session, Operation::AlterConfigs, Resource::Cluster);
+    }
     if resource.resource_type != TOPIC_RESOURCE {
         let why = "clients can change only topics; a broker's settings are in router.toml";
         return Err(Refusal::new(InvalidRequest, why));
     }
     let topic = find(session, Operation::AlterConfigs, &resource.resource_name)?;
-    let patch = configs::patch(&topic.config, &edits(&resource.configs)?);
-    let patch = patch.map_err(|why| Refusal::new(InvalidConfig, why))?;
-    if only_checks || patch == AlterTopic::default() {
+    let invalid = |why: String| Refusal::new(InvalidConfig, why);
+    let edits = configs::resolve(&topic.config, &edits, replaces).map_err(invalid)?;
+    edits.applied_to(&topic.config).map_err(invalid)?;
+    if only_checks || edits.0.is_empty() {
         return Ok(());
     }
-    let altered = session.alter_topic(&topic, patch, by.left()).await;
+    let altered = if session.format_level() < LEVEL_OF_0_3 {
+        let patch = edits.patch(topic.config.replicas).map_err(invalid)?;
+        session.alter_topic(&topic.name, patch, by.left()).await
+    } else {
+        session
+            .alter_kafka_settings(&topic.name, edits, by.left())
+            .await
+    };
     altered.map_err(|error| Refusal::of(error, InvalidConfig))
 }
 

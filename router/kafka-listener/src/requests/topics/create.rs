@@ -15,7 +15,9 @@ use kafka_protocol::messages::create_topics_response::{
 };
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use seam_wire::access::Resource;
+use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::policy::Operation;
+use seam_wire::topic::kafka::with_replicas;
 use seam_wire::topic::{MAX_NAME_LEN, MAX_RANGES, TopicConfig, validate_user_name};
 use tokio::task::coop::consume_budget;
 use uuid::Uuid;
@@ -64,7 +66,10 @@ async fn create(
             format!("topic {name:?} exists already"),
         ));
     }
-    let config = config?;
+    let mut config = config?;
+    if session.format_level() < LEVEL_OF_0_3 {
+        config = config.without_kafka();
+    }
     if only_checks {
         return Ok((Uuid::nil(), config));
     }
@@ -100,7 +105,7 @@ fn settings(
     };
     let config = TopicConfig {
         ranges,
-        ..configs::with_replicas(replicas)
+        ..with_replicas(replicas)
     };
     let checked = config.validate();
     checked.map_err(|why| Refusal::new(InvalidReplicationFactor, why.to_string()))?;
@@ -110,8 +115,8 @@ fn settings(
         let missing = || Refusal::new(InvalidConfig, format!("{key:.100} needs a value"));
         edits.push((key, Edit::Set(entry.value.as_deref().ok_or_else(missing)?)));
     }
-    let patch = configs::patch(&config, &edits).map_err(|why| Refusal::new(InvalidConfig, why))?;
-    Ok(patch.applied_to(&config))
+    let edited = configs::resolve(&config, &edits, false).and_then(|it| it.applied_to(&config));
+    edited.map_err(|why| Refusal::new(InvalidConfig, why))
 }
 
 /// Returns the numbers of partitions and of replicas that `topic` asks for; -1 is the default.
@@ -172,8 +177,8 @@ mod tests {
                 .map_err(|refusal| refusal.0)
         };
         assert_eq!(ask(-1, -1), Ok((1, 3, 2)));
-        assert_eq!(ask(256, 1), Ok((256, 1, 1)));
-        for wrong in [-2, 0, 257] {
+        assert_eq!(ask(1024, 1), Ok((1024, 1, 1)));
+        for wrong in [-2, 0, 1025] {
             assert_eq!(ask(wrong, 1), Err(InvalidPartitions));
         }
         for wrong in [-2, 0, 6, 259] {

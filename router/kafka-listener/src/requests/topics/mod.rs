@@ -8,6 +8,8 @@ pub mod create_partitions;
 pub mod delete;
 pub mod delete_records;
 pub mod describe_configs;
+pub mod log_dirs;
+pub mod reassign;
 
 use crate::refusal::{Refusal, require, status};
 use kafka_protocol::ResponseError;

@@ -1,0 +1,70 @@
+//! Lists the keys of Kafka that a topic stores although they have no effect, each with the reason.
+
+use super::value::ValueType::{self, Boolean, Double, Int, List, Long, Text};
+
+pub const COMPRESSION: &str = "compression.type";
+const REMOTE: &str = "remote.storage.enable";
+
+const KEEPS_CODEC: &str = "a batch keeps its producer's compression";
+const NO_COMPACTION: &str = "Seamlog compacts nothing";
+const SYNCS: &str = "the topic's ack mode decides when nodes sync";
+const PACED: &str = "nodes pace their repairs themselves";
+const NO_TIERS: &str = "all records stay on the nodes";
+const ANY_TIME: &str = "routers accept any timestamp";
+const BROKERS: &str = "it tunes only a Kafka broker";
+const NO_SHARES: &str = "routers offer no share groups";
+const OWN_LIMIT: &str = "routers have one limit for all topics";
+const NO_LOSS: &str = "only an operator can accept a loss";
+
+pub const UNUSED: &[(&str, ValueType, &str)] = &[
+    ("compression.gzip.level", Int, KEEPS_CODEC),
+    ("compression.lz4.level", Int, KEEPS_CODEC),
+    (COMPRESSION, Text, KEEPS_CODEC),
+    ("compression.zstd.level", Int, KEEPS_CODEC),
+    ("delete.retention.ms", Long, NO_COMPACTION),
+    ("errors.deadletterqueue.group.enable", Boolean, NO_SHARES),
+    ("file.delete.delay.ms", Long, BROKERS),
+    ("flush.messages", Long, SYNCS),
+    ("flush.ms", Long, SYNCS),
+    ("follower.replication.throttled.replicas", List, PACED),
+    ("index.interval.bytes", Int, BROKERS),
+    ("leader.replication.throttled.replicas", List, PACED),
+    ("local.retention.bytes", Long, NO_TIERS),
+    ("local.retention.ms", Long, NO_TIERS),
+    ("max.compaction.lag.ms", Long, NO_COMPACTION),
+    ("max.decompressed.message.bytes", Int, OWN_LIMIT),
+    ("message.downconversion.enable", Boolean, BROKERS),
+    ("message.format.version", Text, BROKERS),
+    ("message.timestamp.after.max.ms", Long, ANY_TIME),
+    ("message.timestamp.before.max.ms", Long, ANY_TIME),
+    ("message.timestamp.difference.max.ms", Long, ANY_TIME),
+    ("min.cleanable.dirty.ratio", Double, NO_COMPACTION),
+    ("min.compaction.lag.ms", Long, NO_COMPACTION),
+    ("preallocate", Boolean, BROKERS),
+    ("remote.copy.lag.bytes", Long, NO_TIERS),
+    ("remote.copy.lag.ms", Long, NO_TIERS),
+    ("remote.log.copy.disable", Boolean, NO_TIERS),
+    ("remote.log.delete.on.disable", Boolean, NO_TIERS),
+    (REMOTE, Boolean, NO_TIERS),
+    ("segment.index.bytes", Int, BROKERS),
+    ("segment.jitter.ms", Long, BROKERS),
+    ("unclean.leader.election.enable", Boolean, NO_LOSS),
+];
+
+/// Returns the type of `key` and why it has no effect, if it is listed.
+pub fn find(key: &str) -> Option<(ValueType, &'static str)> {
+    let row = UNUSED.iter().find(|row| row.0 == key)?;
+    Some((row.1, row.2))
+}
+
+/// Refuses a key that is not listed, and a value that Kafka's tools could not parse.
+pub fn check(key: &str, value: &str) -> Result<(), String> {
+    const CODECS: [&str; 6] = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
+    let (value_type, _) = find(key).ok_or("a topic has no such setting")?;
+    value_type.check(value)?;
+    match key {
+        COMPRESSION if !CODECS.contains(&value) => Err(format!("give one of {CODECS:?}")),
+        REMOTE if value.eq_ignore_ascii_case("true") => Err(format!("{NO_TIERS}; give false")),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,64 @@
+//! The requests about rules, users and quotas, and how they change the policy (ADR 72, ADR 88).
+//!
+//! metad decides each change again. The check here keeps a refused client's work away from it.
+
+pub mod acls;
+pub mod quotas;
+pub mod users;
+
+use crate::refusal::{Refusal, require};
+use kafka_protocol::ResponseError::{ClusterAuthorizationFailed, InvalidRequest};
+use router_service::Session;
+use seam_wire::access::Resource;
+use seam_wire::admin::request::ChangePolicy;
+use seam_wire::policy::{InvalidPolicy, MAX_CHANGES, Operation, PolicyChange};
+use seam_wire::{ErrorCode, WireError};
+use std::time::Duration;
+
+/// The time for one request. Clients wait 30 s by default.
+const LIMIT: Duration = Duration::from_secs(25);
+
+fn admit_changes(session: &Session, count: usize) -> Result<(), Refusal> {
+    require(session, Operation::Alter, Resource::Cluster)?;
+    check_count(count)
+}
+
+fn check_count(changes: usize) -> Result<(), Refusal> {
+    if changes > MAX_CHANGES {
+        let why = InvalidPolicy::TooManyChanges.to_string();
+        return Err(Refusal::new(InvalidRequest, why));
+    }
+    Ok(())
+}
+
+async fn commit(
+    session: &Session,
+    changes: Vec<PolicyChange>,
+    limit: Duration,
+) -> Result<(), Refusal> {
+    if changes.is_empty() {
+        return Ok(());
+    }
+    // A member of release 0.2 could not even decode a newer change.
+    let known = changes
+        .iter()
+        .try_for_each(|it| it.check_level(session.format_level()));
+    known.map_err(|why| Refusal::new(InvalidRequest, why.to_string()))?;
+    let changed = session.call_metad(ChangePolicy { changes }, limit).await;
+    let routers = changed.map_err(refusal_of)?.lagging_routers;
+    if !routers.is_empty() {
+        // Kafka's answer has no place for this.
+        tracing::warn!(
+            ?routers,
+            "these routers may still use the old policy; run `seam status`"
+        );
+    }
+    Ok(())
+}
+
+fn refusal_of(error: WireError) -> Refusal {
+    if error.code == ErrorCode::NotAuthorized {
+        return Refusal::new(ClusterAuthorizationFailed, error.detail);
+    }
+    Refusal::of(error, InvalidRequest)
+}

@@ -1,0 +1,98 @@
+//! Answers `AlterPartitionReassignments` and `ListPartitionReassignments` (ADR 88).
+//!
+//! A reassignment sets its topic's number of replicas at once, so none is ever in progress. The
+//! replicas in sync show when the new copies are made.
+
+use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, find, require, status};
+use crate::requests::context::Context;
+use futures::future::join_all;
+use kafka_core::reassign;
+use kafka_protocol::ResponseError::{InvalidReplicaAssignment, InvalidReplicationFactor};
+use kafka_protocol::messages::alter_partition_reassignments_request::ReassignableTopic;
+use kafka_protocol::messages::alter_partition_reassignments_response::{
+    ReassignablePartitionResponse, ReassignableTopicResponse,
+};
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+};
+use router_service::Session;
+use seam_wire::access::Resource;
+use seam_wire::policy::Operation;
+use seam_wire::topic::{AlterTopic, MAX_RANGES};
+use tokio::task::coop::consume_budget;
+
+pub async fn alter(
+    cx: &Context,
+    request: AlterPartitionReassignmentsRequest,
+) -> AlterPartitionReassignmentsResponse {
+    let by = Deadline::after(request.timeout_ms);
+    let may_change = request.allow_replication_factor_change;
+    let topics = distinct(request.topics, |topic| topic.name.clone());
+    // Only the first refused partitions get the reason, or a small request would get a huge answer.
+    let (mut results, mut reasons) = (Vec::new(), 0..MAX_RANGES);
+    for some in topics.chunks(TOPICS_AT_ONCE) {
+        consume_budget().await;
+        let calls = Vec::from_iter(
+            some.iter()
+                .map(|it| assign(&cx.session, it, may_change, by)),
+        );
+        let outcomes = join_all(calls).await;
+        for (Named { item, .. }, outcome) in some.iter().zip(outcomes) {
+            let (code, message) = status(&outcome);
+            let partitions = item.partitions.iter().map(|it| {
+                ReassignablePartitionResponse::default()
+                    .with_partition_index(it.partition_index)
+                    .with_error_code(code)
+                    .with_error_message(message.clone().filter(|_| reasons.next().is_some()))
+            });
+            let result = ReassignableTopicResponse::default().with_name(item.name.clone());
+            results.push(result.with_partitions(partitions.collect()));
+        }
+    }
+    AlterPartitionReassignmentsResponse::default()
+        .with_allow_replication_factor_change(may_change)
+        .with_error_message(None)
+        .with_responses(results)
+}
+
+async fn assign(
+    session: &Session,
+    asked: &Named<ReassignableTopic>,
+    may_change: bool,
+    by: Deadline,
+) -> Result<(), Refusal> {
+    let asked = asked.once()?;
+    let topic = find(session, Operation::AlterConfigs, &asked.name)?;
+    let replicas = reassign::replicas(&topic.config, &asked.partitions);
+    let replicas = replicas.map_err(|(error, why)| Refusal::new(error, why))?;
+    if replicas == topic.config.replicas {
+        return Ok(());
+    }
+    if !may_change {
+        let why = "the request changes the replication factor, and also forbids that";
+        return Err(Refusal::new(InvalidReplicationFactor, why));
+    }
+    let patch = AlterTopic {
+        replicas: Some(replicas),
+        ..AlterTopic::default()
+    };
+    let altered = session.alter_topic(&topic.name, patch, by.left()).await;
+    altered.map_err(|error| Refusal::of(error, InvalidReplicaAssignment))
+}
+
+pub fn list(
+    session: &Session,
+    request: &ListPartitionReassignmentsRequest,
+) -> ListPartitionReassignmentsResponse {
+    let describe = |resource| require(session, Operation::Describe, resource);
+    let (code, message) = status(&match &request.topics {
+        Some(topics) => topics
+            .iter()
+            .try_for_each(|it| describe(Resource::Topic(it.name.as_str()))),
+        None => describe(Resource::Cluster),
+    });
+    ListPartitionReassignmentsResponse::default()
+        .with_error_code(code)
+        .with_error_message(message)
+}
