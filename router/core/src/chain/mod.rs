@@ -4,6 +4,7 @@
 //! that newer knowledge to themselves.
 
 mod lookup;
+mod quorum;
 mod range;
 
 use range::RangeIndex;

@@ -6,6 +6,7 @@ mod chain;
 mod forwarder;
 mod forwarder_model;
 mod no_copy;
+mod quorum;
 mod support;
 mod tail;
 mod tail_model;

@@ -1,0 +1,24 @@
+//! Tells whether a range has too few nodes left to commit anything.
+
+use super::Chains;
+use seam_wire::{NodeId, SegmentId};
+
+impl Chains {
+    /// Returns true if `head` can neither commit nor be replaced until a node returns. Returns
+    /// false for an unknown segment, and while a recovery can move the range to other nodes.
+    ///
+    /// A node is away if metad calls it dead and `is_connected` denies it too. metad's word is not
+    /// enough, because a node that has lost only metad still stores records (invariant R12).
+    pub fn lacks_quorum(&self, head: SegmentId, is_connected: &dyn Fn(NodeId) -> bool) -> bool {
+        let Some(view) = self.segment(head) else {
+            return false;
+        };
+        let is_there = |id: &&NodeId| self.is_alive(**id) || is_connected(**id);
+        let quorum = view.spec.quorum();
+        let replicas = view.spec.replicas.iter().filter(is_there).count();
+        if replicas >= quorum.ack && is_there(&&view.spec.primary()) {
+            return false;
+        }
+        replicas < quorum.recovery() || self.nodes.keys().filter(is_there).count() < quorum.open()
+    }
+}
