@@ -60,7 +60,7 @@ pub async fn serve(
                 break;
             }
         };
-        let ToSegd::Append { seq } = frame.msg else {
+        let (ToSegd::Append { seq } | ToSegd::Resume { seq }) = frame.msg else {
             shared.counters.bad_frames.inc();
             reader.stop(code::BAD_FRAME);
             break;
@@ -84,6 +84,7 @@ pub async fn serve(
             seq,
             header,
             batch: batch::with_arrival(frame.payload, shared.health.clock.unix_ms()),
+            resumes: matches!(frame.msg, ToSegd::Resume { .. }),
             trace: frame.trace,
         };
         if !shared.pass_on(append, bytes).await {

@@ -182,7 +182,7 @@ async fn router_stream(
                 };
                 answer(frame.form, send, message).await;
             }
-            ToSegd::Append { .. } => {
+            ToSegd::Append { .. } | ToSegd::Resume { .. } => {
                 shared.counters.bad_frames.inc();
                 reader.stop(code::BAD_FRAME);
             }

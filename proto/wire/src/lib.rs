@@ -31,7 +31,7 @@ pub mod meta;
 pub mod mix;
 pub mod msg;
 pub mod policy;
-mod producer_id;
+pub mod producer_id;
 mod quorum;
 pub mod report;
 pub mod roll;

@@ -169,6 +169,9 @@ pub enum ToSegd {
         offsets: Range<Offset>,
         target_ms: i64,
     },
+    /// Like `Append`, and vouches that no earlier batch of its producer is still to be written. The
+    /// primary then takes it from a producer that it does not know. Needs format level 4.
+    Resume { seq: u64 },
 }
 
 /// A message from a segd node to a router.

@@ -4,9 +4,25 @@
 //! principal, and the other 47 are random. Clients and routers of all releases must agree on this.
 
 use crate::ProducerId;
+use crate::batch::ProducerStamp;
 use crate::mix::{Fnv, SplitMix64};
 
 const RANDOM_MASK: u64 = (1 << 47) - 1;
+
+/// A router numbers batches under ids with these high bits, and in this epoch (ADR 84). Kafka gives
+/// no client that epoch. Both decide what a producer table keeps, so they must never change.
+const ROUTER_IDS: ProducerId = ProducerId(0x5ea3 << 47);
+const ROUTER_EPOCH: i16 = i16::MAX;
+
+/// Returns a router's own stamp for a batch that came without a producer id. Needs format level 4.
+pub fn router_stamp(random: u64, base_sequence: i32) -> ProducerStamp {
+    (ROUTER_IDS.redrawn(random), ROUTER_EPOCH, base_sequence)
+}
+
+/// Returns true for the id and the epoch of a [`router_stamp`].
+pub fn is_router(id: ProducerId, epoch: i16) -> bool {
+    epoch == ROUTER_EPOCH && id.has_owner_of(ROUTER_IDS)
+}
 
 impl ProducerId {
     /// Returns an id of `principal`, such as `User:CN=billing`, with the low bits of `random`.
@@ -33,4 +49,11 @@ fn the_ids_of_a_principal_never_change_and_differ_from_those_of_a_similar_name()
     assert_eq!(id, ProducerId(0x2b14_7fff_ffff_ffff));
     assert!(id.redrawn(7).has_owner_of(id));
     assert!(!ProducerId::of_principal("User:CN=app-2", u64::MAX).has_owner_of(id));
+}
+
+#[test]
+fn the_stamps_of_routers_never_change() {
+    let (id, epoch, _) = router_stamp(u64::MAX, 0);
+    assert_eq!((id, epoch), (ProducerId(0x2f51_ffff_ffff_ffff), 32_767));
+    assert!(is_router(id, epoch) && !is_router(id, 0) && !is_router(ProducerId(7), epoch));
 }

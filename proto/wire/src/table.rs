@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 /// Number of batches that the table remembers for each producer. A producer must not have more in
 /// flight, or segd could fail to recognize a retry.
 pub const REMEMBERED_BATCHES: usize = 16;
+/// The same for a router, which numbers the batches of many clients as one producer.
+pub const REMEMBERED_ROUTER_BATCHES: usize = 512;
 
 /// A written batch: the sequences of its first and last record, and its first offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -156,6 +156,16 @@ traps! {
     OldEpochWrites = "old-epoch-writes",
     /// A router tells a Kafka producer an offset that is one too high.
     KafkaAckOffByOne = "kafka-ack-off-by-one",
+    /// A router does not number the batches that come without a producer id.
+    PlainUnnumbered = "plain-unnumbered",
+    /// A router gives a batch a new number when it resends it.
+    ResendRenumbered = "resend-renumbered",
+    /// A router passes on the sequence error of a primary that may have been replaced.
+    StaleSequenceError = "stale-sequence-error",
+    /// A router never vouches for a Kafka producer that its range has forgotten.
+    ForgottenRefused = "forgotten-refused",
+    /// A router vouches for a Kafka batch although the producer's first one may still come.
+    FirstBatchOvertaken = "first-batch-overtaken",
     /// A Kafka fetch goes on from its cursor although the client asks for an earlier offset.
     FetchSkips = "fetch-skips",
     /// A Kafka fetch names its watermark although the records below it have not come.

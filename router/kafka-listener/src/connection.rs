@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use kafka_core::guard::Head;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
-use router_service::Meter;
+use router_service::{Meter, Session};
 use seam_transport::tls::Lease;
 use seam_wire::ErrorCode;
 use std::collections::VecDeque;
@@ -45,6 +45,7 @@ pub async fn serve(
         // A child token has a lock of its own, so connections do not contend for one.
         stop: cx.session.stop().child_token(),
         handlers: Handlers::new(cx),
+        session: &session,
         requests: session.requests(),
         unanswered: Unanswered(VecDeque::new()),
         reader,
@@ -69,6 +70,7 @@ pub async fn serve(
 struct Connection<'c> {
     stop: CancellationToken,
     handlers: Handlers,
+    session: &'c Session,
     requests: &'c Meter,
     unanswered: Unanswered<'c>,
     reader: &'c mut Reader,
@@ -87,7 +89,7 @@ impl Connection<'_> {
     }
 
     async fn serve_next(&mut self) -> Result<(), End> {
-        let (budget, writer) = (self.budget, self.writer);
+        let (session, budget, writer) = (self.session, self.budget, self.writer);
         // The producers of a stuck range must leave memory for the others.
         let most = if budget.is_half_used() {
             1
@@ -134,8 +136,10 @@ impl Connection<'_> {
                 }
                 return writer.write(head, response, part).await;
             }
-            Reply::AfterAcks(produced) => Box::pin(acknowledge(produced, head, writer, part)),
-            Reply::Never(produced) => Box::pin(expect_success(produced, part)),
+            Reply::AfterAcks(produced) => {
+                Box::pin(acknowledge(session, produced, head, writer, part))
+            }
+            Reply::Never(produced) => Box::pin(expect_success(session, produced, part)),
         };
         self.unanswered.0.push_back(answer);
         Ok(())
@@ -158,18 +162,23 @@ impl Connection<'_> {
 }
 
 async fn acknowledge(
+    session: &Session,
     produced: Produced,
     head: Head,
     writer: &Writer,
     part: RequestMemory<'_>,
 ) -> Result<(), End> {
-    let response = produced.response().await;
+    let response = produced.response(session).await;
     writer.write(head, Box::new(response), part).await
 }
 
 /// Fails if a batch does. A client with `acks=0` learns of that only from a closed connection.
-async fn expect_success(produced: Produced, _part: RequestMemory<'_>) -> Result<(), End> {
-    for topic in produced.response().await.responses {
+async fn expect_success(
+    session: &Session,
+    produced: Produced,
+    _part: RequestMemory<'_>,
+) -> Result<(), End> {
+    for topic in produced.response(session).await.responses {
         for partition in topic.partition_responses {
             if let Some(error) = ResponseError::try_from_code(partition.error_code) {
                 let detail = format!("a batch with acks=0 failed with {error}; use acks=all");

@@ -7,6 +7,7 @@
 //! | `acls` | which rules Kafka's ACLs stand for |
 //! | `leaders` | which router leads a partition or coordinates a group |
 //! | `produce` | which error a failed batch gets |
+//! | `resume` | where a forgotten producer may go on |
 //! | `fetch` | what a fetch reads, and how long it waits |
 //! | `group` | how a group rebalances |
 //! | `configs` | which settings a client sees, and what its edits ask for |
@@ -25,4 +26,5 @@ pub mod leaders;
 pub mod produce;
 pub mod quotas;
 pub mod reassign;
+pub mod resume;
 pub mod sasl;

@@ -22,6 +22,12 @@ impl Failure {
             records: Vec::new(),
         }
     }
+
+    /// Returns true if the primary expected another sequence. That can be fatal to a producer.
+    pub fn is_sequence_error(&self) -> bool {
+        use ResponseError::{OutOfOrderSequenceNumber, UnknownProducerId};
+        matches!(self.error, OutOfOrderSequenceNumber | UnknownProducerId)
+    }
 }
 
 impl From<BatchError> for Failure {
@@ -94,12 +100,10 @@ impl Resend {
 
     /// Notes that `batch` failed, and replaces `failure` if an earlier batch is the cause.
     pub fn failed(&mut self, batch: ProducerStamp, failure: &mut Failure) {
-        use ResponseError::{NotEnoughReplicas, OutOfOrderSequenceNumber, UnknownProducerId};
-        if matches!(failure.error, OutOfOrderSequenceNumber | UnknownProducerId)
-            && self.0.take().is_some_and(|failed| follows(batch, failed))
+        if failure.is_sequence_error() && self.0.take().is_some_and(|failed| follows(batch, failed))
         {
             *failure = Failure::new(
-                NotEnoughReplicas,
+                ResponseError::NotEnoughReplicas,
                 "an earlier batch failed; resend in order",
             );
         }

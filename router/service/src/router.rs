@@ -1,6 +1,7 @@
 //! Assembles the parts of the service, runs their tasks, and stops them. No part sees this whole.
 
 use crate::append::ranges::ActiveRanges;
+use crate::cluster::away;
 use crate::cluster::brokers::BrokerList;
 use crate::cluster::nodes::NodeConnections;
 use crate::cluster::pings;
@@ -85,7 +86,7 @@ impl Router {
         router
     }
 
-    /// Adds the tasks that apply `updates`, write the audit and close idle ranges.
+    /// Adds the tasks that apply `updates`, ping dead nodes, write the audit and close idle ranges.
     pub fn start(&self, updates: BoxStream<'static, MetaUpdate>, tasks: &mut JoinSet<()>) {
         let Service {
             tenants,
@@ -93,6 +94,7 @@ impl Router {
             ranges,
             ..
         } = self.service();
+        tasks.spawn(seam_work::task(away::run(cluster.clone())));
         tasks.spawn(seam_work::task(apply_updates(
             tenants.clone(),
             cluster,

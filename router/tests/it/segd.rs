@@ -36,6 +36,8 @@ struct FakeState {
     stored: BTreeMap<(ProducerId, i16, i32), Offset>,
     /// While true, the node stores appends and keeps their acks back.
     withholds_acks: bool,
+    /// While true, the node knows no producer, and takes only a batch that resumes.
+    forgets: bool,
     /// Counts all read streams that were ever opened.
     tails_opened: u64,
     /// The read streams numbered 1 to this, in the order of their opening, send nothing more.
@@ -92,6 +94,10 @@ impl FakeNode {
     /// With true the node still stores appends but keeps their acks back. With false it sends them.
     pub fn withhold_acks(&self, withhold: bool) {
         self.0.send_modify(|state| state.withholds_acks = withhold);
+    }
+
+    pub fn forget_producers(&self) {
+        self.0.send_modify(|state| state.forgets = true);
     }
 
     /// Returns the offset after the last record of segment `id`.
@@ -201,9 +207,14 @@ impl FakeNode {
                 _ = changed.changed() => continue,
                 read = reader.read(), if segment.start.is_some() => read.ok()??,
             };
-            let ToSegd::Append { seq } = frame.msg else {
+            let (ToSegd::Append { seq } | ToSegd::Resume { seq }) = frame.msg else {
                 panic!("{frame:?} on an append stream")
             };
+            if self.0.borrow().forgets && frame.msg == (ToSegd::Append { seq }) {
+                let error = seam_wire::WireError::out_of_sequence(0);
+                acks.push(FromSegd::AppendError { seq, error });
+                continue;
+            }
             self.0.send_modify(|state| {
                 if let Some(base_offset) = state.store(id, frame.payload) {
                     accepted_through = Some(seq);

@@ -4,6 +4,7 @@ use crate::client::TestStream;
 use crate::segd::FakeNode;
 use quinn::Connection;
 use router::{KafkaConfig, RouterConfig, RouterLimits, Server};
+use seam_transport::cluster::KnownCluster;
 use seam_transport::pki::DevCa;
 use seam_transport::quic::{self, QuicConfig};
 use seam_transport::{Role, TlsMaterial};
@@ -21,6 +22,8 @@ pub const TIMEOUT: Duration = Duration::from_secs(20);
 pub struct World {
     pub node: FakeNode,
     pub server: Server,
+    /// The router knows no format level until a test notes one here.
+    pub cluster: KnownCluster,
     /// Stands in for metad's watch.
     updates: mpsc::UnboundedSender<MetaUpdate>,
     pub ca: DevCa,
@@ -75,12 +78,14 @@ impl World {
         let watch = tokio_stream::wrappers::UnboundedReceiverStream::new(watch);
         ca.issue("router-1", Role::Router).unwrap();
         let own = TlsMaterial::load(&config.tls).unwrap();
-        let server = Server::start_with(config, own, Default::default(), watch);
+        let cluster = KnownCluster::default();
+        let server = Server::start_with(config, own, cluster.clone(), watch);
         let server = server.await.unwrap();
         let world = World {
             client: dial(&server, &ca, "caller", &QuicConfig::default()).await,
             node,
             server,
+            cluster,
             updates,
             ca,
             _dir: dir,

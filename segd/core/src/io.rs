@@ -74,6 +74,8 @@ pub enum Input {
         seq: u64,
         header: BatchHeader,
         batch: Bytes,
+        /// The batch came as `ToSegd::Resume`.
+        resumes: bool,
         trace: Option<TraceContext>,
     },
     /// An append stream has ended. The appends that the node took from it are still written.

@@ -5,15 +5,21 @@
 //! and each batch updates it, so all replicas compute the same table.
 
 use crate::traps::{self, Trap};
-use seam_wire::batch::BatchHeader;
+use seam_wire::batch::{BatchHeader, is_sequence_after};
 use seam_wire::mix::Fnv;
-use seam_wire::table::{ProducerEntry, REMEMBERED_BATCHES, RememberedBatch, TableSnapshot};
+use seam_wire::producer_id::is_router;
+use seam_wire::table::{
+    ProducerEntry, REMEMBERED_BATCHES, REMEMBERED_ROUTER_BATCHES, RememberedBatch, TableSnapshot,
+};
 use seam_wire::{Offset, ProducerId};
 use std::collections::BTreeMap;
 
 /// The most producers that a range remembers. The one whose last batch is oldest is dropped first.
 /// This also limits the size of `Begin`.
 pub const MAX_PRODUCERS: usize = 1024;
+/// The most routers of which a range remembers more batches than of a client. A router takes a new
+/// id at each start, so old ids would otherwise fill the table.
+const MAX_LONG_ENTRIES: usize = 8;
 
 /// A batch's producer, and its position in that producer's sequence of records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -116,10 +122,30 @@ impl ProducerTable {
         let sequences = (claim.base_sequence, claim.last_sequence());
         let same = |b: &&RememberedBatch| (b.base_sequence, b.last_sequence) == sequences;
         let expected = batches.last().map_or(0, |b| advance(b.last_sequence, 1));
+        // A router's entry is long, so its usual batch skips the search.
+        if claim.base_sequence == expected && batches.len() > REMEMBERED_BATCHES {
+            return SequenceCheck::New;
+        }
         match batches.iter().find(same) {
             Some(&RememberedBatch { base_offset, .. }) => SequenceCheck::Duplicate { base_offset },
             None if claim.base_sequence == expected => SequenceCheck::New,
             None => SequenceCheck::OutOfSequence { expected },
+        }
+    }
+
+    /// Like [`Self::judge`], for a batch that overtakes none of its producer's (ADR 84). An unknown
+    /// producer may then start anywhere, and a router may skip the batches that it has given up.
+    pub fn judge_resumed(&self, claim: &Claim) -> SequenceCheck {
+        let verdict = self.judge(claim);
+        let SequenceCheck::OutOfSequence { expected } = verdict else {
+            return verdict;
+        };
+        let skips =
+            is_router(claim.id, claim.epoch) && is_sequence_after(claim.base_sequence, expected);
+        if skips || !self.producers.contains_key(&claim.id) {
+            SequenceCheck::New
+        } else {
+            verdict
         }
     }
 
@@ -136,7 +162,12 @@ impl ProducerTable {
         if producer.epoch != claim.epoch {
             *producer = new_session();
         }
-        if producer.batches.len() == REMEMBERED_BATCHES {
+        let most = if is_router(claim.id, claim.epoch) {
+            REMEMBERED_ROUTER_BATCHES
+        } else {
+            REMEMBERED_BATCHES
+        };
+        if producer.batches.len() == most {
             producer.batches.remove(0);
         }
         producer.batches.push(RememberedBatch {
@@ -144,11 +175,25 @@ impl ProducerTable {
             last_sequence: claim.last_sequence(),
             base_offset,
         });
-        let last_write = |p: &ProducerEntry| (p.batches.last().map(|b| b.base_offset), p.id);
+        if producer.batches.len() == REMEMBERED_BATCHES + 1 {
+            self.limit_long_entries();
+        }
         while self.producers.len() > MAX_PRODUCERS
             && let Some((_, oldest)) = self.producers.values().map(last_write).min()
         {
             self.producers.remove(&oldest);
+        }
+    }
+
+    /// Shortens the long entry whose last batch is oldest, if there is one too many.
+    fn limit_long_entries(&mut self) {
+        let entries = self.producers.values_mut();
+        let long = Vec::from_iter(entries.filter(|it| it.batches.len() > REMEMBERED_BATCHES));
+        if long.len() > MAX_LONG_ENTRIES
+            && let Some(oldest) = long.into_iter().min_by_key(|it| last_write(it))
+        {
+            let kept_from = oldest.batches.len() - REMEMBERED_BATCHES;
+            oldest.batches = oldest.batches.split_off(kept_from);
         }
     }
 
@@ -175,6 +220,10 @@ impl ProducerTable {
     pub fn is_empty(&self) -> bool {
         self.producers.is_empty()
     }
+}
+
+fn last_write(entry: &ProducerEntry) -> (Option<Offset>, ProducerId) {
+    (entry.batches.last().map(|it| it.base_offset), entry.id)
 }
 
 #[cfg(test)]
@@ -244,6 +293,44 @@ mod tests {
         assert_eq!(table.len(), MAX_PRODUCERS);
         let forgotten = SequenceCheck::OutOfSequence { expected: 0 };
         assert_eq!(table.judge(&of(0, 1)), forgotten);
+        assert_eq!(table.judge_resumed(&of(0, 1)), SequenceCheck::New);
+    }
+
+    fn of_router(router: u64, sequence: i32) -> Claim {
+        let (id, epoch, _) = seam_wire::producer_id::router_stamp(router, 0);
+        Claim {
+            id,
+            ..claim(epoch, sequence, 1)
+        }
+    }
+
+    #[test]
+    fn among_known_producers_only_a_router_resumes_and_only_forwards() {
+        let (mut table, base_offset) = (ProducerTable::default(), Offset(1));
+        table.record(&claim(0, 5, 1), Offset(0));
+        table.record(&of_router(1, 5), base_offset);
+        let expects = |expected| SequenceCheck::OutOfSequence { expected };
+        assert_eq!(table.judge(&of_router(1, 9)), expects(6));
+        for (claim, verdict) in [
+            (claim(0, 9, 1), expects(6)),
+            (claim(1, 9, 1), expects(0)),
+            (of_router(1, 9), SequenceCheck::New),
+            (of_router(1, 5), SequenceCheck::Duplicate { base_offset }),
+            (of_router(1, 4), expects(6)),
+        ] {
+            assert_eq!(table.judge_resumed(&claim), verdict, "{claim:?}");
+        }
+    }
+
+    #[test]
+    fn only_the_latest_routers_keep_long_entries() {
+        let mut table = ProducerTable::default();
+        for at in 0..9 * 600 {
+            table.record(&of_router(at / 600, (at % 600) as i32), Offset(at));
+        }
+        let lengths = Vec::from_iter(table.producers.values().map(|it| it.batches.len()));
+        assert_eq!(lengths, [16, 512, 512, 512, 512, 512, 512, 512, 512]);
+        assert_eq!(table.judge(&of_router(0, 600)), SequenceCheck::New);
     }
 
     /// Nodes compare this hash, so it must not depend on the machine, the compiler or the release.

@@ -100,7 +100,7 @@ fn router() -> Step {
     for update in range::updates() {
         chains.apply(update);
     }
-    let mut core = RangeForwarder::new(RANGE, Default::default());
+    let mut core = RangeForwarder::new(RANGE, Default::default(), 0);
     let (up, msg, batch) = (UpstreamId(0), FromSegd::AppendOpened, batch_of(0, 1));
     step(&mut core, 0, Input::ChainChanged, &chains);
     step(&mut core, 0, Input::FromSegd { up, msg }, &chains);
@@ -113,6 +113,7 @@ fn router() -> Step {
                 epoch: 0,
                 base_sequence: seq as i32,
             }),
+            sequencing: Sequencing::Strict,
             payload: batch.clone(),
             received: Tick(0),
             deadline: Tick(60_000_000),
@@ -136,6 +137,7 @@ fn segd() -> Step {
             seq,
             header: BatchHeader::parse(&batch).expect("valid"),
             batch,
+            resumes: false,
             trace: None,
         };
         assert_eq!(nodes.deliver(time_of(seq), PRIMARY, append), 1);

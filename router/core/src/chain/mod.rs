@@ -34,6 +34,8 @@ pub struct Chains {
     nodes: BTreeMap<NodeId, NodeView>,
     /// The nodes from which tails read sealed segments last. The router's own pings name them.
     pub avoided: BTreeSet<NodeId>,
+    /// The dead nodes that do not answer this router either.
+    pub away: BTreeSet<NodeId>,
     /// All topics, deleted ones included.
     topics: BTreeMap<TopicId, TopicView>,
     /// The ids of the topics that are not deleted.
@@ -67,7 +69,10 @@ impl Chains {
         if update.reset {
             changes.ranges.extend(self.ranges.keys());
             changes.nodes = true;
-            *self = Chains::default();
+            *self = Chains {
+                away: std::mem::take(&mut self.away),
+                ..Chains::default()
+            };
         }
         // No item tells of an empty registry, and the watch of a new cluster has no snapshot.
         if self.version == 0 {

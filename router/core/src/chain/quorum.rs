@@ -21,4 +21,9 @@ impl Chains {
         }
         replicas < quorum.recovery() || self.nodes.keys().filter(is_there).count() < quorum.open()
     }
+
+    /// Returns the nodes that metad calls dead.
+    pub fn dead_nodes(&self) -> Vec<NodeId> {
+        Vec::from_iter(self.nodes.keys().copied().filter(|id| !self.is_alive(*id)))
+    }
 }

@@ -22,9 +22,16 @@ impl RangeForwarder {
         self.settings.max_inflight_bytes = bytes;
     }
 
+    /// Returns true if only the lack of room keeps `append` from being admitted.
+    pub fn needs_room_for(&self, append: &ClientAppend) -> bool {
+        !self.has_room(append.payload.len())
+            && !self.follows_refused(append)
+            && !self.refuses_for_quorum(append.client)
+    }
+
     /// Returns true if a batch of `bytes` bytes fits within the in-flight limits of batches and
     /// bytes. Always true while nothing is in flight.
-    pub fn has_room(&self, bytes: usize) -> bool {
+    fn has_room(&self, bytes: usize) -> bool {
         self.inflight.len() == 0
             || (self.inflight.len() < self.settings.max_inflight_batches
                 && self.inflight.bytes() + bytes <= self.settings.max_inflight_bytes)
@@ -33,7 +40,7 @@ impl RangeForwarder {
     /// Returns true if `append` has the producer and epoch of its client's last refused batch, and
     /// a later sequence. The forwarder then refuses it even if there is room. False without a
     /// producer id.
-    pub fn follows_refused(&self, append: &ClientAppend) -> bool {
+    fn follows_refused(&self, append: &ClientAppend) -> bool {
         let both = self.refused.get(&append.client).zip(append.producer);
         both.is_some_and(|(refusal, this)| {
             (refusal.first.id, refusal.first.epoch) == (this.id, this.epoch)
@@ -41,12 +48,16 @@ impl RangeForwarder {
         })
     }
 
-    /// Queues `append` and forgets its client's refusal. Fails it instead if the topic is deleted,
-    /// and as `Overloaded` if it has no room or follows a refused batch.
+    /// Queues `append` and forgets its client's refusal. Fails it instead if the topic is deleted
+    /// or the quorum is missing, and as `Overloaded` if it has no room or follows a refused batch.
     pub(super) fn admit(&mut self, cx: &mut Context<'_>, append: ClientAppend) {
         self.counters.appends += 1;
         if cx.chains.deleted(self.range) {
             let error = cx.chains.topic_deleted(self.range);
+            return self.fail(cx, &append, error);
+        }
+        if self.refuses_for_quorum(append.client) {
+            let error = self.count_no_quorum(cx);
             return self.fail(cx, &append, error);
         }
         let (first, detail) = if self.follows_refused(&append) {

@@ -1,9 +1,9 @@
 //! Handles the messages that a primary sends on an upstream, the router's append stream to it.
 
 use super::stream::UpstreamState;
-use super::{Context, Effect, RangeForwarder, UpstreamId};
-use seam_wire::Certainty;
+use super::{BatchId, Context, Effect, RangeForwarder, Sequencing, UpstreamId};
 use seam_wire::msg::FromSegd;
+use seam_wire::{Certainty, WireError};
 
 impl RangeForwarder {
     /// Acks, fails or requeues batches as `msg` says. Follows `Moved` to the new head, and treats
@@ -16,9 +16,10 @@ impl RangeForwarder {
         match msg {
             FromSegd::AppendOpened if opening => stream.state = UpstreamState::Open,
             FromSegd::AppendAck { seq, base_offset } => {
-                if let Some(id) = stream.remove(seq) {
+                if let Some(id) = stream.answered(seq) {
                     let append = self.inflight.remove(id).append;
                     self.counters.acks += 1;
+                    self.numbering.backoffs = 0;
                     cx.out.push(Effect::AckClient {
                         client: append.client,
                         seq: append.seq,
@@ -31,7 +32,7 @@ impl RangeForwarder {
                 self.close_if_drained(cx, up);
             }
             FromSegd::AppendError { seq, error } => {
-                match stream.remove(seq) {
+                match stream.answered(seq) {
                     // This segment cannot take the batch, but the next head may.
                     Some(id) if error.code.refers_to_segment() => {
                         if stream.usable() {
@@ -47,7 +48,7 @@ impl RangeForwarder {
                             self.follow_head(cx);
                         }
                     }
-                    Some(id) => self.fail_batch(cx, id, error),
+                    Some(id) => self.on_refused(cx, id, error),
                     None => {}
                 }
                 self.close_if_drained(cx, up);
@@ -89,6 +90,20 @@ impl RangeForwarder {
                 self.follow_head(cx);
             }
             _unexpected => self.counters.anomalies += 1,
+        }
+    }
+
+    /// Fails a batch that a primary has refused, unless the forwarder can get past the cause.
+    fn on_refused(&mut self, cx: &mut Context<'_>, id: BatchId, error: WireError) {
+        let batch = self.inflight.get_mut(id);
+        match batch.append.sequencing {
+            Sequencing::ByRouter { .. } => self.on_numbered_refused(cx, id, error),
+            Sequencing::MayResume if error.is_unknown_producer() && !batch.resumes => {
+                batch.resumes = true;
+                self.counters.resumed += 1;
+                self.inflight.requeue(id, false);
+            }
+            Sequencing::MayResume | Sequencing::Strict => self.fail_batch(cx, id, error),
         }
     }
 

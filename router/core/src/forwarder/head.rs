@@ -35,6 +35,7 @@ impl RangeForwarder {
             }
         } else {
             needed.into_iter().for_each(|id| self.open_stream(cx, id));
+            self.review_quorum(cx);
         }
         self.retries.retain(|id, _| {
             let is_known = chains.segment(*id).is_some() || self.head == Some(*id);

@@ -2,6 +2,7 @@
 
 use super::{ClientAppend, ClientStream, UpstreamId};
 use seam_wire::Tick;
+use seam_wire::batch::ProducerStamp;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Numbers the batches in the order of their arrival.
@@ -18,6 +19,10 @@ pub(super) struct InflightBatch {
     pub may_exist: bool,
     /// True if the client has left, so the batch must not be sent again.
     pub abandoned: bool,
+    /// The router's own stamp. A batch gets it when it is first sent, and keeps it.
+    pub stamp: Option<ProducerStamp>,
+    /// True if the batch travels as `Resume`.
+    pub resumes: bool,
 }
 
 /// All unanswered batches. Methods panic on the id of a batch that was removed.
@@ -57,6 +62,20 @@ impl Inflight {
         &self.batches[&id]
     }
 
+    pub fn get_mut(&mut self, id: BatchId) -> &mut InflightBatch {
+        self.batches.get_mut(&id).expect("the batch is in flight")
+    }
+
+    /// Returns `None` for a batch that was removed.
+    pub fn find(&self, id: BatchId) -> Option<&InflightBatch> {
+        self.batches.get(&id)
+    }
+
+    /// Returns all batches, oldest first.
+    pub fn iter(&self) -> impl Iterator<Item = (BatchId, &InflightBatch)> {
+        self.batches.iter().map(|(id, batch)| (*id, batch))
+    }
+
     /// Adds a new batch at the end of the queue.
     pub fn push(&mut self, append: ClientAppend) {
         let id = self.next_id;
@@ -69,6 +88,8 @@ impl Inflight {
             sent_on: None,
             may_exist: false,
             abandoned: false,
+            stamp: None,
+            resumes: false,
         };
         self.batches.insert(id, batch);
     }

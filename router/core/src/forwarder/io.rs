@@ -1,6 +1,7 @@
 //! What a [`RangeForwarder`](super::RangeForwarder) exchanges with its shell.
 
 use bytes::Bytes;
+use seam_wire::batch::ProducerStamp;
 use seam_wire::msg::FromSegd;
 use seam_wire::{NodeId, Offset, ProducerId, SegmentId, Tick, TraceContext, WireError};
 
@@ -21,6 +22,17 @@ pub struct ProducerSeq {
     pub epoch: i16,
     /// The producer's sequence number of the batch's first record.
     pub base_sequence: i32,
+}
+
+/// What the forwarder does about a batch's sequence. All but `Strict` need format level 4.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sequencing {
+    /// The primary judges the batch as it came.
+    Strict,
+    /// The producer owes no earlier batch, so it goes on here if the range has forgotten it.
+    MayResume,
+    /// The batch has no producer id, and the forwarder numbers its `records`.
+    ByRouter { records: u32 },
 }
 
 /// The limits and timeouts of one forwarder.
@@ -57,8 +69,9 @@ pub struct ClientAppend {
     pub client: ClientStream,
     /// The position of the append on the client's stream, from 0.
     pub seq: u64,
-    /// `None` if the batch has no producer id. segd could not recognize a second copy of it.
+    /// `None` if the batch has no producer id.
     pub producer: Option<ProducerSeq>,
+    pub sequencing: Sequencing,
     /// The encoded batch.
     pub payload: Bytes,
     /// When the router received the batch.
@@ -102,6 +115,10 @@ pub enum Effect {
         segment: SegmentId,
         seq: u64,
         payload: Bytes,
+        /// The shell writes this stamp into the batch.
+        stamp: Option<ProducerStamp>,
+        /// The shell sends `Resume` in place of `Append`.
+        resumes: bool,
         trace: Option<TraceContext>,
     },
     /// Tell a client that its append `seq` is committed, with its first record at `base_offset`.
@@ -135,6 +152,10 @@ pub struct ForwarderCounters {
     pub failed: u64,
     /// Appends refused as `Overloaded`.
     pub overloaded: u64,
+    /// Appends failed because the range lacked its quorum.
+    pub no_quorum: u64,
+    /// Batches resent for a Kafka producer that the range had forgotten.
+    pub resumed: u64,
     /// Appends that reached their deadline unanswered.
     pub expired: u64,
     /// Upstreams on which `Moved` arrived: usually one for each roll.

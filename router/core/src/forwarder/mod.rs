@@ -3,8 +3,9 @@
 //!
 //! - It sends appends only to the head, in the order of their arrival, and answers each once.
 //! - On `Moved` it resends the batches that the old primary did not accept, before any newer ones.
-//! - When an upstream breaks, it resends the unanswered batches in their original order. A batch
-//!   without a producer id fails as indeterminate instead, because it could be stored twice.
+//! - When an upstream breaks, it resends the unanswered batches in their original order. It numbers
+//!   those without a producer id for that. Below format level 4 they fail as indeterminate instead.
+//! - It sends nothing to a head that is known to lack its quorum.
 //! - If metad announces a new head before the old primary sends `Moved`, it holds newer appends
 //!   back for a bounded time. They would otherwise overtake older ones.
 
@@ -13,6 +14,8 @@ mod answer;
 mod head;
 mod inflight;
 mod io;
+mod no_quorum;
+mod numbering;
 mod stream;
 
 pub use io::*;
@@ -20,6 +23,7 @@ pub use io::*;
 use crate::Chains;
 use admit::RefusedBatch;
 use inflight::{BatchId, Inflight};
+use numbering::Numbering;
 use seam_wire::traps::{self, Trap};
 use seam_wire::{Certainty, ErrorCode, Machine, NodeId, RangeId, SegmentId, Tick, WireError};
 use std::collections::BTreeMap;
@@ -54,6 +58,8 @@ pub struct RangeForwarder {
     /// The segment that gets appends: metad's head, or a later one that `Moved` named. `None`
     /// before the first input and while the range has no segment.
     head: Option<SegmentId>,
+    lacks_quorum: bool,
+    numbering: Numbering,
     counters: ForwarderCounters,
 }
 
@@ -90,8 +96,10 @@ impl Machine for RangeForwarder {
         }
     }
 
-    fn settle(&mut self, _: Tick, _: &Chains, out: &mut Vec<Effect>) {
-        self.send_queued(out);
+    fn settle(&mut self, now: Tick, _: &Chains, out: &mut Vec<Effect>) {
+        if self.numbering.advance(now, &mut self.inflight) && !self.lacks_quorum {
+            self.send_queued(out);
+        }
         #[cfg(debug_assertions)]
         self.assert_invariants();
     }
@@ -101,14 +109,15 @@ impl Machine for RangeForwarder {
         streams
             .chain(self.inflight.next_deadline())
             .chain(self.reopen_at)
+            .chain(self.numbering.retry_at)
             .min()
     }
 }
 
 impl RangeForwarder {
     /// Creates a forwarder without head or streams. Its first `ChainChanged` or append finds the
-    /// head.
-    pub fn new(range: RangeId, settings: ForwarderSettings) -> Self {
+    /// head. `random` chooses its producer id, which no other forwarder of the range may have had.
+    pub fn new(range: RangeId, settings: ForwarderSettings, random: u64) -> Self {
         RangeForwarder {
             range,
             settings,
@@ -121,6 +130,8 @@ impl RangeForwarder {
             reopen_at: None,
             refused: BTreeMap::new(),
             head: None,
+            lacks_quorum: false,
+            numbering: Numbering::new(random),
             counters: ForwarderCounters::default(),
         }
     }
@@ -174,9 +185,7 @@ impl RangeForwarder {
     fn expire(&mut self, cx: &mut Context<'_>) {
         while let Some(id) = self.inflight.first_expired(cx.now) {
             self.counters.expired += 1;
-            let error = if let Some((up, seq)) = self.inflight.get(id).sent_on {
-                let stream = self.streams.get_mut(&up);
-                stream.expect("a sent batch is on a stream").remove(seq);
+            let error = if self.stop_waiting_for(id) {
                 let detail = "the range's head did not answer within append_deadline_ms";
                 WireError::unknown(ErrorCode::DeadlineExceeded, detail)
             } else {
@@ -185,6 +194,24 @@ impl RangeForwarder {
             };
             self.fail_batch(cx, id, error);
         }
+    }
+
+    /// Takes a batch that is about to fail off its upstream. Returns false if it is on none.
+    fn stop_waiting_for(&mut self, id: BatchId) -> bool {
+        let batch = self.inflight.get_mut(id);
+        let Some((up, seq)) = batch.sent_on else {
+            return false;
+        };
+        batch.may_exist = true;
+        let stream = self
+            .streams
+            .get_mut(&up)
+            .expect("a sent batch is on a stream");
+        stream.remove(seq);
+        if batch.stamp.is_some() {
+            stream.overdue = stream.overdue.max(Some(seq));
+        }
+        true
     }
 
     /// Removes a batch and answers it with `error`. The error becomes indeterminate if an earlier

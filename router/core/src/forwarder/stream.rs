@@ -1,6 +1,7 @@
 //! Opens, feeds and ends upstreams: the append streams to the primaries of segments.
 
-use super::{BatchId, Context, Effect, RangeForwarder, UpstreamId};
+use super::{BatchId, Context, Effect, RangeForwarder, Sequencing, UpstreamId};
+use seam_wire::traps::{self, Trap};
 use seam_wire::{Certainty, ErrorCode, SegmentId, Tick, WireError, backoff};
 use std::collections::VecDeque;
 
@@ -27,6 +28,9 @@ pub(super) struct Upstream {
     pub sent: VecDeque<(u64, BatchId)>,
     /// When the stream counts as broken if answers are still outstanding. `None` sets no limit.
     pub give_up_at: Option<Tick>,
+    /// The `seq` of the last numbered batch that expired here, until the primary answers it. No
+    /// batch gets a number meanwhile, or a stuck primary would store each retry of its client.
+    pub overdue: Option<u64>,
 }
 
 impl Upstream {
@@ -38,6 +42,12 @@ impl Upstream {
     /// Returns true once the primary has sent `Moved`.
     pub fn moved(&self) -> bool {
         matches!(self.state, UpstreamState::Moved(_))
+    }
+
+    /// Notes that the primary has answered `seq`, and calls [`Self::remove`].
+    pub fn answered(&mut self, seq: u64) -> Option<BatchId> {
+        self.overdue.take_if(|overdue| *overdue == seq);
+        self.remove(seq)
     }
 
     /// Removes the batch sent as `seq`. Returns `None` if it has expired or was answered.
@@ -84,7 +94,8 @@ impl RangeForwarder {
     }
 
     /// Sends the queued batches to the head, oldest first. Sends nothing while the head has no
-    /// upstream, or while another upstream may still hand older batches back.
+    /// upstream, or while another upstream may still hand older batches back. Stops at a batch that
+    /// cannot get a number yet.
     pub(super) fn send_queued(&mut self, out: &mut Vec<Effect>) {
         let head = self.inflight.first_queued().and(self.head);
         let Some(up) = head.and_then(|head| self.usable_stream(head)) else {
@@ -96,6 +107,19 @@ impl RangeForwarder {
         }
         let stream = self.streams.get_mut(&up).expect("found above");
         while let Some(id) = self.inflight.first_queued() {
+            let batch = self.inflight.get_mut(id);
+            if let Sequencing::ByRouter { records } = batch.append.sequencing
+                && (batch.stamp.is_none()
+                    || (traps::active(Trap::ResendRenumbered) && batch.may_exist))
+            {
+                if stream.overdue.is_some() {
+                    return;
+                }
+                let Some(stamp) = self.numbering.next(id, records) else {
+                    return;
+                };
+                batch.stamp = Some(stamp);
+            }
             let seq = stream.next_seq;
             stream.next_seq += 1;
             stream.sent.push_back((seq, id));
@@ -106,6 +130,8 @@ impl RangeForwarder {
                 segment: stream.segment,
                 seq,
                 payload: batch.append.payload.clone(),
+                stamp: batch.stamp,
+                resumes: batch.resumes,
                 trace: batch.append.trace,
             });
         }
@@ -129,11 +155,12 @@ impl RangeForwarder {
     }
 
     /// Queues a batch again after an attempt ended in `error`. Fails it instead if the attempt may
-    /// have stored it and it has no producer id. Drops it if its client has left.
+    /// have stored it and no primary could recognize it. Drops it if its client has left.
     pub(super) fn retry(&mut self, cx: &mut Context<'_>, id: BatchId, error: &WireError) {
         let may_exist = error.certainty == Certainty::Indeterminate;
         let batch = self.inflight.get(id);
-        if may_exist && batch.append.producer.is_none() && !batch.abandoned {
+        let is_anonymous = batch.append.producer.is_none() && batch.stamp.is_none();
+        if may_exist && is_anonymous && !batch.abandoned {
             self.fail_batch(cx, id, error.clone());
         } else {
             self.inflight.requeue(id, may_exist);

@@ -2,8 +2,10 @@
 
 use crate::forwarder_model::World;
 use proptest::{collection::vec, prelude::*};
-use router_core::forwarder::{ClientStream, Input, UpstreamId};
+use router_core::forwarder::{ClientStream, Input, Sequencing, UpstreamId};
+use seam_wire::meta::NodeState;
 use seam_wire::msg::FromSegd;
+use seam_wire::table::REMEMBERED_ROUTER_BATCHES;
 use seam_wire::{Certainty, ErrorCode, SegmentId};
 
 const HOUR_US: u64 = 3_600_000_000;
@@ -75,6 +77,10 @@ impl World {
         answer
             .inspect(|error| assert!(error.code == ErrorCode::Overloaded && error.retryable))
             .is_some()
+    }
+
+    fn certainty(&self, client: u64, seq: u64) -> Certainty {
+        self.answers[&(client, seq)].as_ref().unwrap_err().certainty
     }
 
     /// Ends a client's stream, and returns the number of batches that remain in flight.
@@ -190,4 +196,94 @@ fn a_client_that_left_leaves_nothing_to_a_stream_that_breaks_afterwards() {
     assert_eq!(world.leave(0), 2, "sent batches stay in flight");
     world.break_one(OLD);
     assert_eq!(world.core.inflight_batches(), 1);
+}
+
+#[test]
+fn numbered_batches_outlast_an_overloaded_primary_and_its_recovery() {
+    let mut world = World::with_appends(&[3; 3]);
+    world.serve(OLD);
+    world.refuse(OLD, ErrorCode::Overloaded);
+    world.serve(OLD);
+    while world.hear(OLD).is_some() {}
+    world.recover(1, false, 0);
+    world.append(3);
+    world.finish();
+    assert_eq!(
+        Vec::from_iter(world.answers.into_values()),
+        [0, 1, 2, 3].map(Ok)
+    );
+}
+
+#[test]
+fn no_more_numbered_batches_are_sent_than_the_range_remembers() {
+    let mut world = World::with_room(HOUR_US, 1_000);
+    for _ in 0..REMEMBERED_ROUTER_BATCHES + 3 {
+        world.append(3);
+    }
+    assert_eq!(world.ups[&OLD].to.len(), REMEMBERED_ROUTER_BATCHES);
+    world.ack(2);
+    assert_eq!(world.ups[&OLD].to.len(), REMEMBERED_ROUTER_BATCHES);
+}
+
+#[test]
+fn a_router_whose_sequence_cannot_go_on_takes_a_new_id() {
+    let mut world = World::with_appends(&[3, 3]);
+    world.ack(1);
+    for _ in 0..2 {
+        world.refuse(OLD, ErrorCode::OutOfSequence);
+        world.hear(OLD);
+    }
+    assert_eq!(world.certainty(3, 1), Certainty::Definite);
+    world.append(3);
+    world.ack(1);
+    assert_eq!(world.answers[&(3, 2)], Ok(1));
+}
+
+/// Without metad, no router learns that the quorum is missing.
+#[test]
+fn a_primary_that_commits_nothing_stores_no_retry_of_an_expired_batch() {
+    let mut world = World::new(1_000);
+    for certainty in [Certainty::Indeterminate, Certainty::Definite] {
+        let seq = world.append(3);
+        world.serve(OLD);
+        world.tick(1_000);
+        assert_eq!(world.certainty(3, seq), certainty);
+    }
+    world.append(3);
+    world.ack(1);
+    world.ack(1);
+    assert_eq!(world.answers[&(3, 2)], Ok(1));
+}
+
+#[test]
+fn without_a_quorum_only_a_client_that_would_double_a_batch_waits() {
+    let mut world = World::with_appends(&[0, 3]);
+    world.set_followers(NodeState::Dead);
+    assert_eq!(world.certainty(0, 0), Certainty::Indeterminate);
+    for client in 1..4 {
+        world.append(client);
+    }
+    assert_eq!(
+        [1, 2].map(|it| world.certainty(it, 0)),
+        [Certainty::Definite; 2]
+    );
+    assert_eq!(world.ups[&OLD].to.len(), 2);
+    world.set_followers(NodeState::Live);
+    world.finish();
+    assert_eq!(world.answers[&(3, 1)], Ok(2));
+    world.set_followers(NodeState::Dead);
+    world.append(3);
+    assert_eq!(world.certainty(3, 2), Certainty::Definite);
+}
+
+#[test]
+fn a_forgotten_producer_resumes_only_if_its_listener_vouches_for_it() {
+    let mut world = World::new(HOUR_US);
+    world.sessions = [(100, 7), (101, 7)];
+    world.append(0);
+    world.sequencing = Sequencing::MayResume;
+    world.append(1);
+    world.finish();
+    assert_eq!(world.answers[&(1, 0)], Ok(0));
+    assert_eq!(world.certainty(0, 0), Certainty::Definite);
 }

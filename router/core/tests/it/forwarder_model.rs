@@ -5,7 +5,7 @@ use crate::support::*;
 use bytes::Bytes;
 use router_core::Chains;
 use router_core::forwarder::*;
-use seam_wire::meta::{MetaItem, SegmentState};
+use seam_wire::meta::{MetaItem, NodeState, SegmentState};
 use seam_wire::msg::FromSegd;
 use seam_wire::{Certainty, ErrorCode, Machine, Offset, ProducerId, SegmentId, WireError};
 use std::collections::{BTreeMap, VecDeque};
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 pub struct Entry {
     client: u64,
     seq: u64,
-    /// The producer id and the producer's sequence, if the client is idempotent.
+    /// The producer id and the producer's sequence, from the client or from the router.
     producer: Option<(u64, i32)>,
 }
 
@@ -61,10 +61,12 @@ pub struct ModelUpstream {
     accepted_through: Option<u64>,
     /// True once the primary has sent `Moved`. It ignores further appends.
     stopped: bool,
+    /// The `seq` of each append that came as `Resume`.
+    resumed: Vec<u64>,
 }
 
-/// The forwarder under test and the cluster around it. Clients 0 and 1 have a producer id, and
-/// client 2 has none.
+/// The forwarder under test and the cluster around it. Clients 0 and 1 have a producer id.
+/// Client 2 has none, as below format level 4, and the router numbers the batches of client 3.
 pub struct World {
     /// The time in microseconds.
     now: u64,
@@ -89,14 +91,20 @@ pub struct World {
     next_producer: u64,
     /// How long the forwarder may take to answer an append.
     deadline_us: u64,
+    /// Applies to the next batches of clients 0 and 1.
+    pub sequencing: Sequencing,
 }
 
 impl World {
     /// Creates a range with open segment 1, and a forwarder with room for 12 batches that has
     /// opened its stream. Each append expires `deadline_us` after it is sent.
     pub fn new(deadline_us: u64) -> Self {
+        World::with_room(deadline_us, 12)
+    }
+
+    pub fn with_room(deadline_us: u64, max_inflight_batches: usize) -> Self {
         let settings = ForwarderSettings {
-            max_inflight_batches: 12,
+            max_inflight_batches,
             ..ForwarderSettings::default()
         };
         let mut world = World {
@@ -106,12 +114,13 @@ impl World {
             ups: BTreeMap::new(),
             unpublished: VecDeque::new(),
             chains: chains([segment(1, None, open(0))]),
-            core: RangeForwarder::new(RANGE, settings),
+            core: RangeForwarder::new(RANGE, settings, 0),
             appended: Vec::new(),
             answers: BTreeMap::new(),
             sessions: [(100, 0), (101, 0)],
             next_producer: 102,
             deadline_us,
+            sequencing: Sequencing::Strict,
         };
         world.segment(1).begun = true;
         world.feed(Input::ChainChanged);
@@ -148,12 +157,19 @@ impl World {
                 segment,
                 seq,
                 payload,
+                stamp,
+                resumes,
                 trace: _,
             } => {
                 let stream = self.ups.get_mut(&up).expect("sends follow the opening");
                 assert_eq!(stream.segment, segment.0);
                 let index = usize::from_be_bytes(payload[..].try_into().unwrap());
-                stream.to.push_back((seq, self.appended[index]));
+                let entry = &mut self.appended[index];
+                if let Some((id, _, number)) = stamp {
+                    entry.producer = Some((id.0, number));
+                }
+                stream.resumed.extend(resumes.then_some(seq));
+                stream.to.push_back((seq, *entry));
             }
             Effect::AckClient {
                 client,
@@ -202,6 +218,11 @@ impl World {
                 epoch: 0,
                 base_sequence,
             }),
+            sequencing: match client {
+                2 => Sequencing::Strict,
+                3 => Sequencing::ByRouter { records: 1 },
+                _ => self.sequencing,
+            },
             payload,
             received: seam_wire::Tick(self.now),
             deadline: seam_wire::Tick(self.now + self.deadline_us),
@@ -231,6 +252,24 @@ impl World {
         }
     }
 
+    /// Lets the primary refuse the next append on `up` with `code`, if that is one of client 3.
+    pub fn refuse(&mut self, up: UpstreamId, code: ErrorCode) {
+        if let Some(stream) = self.ups.get_mut(&up).filter(|it| !it.stopped)
+            && let Some(&(seq, Entry { client: 3, .. })) = stream.to.front()
+        {
+            stream.to.pop_front();
+            let error = WireError::retry(code, "");
+            stream.from.push_back(FromSegd::AppendError { seq, error });
+        }
+    }
+
+    /// Tells the router that both followers of the first segment are in `state`.
+    pub fn set_followers(&mut self, state: NodeState) {
+        self.chains.away = [11, 12].map(seam_wire::NodeId).into();
+        apply(&mut self.chains, [11, 12].map(|id| node(id, state)));
+        self.feed(Input::ChainChanged);
+    }
+
     fn take(&mut self, up: UpstreamId, seq: u64, entry: Entry) {
         let segment = self.ups[&up].segment;
         let seg = &self.segments[&segment];
@@ -250,8 +289,10 @@ impl World {
                 .filter(|(old, _)| *old == id)
                 .map(|(_, n)| n)
                 .max();
-            if number != last.map_or(0, |last| last + 1) {
-                let error = WireError::refused(ErrorCode::OutOfSequence, "");
+            let expected = last.map_or(0, |last| last + 1);
+            let may_skip = last.is_none() || (entry.client == 3 && number > expected);
+            if number != expected && !(may_skip && stream.resumed.contains(&seq)) {
+                let error = WireError::out_of_sequence(expected);
                 stream.from.push_back(FromSegd::AppendError { seq, error });
                 return;
             }
@@ -473,7 +514,7 @@ impl World {
         }
     }
 
-    fn tick(&mut self, micros: u64) {
+    pub fn tick(&mut self, micros: u64) {
         self.now += micros;
         self.feed(Input::Tick);
         let due = self.core.next_deadline();
@@ -484,8 +525,8 @@ impl World {
     pub fn step(&mut self, op: u8, a: u8, b: u8) {
         let up = self.ups.keys().cycle().nth(a.into());
         let up = up.copied().unwrap_or(UpstreamId(u64::MAX));
-        match op % 32 {
-            0..=8 => drop(self.append(u64::from(a % 3))),
+        match op % 34 {
+            0..=8 => drop(self.append(u64::from(a % 5).min(3))),
             9..=14 => (0..=b % 3).for_each(|_| self.serve(up)),
             15..=19 => (0..=b % 3).for_each(|_| drop(self.hear(up))),
             20..=21 => self.commit(usize::from(a % 4)),
@@ -496,6 +537,8 @@ impl World {
             28 => self.break_one(up),
             29 if a.is_multiple_of(2) => self.recover(usize::from(b), a.is_multiple_of(4), b / 8),
             29 => self.tick(1_000_000),
+            30 => self.refuse(up, ErrorCode::Overloaded),
+            31 => self.refuse(up, ErrorCode::DiskFull),
             _ => self.tick(u64::from(a) * 1_000),
         }
     }
@@ -527,11 +570,14 @@ impl World {
         panic!("appends stay unanswered: {:#?}\n{:#?}", self.core, self.ups);
     }
 
-    /// Checks that no append with a producer id failed, except as `Overloaded`.
+    /// Checks that no append but those of client 2 failed, unless the router or a disk was full.
     pub fn check_idempotent_appends_succeed(&self) {
-        for ((client, seq), answer) in self.answers.range(..(2, 0)) {
+        for ((client, seq), answer) in self.answers.iter().filter(|it| it.0.0 != 2) {
             if let Err(error) = answer {
-                assert_eq!(error.code, ErrorCode::Overloaded, "{client} {seq}: {error}");
+                let is_routers = error.code == ErrorCode::Overloaded && !error.detail.is_empty();
+                let is_full = is_routers || error.code == ErrorCode::DiskFull;
+                let is_definite = error.certainty == Certainty::Definite;
+                assert!(is_full && is_definite, "{client} {seq}: {error}");
             }
         }
     }
@@ -540,7 +586,7 @@ impl World {
     /// real offset, and that no definite failure is in the log.
     fn check(&self) {
         let (log, _): (Vec<Entry>, Vec<bool>) = self.lineage(self.head).into_iter().unzip();
-        for client in 0..3 {
+        for client in 0..4 {
             let own = log.iter().filter(|entry| entry.client == client);
             assert!(own.is_sorted_by(|a, b| a.seq < b.seq), "{client}: {log:?}");
         }

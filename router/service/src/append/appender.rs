@@ -11,15 +11,16 @@ use crate::tenants::meter::Meter;
 use crate::tenants::shares::off_thread;
 use crate::tenants::unpack::UnpackError;
 use bytes::Bytes;
-use router_core::forwarder::{ClientAppend, ClientStream, Input, ProducerSeq};
+use router_core::forwarder::{ClientAppend, ClientStream, Input, ProducerSeq, Sequencing};
 use seam_group::state::admit_batch;
-use seam_wire::batch::BatchError;
+use seam_wire::batch::{BatchError, BatchHeader};
+use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::policy::Operation;
-use seam_wire::{Offset, RangeId, TraceContext, WireError};
+use seam_wire::producer_id::is_router;
+use seam_wire::traps::{self, Trap};
+use seam_wire::{ErrorCode, Offset, RangeId, SegmentId, TraceContext, WireError};
 use std::sync::Arc;
 
-/// An estimate of the memory that an unanswered append takes besides its batch.
-const APPEND_BYTES: usize = 256;
 /// The largest batch for a group's log that a network thread decodes.
 const INLINE_ENTRY_BYTES: usize = 16 << 10;
 
@@ -107,9 +108,14 @@ impl Appender {
     /// Fails if the client may no longer write, or not under the batch's producer id.
     fn authorize(&self, batch: &VerifiedBatch) -> Result<(), WireError> {
         self.grant.check()?;
-        batch
-            .producer
-            .map_or(Ok(()), |(id, ..)| self.grant.check_producer(id))
+        match batch.producer {
+            None => Ok(()),
+            Some((id, epoch, _)) if is_router(id, epoch) => {
+                let detail = "only routers use this producer id and epoch; take a new id";
+                Err(WireError::refused(ErrorCode::ProducerFenced, detail))
+            }
+            Some((id, ..)) => self.grant.check_producer(id),
+        }
     }
 
     /// Waits for the quota, verifies the native batch in `payload`, and calls [`Self::forward`].
@@ -131,7 +137,7 @@ impl Appender {
         if self.grant.is_for_group() {
             self.admit_entries(batch.payload.clone()).await?;
         }
-        self.forward(seq, batch, None, trace).await;
+        self.forward(seq, batch, false, None, trace).await;
         Ok(())
     }
 
@@ -173,22 +179,41 @@ impl Appender {
         error
     }
 
+    fn sequencing(&self, batch: &VerifiedBatch, may_resume: bool) -> Sequencing {
+        let has_level = || self.range.cluster.identity.level() >= LEVEL_OF_0_3;
+        match batch.producer {
+            Some(_) if may_resume && has_level() => Sequencing::MayResume,
+            None if has_level() && !traps::active(Trap::PlainUnnumbered) => {
+                let header = BatchHeader::parse(&batch.payload).expect("the batch is verified");
+                let records = header.record_count;
+                Sequencing::ByRouter { records }
+            }
+            Some(_) | None => Sequencing::Strict,
+        }
+    }
+
     /// Waits for room in the range, and forwards `batch`. The sink gets the answer under `seq`,
     /// which must rise with each call. `timeout_ms` may shorten `limits.append_deadline_ms`. A
-    /// cancelled call appends nothing.
+    /// cancelled call appends nothing. `may_resume` vouches that the batch's producer owes no
+    /// earlier one. Returns the segment that is the head as far as this router knows.
     pub async fn forward(
         &self,
         seq: u64,
         batch: VerifiedBatch,
+        may_resume: bool,
         timeout_ms: Option<u64>,
         trace: Option<TraceContext>,
-    ) {
+    ) -> Option<SegmentId> {
+        let sequencing = self.sequencing(&batch, may_resume);
         let (range, process) = (&self.range, &self.range.cluster.process);
         let VerifiedBatch { payload, producer } = batch;
         let bytes = payload.len() as u64;
         process.metrics.append_bytes.inc_by(bytes);
         range.metrics.topic_append_bytes.inc_by(bytes);
-        let mut append = ClientAppend {
+        let most_ms = process.limits.append_deadline_ms;
+        let timeout_ms = timeout_ms.map_or(most_ms, |ms| ms.min(most_ms));
+        let received = process.clock.now();
+        let append = ClientAppend {
             client: self.client,
             seq,
             producer: producer.map(|(id, epoch, base_sequence)| ProducerSeq {
@@ -196,20 +221,13 @@ impl Appender {
                 epoch,
                 base_sequence,
             }),
+            sequencing,
             payload,
-            received: process.clock.now(),
-            deadline: Default::default(),
+            received,
+            deadline: received.after_us(timeout_ms.saturating_mul(1_000)),
             trace,
         };
-        let share = &self.grant.shares().appends;
-        range.wait_for_room(&append, share).await;
-        let held = share.force(append.payload.len() + APPEND_BYTES);
-        append.payload = held.attach_to(append.payload);
-        let most_ms = process.limits.append_deadline_ms;
-        let timeout_ms = timeout_ms.map_or(most_ms, |ms| ms.min(most_ms));
-        let timeout_us = timeout_ms.saturating_mul(1_000);
-        append.deadline = process.clock.now().after_us(timeout_us);
-        range.step(Input::Append(append), None);
+        range.admit(append, &self.grant.shares().appends).await
     }
 
     /// Notes that no append follows. The range drops the sink after the last answer.

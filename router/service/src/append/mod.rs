@@ -5,5 +5,6 @@ pub mod range;
 pub mod ranges;
 mod recent_acks;
 mod spans;
+mod stamped;
 mod upstream;
 mod verify;

@@ -5,6 +5,7 @@
 
 use super::recent_acks::RecentAcks;
 use super::spans::AppendSpans;
+use super::stamped::with_stamp;
 use super::upstream::{UpstreamOwner, UpstreamSender};
 use crate::cluster::ends::KnownEnd;
 use crate::cluster::replica::ReplicaAddress;
@@ -12,7 +13,7 @@ use crate::cluster::state::Cluster;
 use crate::process::topic_metrics::TopicMetrics;
 use parking_lot::Mutex;
 use router_core::forwarder::{
-    ClientAppend, ClientStream, Effect, Input, RangeForwarder, UpstreamId,
+    ClientAppend, ClientStream, Effect, Input, RangeForwarder, Sequencing, UpstreamId,
 };
 use seam_transport::clock::unix_ms;
 use seam_transport::pool::Share;
@@ -29,6 +30,9 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
+
+/// An estimate of the memory that an unanswered append takes besides its batch.
+const APPEND_BYTES: usize = 256;
 
 /// A range that clients of this router produce to.
 pub struct ActiveRange {
@@ -111,7 +115,7 @@ pub struct RangeStatus {
 impl ActiveRange {
     /// Creates the range and spawns the task that gives it ticks and metadata changes.
     pub fn start(id: RangeId, cluster: Arc<Cluster>) -> Arc<Self> {
-        let core = RangeForwarder::new(id, cluster.process.limits.forwarder());
+        let core = RangeForwarder::new(id, cluster.process.limits.forwarder(), rand::random());
         let state = RangeState {
             runner: Runner::new(core, cluster.process.clock),
             clients: HashMap::new(),
@@ -152,8 +156,16 @@ impl ActiveRange {
     }
 
     /// Gives the core one input and carries out its effects. Answers to clients carry `trace`.
-    pub fn step(self: &Arc<Self>, mut input: Input, trace: Option<TraceContext>) {
-        let state = &mut *self.state.lock();
+    pub fn step(self: &Arc<Self>, input: Input, trace: Option<TraceContext>) {
+        self.step_locked(&mut self.state.lock(), input, trace);
+    }
+
+    fn step_locked(
+        self: &Arc<Self>,
+        state: &mut RangeState,
+        mut input: Input,
+        trace: Option<TraceContext>,
+    ) {
         match &mut input {
             Input::Append(append) => {
                 state.spans.begin(append);
@@ -169,6 +181,7 @@ impl ActiveRange {
         }
         let core = &state.runner.machine;
         let (inflight, before) = (core.inflight_batches(), core.counters());
+        let had_quorum = !core.lacks_quorum();
         state.runner.step(input, &self.cluster.metadata.read());
         while let Some(effect) = state.runner.next_effect() {
             self.carry_out(state, effect, trace);
@@ -178,7 +191,7 @@ impl ActiveRange {
             .process
             .metrics
             .add_forwarder(&before, &core.counters());
-        if core.inflight_batches() < inflight {
+        if core.inflight_batches() < inflight || (had_quorum && core.lacks_quorum()) {
             self.room.notify_waiters();
         }
     }
@@ -206,11 +219,20 @@ impl ActiveRange {
                 up,
                 segment,
                 seq,
-                payload,
+                mut payload,
+                stamp,
+                resumes,
                 trace,
             } => {
                 if let Some(upstream) = state.upstreams.get_mut(&up) {
-                    let frame = Frame::new(ToSegd::Append { seq }).range(range);
+                    if let Some(stamp) = stamp {
+                        payload = with_stamp(payload, stamp);
+                    }
+                    let msg = match resumes {
+                        true => ToSegd::Resume { seq },
+                        false => ToSegd::Append { seq },
+                    };
+                    let frame = Frame::new(msg).range(range);
                     upstream.send(frame.segment(segment).payload(payload).trace(trace));
                 }
                 return;
@@ -276,23 +298,50 @@ impl ActiveRange {
         state.clients.insert(id, client);
     }
 
-    /// Waits until the core would admit `append`, for `limits.room_wait_ms` at most. Returns at
-    /// once if the core will refuse it for following a refused batch. Reserves no room.
-    pub async fn wait_for_room(&self, append: &ClientAppend, writer: &Share) {
-        let must_wait = || {
-            let core = &mut self.state.lock().runner.machine;
-            core.limit_inflight_bytes(self.cluster.process.limits.range_bytes(writer.load()));
-            !core.has_room(append.payload.len()) && !core.follows_refused(append)
-        };
-        if must_wait() {
-            self.cluster.process.metrics.waits_for_room.inc();
-            let give_up =
-                Instant::now() + Duration::from_millis(self.cluster.process.limits.room_wait_ms);
-            // `freed` is created before each check, so that it misses no notification.
-            let mut freed = self.room.notified();
-            while must_wait() && timeout_at(give_up, freed).await.is_ok() {
-                freed = self.room.notified();
+    /// Waits for room, and gives `append` to the core, which refuses it if there still is none.
+    /// Returns the head at that moment. The batch counts against `writer`.
+    ///
+    /// A batch that the router numbers waits for its whole timeout, because the next one would
+    /// overtake it after a refusal. Any other waits for `limits.room_wait_ms` at most. The wait
+    /// postpones the deadline.
+    pub async fn admit(
+        self: &Arc<Self>,
+        mut append: ClientAppend,
+        writer: &Arc<Share>,
+    ) -> Option<SegmentId> {
+        let process = &self.cluster.process;
+        let patience = match append.sequencing {
+            Sequencing::ByRouter { .. } => {
+                Duration::from_micros(append.deadline.since(append.received))
             }
+            Sequencing::Strict | Sequencing::MayResume => {
+                Duration::from_millis(process.limits.room_wait_ms)
+            }
+        };
+        let (mut give_up_at, mut is_late) = (None, false);
+        loop {
+            // One lock covers the check and the step, so that no other task takes the room.
+            let freed = {
+                let state = &mut *self.state.lock();
+                let core = &mut state.runner.machine;
+                core.limit_inflight_bytes(process.limits.range_bytes(writer.load()));
+                if is_late || !core.needs_room_for(&append) {
+                    if give_up_at.is_some() {
+                        let waited_us = process.clock.now().since(append.received);
+                        append.deadline = append.deadline.after_us(waited_us);
+                    }
+                    let held = writer.force(append.payload.len() + APPEND_BYTES);
+                    append.payload = held.attach_to(append.payload);
+                    self.step_locked(state, Input::Append(append), None);
+                    return state.runner.machine.head();
+                }
+                self.room.notified()
+            };
+            let until = *give_up_at.get_or_insert_with(|| {
+                process.metrics.waits_for_room.inc();
+                Instant::now() + patience
+            });
+            is_late = timeout_at(until, freed).await.is_err();
         }
     }
 

@@ -5,13 +5,16 @@ use crate::cluster::state::Cluster;
 use crate::process::error::unavailable;
 use crate::process::traces::record_span;
 use router_core::forwarder::{Input, UpstreamId};
-use seam_transport::stream::{FrameSender, StreamError, WriterLimits, spawn_writer_with};
+use seam_transport::stream::{
+    FrameSender, StreamError, TrySendError, WriterLimits, spawn_writer_with,
+};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromSegd, ToSegd};
 use seam_wire::{TraceContext, WireError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 /// How long a primary that stops reading the stream may take to send the reason.
@@ -42,6 +45,8 @@ pub struct UpstreamSender {
     /// When `send` was first called, even if the stream was not open yet; `None` before. The span
     /// `router.first_ack` starts then.
     pub first_sent: Option<Instant>,
+    /// Breaks the stream after a frame found its queue full.
+    overflow: CancellationToken,
     /// Opens the stream and passes its answers to the range.
     _reader: AbortOnDropHandle<()>,
 }
@@ -55,8 +60,11 @@ impl UpstreamSender {
         up: UpstreamId,
         primary: ReplicaAddress,
     ) -> Self {
+        let overflow = CancellationToken::new();
+        let overflowed = overflow.clone();
         let reader = seam_work::spawn(async move {
-            if let Err(error) = read_answers(&cluster, &range, up, primary).await {
+            let reading = read_answers(&cluster, &range, up, primary);
+            if let Some(Err(error)) = overflowed.run_until_cancelled(reading).await {
                 let ReplicaAddress { segment, node, .. } = primary;
                 tracing::debug!(%segment, %node, %error, "an append stream broke");
             }
@@ -66,16 +74,23 @@ impl UpstreamSender {
             sender: None,
             backlog: Vec::new(),
             first_sent: None,
+            overflow,
             _reader: AbortOnDropHandle::new(reader),
         }
     }
 
-    /// Queues a frame without waiting: the queue holds all that the range may have in flight. A
-    /// broken stream drops the frame, and its reader reports the break.
+    /// Queues a frame without waiting: the queue holds all that the range may have in flight. If
+    /// expired batches have filled it, the stream breaks, because the core expects an answer to
+    /// every frame. A broken stream drops the frame, and its reader reports the break.
     pub fn send(&mut self, frame: Frame<ToSegd>) {
         self.first_sent.get_or_insert_with(Instant::now);
         match &self.sender {
-            Some(sender) => drop(sender.try_send(frame)),
+            Some(sender) => {
+                if let Err(TrySendError::Full(_)) = sender.try_send(frame) {
+                    self.sender = None;
+                    self.overflow.cancel();
+                }
+            }
             None => self.backlog.push(frame),
         }
     }

@@ -56,6 +56,17 @@ impl MetadataCache {
         }
     }
 
+    /// Names the nodes that are away, and wakes all subscribers if that is a change.
+    pub fn note_away(&self, nodes: BTreeSet<NodeId>) {
+        if self.read().away != nodes {
+            self.chains.write().away = nodes;
+            self.notify(&Changes {
+                nodes: true,
+                ..Changes::default()
+            });
+        }
+    }
+
     /// Wakes the subscribers of the changed ranges, or all of them if a node changed. Forgets
     /// those of these ranges that have no subscriber left.
     pub fn notify(&self, changes: &Changes) {

@@ -52,7 +52,7 @@ pub async fn run(cluster: Arc<Cluster>, metad: MetaClient) {
 }
 
 /// Returns whether `node` keeps up, or `None` if it gave no answer.
-async fn ping(cluster: &Cluster, node: NodeId) -> Option<bool> {
+pub(super) async fn ping(cluster: &Cluster, node: NodeId) -> Option<bool> {
     let request = cluster.nodes.request(node, Frame::new(ToSegd::Ping));
     let answer = request.await.ok()?.read::<FromSegd>().await.ok()??;
     Some(answer.msg == FromSegd::Pong { keeps_up: true })

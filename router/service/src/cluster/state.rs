@@ -7,7 +7,6 @@ use super::nodes::NodeConnections;
 use crate::process::state::Process;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
-use seam_wire::RangeId;
 use seam_wire::meta::MetaUpdate;
 use std::sync::{Arc, OnceLock};
 
@@ -28,14 +27,6 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Returns true if `range` is known to commit nothing until a node returns. The caller must
-    /// not hold the metadata's lock.
-    pub fn lacks_quorum(&self, range: RangeId) -> bool {
-        let chains = self.metadata.read();
-        let lacks = |head| chains.lacks_quorum(head, &|node| self.nodes.is_connected(node));
-        chains.head(range).is_some_and(lacks)
-    }
-
     /// Applies an update from metad, dials new nodes, and wakes the tasks that it concerns.
     pub fn follow(&self, update: MetaUpdate) {
         let apply = |update| self.metadata.apply(update, &self.process.metrics);

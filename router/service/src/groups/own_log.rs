@@ -8,7 +8,7 @@ use crate::process::error::unavailable;
 use crate::read::feeds::{FeedItem, FeedReader, Feeds, Position};
 use crate::read::relay::join_feed;
 use bytes::Bytes;
-use router_core::forwarder::{ClientAppend, Input, ProducerSeq};
+use router_core::forwarder::{ClientAppend, Input, ProducerSeq, Sequencing};
 use seam_transport::clock::unix_ms;
 use seam_transport::pool::Share;
 use seam_wire::batch::{self, BatchBuilder, BatchHeader, BatchLimits, Compression, DecodedRecord};
@@ -101,6 +101,7 @@ impl OwnLog {
             client,
             seq: 0,
             producer: Some(producer),
+            sequencing: Sequencing::Strict,
             payload,
             received,
             deadline: received.after_us(limit.as_micros() as u64),

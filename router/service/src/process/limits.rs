@@ -26,7 +26,8 @@ pub struct RouterLimits {
     /// The default is at most 80 % of the memory limit of the process's cgroup.
     pub memory_bytes: usize,
     /// How long an append waits for room in its range before the router refuses it as overloaded.
-    /// Keep it below the 4 s after which the SDK leaves a silent router.
+    /// Keep it below the 4 s after which the SDK leaves a silent router. A batch without a producer
+    /// id waits for its whole timeout instead.
     pub room_wait_ms: u64,
     /// The least rate for the requests of a principal that has a byte rate. A request counts 8 KiB.
     pub request_bytes_per_s: u64,

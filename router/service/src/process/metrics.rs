@@ -75,6 +75,10 @@ seam_service::metric_struct! {
         append_failures: Counter,
         /// Appends refused because their range was full.
         overloaded: Counter,
+        /// Appends failed at once because their range lacked its quorum.
+        no_quorum: Counter,
+        /// Batches resent for a Kafka producer that their range had forgotten.
+        resumed_producers: Counter,
         /// Appends that reached their deadline unanswered.
         expired: Counter,
         /// Rolls that a primary announced on an append stream.
@@ -113,6 +117,8 @@ impl RouterMetrics {
         add(&self.acks, now.acks - before.acks);
         add(&self.append_failures, now.failed - before.failed);
         add(&self.overloaded, now.overloaded - before.overloaded);
+        add(&self.no_quorum, now.no_quorum - before.no_quorum);
+        add(&self.resumed_producers, now.resumed - before.resumed);
         add(&self.expired, now.expired - before.expired);
         add(&self.moved, now.moved - before.moved);
         add(

@@ -100,7 +100,7 @@ impl TailBounds {
 
 /// Returns whether metad's leader says in time that `head` is the range's head, and that no
 /// recovery has begun. Otherwise an old primary may have answered, whose committed end is stale.
-async fn is_still_head(
+pub async fn is_still_head(
     reads: &Reads,
     client: &Client,
     range: RangeId,

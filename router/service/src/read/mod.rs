@@ -1,7 +1,7 @@
 //! Brings records from the nodes. They pass `relay` and `feeds`, and then a `tail` or a search in
 //! `times`. A `cursor` keeps a tail open for a client that pulls.
 
-mod bounds;
+pub mod bounds;
 pub mod cursor;
 pub mod feeds;
 pub mod relay;

@@ -4,6 +4,7 @@ use super::handle::Session;
 use crate::append::appender::WritableRange;
 use crate::cluster::offsets;
 use crate::cluster::range_name::RangeName;
+use crate::read::bounds::is_still_head;
 use crate::read::cursor::{Cursor, News};
 use crate::read::tail::Tail;
 use crate::read::times::scan::TimedOffset;
@@ -12,7 +13,7 @@ use crate::tenants::charges::Paid;
 use futures::future::BoxFuture;
 use seam_wire::msg::{TailFrom, TimeKind};
 use seam_wire::policy::Operation;
-use seam_wire::{Offset, RangeId, WireError};
+use seam_wire::{Offset, RangeId, SegmentId, WireError};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -21,6 +22,11 @@ impl Session {
     /// unknown.
     pub fn writable(&self, name: RangeName) -> Result<WritableRange<'_>, WireError> {
         WritableRange::find(&self.ranges, &self.client, name)
+    }
+
+    /// Returns whether metad's leader confirms in time that no other segment has replaced `head`.
+    pub fn is_still_head(&self, range: RangeId, head: Option<SegmentId>) -> BoxFuture<'_, bool> {
+        Box::pin(is_still_head(&self.reads, &self.client, range, head))
     }
 
     /// Opens a tail. With `follow` it goes on past the present committed end.

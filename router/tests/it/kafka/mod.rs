@@ -9,3 +9,4 @@ mod fetch;
 mod login;
 mod permissions;
 mod produce;
+mod trouble;

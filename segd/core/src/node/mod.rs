@@ -249,6 +249,7 @@ impl Node {
                 seq,
                 header,
                 batch,
+                resumes,
                 trace,
             } => {
                 let append = PendingAppend {
@@ -256,6 +257,7 @@ impl Node {
                     seq,
                     header,
                     batch,
+                    resumes,
                     trace,
                 };
                 // The router resends to the successor what it sent on a stream that was moved.

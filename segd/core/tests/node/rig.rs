@@ -302,6 +302,7 @@ impl Rig {
             seq,
             header: BatchHeader::parse(&batch).unwrap(),
             batch,
+            resumes: false,
             trace: None,
         })
     }

@@ -4,7 +4,7 @@
 mod partition;
 
 use crate::charges::Written;
-use kafka_core::produce::{Failure, Resend};
+use kafka_core::produce::Failure;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::PartitionProduceData;
 use kafka_protocol::messages::produce_response::{
@@ -12,9 +12,8 @@ use kafka_protocol::messages::produce_response::{
 };
 use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
-use partition::{Ack, Acks, Partition};
+use partition::{Ack, Acks, HeadCheck, Partition, Sequenced};
 use router_service::{RangeName, Session};
-use seam_wire::batch::{BatchHeader, ProducerStamp};
 use seam_wire::topic::validate_user_name;
 use seam_wire::traps::{self, Trap};
 use std::collections::HashMap;
@@ -23,7 +22,7 @@ use std::sync::Arc;
 /// The most faulty records that one answer names. A small compressed batch can hold very many.
 const MAX_RECORD_ERRORS: usize = 10_000;
 /// A batch that times out gives up its room in the range, but stays in the queue to the primary.
-/// With a shorter timeout one client could overfill that queue, which then drops anybody's batches.
+/// With a shorter timeout one client could overfill that queue, which breaks the stream for all.
 const MIN_TIMEOUT_MS: u64 = 5_000;
 /// An estimate of the memory of a partition that a connection has written to.
 const PARTITION_BYTES: usize = 1 << 10;
@@ -33,9 +32,6 @@ const PARTITION_BYTES: usize = 1 << 10;
 pub struct Producing {
     /// By topic and index.
     partitions: HashMap<(String, i32), Arc<Partition>>,
-    /// Remembers a producer whose first batch found no partition. The router may learn of the
-    /// partition before the batches behind that one arrive.
-    too_early: Resend,
 }
 
 /// A request whose batches are forwarded or refused.
@@ -49,7 +45,7 @@ pub struct Produced {
 struct SentBatch {
     index: i32,
     partition: Option<Arc<Partition>>,
-    producer: Option<ProducerStamp>,
+    producer: Option<Sequenced>,
     ack: Result<Ack, Failure>,
 }
 
@@ -118,11 +114,10 @@ impl Producing {
         acks: Acks,
     ) -> SentBatch {
         let (index, batch) = (data.index, data.records.unwrap_or_default());
-        let header = BatchHeader::parse(&batch).ok();
-        let producer = header.and_then(|header| header.producer);
         match self.partition(session, topic, index) {
             Ok(partition) => {
-                let ack = partition.send(batch, acks).await;
+                let producer = partition.arrived(&batch);
+                let ack = partition.send(batch, producer, acks).await;
                 SentBatch {
                     index,
                     partition: Some(partition),
@@ -130,12 +125,7 @@ impl Producing {
                     ack,
                 }
             }
-            Err(mut failure) => {
-                if let Some(first @ (_, _, 0)) = producer {
-                    self.too_early.failed(first, &mut failure);
-                }
-                SentBatch::refused(index, failure)
-            }
+            Err(failure) => SentBatch::refused(index, failure),
         }
     }
 
@@ -166,7 +156,7 @@ impl Producing {
             known.retain(|_, partition| !partition.appender.is_topic_deleted());
         }
         let held = session.keep_open(PARTITION_BYTES)?;
-        let partition = Partition::open(range, self.too_early, held);
+        let partition = Partition::open(range, held);
         known.insert(key, partition.clone());
         Ok(partition)
     }
@@ -198,12 +188,13 @@ fn admit(session: &Session, request: &ProduceRequest) -> Result<Acks, Failure> {
 
 impl Produced {
     /// Waits until every batch is committed or has failed.
-    pub async fn response(self) -> ProduceResponse {
+    pub async fn response(self, session: &Session) -> ProduceResponse {
+        let heads = &mut HeadCheck::new(session);
         let mut topics = Vec::with_capacity(self.topics.len());
         for (name, batches) in self.topics {
             let mut topic = TopicProduceResponse::default().with_name(name);
             for batch in batches {
-                topic.partition_responses.push(respond(batch).await);
+                topic.partition_responses.push(respond(batch, heads).await);
             }
             topics.push(topic);
         }
@@ -213,13 +204,16 @@ impl Produced {
     }
 }
 
-async fn respond(batch: SentBatch) -> PartitionProduceResponse {
+async fn respond(batch: SentBatch, heads: &mut HeadCheck<'_>) -> PartitionProduceResponse {
+    let head = batch.ack.as_ref().ok().and_then(|ack| ack.head);
     let mut outcome = match batch.ack {
         Ok(ack) => ack.wait().await,
         Err(failure) => Err(failure),
     };
     if let Some((partition, producer)) = batch.partition.as_ref().zip(batch.producer) {
-        partition.conclude(producer, &mut outcome);
+        partition
+            .conclude(producer, head, &mut outcome, heads)
+            .await;
     }
     // A failure needs the log start too: without it, Java retries UNKNOWN_PRODUCER_ID in vain.
     let start = batch.partition.and_then(|known| known.appender.log_start());

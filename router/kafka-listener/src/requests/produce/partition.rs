@@ -2,12 +2,14 @@
 
 use bytes::Bytes;
 use kafka_core::produce::{Failure, Resend};
+use kafka_core::resume::{EarlierBatches, LastBatches};
 use kafka_protocol::ResponseError;
 use parking_lot::Mutex;
-use router_service::{Answer, AnswerSink, Appender, SinkError, WritableRange};
+use router_service::{Answer, AnswerSink, Appender, Session, SinkError, WritableRange};
 use seam_transport::pool::Held;
-use seam_wire::Offset;
-use seam_wire::batch::ProducerStamp;
+use seam_wire::batch::{BatchHeader, ProducerStamp};
+use seam_wire::traps::{self, Trap};
+use seam_wire::{Offset, SegmentId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -24,6 +26,13 @@ pub enum Acks {
     Quorum { timeout_ms: Option<u64> },
 }
 
+/// The place of an idempotent producer's batch in its sequence.
+#[derive(Clone, Copy)]
+pub struct Sequenced {
+    stamp: ProducerStamp,
+    earlier: EarlierBatches,
+}
+
 pub struct Partition {
     pub appender: Appender,
     /// The range takes this lock under its own, so never call the range while holding it.
@@ -36,6 +45,7 @@ struct State {
     last_seq: u64,
     unanswered: BTreeMap<u64, oneshot::Sender<Outcome>>,
     resend: Resend,
+    last_batches: LastBatches,
     /// True after a batch with [`Acks::None`], which must reach the log even if its client leaves.
     outlives_client: bool,
 }
@@ -59,11 +69,8 @@ impl Drop for Sink {
 }
 
 impl Partition {
-    pub fn open(range: WritableRange<'_>, resend: Resend, _held: Held) -> Arc<Self> {
-        let state = Arc::new(Mutex::new(State {
-            resend,
-            ..State::default()
-        }));
+    pub fn open(range: WritableRange<'_>, _held: Held) -> Arc<Self> {
+        let state = Arc::<Mutex<State>>::default();
         let appender = range.open(Box::new(Sink(state.clone())));
         Arc::new(Partition {
             appender,
@@ -72,10 +79,23 @@ impl Partition {
         })
     }
 
+    /// Notes that `batch` has arrived. Returns `None` unless it names a producer.
+    pub fn arrived(&self, batch: &[u8]) -> Option<Sequenced> {
+        let header = BatchHeader::parse(batch).ok()?;
+        let (stamp, records) = (header.producer?, header.record_count);
+        let earlier = self.state.lock().last_batches.arrived(stamp, records);
+        Some(Sequenced { stamp, earlier })
+    }
+
     /// Verifies `batch`, and hands it to the range.
-    pub async fn send(&self, batch: Bytes, acks: Acks) -> Result<Ack, Failure> {
+    pub async fn send(
+        &self,
+        batch: Bytes,
+        producer: Option<Sequenced>,
+        acks: Acks,
+    ) -> Result<Ack, Failure> {
         let batch = self.appender.verify_kafka::<Failure>(batch).await?;
-        let (request, ack) = oneshot::channel();
+        let (request, outcome) = oneshot::channel();
         let seq = {
             let state = &mut *self.state.lock();
             state.outlives_client |= matches!(acks, Acks::None);
@@ -87,18 +107,60 @@ impl Partition {
             Acks::None => None,
             Acks::Quorum { timeout_ms } => timeout_ms,
         };
-        self.appender.forward(seq, batch, timeout_ms, None).await;
-        Ok(Ack(ack))
+        let may_resume = producer.is_some_and(|it| it.earlier == EarlierBatches::Done);
+        let head = self
+            .appender
+            .forward(seq, batch, may_resume, timeout_ms, None)
+            .await;
+        Ok(Ack { outcome, head })
     }
 
-    /// Makes a sequence error retriable if an earlier batch has caused it. Call this in the order
-    /// of the batches: the range may refuse a later one first.
-    pub fn conclude(&self, batch: ProducerStamp, outcome: &mut Outcome) {
-        let resend = &mut self.state.lock().resend;
-        match outcome {
-            Ok(_) => resend.acked(batch),
-            Err(failure) => resend.failed(batch, failure),
+    /// Makes a sequence error retriable unless it is certainly the producer's fault. Call this in
+    /// the order of the batches: the range may refuse a later one first.
+    pub async fn conclude(
+        &self,
+        Sequenced { stamp, earlier }: Sequenced,
+        head: Option<SegmentId>,
+        outcome: &mut Outcome,
+        heads: &mut HeadCheck<'_>,
+    ) {
+        let Err(failure) = outcome else {
+            let state = &mut *self.state.lock();
+            state.resend.acked(stamp);
+            return state.last_batches.acked(stamp);
+        };
+        earlier.ask_for_resend(failure);
+        self.state.lock().resend.failed(stamp, failure);
+        if failure.is_sequence_error() && !heads.confirms(&self.appender, head).await {
+            let message = "the batch seems out of sequence, but metad does not confirm that the \
+                           primary is current; try again";
+            *failure = Failure::new(ResponseError::NotEnoughReplicas, message);
+            self.state.lock().resend.failed(stamp, failure);
         }
+    }
+}
+
+/// Asks metad about the heads that have called a request's batches out of sequence. A replaced
+/// primary does so wrongly, because it lacks what the producer has written since.
+pub struct HeadCheck<'a> {
+    session: &'a Session,
+    /// A request waits for an unreachable metad only once.
+    has_failed: bool,
+}
+
+impl<'a> HeadCheck<'a> {
+    pub fn new(session: &'a Session) -> Self {
+        HeadCheck {
+            session,
+            has_failed: false,
+        }
+    }
+
+    async fn confirms(&mut self, appender: &Appender, head: Option<SegmentId>) -> bool {
+        if !self.has_failed && !traps::active(Trap::StaleSequenceError) {
+            self.has_failed = !self.session.is_still_head(appender.range(), head).await;
+        }
+        !self.has_failed
     }
 }
 
@@ -114,11 +176,15 @@ impl Drop for Partition {
 }
 
 /// The answer to a forwarded batch. Its [`Partition`] must live until it has come.
-pub struct Ack(oneshot::Receiver<Outcome>);
+pub struct Ack {
+    outcome: oneshot::Receiver<Outcome>,
+    /// The head when the range took the batch.
+    pub head: Option<SegmentId>,
+}
 
 impl Ack {
     pub async fn wait(self) -> Outcome {
-        self.0.await.unwrap_or_else(|_| {
+        self.outcome.await.unwrap_or_else(|_| {
             let error = ResponseError::NotEnoughReplicasAfterAppend;
             Err(Failure::new(error, "the router stopped before the ack"))
         })

@@ -67,7 +67,10 @@ impl Writer {
     fn admit(&mut self, append: PendingAppend, cx: &mut Context<'_>) {
         let (stream, seq, limit) = (append.stream, append.seq, cx.settings.unacked_bytes);
         cx.accept_through(stream, seq);
-        let verdict = claim(&append.header).map(|claim| self.replica.table.judge(&claim));
+        let verdict = claim(&append.header).map(|claim| match append.resumes {
+            true => self.replica.table.judge_resumed(&claim),
+            false => self.replica.table.judge(&claim),
+        });
         // A batch behind a refused one is out of sequence, but the full disk is the cause.
         if !matches!(verdict, Some(SequenceCheck::Duplicate { .. }))
             && let Some(error) = cx.disk_full_error(&self.spec)
