@@ -117,9 +117,10 @@ impl SpaceGauge {
         }
     }
 
-    /// Returns the seconds until `free_bytes` fall to `mark`.
+    /// Returns the seconds until `free_bytes` fall to `mark`. Needs the readings of a whole
+    /// `trend_ms`, because the first minutes of a process say little about the next days.
     fn forecast(&self, now: Tick, free_bytes: u64, mark: u64) -> Option<u64> {
-        if self.samples.len() < 2 || self.level == SpaceLevel::Full {
+        if self.samples.len() <= TREND_STEPS || self.level == SpaceLevel::Full {
             return None;
         }
         let (then, free_then) = self.samples[0];
@@ -153,7 +154,7 @@ mod tests {
         for second in 1..100 {
             let left_s = WARN_WITHIN_S + 50 - second;
             let space = read(second, 100 + 7 * left_s);
-            assert_eq!(space.full_in_s, (second > 1).then_some(left_s));
+            assert_eq!(space.full_in_s, (second > 30).then_some(left_s));
             assert_eq!(space.needs_attention(), second >= 50);
         }
         let steady = Vec::from_iter((100..132).map(|second| read(second, 5000).full_in_s));
