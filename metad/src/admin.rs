@@ -290,7 +290,11 @@ impl Admin for AdminService {
         let caller = Caller::of(&self.engine, &request)?;
         caller.check_status(&self.engine)?;
         let log = self.engine.log().status();
-        let leader = self.engine.log().leadership().borrow().leader.clone();
+        let known = self.engine.log().leadership().borrow().clone();
+        // A member that is cut off from etcd still sees its own name in the leader key.
+        let leader = known
+            .leader
+            .filter(|it| known.is_leader || *it != self.name);
         let (version, counters, mode) = {
             let guard = self.engine.lock();
             let meta = guard.meta();

@@ -45,7 +45,8 @@ pub fn register(registry: &Registry, engine: Arc<Engine>) {
         registry.gauge_with("segments_under_replicated", help, &[("cause", cause)])
     });
     registry.on_scrape(move || {
-        let guard = Some(engine.lock()).filter(|guard| guard.planner().leads());
+        let has_majority = engine.log().leadership().borrow().has_majority();
+        let guard = Some(engine.lock()).filter(|guard| has_majority && guard.planner().leads());
         let health = guard.map_or_else(ClusterHealth::default, |guard| cluster_health(&guard));
         let copies = health.copies;
         set(

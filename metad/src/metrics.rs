@@ -33,7 +33,7 @@ seam_service::metric_struct! {
         pub sessions_broken: Counter,
         /// Current term of the metadata log
         pub raft_term: Gauge,
-        /// 1 while this member is the leader, otherwise 0
+        /// 1 while this member leads a majority, otherwise 0
         pub leader: Gauge,
         /// Log entries that are stored but not yet applied
         pub apply_lag_entries: Gauge,
@@ -99,9 +99,10 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
         set(&metrics.disk_level, disk.level as u8);
         set(&metrics.log_bytes, status.log_bytes);
         set(&metrics.snapshot_bytes, status.snapshot_bytes);
+        let has_majority = engine.log().leadership().borrow().has_majority();
         let guard = engine.lock();
         let (meta, counts) = (guard.meta(), guard.meta().counters());
-        set(&metrics.leader, guard.planner().leads());
+        set(&metrics.leader, has_majority && guard.planner().leads());
         set(&metrics.version, meta.version());
         set(&metrics.rolls, counts.used);
         let values = [counts.made, counts.used, counts.reclaimed, counts.open];
@@ -123,7 +124,7 @@ pub fn status_json(engine: &Engine, name: &str) -> String {
     serde_json::json!({
         "name": name,
         "leader": leadership.leader,
-        "leads": *engine.leads.borrow(),
+        "leads": leadership.has_majority() && *engine.leads.borrow(),
         "term": log.term,
         "last_index": log.last_index,
         "applied_index": log.applied_index,

@@ -46,11 +46,17 @@ pub struct Leadership {
     /// This member leads. Its state may still lack commands of earlier leaders until it has passed
     /// a barrier.
     pub is_leader: bool,
-    /// The leader's name, if it is known.
+    /// The leader's name, if it is known. `None` also while the leader lacks a majority, even on
+    /// that leader: it keeps its term, and goes on if the others return.
     pub leader: Option<String>,
 }
 
 impl Leadership {
+    /// Returns whether this member leads, and a majority has answered it lately.
+    pub fn has_majority(&self) -> bool {
+        self.is_leader && self.leader.is_some()
+    }
+
     /// Stores this value in `channel`, and wakes the receivers only if the value changed.
     pub fn publish(self, channel: &watch::Sender<Leadership>) {
         channel.send_if_modified(|current| std::mem::replace(current, self) != *current);

@@ -209,7 +209,11 @@ impl RaftLog {
 
         let (leaders, leadership) = watch::channel(Leadership::default());
         let mut tasks = JoinSet::new();
-        tasks.spawn(seam_work::task(publish_leadership(raft.clone(), leaders)));
+        tasks.spawn(seam_work::task(publish_leadership(
+            raft.clone(),
+            peers.clone(),
+            leaders,
+        )));
         tasks.spawn(seam_work::task(greeter::greet_all(
             raft.clone(),
             peers.clone(),

@@ -121,6 +121,11 @@ impl Peers {
             .cloned()
     }
 
+    /// Returns whether the folder `id` of another member has answered its last greeting.
+    pub fn reaches(&self, id: RaftId) -> bool {
+        self.contacts.lock().iter().any(|it| it.reaches(id))
+    }
+
     /// Returns each address that answers, with its last answer.
     pub fn answers(&self) -> Vec<(MemberAddr, Greeting)> {
         let of =

@@ -1,10 +1,14 @@
 //! Background tasks that run until openraft stops. Two of them limit the log in bytes, because
 //! openraft's own limits count only entries.
 
+use super::peers::Peers;
 use super::store::LogStore;
-use super::types::Raft;
+use super::types::{Raft, Types};
 use crate::Leadership;
 use openraft::async_runtime::WatchReceiver;
+use openraft::type_config::TypeConfigExt;
+use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// Triggers a snapshot each time the log has grown by its limit in bytes.
@@ -36,13 +40,25 @@ pub async fn purge_by_bytes(raft: Raft, store: LogStore, keep_bytes: u64) {
 }
 
 /// Publishes each change of term or leader on `out`. A stopped member is shown as not leading.
-pub async fn publish_leadership(raft: Raft, out: watch::Sender<Leadership>) {
-    let mut metrics = raft.metrics();
+///
+/// openraft names a leader until another is elected. This names none once a leader has had no
+/// answer from a majority for two leases, or a follower none from its leader.
+pub async fn publish_leadership(raft: Raft, peers: Arc<Peers>, out: watch::Sender<Leadership>) {
+    let lease = Duration::from_millis(peers.settings.timing.election_max_ms);
+    let (mut metrics, mut last_vote, mut confirmed_at) = (raft.metrics(), None, Types::now());
     loop {
         let leadership = {
-            let metrics = metrics.borrow_and_update();
+            let (metrics, now) = (metrics.borrow_and_update(), Types::now());
+            let is_alone = metrics.membership_config.voter_ids().eq([metrics.id]);
+            let is_followed = metrics.current_leader.is_some_and(|id| peers.reaches(id));
+            if last_vote.replace(metrics.vote) != Some(metrics.vote) || is_alone || is_followed {
+                confirmed_at = now;
+            } else if let Some(acked) = &metrics.last_quorum_acked {
+                confirmed_at = confirmed_at.max(**acked);
+            }
             let leader = metrics
                 .current_leader
+                .filter(|_| now < confirmed_at + lease * 2)
                 .and_then(|id| metrics.membership_config.get_node(&id));
             Leadership {
                 term: metrics.current_term,
@@ -51,7 +67,7 @@ pub async fn publish_leadership(raft: Raft, out: watch::Sender<Leadership>) {
             }
         };
         leadership.publish(&out);
-        if metrics.changed().await.is_err() {
+        if let Ok(Err(_)) = tokio::time::timeout(lease / 2, metrics.changed()).await {
             return out.send_modify(|last| last.is_leader = false);
         }
     }

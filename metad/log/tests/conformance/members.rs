@@ -194,3 +194,23 @@ async fn a_survivor_founds_the_log_again_and_a_member_of_the_old_log_stops() {
     cluster.commit_everywhere("last").await;
     assert!(cluster.state(0).contains("first"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn neither_a_leader_nor_a_follower_names_a_leader_without_a_majority() {
+    let mut cluster = started().await;
+    for distance in [0, 1] {
+        let left = (cluster.leader().await + distance) % 3;
+        let (known, others) = (
+            cluster.log(left).leadership(),
+            [1, 2].map(|n| (left + n) % 3),
+        );
+        for at in others {
+            cluster.kill(at).await;
+        }
+        until("no leader", || known.borrow().leader.is_none()).await;
+        for at in others {
+            cluster.restart(at).await;
+        }
+        until("a leader", || known.borrow().leader.is_some()).await;
+    }
+}
