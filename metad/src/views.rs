@@ -151,6 +151,7 @@ pub fn cluster_health(guard: &EngineGuard<'_>) -> ClusterHealth {
         unprotected: unprotected.map(|topic| topic.name).collect(),
         losses: planner.losses(meta),
         waits: planner.waits(now, meta),
+        zone_dependent: meta.zone_dependent_topics(),
     }
 }
 

@@ -214,7 +214,7 @@ exports.tests = {
     cluster.seam('roll bulk');
     cluster.seam('dev set segd.limits.repair_bytes_per_s=1MiB');
     cluster.seam('dev kill segd-2');
-    await tab.sees('.advice', 'seam nodes remove segd-2');
+    await tab.sees('.findings > li:first-child', 'seam nodes remove segd-2');
     cluster.start('seam', ['dev', 'replace-disk', 'segd-2']);
     await tab.sees('.process:has(.meter.good)', 'segd-2');
     await tab.shoot('repair');

@@ -156,7 +156,7 @@ exports.tests = {
     cluster.seam('produce events', 'without metad\n');
     await tab.sees('.records', 'without metad');
     await tab.press('Cluster', '.top');
-    await tab.sees('.advice', 'no leader of metad answers');
+    await tab.sees('.findings', 'no leader of metad answers');
     await tab.sees('.stale .node', 'segd-1');
     cluster.seam('dev restart metad');
     await tab.sees('h1', 'Healthy');

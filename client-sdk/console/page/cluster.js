@@ -31,8 +31,8 @@ export function useCluster(pauseMs) {
 export function Cluster({ cluster }) {
   const [survey, nodes] = [cluster.value?.survey, cluster.nodes];
   return html`
-    <${Live} reading=${cluster}>${({ reasons, advice }) => html`
-      <${Verdict} survey=${survey} reasons=${reasons} advice=${advice} />
+    <${Live} reading=${cluster}>${({ reasons, omitted }) => html`
+      <${Verdict} survey=${survey} reasons=${reasons} omitted=${omitted} />
       <${Repairs} survey=${survey} />
       <div class="pair">
         <${Peers} title="router" aside="serves the clients" peers=${survey.routers} />
@@ -45,7 +45,7 @@ export function Cluster({ cluster }) {
     <//>`;
 }
 
-function Verdict({ survey, reasons, advice }) {
+function Verdict({ survey, reasons, omitted }) {
   const [word, tone] = VERDICTS[survey.state];
   const total = (figure) => bytes(sum(survey.nodes.map(figure)));
   return html`
@@ -60,11 +60,32 @@ function Verdict({ survey, reasons, advice }) {
         ['Nodes write', `${total((node) => node.write_bytes_per_s)}/s`],
       ]} />`}
     </header>
-    ${advice.length > 0 && html`
-      <ul class="card advice">
-        ${advice.map((line) => html`<li><${Sentence} text=${line} /></li>`)}
+    ${survey.findings.length > 0 && html`
+      <ul class="card findings">
+        ${survey.findings.map((finding) => html`<${Finding} ...${finding} />`)}
+        ${omitted > 0 && html`
+          <li><span /><p><code>seam status</code> lists ${count(omitted, 'more finding')}</p></li>`}
       </ul>`}`;
 }
+
+const TONES = { critical: 'bad', warning: 'warn', info: 'none' };
+
+/** Only a critical consequence shows a remedy of its own: the way on if the cause stays. */
+const Consequence = ({ code, severity, summary, remedy }) => html`
+  <li>
+    <${Sentence} text=${severity === 'critical' ? `${summary}; ${remedy}` : summary} />
+    ${' '}<small>${code}</small>
+  </li>`;
+
+const Finding = ({ code, severity, summary, remedy, consequences }) => html`
+  <li>
+    <${State} tone=${TONES[severity]}>${severity}<//>
+    <div>
+      <p><b><${Sentence} text=${summary} /></b> <small>${code}</small></p>
+      <p>Remedy: <${Sentence} text=${remedy} /></p>
+      <ul class="muted">${consequences.map((it) => html`<${Consequence} ...${it} />`)}</ul>
+    </div>
+  </li>`;
 
 function Repairs({ survey: { nodes, copies } }) {
   const filling = nodes?.filter((node) => node.copies.to_fill > 0) ?? [];

@@ -4,15 +4,15 @@ use crate::console::Shared;
 use crate::failure::Failure;
 use crate::readings::{Found, Shown};
 use axum::Json;
-use seam_ops::health::Survey;
+use seam_ops::health::{Finding, Survey};
 use seam_wire::gauges::MAX_SPAN;
 use seam_wire::topic::{SettingUnit, TopicSetting};
 use seamlog::{Client, TopicConfig};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// The most lines of advice. A lost zone can give one for each range.
-const MAX_ADVICE: usize = 50;
+/// The most causes, and the most consequences of each. A lost zone can give one for each range.
+const MAX_FINDINGS: usize = 20;
 
 pub async fn session(console: Shared) -> Json<Value> {
     Json(json!({
@@ -48,17 +48,18 @@ async fn take_survey(client: Client) -> Result<Found, Failure> {
     let mut survey = Survey::take(client.config())
         .await
         .map_err(Failure::unavailable)?;
-    let (reasons, mut advice) = (survey.reasons(), survey.advice());
-    if let more @ 1.. = advice.len().saturating_sub(MAX_ADVICE) {
-        // The remedies stand last.
-        advice.drain(..more);
-        advice.push(format!("`seam status` prints {more} more lines"));
+    let count = |all: &[Finding]| all.iter().flat_map(Finding::with_consequences).count();
+    let (reasons, found) = (survey.reasons(), count(&survey.findings));
+    survey.findings.truncate(MAX_FINDINGS);
+    for finding in &mut survey.findings {
+        finding.consequences.truncate(MAX_FINDINGS);
     }
+    let omitted = found - count(&survey.findings);
     let stuck = survey.ranges.drain(..).filter(|it| it.stuck.is_some());
     let stuck_topics = BTreeSet::from_iter(stuck.map(|range| range.topic));
     Ok(Found {
         value: json!({
-            "survey": survey, "reasons": reasons, "advice": advice, "stuck_topics": stuck_topics,
+            "survey": survey, "reasons": reasons, "omitted": omitted, "stuck_topics": stuck_topics,
         }),
         rest_ms: 2_000 + survey.range_count / 2,
     })

@@ -1,10 +1,24 @@
 //! Puts the state of copies into words, for the `seam` command and for the console. A holder
 //! is a node that should have a copy of a segment. It fills a lacking copy from other nodes.
 
+use crate::health::{Finding, FindingCode};
 use seam_wire::NodeId;
 use seam_wire::units::{bytes_rough, count, span};
 use seamlog::{CopyCondition, CopyHealth, HealthState, HolderInfo, NodeInfo, NodeStatus};
 use std::time::Duration;
+
+/// The most names that a sentence lists.
+const LISTED_MAX: usize = 10;
+pub(crate) const UNREADABLE_REMEDY: &str = "bring back absent nodes or disks, or the files that \
+    the nodes' logs name. Only if those are gone for good, see `seam range accept-loss --help`";
+
+/// Joins the first few `items`, and counts the others.
+pub(crate) fn abridged(items: Vec<String>) -> String {
+    match items.len().saturating_sub(LISTED_MAX) {
+        0 => items.join(", "),
+        more => format!("{} and {more} more", items[..LISTED_MAX].join(", ")),
+    }
+}
 
 /// Returns the counts in one line, such as `9 sealed segments, 2 under-replicated (2 away); …`.
 pub fn summary(copies: &CopyHealth) -> String {
@@ -59,34 +73,51 @@ fn work_left(bytes: u64, seconds: Option<u64>) -> String {
 /// Returns one line with a remedy for each of these kinds of segments that exists: unreadable, with
 /// differing copies, without a node or room for another copy, or with a failing repair.
 pub fn remedies(copies: &CopyHealth) -> impl Iterator<Item = String> {
+    let unreadable = (copies.unreadable > 0).then(|| {
+        let segments = count(copies.unreadable, "segment");
+        format!("{segments} with records that no live node can read: {UNREADABLE_REMEDY}")
+    });
+    unreadable
+        .into_iter()
+        .chain(obstacles(copies).map(|it| it.sentence()))
+}
+
+/// Returns what keeps readable segments from getting their copies.
+pub(crate) fn obstacles(copies: &CopyHealth) -> impl Iterator<Item = Finding> {
     let all = [
         (
-            copies.unreadable,
-            "with records that no live node can read: bring back absent nodes or disks, or the \
-             files that the nodes' logs name. Only if those are gone for good, see \
-             `seam range accept-loss --help`",
-        ),
-        (
             copies.disputed,
-            "whose copies differ, so metad deletes none of them: bring the absent nodes back, or \
-             delete the wrong file",
+            FindingCode::CopiesDiffer,
+            "whose copies differ, so metad deletes none of them",
+            "bring the absent nodes back, or delete the wrong file",
         ),
         (
             copies.blocked,
-            "without a node for another copy: bring a node back, add one, or end a reservation \
-             with `seam nodes release`",
+            FindingCode::RepairBlocked,
+            "without a node for another copy",
+            "bring a node back, add one, or end a reservation with `seam nodes release`",
         ),
         (
             copies.crowded_without_room,
-            "without room in another zone: free space on the nodes there, or add one",
+            FindingCode::ZoneFull,
+            "without room in another zone",
+            "free space on the nodes there, or add one",
         ),
         (
             copies.failing,
-            "whose repair keeps failing: the log of the node that lacks the copy says why",
+            FindingCode::RepairFailing,
+            "whose repair keeps failing",
+            "the log of the node that lacks the copy says why",
         ),
     ];
-    let present = all.into_iter().filter(|(segments, _)| *segments > 0);
-    present.map(|(segments, text)| format!("{} {text}", count(segments, "segment")))
+    let present = all.into_iter().filter(|(segments, ..)| *segments > 0);
+    present.map(|(segments, code, text, remedy)| {
+        Finding::new(
+            code,
+            format!("{} {text}", count(segments, "segment")),
+            remedy,
+        )
+    })
 }
 
 /// Describes the first that applies: the node is leaving, is dead, has a failed disk, is filling,

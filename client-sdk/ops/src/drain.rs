@@ -1,7 +1,9 @@
 //! Drains segd nodes before they stop: metad places nothing new on them, and rolls move every
 //! unsealed segment away. Sealed segments stay.
 
+use crate::copies_view::abridged;
 use crate::error::{OpsError, Result};
+use crate::health::obstacle;
 use crate::progress::Progress;
 use seamlog::{Admin, NodeInfo, NodeStatus, SegmentInfo, SegmentStatus, TopicInfo};
 use std::collections::BTreeMap;
@@ -12,8 +14,6 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The shortest time between two roll requests for one range.
 const ROLL_INTERVAL: Duration = Duration::from_secs(3);
-/// Most topics named in an error.
-const LISTED_MAX: usize = 10;
 
 /// Fails if a topic has more replicas than the number of nodes that would be `staying`.
 pub fn ensure_enough_nodes(topics: &[TopicInfo], staying: usize) -> Result<()> {
@@ -46,13 +46,6 @@ fn ensure_heads_can_move(topics: &[TopicInfo], mut others: Vec<NodeInfo>) -> Res
     }
 }
 
-fn abridged(items: Vec<String>) -> String {
-    match items.len().saturating_sub(LISTED_MAX) {
-        0 => items.join(", "),
-        more => format!("{} and {more} more", items[..LISTED_MAX].join(", ")),
-    }
-}
-
 /// Marks the nodes as draining and rolls ranges until no unsealed segment is on the nodes. If that
 /// fails or times out, the nodes are put back into service. Changes nothing if too few working
 /// nodes would stay.
@@ -75,7 +68,7 @@ pub async fn run(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result
 
 async fn move_heads(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
-    let mut next_roll = BTreeMap::new();
+    let (mut next_roll, mut next_look) = (BTreeMap::new(), Instant::now() + ROLL_INTERVAL);
     loop {
         let topics = admin.list_topics().await.map_err(OpsError::DrainFailed)?;
         let unsealed: Vec<_> = segments(&topics, node_ids)
@@ -84,8 +77,15 @@ async fn move_heads(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Res
         let Some((topic, range, SegmentInfo { id, .. })) = unsealed.first() else {
             return Ok(());
         };
-        progress.show(&format!("draining: {} segments to move", unsealed.len()));
-        let now = Instant::now();
+        let (left, now) = (unsealed.len(), Instant::now());
+        progress.show(&format!(
+            "draining: {left} segments to move; waiting for {topic} to roll"
+        ));
+        if now >= next_look {
+            next_look = now + ROLL_INTERVAL;
+            let health = admin.health().await.map_err(OpsError::DrainFailed)?;
+            progress.explain(obstacle(health, node_ids));
+        }
         if now >= deadline {
             return Err(OpsError::DrainTimedOut {
                 segment: *id,

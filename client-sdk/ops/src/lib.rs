@@ -5,8 +5,8 @@
 //! # async fn example() -> Result<(), seam_ops::OpsError> {
 //! let config = seamlog::ClientConfig::load("client.toml")?;
 //! let survey = seam_ops::health::Survey::take(&config).await?;
-//! for (state, reason) in survey.troubles() {
-//!     println!("{state:?}: {reason}");
+//! for finding in &survey.findings {
+//!     println!("{}: {}", finding.code, finding.summary);
 //! }
 //! # Ok(()) }
 //! ```

@@ -1,6 +1,7 @@
 //! Shows the progress of a long operation on standard error.
 
 use crate::activity;
+use crate::health::{Finding, FindingCode};
 use parking_lot::Mutex;
 use std::io::{IsTerminal, Write, stderr};
 use std::{mem, time::Instant};
@@ -13,6 +14,8 @@ pub struct Progress {
     began: Option<Instant>,
     /// The text shown last; empty if none is showing.
     shown: Mutex<String>,
+    /// The code of the obstacle that was named last.
+    explained: Mutex<Option<FindingCode>>,
 }
 
 impl Progress {
@@ -21,6 +24,7 @@ impl Progress {
         Progress {
             began: Some(Instant::now()),
             shown: Mutex::default(),
+            explained: Mutex::default(),
         }
     }
 
@@ -29,6 +33,7 @@ impl Progress {
         Progress {
             began: None,
             shown: Mutex::default(),
+            explained: Mutex::default(),
         }
     }
 
@@ -43,6 +48,18 @@ impl Progress {
         } else if has_changed {
             activity::repeat(text);
             let _ = writeln!(stderr(), "{line}");
+        }
+    }
+
+    /// Says what the operation waits for, in a line that stays. Skips an obstacle of the same kind
+    /// as the last one.
+    pub(crate) fn explain(&self, obstacle: Option<Finding>) {
+        if let Some((began, obstacle)) = self.began.zip(obstacle)
+            && self.explained.lock().replace(obstacle.code) != Some(obstacle.code)
+        {
+            self.clear();
+            let (seconds, why) = (began.elapsed().as_secs_f64(), obstacle.sentence());
+            let _ = writeln!(stderr(), "{seconds:5.1} s  waiting: {why}");
         }
     }
 

@@ -1,6 +1,7 @@
 //! Orders metad to remove segd nodes, and follows how their copies move away.
 
 use crate::error::{OpsError, Result};
+use crate::health::obstacle;
 use crate::progress::Progress;
 use seam_wire::units::{bytes_rough, count, span};
 use seamlog::{Admin, ClusterHealth, HealthState};
@@ -50,6 +51,7 @@ pub async fn wait(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Resul
                 if Instant::now() >= give_up {
                     return Err(OpsError::RemovalStalled(left));
                 }
+                progress.explain(obstacle(health, node_ids));
                 progress.show(&left);
                 shown = left;
             }

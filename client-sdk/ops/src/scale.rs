@@ -85,6 +85,7 @@ impl Plan {
             admin.remove_member(&member.name).await?;
         }
         for member in &self.add_members {
+            progress.show(&format!("adding {}", member.name));
             admin.add_member(&member.name, &member.addr).await?;
         }
         progress.clear();

@@ -26,6 +26,9 @@ pub struct ClusterHealth {
     /// What the cluster waits for.
     #[serde(default)]
     pub waits: Vec<Wait>,
+    /// The topics that the loss of one zone can stop. Empty unless the cluster has several zones.
+    #[serde(default)]
+    pub zone_dependent: Vec<String>,
 }
 
 /// One reason why writes or repairs do not go on.
@@ -35,6 +38,15 @@ pub struct Wait {
     pub ends_by_itself: bool,
     /// A sentence that names the cause and the remedy.
     pub why: String,
+    /// The code that `seam status` shows, such as `too-few-nodes`. metad 0.2 leaves it empty.
+    #[serde(default)]
+    pub code: String,
+    /// The end of `why` that says what to do. Empty if there is nothing to do.
+    #[serde(default)]
+    pub remedy: String,
+    /// The names of the nodes that the cluster waits for, if it waits for certain ones.
+    #[serde(default)]
+    pub nodes: Vec<String>,
 }
 
 /// A range that is stuck or has an under-replicated segment.

@@ -18,6 +18,7 @@ pub mod envelope;
 pub mod error;
 pub mod fetch;
 mod field;
+pub mod finding;
 pub mod frame;
 pub mod gauges;
 pub mod health;

@@ -8,7 +8,7 @@ use crate::session;
 use anyhow::Result;
 use clap::Args;
 use seam_ops::Progress;
-use seam_ops::health::Survey;
+use seam_ops::health::{Finding, Severity, Survey};
 use seamlog::HealthState;
 use std::time::{Duration, Instant};
 
@@ -19,6 +19,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// every segment has all its copies. Answers within seconds, whatever is down.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
+Each finding has a severity, a code and a remedy, and its consequences stand under it.
+docs/reference/findings.md explains the codes.
+
 The last line gives one of four states. With --check or --wait, so does the exit status:
    0  healthy            every segment has all the copies that its topic asks for, spread over zones
   10  healing            something is lacking, and the cluster repairs it by itself
@@ -80,9 +83,25 @@ fn print(survey: &Survey, out: &mut Out) -> Result<()> {
     out.table(&["NAME", "STATE", "ADDRESS", "RELEASE"], rows)?;
 
     let mut lines = vec![String::new()];
-    lines.extend(survey.advice());
+    lines.extend(survey.findings.iter().flat_map(finding_lines));
     lines.push(last_line(survey));
     out.line(lines.join("\n"))
+}
+
+/// Only a critical consequence shows a remedy of its own: the way on if the cause stays.
+fn finding_lines(cause: &Finding) -> Vec<String> {
+    let mut lines = vec![
+        format!("{:8} {}: {}", cause.severity, cause.code, cause.summary),
+        format!("{:8} remedy: {}", "", cause.remedy),
+    ];
+    for finding in &cause.consequences {
+        let mut line = format!("{:8} - {}: {}", "", finding.code, finding.summary);
+        if finding.severity == Severity::Critical {
+            line += &format!("; {}", finding.remedy);
+        }
+        lines.push(line);
+    }
+    lines
 }
 
 /// Returns the state and its reasons.

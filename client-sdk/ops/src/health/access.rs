@@ -1,12 +1,13 @@
 //! Warns if a cluster does not enforce its rules, or if metad's members disagree about the admins.
 
+use super::Finding;
 use seam_wire::codec::OLDEST_LEVEL;
+use seam_wire::finding::FindingCode::{AdminsMisconfigured, RulesNotEnforced};
 use seam_wire::policy::Mode;
 use seamlog::Status;
 use std::collections::BTreeSet;
 
-/// Returns a sentence for each finding.
-pub fn warnings<'a>(members: impl Iterator<Item = &'a Status>) -> Vec<String> {
+pub fn findings<'a>(members: impl Iterator<Item = &'a Status>) -> Vec<Finding> {
     let (mut modes, mut lists) = (BTreeSet::new(), BTreeSet::new());
     for member in members {
         if let Ok(mode) = member.access_mode.parse::<Mode>() {
@@ -16,21 +17,26 @@ pub fn warnings<'a>(members: impl Iterator<Item = &'a Status>) -> Vec<String> {
         }
     }
     let mut found = Vec::new();
+    let mut add =
+        |code, summary: &str, remedy| found.push(Finding::new(code, summary.to_owned(), remedy));
     if modes.contains(&Mode::Warn) {
-        let text = "the rules refuse nobody: see `seam access status`, and then run \
-                    `seam access enforce`";
-        found.push(text.to_owned());
+        let remedy = "see `seam access status`, and then run `seam access enforce`";
+        add(RulesNotEnforced, "the rules refuse nobody", remedy);
     } else if modes == BTreeSet::from([Mode::Off]) {
         // The leader has failed between the two commits of that command.
-        let text = "the cluster has no rules yet: run `seam cluster finish-upgrade` again";
-        found.push(text.to_owned());
+        let remedy = "run `seam cluster finish-upgrade` again";
+        add(RulesNotEnforced, "the cluster has no rules yet", remedy);
     }
     if lists.len() > 1 {
-        found.push(format!(
-            "metad's members name different admins, {lists:?}: give all the same access.admins"
-        ));
+        let summary = format!("metad's members name different admins, {lists:?}");
+        add(
+            AdminsMisconfigured,
+            &summary,
+            "give all the same access.admins",
+        );
     } else if lists.iter().any(|admins| admins.is_empty()) {
-        found.push("the cluster has no admin: set access.admins in metad's settings".to_owned());
+        let remedy = "set access.admins in metad's settings";
+        add(AdminsMisconfigured, "the cluster has no admin", remedy);
     }
     found
 }
@@ -45,7 +51,7 @@ fn a_lax_mode_and_missing_or_different_admins_get_a_warning() {
             format_level,
             ..Status::default()
         });
-        warnings(members.iter()).concat()
+        String::from_iter(findings(members.iter()).iter().map(Finding::sentence))
     };
     assert_eq!(said(3, [("enforce", "a"); 2]), "");
     assert_eq!(said(2, [("off", "a"); 2]), "");

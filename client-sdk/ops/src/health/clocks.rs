@@ -1,5 +1,6 @@
 //! Finds the metad members and segd nodes whose wall clocks disagree with the others.
 
+use super::{Finding, FindingCode};
 use seam_wire::units::span;
 use seamlog::Status;
 use serde::Serialize;
@@ -40,19 +41,16 @@ pub fn wrong_clocks<'a>(answers: impl IntoIterator<Item = &'a Status>) -> Vec<Wr
         .collect()
 }
 
-impl std::fmt::Display for WrongClock {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl WrongClock {
+    pub(super) fn finding(&self) -> Finding {
         let distance = span(Duration::from_millis(self.ahead_ms.unsigned_abs()));
         let side = if self.ahead_ms > 0 {
             "ahead of"
         } else {
             "behind"
         };
-        write!(
-            f,
-            "the clock of {} is {distance} {side} the others: set it",
-            self.name
-        )
+        let summary = format!("the clock of {} is {distance} {side} the others", self.name);
+        Finding::new(FindingCode::ClockWrong, summary, "set it").about(vec![self.name.clone()])
     }
 }
 
@@ -71,7 +69,11 @@ mod tests {
         for (clock, id) in leader.node_clocks.iter_mut().zip(1..) {
             (clock.name, clock.ahead_ms) = (format!("segd-{id}"), -600_000 - id);
         }
-        let found = Vec::from_iter(wrong_clocks([&leader]).iter().map(ToString::to_string));
+        let found = Vec::from_iter(
+            wrong_clocks([&leader])
+                .iter()
+                .map(|it| it.finding().sentence()),
+        );
         assert_eq!(
             found,
             ["the clock of metad-1 is 10 min ahead of the others: set it"]

@@ -3,15 +3,23 @@
 
 mod access;
 mod clocks;
+mod finding;
 mod members;
+mod obstacle;
 mod probe;
+mod processes;
+mod records;
 mod releases;
 mod space;
 mod survey;
-mod words;
+#[cfg(test)]
+mod tests;
 
 pub use clocks::WrongClock;
+pub use finding::Finding;
 pub use members::{PeerState, PeerStatus};
+pub(crate) use obstacle::obstacle;
 pub use releases::Releases;
-pub use space::{DiskWarning, disk_lines};
+pub use seam_wire::finding::{FindingCode, Severity};
+pub use space::DiskWarning;
 pub use survey::Survey;

@@ -1,5 +1,6 @@
 //! Collects from metad's members which release each process runs, and how far an upgrade is.
 
+use super::{Finding, FindingCode};
 use seamlog::Status;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,11 +40,16 @@ impl Releases {
     }
 
     /// Returns the next step of an upgrade, if one is under way.
-    pub fn advice(&self) -> Option<&'static str> {
+    pub(super) fn finding(&self) -> Option<Finding> {
         if BTreeSet::from_iter(self.releases.values()).len() > 1 || self.newest_levels.len() > 1 {
-            return Some("the processes run different releases: see docs/operating/upgrade.md");
+            let summary = "the processes run different releases".to_owned();
+            let remedy = "see docs/operating/upgrade.md";
+            return Some(Finding::new(FindingCode::MixedReleases, summary, remedy));
         }
-        (*self.newest_levels.first()? > self.format_level)
-            .then_some("the upgrade can still be undone: `seam cluster finish-upgrade` ends it")
+        (*self.newest_levels.first()? > self.format_level).then(|| {
+            let summary = "the upgrade can still be undone".to_owned();
+            let remedy = "`seam cluster finish-upgrade` ends it";
+            Finding::new(FindingCode::UpgradeUnfinished, summary, remedy)
+        })
     }
 }

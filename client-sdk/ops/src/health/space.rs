@@ -1,12 +1,13 @@
 //! Finds the disks of members and nodes that are low or full, or fill within three days.
 
+use super::{Finding, FindingCode};
 use seam_wire::space::{WARN_WITHIN_S, largest_text};
 use seam_wire::units::{bytes_rough, span};
-use seamlog::{NodeInfo, NodeStatus, SpaceLevel, Status, TopicBytes};
+use seamlog::{HealthState, NodeInfo, NodeStatus, SpaceLevel, Status, TopicBytes};
 use serde::Serialize;
 use std::time::Duration;
 
-const REMEDY: &str = "to make room: remove other files, add a node, or run `seam topic alter NAME \
+const REMEDY: &str = "remove other files, add a node, or run `seam topic alter NAME \
                       --retention-bytes SIZE` or `seam topic delete NAME`; nothing needs a restart";
 
 /// A disk that is low or full, or fills within three days.
@@ -55,34 +56,38 @@ pub fn disk_warnings<'a>(
         .collect()
 }
 
-/// Returns a line for each low or full disk, and then the remedy. Disks that still have room share
-/// one line, because many such warnings would hide more urgent advice.
-pub fn disk_lines(disks: &[DiskWarning]) -> impl Iterator<Item = String> {
-    let remedy = disks.first().map(|_| REMEDY.to_owned());
+/// Returns a finding for each low or full disk. Disks that still have room share one.
+pub fn disk_findings(disks: &[DiskWarning]) -> Vec<Finding> {
     let (mut filling, short): (Vec<_>, Vec<_>) =
         disks.iter().partition(|disk| disk.level == SpaceLevel::Ok);
     filling.sort_by_key(|disk| disk.full_in_s);
-    let filling = filling.split_first().map(|(soonest, others)| {
-        match Vec::from_iter(others.iter().map(|disk| &*disk.name))[..] {
-            [] => soonest.line(),
-            ref names => format!("{}; also filling: {}", soonest.line(), names.join(" ")),
+    let mut found = Vec::from_iter(short.into_iter().map(DiskWarning::finding));
+    if let Some(soonest) = filling.first() {
+        let names = Vec::from_iter(filling.iter().map(|disk| disk.name.clone()));
+        let mut finding = soonest.finding();
+        if names.len() > 1 {
+            finding.summary += &format!("; also filling: {}", names[1..].join(" "));
         }
-    });
-    let short = short.into_iter().map(DiskWarning::line);
-    short.chain(filling).chain(remedy)
+        found.push(finding.about(names));
+    }
+    found
 }
 
 impl DiskWarning {
-    pub fn is_full(&self) -> bool {
-        self.level == SpaceLevel::Full
+    fn finding(&self) -> Finding {
+        let new = |code, state| {
+            Finding::new(code, self.line(state), REMEDY).about(vec![self.name.clone()])
+        };
+        match self.level {
+            SpaceLevel::Ok => new(FindingCode::DiskFilling, "filling"),
+            SpaceLevel::Low => new(FindingCode::DiskLow, "low"),
+            SpaceLevel::Full => {
+                new(FindingCode::DiskFull, "full").making(HealthState::NeedsOperator, "disk full")
+            }
+        }
     }
 
-    fn line(&self) -> String {
-        let state = match self.level {
-            SpaceLevel::Ok => "filling",
-            SpaceLevel::Low => "low",
-            SpaceLevel::Full => "full",
-        };
+    fn line(&self, state: &str) -> String {
         let mut line = format!(
             "{}: disk {state}, {} free",
             self.name,
@@ -99,6 +104,11 @@ impl DiskWarning {
 mod tests {
     use super::*;
 
+    fn summaries(nodes: &[NodeInfo]) -> Vec<String> {
+        let found = disk_findings(&disk_warnings([], nodes));
+        found.into_iter().map(|it| it.summary).collect()
+    }
+
     #[test]
     fn a_disk_that_fills_within_three_days_is_named_with_its_largest_topics() {
         let nodes = [600, WARN_WITHIN_S + 1].map(|seconds| {
@@ -110,9 +120,9 @@ mod tests {
             });
             node
         });
-        let lines = Vec::from_iter(disk_lines(&disk_warnings([], &nodes)));
+        let lines = summaries(&nodes);
         assert!(lines[0].contains("10 min at the present rate (largest topics: big 1"));
-        assert_eq!(lines[1..], [REMEDY]);
+        assert_eq!(lines.len(), 1);
     }
 
     #[test]
@@ -124,9 +134,9 @@ mod tests {
             node
         });
         nodes[2].space.level = SpaceLevel::Low;
-        let lines = Vec::from_iter(disk_lines(&disk_warnings([], &nodes)));
+        let lines = summaries(&nodes);
         assert!(lines[0].starts_with("low: disk low"));
         assert!(lines[1].starts_with("soon: ") && lines[1].ends_with("also filling: later"));
-        assert_eq!(lines[2..], [REMEDY]);
+        assert_eq!(lines.len(), 2);
     }
 }

@@ -2,15 +2,17 @@
 //! that is down neither hides nor delays the others.
 
 use super::clocks::{WrongClock, wrong_clocks};
-use super::members::{PeerState, PeerStatus};
+use super::finding::{Finding, arrange};
+use super::members::PeerStatus;
 use super::probe::{Probe, ignore_removed, refuse_strangers};
 use super::releases::Releases;
-use super::space::{DiskWarning, disk_warnings};
+use super::space::{DiskWarning, disk_findings, disk_warnings};
+use crate::copies_view;
 use crate::error::Result;
 use futures::future::{join, join_all, join3};
 use seam_wire::units::count;
 use seamlog::{
-    Client, ClientConfig, CopyHealth, ErrorCode, HealthState, NodeInfo, NodeStatus, RangeHealth,
+    Client, ClientConfig, ClusterHealth, CopyHealth, ErrorCode, HealthState, NodeInfo, RangeHealth,
     Wait,
 };
 use serde::Serialize;
@@ -27,6 +29,8 @@ pub struct Survey {
     /// `unknown` is set. A wrong clock, an unprotected topic and a dead node that holds nothing do
     /// not count.
     pub state: HealthState,
+    /// The causes, the worst first, each with its consequences.
+    pub findings: Vec<Finding>,
     /// `None` if `unknown` is set.
     pub copies: Option<CopyHealth>,
     pub metad: Vec<PeerStatus>,
@@ -40,6 +44,8 @@ pub struct Survey {
     pub range_count: u64,
     /// The topics that ask for a single copy.
     pub unprotected: Vec<String>,
+    /// The topics that the loss of one zone can stop.
+    pub zone_dependent: Vec<String>,
     /// The losses of records that no operator has acknowledged, a sentence for each.
     pub losses: Vec<String>,
     /// What the cluster waits for. The state of `copies` accounts for it.
@@ -109,11 +115,13 @@ impl Survey {
             }
         }
         let metad = super::members::combine(metad, listed.as_deref().unwrap_or_default().to_vec());
+        let access = super::access::findings(answers.iter().flatten());
         let mut survey = Survey {
             metad,
             routers: routers.into_iter().map(|it| it.row).collect(),
             wrong_clocks: wrong_clocks(answers.iter().flatten()),
-            access_warnings: super::access::warnings(answers.iter().flatten()),
+            access_warnings: access.iter().map(Finding::sentence).collect(),
+            findings: access,
             releases: Releases::of(answers.iter().flatten()),
             unreached_nodes: Vec::from_iter(
                 answers
@@ -124,75 +132,65 @@ impl Survey {
             ..Survey::default()
         };
         match listed.and(health) {
-            Ok(health) => {
-                survey.copies = Some(health.copies);
-                survey.nodes = Some(health.nodes);
-                survey.ranges = health.ranges;
-                survey.range_count = health.range_count;
-                survey.unprotected = health.unprotected;
-                survey.losses = health.losses;
-                survey.waits = health.waits;
-                survey.unknown_nodes = health.unknown_nodes;
-            }
+            Ok(health) => survey.note_health(health),
             Err(error) => {
                 survey.is_refused = error.code() == Some(ErrorCode::NotAuthorized);
                 survey.unknown = Some(error.to_string());
             }
         }
         survey.disks = disk_warnings(answers.iter().flatten(), survey.nodes.iter().flatten());
-        survey.state = survey.judge();
-        survey.healthy = survey.state == HealthState::Healthy;
-        Ok(survey)
+        Ok(survey.concluded())
+    }
+
+    pub(super) fn note_health(&mut self, health: ClusterHealth) {
+        self.copies = Some(health.copies);
+        self.nodes = Some(health.nodes);
+        self.ranges = health.ranges;
+        self.range_count = health.range_count;
+        self.unprotected = health.unprotected;
+        self.zone_dependent = health.zone_dependent;
+        self.losses = health.losses;
+        self.waits = health.waits;
+        self.unknown_nodes = health.unknown_nodes;
+    }
+
+    /// Adds the findings and the state that follow from the other fields.
+    pub(super) fn concluded(mut self) -> Survey {
+        let mut found = std::mem::take(&mut self.findings);
+        found.extend(self.process_findings());
+        found.extend(self.record_findings());
+        found.extend(disk_findings(&self.disks));
+        found.extend(self.wrong_clocks.iter().map(WrongClock::finding));
+        found.extend(self.releases.finding());
+        self.findings = arrange(found);
+        self.state = self.judge();
+        self.healthy = self.state == HealthState::Healthy;
+        self
+    }
+
+    /// Returns why the cluster has its state, in a few words for each reason.
+    pub fn reasons(&self) -> Vec<String> {
+        let troubles = self.troubles().into_iter().filter(|_| !self.healthy);
+        let mut reasons = Vec::from_iter(troubles.map(|(_, reason)| reason));
+        reasons.extend(self.copies.as_ref().map(copies_view::summary));
+        reasons.extend(self.unknown.clone());
+        reasons
     }
 
     /// Returns what is wrong apart from lacking copies: how bad it is, and a few words.
     pub fn troubles(&self) -> Vec<(HealthState, String)> {
-        let mut found = Vec::new();
-        for peer in self.metad.iter().chain(&self.routers) {
-            let state = match peer.state {
-                PeerState::Leader | PeerState::Follower | PeerState::Answers => continue,
-                PeerState::NoAnswer => HealthState::NeedsOperator,
-                PeerState::Lagging
-                | PeerState::Learner
-                | PeerState::Joining
-                | PeerState::NoLeader => HealthState::Healing,
-            };
-            found.push((state, format!("{} ({})", peer.name, peer.state)));
-        }
-        // Members that all lost their disks found an empty cluster, which the nodes refuse.
-        if self.nodes.as_ref().is_some_and(Vec::is_empty) {
-            let text = "no node has registered (if metad lost its data, see \
-                        docs/operating/metad-members.md)";
-            found.push((HealthState::NeedsOperator, text.to_owned()));
-        }
-        for node in self.nodes.iter().flatten() {
-            if node.refused {
-                found.push((
-                    HealthState::NeedsOperator,
-                    format!("{} (refused)", node.name),
-                ));
-            } else if node.disk_failed && node.state != NodeStatus::Dead && !node.leaving {
-                found.push((
-                    HealthState::NeedsOperator,
-                    format!("{} (disk failed)", node.name),
-                ));
-            } else if node.state == NodeStatus::Silent {
-                found.push((HealthState::Healing, format!("{} (silent)", node.name)));
-            }
-        }
-        if !self.losses.is_empty() {
-            let text = "records are LOST (to clear this: `seam nodes orphans --acknowledge`)";
-            found.push((HealthState::NeedsOperator, text.to_owned()));
-        }
-        for disk in self.disks.iter().filter(|disk| disk.is_full()) {
-            found.push((
+        let all = self.findings.iter().flat_map(Finding::with_consequences);
+        let mut found = Vec::from_iter(all.filter_map(|finding| finding.trouble.clone()));
+        found.dedup();
+        // metad 0.2 gives its waits no codes, so no finding names a refused node.
+        for node in self.nodes.iter().flatten().filter(|node| node.refused) {
+            let refused = (
                 HealthState::NeedsOperator,
-                format!("{} (disk full)", disk.name),
-            ));
-        }
-        for name in &self.unreached_nodes {
-            let text = format!("{name} (no node reaches its address: correct `advertise`)");
-            found.push((HealthState::NeedsOperator, text));
+                format!("{} (refused)", node.name),
+            );
+            if !found.contains(&refused) {
+                found.push(refused);
+            }
         }
         if let stuck @ 1.. = self.ranges.iter().flat_map(|range| &range.stuck).count() {
             found.push((
@@ -221,9 +219,10 @@ impl Survey {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::health::PeerState;
     use HealthState::{Healing, Healthy, NeedsOperator, Unknown};
-    use NodeStatus::{Dead, Live, Silent};
     use PeerState::{Leader, Learner, NoAnswer};
+    use seamlog::NodeStatus::{Dead, Live, Silent};
 
     #[test]
     fn peer_states_keep_their_words_in_json() {
@@ -271,7 +270,8 @@ mod tests {
                 }]),
                 ..Survey::default()
             };
-            assert_eq!(survey.judge(), expected, "{survey:?}");
+            let survey = survey.concluded();
+            assert_eq!(survey.state, expected, "{survey:?}");
         }
     }
 }

@@ -6,6 +6,7 @@
 use super::{Context, Planner};
 use crate::Meta;
 use crate::limits::RETURN_WAIT_MS;
+use seam_wire::finding::FindingCode::{self, *};
 use seam_wire::health::{CheckAnswer, CopyCondition, HealthState, Wait};
 use seam_wire::meta::{BeginRight, NodeState, NodeView, TopicView};
 use seam_wire::units::{bytes_rough, count, span};
@@ -16,23 +17,27 @@ use std::time::Duration;
 /// After this many failed agents or candidates in a row, another one is unlikely to help.
 const MAX_FAILURES: usize = 3;
 
-fn passing(why: String) -> Wait {
+/// `why` is the cause, and behind its last colon the remedy if there is one.
+fn passing(code: FindingCode, nodes: Vec<String>, why: String) -> Wait {
     Wait {
         ends_by_itself: true,
+        code: code.to_string(),
+        remedy: why.rsplit_once(": ").unwrap_or_default().1.to_owned(),
+        nodes,
         why,
     }
 }
 
-fn lasting(why: String) -> Wait {
+fn lasting(code: FindingCode, nodes: Vec<String>, why: String) -> Wait {
     Wait {
         ends_by_itself: false,
-        why,
+        ..passing(code, nodes, why)
     }
 }
 
-fn names(meta: &Meta, ids: &[NodeId]) -> String {
+fn names(meta: &Meta, ids: &[NodeId]) -> Vec<String> {
     let nodes = ids.iter().filter_map(|id| meta.node(*id));
-    Vec::from_iter(nodes.map(|node| node.name.as_str())).join(", ")
+    nodes.map(|node| node.name.clone()).collect()
 }
 
 impl Planner {
@@ -40,7 +45,8 @@ impl Planner {
     /// lacks what a node has seen, the list has only the refused nodes: no other remedy helps.
     pub fn waits(&self, now: Tick, meta: &Meta) -> Vec<Wait> {
         let cx = self.context(now, meta);
-        let mut waits = Vec::from_iter(self.nodes.explain_refusals(cx).into_iter().map(lasting));
+        let refused = |(name, why)| lasting(NodeRefused, vec![name], why);
+        let mut waits = Vec::from_iter(self.nodes.explain_refusals(cx).into_iter().map(refused));
         if meta.nodes().any(|node| self.nodes.is_ahead(cx, node.id)) {
             return waits;
         }
@@ -135,7 +141,8 @@ impl Planner {
             let error = nodes
                 .place_candidate(cx, &self.out, config, &[], &[])
                 .err()?;
-            Some(passing(format!("the next segment has no place: {error}")))
+            let why = format!("the next segment has no place: {error}");
+            Some(passing(NoPlacement, Vec::new(), why))
         };
         let waiting = if let Some(id) = record.head {
             let (head, unserved) = (cx.meta.record(id), nodes.unserved(cx, range));
@@ -144,19 +151,24 @@ impl Planner {
                     .replicas
                     .iter()
                     .find_map(|id| nodes.explain_refusal(cx, *id));
-                let replicas = names(cx.meta, &head.replicas);
+                let awaited = names(cx.meta, &head.replicas);
+                let replicas = awaited.join(", ");
                 return if let Some(why) = refused.or(unserved) {
-                    Some(lasting(why))
+                    Some(lasting(RangeUnserved, awaited, why))
                 } else if recoveries.awaits_replicas(cx, nodes, id) {
                     let time = span(Duration::from_millis(RETURN_WAIT_MS));
-                    Some(passing(format!(
-                        "the cluster was founded again, and waits up to {time} until all of \
-                         {replicas} have registered"
-                    )))
+                    Some(passing(
+                        RecoveryWaiting,
+                        awaited,
+                        format!(
+                            "the cluster was founded again, and waits up to {time} until all of \
+                         {replicas} have registered: start them"
+                        ),
+                    ))
                 } else {
                     let why = format!("recoveries keep failing: check {replicas} and their logs");
                     let fails = recoveries.failed_agents(id) >= MAX_FAILURES;
-                    no_place().or(fails.then_some(why).map(lasting))
+                    no_place().or(fails.then(|| lasting(RecoveryFailing, awaited, why)))
                 };
             }
             if !self.rolls.is_requested(cx, id) {
@@ -172,10 +184,13 @@ impl Planner {
         }
         no_place().or_else(|| {
             let newest = waiting.last().filter(|_| waiting.len() >= MAX_FAILURES)?;
-            let replicas = names(cx.meta, &cx.meta.record(*newest).replicas);
-            Some(lasting(format!(
-                "new segments do not open: check {replicas} and their logs"
-            )))
+            let awaited = names(cx.meta, &cx.meta.record(*newest).replicas);
+            let replicas = awaited.join(", ");
+            Some(lasting(
+                RollFailing,
+                awaited,
+                format!("new segments do not open: check {replicas} and their logs"),
+            ))
         })
     }
 
@@ -185,12 +200,14 @@ impl Planner {
         let wanted = usize::from(meta.live_config(range).ok()?.replicas);
         if working.len() < wanted {
             let absent = meta.nodes.keys().filter(|id| !working.contains(id));
-            return Some(lasting(format!(
+            let absent = names(meta, &Vec::from_iter(absent.copied()));
+            let why = format!(
                 "a segment needs {}, and the cluster has {}: bring back {}, or add a node",
                 count(wanted as u64, "working node"),
                 working.len(),
-                names(meta, &Vec::from_iter(absent.copied()))
-            )));
+                absent.join(", ")
+            );
+            return Some(lasting(TooFewNodes, absent, why));
         }
         let id = meta.ranges[&range].head?;
         if self.copies.working_replicas(cx, &self.rolls, id) < wanted {
@@ -202,10 +219,12 @@ impl Planner {
             *condition == CopyCondition::Lagging
                 && self.nodes.silent_peers(cx, primary).contains(node)
         })?;
-        let [from, to] = [primary, follower].map(|node| names(meta, &[node]));
-        Some(lasting(format!(
-            "{to} does not answer {from}: repair the network between them"
-        )))
+        let [from, to] = [primary, follower].map(|node| names(meta, &[node]).concat());
+        Some(lasting(
+            LinkDown,
+            vec![to.clone()],
+            format!("{to} does not answer {from}: repair the network between them"),
+        ))
     }
 
     /// Returns for how long the repairs of an absent node's sealed segments wait for it.
@@ -213,10 +232,11 @@ impl Planner {
         let left_ms = self.copies.patience_left_ms(cx, node.id)?;
         let (name, time) = (&node.name, span(Duration::from_millis(left_ms)));
         (cx.meta.holdings.by_node.get(node.id).count > 0).then(|| {
-            passing(format!(
+            let why = format!(
                 "{name} has at least {time} left to return, and then metad replaces its copies \
                  from any others: `seam nodes remove {name}` ends the wait"
-            ))
+            );
+            passing(RepairDelayed, vec![name.clone()], why)
         })
     }
 
@@ -230,11 +250,12 @@ impl Planner {
             bytes_rough(left.bytes)
         );
         Some(if self.copies.is_reading_overdue(cx, node.id) {
-            lasting(format!(
+            let why = format!(
                 "{why}, and is overdue: check its log, its disk and its limits.repair_bytes_per_s"
-            ))
+            );
+            lasting(VerificationOverdue, vec![node.name.clone()], why)
         } else {
-            passing(why)
+            passing(Verifying, vec![node.name.clone()], why)
         })
     }
 
@@ -245,10 +266,11 @@ impl Planner {
         let runs = reserved.incarnation == node.incarnation && self.nodes.is_reachable(cx, id);
         let check = self.check_node(cx.now, cx.meta, id, reserved.purpose);
         (runs && check.answer == CheckAnswer::No).then(|| {
-            passing(format!(
+            let why = format!(
                 "{name} is reserved, but the cluster needs it now: put off its maintenance, and \
                  run `seam nodes release {name}`"
-            ))
+            );
+            passing(ReservedNodeNeeded, vec![name.clone()], why)
         })
     }
 }
@@ -263,14 +285,15 @@ fn precaution_wait(meta: &Meta, working: &[NodeId], wanted: usize) -> Option<Wai
     let lacks = "the open segment lacks a replica";
     if others.len() < wanted {
         let name = &meta.node(*drained.first()?)?.name;
-        Some(lasting(format!(
+        let why = format!(
             "{lacks} while {name} is draining: add a node, or run `seam nodes undrain {name}`"
-        )))
+        );
+        Some(lasting(DrainBlocksReplica, vec![name.clone()], why))
     } else if others.len() - reserved.len() < wanted {
         let name = &meta.node(*reserved.first()?)?.name;
-        Some(passing(format!(
-            "{lacks} while {name} is reserved: wait, or run `seam nodes release {name}`"
-        )))
+        let why =
+            format!("{lacks} while {name} is reserved: wait, or run `seam nodes release {name}`");
+        Some(passing(ReservedNodeNeeded, vec![name.clone()], why))
     } else {
         None
     }

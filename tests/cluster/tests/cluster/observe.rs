@@ -45,6 +45,22 @@ fn metrics_and_top_tell_what_happens() {
         let page = scrape();
         page.contains("\nseam_sample_complete 0") && !page.contains("lag_records")
     });
+    cluster.kill("segd-3");
+    until("the dead node to stand first", || {
+        let cause = &cluster.json("status")["findings"][0];
+        cause["code"] == "node-dead" && cause["consequences"][0]["code"] == "too-few-nodes"
+    });
+    let status = cluster.json("status");
+    let members = array(&status["metad"]).iter();
+    let (leaders, followers): (Vec<_>, Vec<_>) = members.partition(|it| it["state"] == "leader");
+    for follower in followers {
+        cluster.kill(follower["name"].as_str().expect("a name"));
+    }
+    let leader = leaders[0]["name"].as_str().expect("a name");
+    until("no leader without a majority", || {
+        scrape().contains(r#"findings{code="no-leader",severity="critical"} 1"#)
+            && cluster.metric(leader, "leader", "") == 0.0
+    });
 }
 
 /// Starts `seam`, and returns a function that reads the next line of its output.

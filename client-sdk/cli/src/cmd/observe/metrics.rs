@@ -1,8 +1,9 @@
-//! `seam metrics`: the metrics of topics and groups, with a bounded number of labels.
+//! `seam metrics`: the metrics of findings, topics and groups, with a bounded number of labels.
 
 use crate::{global::Global, output::Out, session, units};
 use anyhow::{Result, ensure};
 use clap::Args;
+use seam_ops::health::{Finding, FindingCode, Survey};
 use seam_ops::sample::{Sample, Sampler};
 use seam_service::metrics::{Gauge, OTHER, Registry, serve_metrics};
 use seamlog::HealthState;
@@ -64,30 +65,50 @@ impl Metrics {
     /// Prints one sample, or serves samples until a signal ends the process.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         ensure!(!global.json, "for JSON, run `seam top --json`");
-        let mut sampler = Sampler::connect(session::open(global)?.config(), global.wait).await?;
+        let config = session::open(global)?.config().clone();
+        let mut sampler = Sampler::connect(&config, global.wait).await?;
         let Some(addr) = self.listen else {
             let sample = sampler.take().await?;
             if let Some(why) = &sample.trouble {
                 eprintln!("seam: figures are missing: {why}");
             }
-            return out.line(register(sample, self.max_labels).render().trim_end());
+            let registry = register(sample, self.max_labels);
+            count_findings(&registry, &Survey::take(&config).await?);
+            return out.line(registry.render().trim_end());
         };
         let (shown, mut was_troubled) = (register(Sample::default(), 0), false);
         let server = serve_metrics(addr, shown.clone(), || "{}".to_owned()).await?;
         out.line(format!("serving http://{}/metrics", server.local_addr()))?;
         out.flush()?;
         loop {
-            let sample = sampler.take().await.unwrap_or_else(|error| Sample {
+            let (sample, survey) = tokio::join!(sampler.take(), Survey::take(&config));
+            let mut sample = sample.unwrap_or_else(|error| Sample {
                 trouble: Some(error.to_string()),
                 ..Sample::default()
             });
+            if let Err(error) = &survey {
+                sample.trouble = Some(error.to_string());
+            }
             if let Some(why) = sample.trouble.as_ref().filter(|_| !was_troubled) {
                 seam_ops::activity::say(&format!("figures are missing: {why}"));
             }
             was_troubled = sample.trouble.is_some();
-            shown.replace(register(sample, self.max_labels));
+            let registry = register(sample, self.max_labels);
+            if let Ok(survey) = &survey {
+                count_findings(&registry, survey);
+            }
+            shown.replace(registry);
             sampler.rest(self.interval).await;
         }
+    }
+}
+
+fn count_findings(registry: &Registry, survey: &Survey) {
+    for &code in FindingCode::ALL {
+        let labels = [("code", code.into()), ("severity", code.severity().into())];
+        let gauge = registry.gauge_with("findings", "What `seam status` finds", &labels);
+        let all = survey.findings.iter().flat_map(Finding::with_consequences);
+        gauge.set(all.filter(|finding| finding.code == code).count() as i64);
     }
 }
 

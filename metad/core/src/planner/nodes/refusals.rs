@@ -46,10 +46,11 @@ impl Nodes {
         refusal.is_some_and(|it| !matches!(it.why, HistoryMismatch::Cluster { .. }))
     }
 
-    /// Returns for each refused node a sentence with the cause and the remedy.
-    pub fn explain_refusals(&self, cx: Context<'_>) -> Vec<String> {
-        let ids = self.refusals.keys();
-        ids.filter_map(|id| self.explain_refusal(cx, *id)).collect()
+    /// Returns for each refused node its name, and a sentence with the cause and the remedy.
+    pub fn explain_refusals(&self, cx: Context<'_>) -> Vec<(String, String)> {
+        let all = self.refusals.iter();
+        all.filter_map(|(id, node)| Some((node.name.clone(), self.explain_refusal(cx, *id)?)))
+            .collect()
     }
 
     /// Returns the cause and the remedy, if the node is refused.

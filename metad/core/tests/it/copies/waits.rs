@@ -30,6 +30,8 @@ fn assert_says(fleet: &Fleet, state: HealthState, text: &str) {
     let waits = fleet.rig.planner.waits(fleet.rig.now, &fleet.rig.meta);
     assert!(waits.iter().any(|it| it.why.contains(text)), "{waits:?}");
     assert_eq!(fleet.health().state, state, "{waits:?}");
+    let has_remedy = |it: &seam_wire::health::Wait| it.ends_by_itself || !it.remedy.is_empty();
+    assert!(waits.iter().all(has_remedy), "{waits:?}");
 }
 
 #[track_caller]
