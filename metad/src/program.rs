@@ -50,7 +50,7 @@ fn run(args: Args) -> anyhow::Result<()> {
         seam_work::spawn(seam_service::ready::announce(server.ready_check()));
         let outcome = server.run_until(stop).await;
         telemetry.shutdown().await;
-        if matches!(outcome, Err(StartError::AddedAgain)) {
+        if matches!(outcome, Err(StartError::AddedAgain | StartError::WentBack)) {
             return Err(seam_service::start_again());
         }
         Ok(outcome?)

@@ -74,6 +74,9 @@ pub enum StartError {
     /// The member was removed, and an operator has added it again. A new process can join.
     #[error("this member was added again, and must start again")]
     AddedAgain,
+    /// The member runs on an older copy of its folder. A new process copies the leader's log.
+    #[error("this member's log went back, so it must start again")]
+    WentBack,
 }
 
 /// A running member.
@@ -268,6 +271,11 @@ impl Metad {
                 () = stop => Ok(()),
                 () = log.added_again() => Err(StartError::AddedAgain),
             };
+        }
+        if matches!(&self.log, Log::Raft(log) if log.has_gone_back()) {
+            tracing::error!("{failure}");
+            self.stop().await;
+            return Err(StartError::WentBack);
         }
         self.engine.log().shutdown().await;
         Err(failure)

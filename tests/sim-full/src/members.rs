@@ -28,11 +28,16 @@ pub enum HostOrder {
     Wipe,
     /// Kills the process and empties its newest journal file.
     CutJournal,
+    /// Kills the process and copies its disk.
+    TakeImage,
+    /// Kills the process and puts that copy back.
+    RestoreImage,
     /// Starts the process unless it runs.
     Start,
 }
 
 thread_local! {
+    static ROLLED_BACK: RefCell<Option<u8>> = const { RefCell::new(None) };
     static ORDERS: RefCell<Vec<(Process, HostOrder)>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -78,6 +83,17 @@ pub async fn operate(config: ClientConfig, changes: Vec<MemberChange>) -> Result
                 retry(all_vote).await?;
                 harm_beside_stale(&admin, cut, HostOrder::CutJournal, stale).await?
             }
+            MemberChange::RollBackFollower => {
+                let first = admin.list_members().await?.remove(0);
+                let member = 1 + u8::from(first.state == seamlog::MemberState::Leader);
+                order(member, HostOrder::TakeImage).await;
+                order(member, HostOrder::Start).await;
+                admin.create_topic(TOPIC, TopicConfig::default()).await?;
+                retry(all_vote).await?;
+                ROLLED_BACK.set(Some(member));
+                order(member, HostOrder::RestoreImage).await;
+                order(member, HostOrder::Start).await;
+            }
             MemberChange::Add => {
                 let new = ADDED.peer();
                 retry(async || Ok(admin.add_member(&new.name, &new.addr).await?)).await?;
@@ -90,6 +106,15 @@ pub async fn operate(config: ClientConfig, changes: Vec<MemberChange>) -> Result
         retry(all_vote).await?;
     }
     Ok(())
+}
+
+/// Has the simulator replace the calling member with a new process, as its `main` would. Panics
+/// unless its disk was rolled back.
+pub async fn start_again(member: u8) {
+    assert_eq!(ROLLED_BACK.take(), Some(member), "a whole log was given up");
+    let orders = [HostOrder::Kill, HostOrder::Start].map(|it| (Process::Metad(member), it));
+    ORDERS.with_borrow_mut(|all| all.extend(orders));
+    std::future::pending().await
 }
 
 async fn harm_beside_stale(admin: &Admin, victim: u8, harm: HostOrder, stale: u8) -> Result<()> {

@@ -53,6 +53,9 @@ pub enum MemberChange {
         cut: u8,
         stale: u8,
     },
+    /// Restarts a follower from an older image of its disk. No seed draws this, because a rollback
+    /// that meets a change of the leader is not noticed.
+    RollBackFollower,
     /// Adds a fourth member, which no other process has in its settings.
     Add,
     Remove(u8),

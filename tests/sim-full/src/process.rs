@@ -136,10 +136,14 @@ impl Process {
     pub async fn run(self, pki: Pki) -> anyhow::Result<()> {
         let settings = self.settings(&pki);
         match self {
-            Process::Metad(_) => Ok(metad::Metad::start(toml::from_str(&settings)?)
-                .await?
-                .run_until(pending())
-                .await?),
+            Process::Metad(id) => {
+                let member = metad::Metad::start(toml::from_str(&settings)?).await?;
+                let outcome = member.run_until(pending()).await;
+                if matches!(outcome, Err(metad::StartError::WentBack)) {
+                    crate::members::start_again(id).await;
+                }
+                Ok(outcome?)
+            }
             Process::Segd(_) => {
                 let mut server = segd::Server::start(toml::from_str(&settings)?).await?;
                 Err(server.refused().await.into())

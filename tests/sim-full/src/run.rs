@@ -123,6 +123,7 @@ fn simulate(plan: Plan, pki_dir: &Path) -> Outcome {
 fn step_to_end(sim: &mut Sim<'_>, faults: &[TimedFault]) -> Result<(), String> {
     let mut begun = vec![false; faults.len()];
     let mut ended = vec![false; faults.len()];
+    let mut image = None;
     loop {
         let now = sim.elapsed();
         libc_hooks::set_elapsed(now);
@@ -147,6 +148,15 @@ fn step_to_end(sim: &mut Sim<'_>, faults: &[TimedFault]) -> Result<(), String> {
                     let journal = disks::machine::dir(&victim.data_dir().join("journal"));
                     let newest = journal.journal_files().pop().expect("the member has voted");
                     journal.tamper(&newest, disks::Tampering::CutTo(0));
+                }
+                HostOrder::TakeImage => {
+                    kill(sim, victim, true);
+                    image = Some(disks::machine::Image::of(&victim.data_dir()));
+                }
+                HostOrder::RestoreImage => {
+                    kill(sim, victim, true);
+                    let image = image.take().expect("the operator has taken one");
+                    image.restore(&victim.data_dir());
                 }
                 HostOrder::Start => restart(sim, victim),
             }

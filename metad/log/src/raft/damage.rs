@@ -116,7 +116,7 @@ pub fn finish_giving_up(settings: &RaftSettings, home: &dyn Disk) -> io::Result<
         }
     }
     journal.sync_dir()?;
-    for name in [snapshot::NAME, GIVEN_UP] {
+    for name in [snapshot::NAME, member_file::WENT_BACK_NAME, GIVEN_UP] {
         whole::remove(home, name)?;
         home.sync_dir()?;
     }

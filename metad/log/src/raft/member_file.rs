@@ -13,6 +13,9 @@ use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 pub const NAME: &str = "member";
+/// A copy of the file `member` from when its log was found to have gone back. It means nothing once
+/// the folder has another id or log.
+pub const WENT_BACK_NAME: &str = "member.went-back";
 
 /// Tells one Raft log from all others, also from the one that it replaced after a disaster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,6 +95,11 @@ impl MemberFile {
         }
     }
 
+    /// Returns whether an earlier process has found that this folder's log went back.
+    pub fn has_gone_back(&self, home: &dyn Disk) -> io::Result<bool> {
+        Ok(whole::read(home, WENT_BACK_NAME)? == Some(self.encode()))
+    }
+
     /// Replaces the file durably.
     pub async fn write(&self, home: &Arc<dyn Disk>) -> io::Result<()> {
         let (home, bytes) = (home.clone(), self.encode());
@@ -144,6 +152,14 @@ impl FolderIdentity {
             tracing::warn!("the file `{NAME}` was deleted or changed; the member has restored it");
         }
         Ok(())
+    }
+
+    /// Durably makes [`MemberFile::has_gone_back`] true.
+    pub async fn mark_as_gone_back(&self) -> io::Result<()> {
+        let (home, mut file) = (self.home.clone(), self.file.clone());
+        file.log = self.log();
+        let write = move || whole::replace(&*home, WENT_BACK_NAME, &[&file.encode()]);
+        seam_work::blocking(write).await.map_err(io::Error::other)?
     }
 
     /// Binds a blank folder to `log` for good. Returns false if it belongs to another log.

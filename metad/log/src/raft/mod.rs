@@ -13,7 +13,7 @@
 //! | `roster`, `membership` | adding, replacing and removing members |
 //! | `bootstrap`, `found_again` | the first start, restarts, and the start after a disaster |
 //! | `ready` | whether this member does its share, and its wait after a removal |
-//! | `damage` | files that were cut, changed or deleted |
+//! | `damage`, `rollback` | files that were cut, changed or deleted; an older copy of the folder |
 //! | `upkeep`, `space` | background tasks; a full disk |
 
 mod bootstrap;
@@ -32,6 +32,7 @@ mod network;
 mod peers;
 mod ready;
 mod record;
+mod rollback;
 mod roster;
 mod route;
 mod service;
@@ -195,6 +196,10 @@ impl RaftLog {
             let why = "the file `snapshot` is missing, or older than the journal";
             return Err(StartError::Damaged(why.to_owned()));
         }
+        if file.has_gone_back(&*home)? {
+            store.close().await;
+            return Err(StartError::Damaged(rollback::WENT_BACK.to_owned()));
+        }
         let id = file.id;
         let peers = Peers::new(
             cluster,
@@ -206,6 +211,7 @@ impl RaftLog {
         let network = network::Network(peers.clone());
         let raft = Raft::new(id, config, network, store.clone(), machine).await;
         let raft = raft.map_err(|why| StartError::Raft(why.to_string()))?;
+        peers.metrics.get_or_init(|| raft.metrics());
 
         let (leaders, leadership) = watch::channel(Leadership::default());
         let mut tasks = JoinSet::new();
@@ -282,9 +288,15 @@ impl RaftLog {
     /// Returns the gRPC service that the other members call.
     pub fn service(&self) -> RaftServer<RaftService> {
         let (raft, peers) = (self.raft.clone(), self.peers.clone());
-        RaftServer::new(RaftService { raft, peers })
-            .max_decoding_message_size(peers::MESSAGE_BYTES)
-            .max_encoding_message_size(peers::MESSAGE_BYTES)
+        let (store, progress) = (self.store.clone(), self.progress.clone());
+        RaftServer::new(RaftService {
+            raft,
+            peers,
+            store,
+            progress,
+        })
+        .max_decoding_message_size(peers::MESSAGE_BYTES)
+        .max_encoding_message_size(peers::MESSAGE_BYTES)
     }
 
     /// Returns the name of each other member with its last measured round trip, or 0 if it has not

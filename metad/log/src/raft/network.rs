@@ -2,6 +2,7 @@
 //! never waits for the answer to the one before.
 
 use super::peers::{Contact, Peers};
+use super::rollback::{Confirmed, WENT_BACK};
 use super::route::Route;
 use super::types::{
     AppendRequest, AppendResult, RaftId, Snapshot, SnapshotMeta, Types, Vote, VoteRequest,
@@ -10,6 +11,7 @@ use super::types::{
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use openraft::OptionalSend;
+use openraft::async_runtime::WatchReceiver;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
@@ -25,6 +27,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
 use tonic::{Code, Response, Status, Streaming};
@@ -91,6 +94,9 @@ pub struct MemberLink {
 impl MemberLink {
     /// Returns the connection and the header for the next call.
     fn client(&self) -> RpcResult<(RaftClient<Channel>, Route)> {
+        if self.peers.went_back.load(Ordering::Acquire) {
+            return Err(rpc_error(Status::unavailable(WENT_BACK)));
+        }
         let (from, to) = (self.peers.identity.id(), self.target);
         let missing = || rpc_error(Status::unavailable("the member has no known address yet"));
         let found = self
@@ -184,7 +190,13 @@ impl RaftNetworkV2<Types> for MemberLink {
                 encode(&rpc)
             });
             let (mut client, route) = self.client()?;
-            let opened = timeout(limit, client.append(route.request(requests))).await;
+            let mut request = route.request(requests);
+            if let Some(metrics) = self.peers.metrics.get()
+                && let Some(confirmed) = Confirmed::by(self.target, &metrics.borrow_watched())
+            {
+                confirmed.name_in(&mut request);
+            }
+            let opened = timeout(limit, client.append(request)).await;
             let response = opened.map_err(|_| no_answer())?.map_err(rpc_error)?;
             let answers = AppendAnswers {
                 stream: response.into_inner(),

@@ -7,14 +7,16 @@
 use super::greeting::Greeting;
 use super::member_file::FolderIdentity;
 use super::settings::RaftSettings;
-use super::types::{Membership, RaftId, Vote};
+use super::types::{Membership, RaftId, Types, Vote};
+use openraft::RaftMetrics;
+use openraft::type_config::alias::WatchReceiverOf;
 use parking_lot::Mutex;
 use seam_grpc::raft_client::RaftClient;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::grpc::{Channel, ChannelError};
 use seam_wire::members::{MAX_MEMBERS, MemberAddr};
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 
@@ -75,6 +77,10 @@ pub struct Peers {
     pub dial: Dialer,
     /// Set when another member's answer shows that this one must stop.
     pub reason_to_stop: OnceLock<String>,
+    /// This member's log has gone back, so it neither makes nor answers Raft calls.
+    pub went_back: AtomicBool,
+    /// Set as soon as openraft runs.
+    pub metrics: OnceLock<WatchReceiverOf<Types, RaftMetrics<Types>>>,
     /// The vote of the leader that this member follows, while that leader does not answer it.
     pub lost_leader: watch::Sender<Option<Vote>>,
     /// In order of preference.
@@ -97,6 +103,8 @@ impl Peers {
             identity,
             dial,
             reason_to_stop: OnceLock::new(),
+            went_back: AtomicBool::new(false),
+            metrics: OnceLock::new(),
             lost_leader: watch::Sender::new(None),
             contacts: Mutex::default(),
             callers: Mutex::default(),

@@ -3,6 +3,7 @@
 use super::RaftLog;
 use super::damage::{ASK_EVERY, ask_all};
 use super::greeting::removal_notice;
+use super::rollback::WENT_BACK;
 use crate::MetaLog;
 use openraft::async_runtime::WatchReceiver;
 use std::collections::BTreeSet;
@@ -44,6 +45,14 @@ impl RaftLog {
     /// Returns whether the log has failed only because the cluster has removed this member.
     pub fn is_removed(&self) -> bool {
         self.peers.reason_to_stop.get() == Some(&removal_notice(&self.settings.own().name))
+    }
+
+    /// Returns whether the log has failed because it went back. The next start gives the folder up.
+    pub fn has_gone_back(&self) -> bool {
+        self.peers
+            .reason_to_stop
+            .get()
+            .is_some_and(|why| why == WENT_BACK)
     }
 
     /// Waits until a leader counts this member again. Asks the members in the settings and in the

@@ -3,9 +3,12 @@
 
 use super::greeter::own_greeting;
 use super::greeting::Greeting;
+use super::machine::AppliedProgress;
 use super::network::SnapshotHead;
 use super::peers::Peers;
+use super::rollback::{Confirmed, WENT_BACK, retire_folder};
 use super::route::Route;
+use super::store::LogStore;
 use super::takeover;
 use super::types::{AppendRequest, Raft, Snapshot, VoteRequest, decode, encode};
 use futures::stream::BoxStream;
@@ -17,6 +20,7 @@ use seam_wire::access::{Action, Resource, permit};
 use serde::Serialize;
 use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tonic::{Request, Response, Status, Streaming};
 
 /// A member refuses to receive a larger snapshot.
@@ -29,11 +33,13 @@ type Reply<T = RaftMessage> = Result<Response<T>, Status>;
 pub struct RaftService {
     pub(super) raft: Raft,
     pub(super) peers: Arc<Peers>,
+    pub(super) store: LogStore,
+    pub(super) progress: Arc<AppliedProgress>,
 }
 
 impl RaftService {
     /// Returns the request's body if a metad sent it to this folder. The first such request binds a
-    /// blank folder to the sender's log.
+    /// blank folder to the sender's log. Refuses all once the log is known to have gone back.
     async fn authorize<T>(&self, request: Request<T>) -> Result<T, Status> {
         let (caller, own) = (
             authorize(&request, Action::ActAsMember)?,
@@ -44,6 +50,13 @@ impl RaftService {
         if let Some(route) = route.filter(|route| route.to == own.id())
             && own.join(route.log).await.map_err(failed)?
         {
+            let confirmed = Confirmed::named_in(&request);
+            if confirmed.is_some_and(|it| it.is_lost(&self.store, &self.progress)) {
+                retire_folder(&self.peers);
+            }
+            if self.peers.went_back.load(Ordering::Acquire) {
+                return Err(Status::unavailable(WENT_BACK));
+            }
             return Ok(request.into_inner());
         }
         tracing::debug!(%caller, ?route, "refused a Raft call");

@@ -46,6 +46,19 @@ async fn await_stop(cluster: &Cluster<Embedded>, at: usize, reason: &str) {
     until(reason, || failed().is_some_and(|why| why.contains(reason))).await;
 }
 
+async fn damage_at_start(cluster: &Cluster<Embedded>, at: usize) -> String {
+    let (settings, dial) = (cluster.backend.settings(at), cluster.backend.dialer(at));
+    eventually(async || {
+        let state = Box::new(Recorder::default());
+        match RaftLog::start(settings.clone(), state, dial.clone()).await {
+            Ok(_) => panic!("H8: a member that forgot an entry has started"),
+            Err(StartError::Damaged(why)) => Ok(why),
+            Err(other) => Err(other),
+        }
+    })
+    .await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stale_member_and_a_blank_one_are_no_majority() {
     let mut cluster = started().await;
@@ -155,15 +168,7 @@ async fn a_member_with_an_emptied_journal_file_waits_for_a_leader_and_joins_anew
         }
     }
     cluster.restart(2).await;
-    let why = eventually(async || {
-        let state = Box::new(Recorder::default());
-        match RaftLog::start(settings.clone(), state, dial.clone()).await {
-            Ok(_) => panic!("H8: a member that forgot an entry has started"),
-            Err(StartError::Damaged(why)) => Ok(why),
-            Err(other) => Err(other),
-        }
-    })
-    .await;
+    let why = damage_at_start(&cluster, 1).await;
     let mut giving_up = Box::pin(give_up_folder(&settings, &dial, why));
     let early = tokio::time::timeout(Duration::from_secs(1), &mut giving_up).await;
     assert!(early.is_err(), "the folder must stay while nobody leads");
@@ -213,4 +218,44 @@ async fn neither_a_leader_nor_a_follower_names_a_leader_without_a_majority() {
         }
         until("a leader", || known.borrow().leader.is_some()).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_from_an_older_copy_of_its_folder_joins_anew() {
+    let mut cluster = started().await;
+    let (at, other) = match cluster.leader().await {
+        0 => (1, 2),
+        leader => (0, 3 - leader),
+    };
+    let (settings, dial) = (cluster.backend.settings(at), cluster.backend.dialer(at));
+    let (folder, copy) = (&settings.data_dir, settings.data_dir.with_extension("old"));
+    // With the third member down, a commit proves that this one has confirmed it.
+    cluster.kill(other).await;
+    cluster.kill(at).await;
+    let mut cp = std::process::Command::new("cp");
+    assert!(
+        cp.arg("-a")
+            .args([folder, &copy])
+            .status()
+            .unwrap()
+            .success()
+    );
+    cluster.restart(at).await;
+    while cluster.leader().await == at {
+        cluster.log(at).transfer().await;
+    }
+    cluster.commit("forgotten").await;
+    cluster.kill(at).await;
+    std::fs::remove_dir_all(folder).unwrap();
+    std::fs::rename(copy, folder).unwrap();
+    cluster.restart(at).await;
+    until("the member notices", || cluster.log(at).has_gone_back()).await;
+
+    cluster.kill(at).await;
+    let why = damage_at_start(&cluster, at).await;
+    cluster.restart(other).await;
+    give_up_folder(&settings, &dial, why).await.unwrap();
+    rejoin(&mut cluster, at).await;
+    cluster.commit_everywhere("last").await;
+    assert!(cluster.state(at).contains("forgotten"));
 }
