@@ -16,7 +16,7 @@ use seam_wire::meta::MetaItem;
 use seam_wire::msg::{FromSegd, Peer};
 use seam_wire::report::Report;
 use seam_wire::topic::AckMode;
-use seam_wire::{ErrorCode, Offset, SegmentId};
+use seam_wire::{Offset, SegmentId};
 use segd_core::io::{Counter, Effect, Input};
 use segd_core::node::Node;
 use std::any::Any;
@@ -256,20 +256,6 @@ impl World {
                 let start = process.primaries.get(&segment).and_then(|it| it.start());
                 self.reached(Situation::DuplicateAcross, Some(base_offset) < start);
                 self.check_ack(n, segment, base_offset);
-            }
-            Effect::Reply {
-                stream,
-                reply: FromSegd::AppendError { ref error, .. },
-                ..
-            } if error.code == ErrorCode::OutOfSequence => {
-                let segment = self.node(n).process.streams[&stream];
-                if self
-                    .meta
-                    .segment(segment)
-                    .is_none_or(|it| it.recovery.is_some())
-                {
-                    self.oracle.stale_refusal_at = Some(host::now_us());
-                }
             }
             Effect::Publish {
                 segment,

@@ -27,6 +27,9 @@ pub struct KafkaPlan {
     /// Whether the members search for the timestamps of some records that they fetch.
     #[serde(default)]
     pub searches: bool,
+    /// Whether the idempotent producer's first batch gets lost, while those behind it arrive.
+    #[serde(default)]
+    pub loses_first_batch: bool,
 }
 
 pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
@@ -37,6 +40,7 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
         commit_percent: rng.pick(&[20, 60]),
         log_rolls: rng.pick(&[0, 1, 3]),
         searches: plan.upgrade_at_us.is_none() && plan.seed.is_multiple_of(3),
+        loses_first_batch: mode != FaultMode::None && plan.seed % 3 == 1,
     });
     let sizes = &mut plan.sizes;
     sizes.kafka_producers = 2;

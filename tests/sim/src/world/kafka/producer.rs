@@ -5,13 +5,14 @@ use super::client::{KafkaClient, back_off, topic_name};
 use crate::host;
 use crate::world::clients::wait_until;
 use crate::world::coverage::Situation;
-use crate::world::oracle::{RecordId, Resend};
+use crate::world::oracle::{RecordId, Resend, slowest_us};
 use crate::world::process::Proc;
 use crate::world::servers::draw;
 use crate::world::settle::Stage;
 use crate::world::{plan, world};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
 use seam_wire::batch::{BatchBuilder, Compression};
 use seam_wire::{Offset, ProducerId};
@@ -31,6 +32,10 @@ struct Producer {
     next_record: u32,
     /// The batches that have no ack yet, oldest first.
     unacked: Vec<Batch>,
+    /// The next attempt leaves the oldest batch out, as if that went to a router that has died.
+    loses_oldest: bool,
+    /// A router has failed the id's first batch, and so may not let the producer resume.
+    has_first_failed: bool,
 }
 
 struct Batch {
@@ -49,6 +54,8 @@ pub async fn run(n: u8, is_idempotent: bool) {
         next_sequence: 0,
         next_record: 0,
         unacked: Vec::new(),
+        loses_oldest: is_idempotent && super::settings().loses_first_batch,
+        has_first_failed: false,
     };
     if is_idempotent {
         producer.take_new_id().await;
@@ -104,7 +111,7 @@ impl Producer {
                 None => back_off().await,
             }
         };
-        self.next_sequence = 0;
+        (self.next_sequence, self.has_first_failed) = (0, false);
         for batch in &mut self.unacked {
             batch.sequence = self.next_sequence;
             self.next_sequence += batch.records.len() as i32;
@@ -116,15 +123,18 @@ impl Producer {
         let Some(router) = self.client.leader(self.partition).await else {
             return;
         };
-        for (sent, batch) in self.unacked.iter().enumerate() {
+        let (sent_at, mut is_forgotten) = (host::now_us(), false);
+        let lost = usize::from(std::mem::take(&mut self.loses_oldest));
+        let overtakes = lost > 0 && self.unacked.len() > lost;
+        world(|world| world.reached(Situation::KafkaFirstBatchLost, overtakes));
+        for (sent, batch) in self.unacked.iter().enumerate().skip(lost) {
             let request = self.request(batch);
             if self.client.send(router, VERSION, &request).await.is_none() {
                 let unanswered = self.unacked[..sent].iter();
                 return unanswered.for_each(|it| self.note_resend(it, Resend::Unanswered));
             }
         }
-        let (sent_at, mut is_forgotten) = (host::now_us(), false);
-        for batch in std::mem::take(&mut self.unacked) {
+        for batch in self.unacked.split_off(lost) {
             let answer = self.client.receive::<ProduceRequest>(router, VERSION).await;
             let answer = answer
                 .as_ref()
@@ -139,10 +149,15 @@ impl Producer {
                 Some((Some(ResponseError::NotEnoughReplicasAfterAppend), _)) => Resend::InDoubt,
                 Some((Some(error), _)) if error.is_retriable() => Resend::Refused,
                 Some((Some(error), _)) => {
-                    is_forgotten |= self.check_forgotten(error, sent_at) && self.unacked.is_empty();
+                    self.check_fatal(error);
+                    is_forgotten |= self.unacked.is_empty();
                     Resend::Refused
                 }
             };
+            if let Some(answer) = answer {
+                self.has_first_failed |= batch.sequence == 0;
+                self.check_failure(answer, why, sent_at);
+            }
             self.note_resend(&batch, why);
             self.unacked.push(batch);
         }
@@ -151,20 +166,42 @@ impl Producer {
         }
     }
 
-    /// Returns whether an accepted loss, which drops the producer table, explains `error`. Panics
-    /// if neither that nor a replaced primary does. A cut-off router passes such a primary's
-    /// sequence errors on, which is a known weakness and only counted.
-    fn check_forgotten(&self, error: ResponseError, sent_at: u64) -> bool {
-        use ResponseError::{OutOfOrderSequenceNumber, UnknownProducerId};
-        let is_stale = world(|world| world.oracle.stale_refusal_at >= Some(sent_at));
+    /// Panics unless an accepted loss explains `error`. The loss can leave a hole in the producer's
+    /// sequence. It also drops the producer table, but a forgotten producer must go on.
+    fn check_fatal(&self, error: ResponseError) {
+        let may_be_unknown = self.has_first_failed || plan().upgrade_at_us.is_some();
+        let fits_a_loss = error == ResponseError::OutOfOrderSequenceNumber
+            || (error == ResponseError::UnknownProducerId && may_be_unknown);
         let has_loss = world(|world| world.oracle.readers.has_loss(self.partition));
         assert!(
-            (is_stale || has_loss) && matches!(error, OutOfOrderSequenceNumber | UnknownProducerId),
+            self.id.is_some() && has_loss && fits_a_loss,
             "protocol: the producer {:?} gets the fatal error {error:?}",
             self.client.who
         );
-        world(|world| world.reached(Situation::KafkaStaleRefusal, is_stale));
-        !is_stale
+    }
+
+    /// Panics if a router makes a producer without idempotence resend a batch that it could have
+    /// resent itself. Only the deadline excuses a doubt. A missing quorum also excuses a refusal.
+    fn check_failure(&self, answer: &PartitionProduceResponse, why: Resend, sent_at: u64) {
+        let message = answer.error_message.as_deref().unwrap_or_default();
+        let lacks_quorum = message.contains("lacks its quorum");
+        world(|world| world.reached(Situation::KafkaNoQuorum, lacks_quorum));
+        let needs_deadline = match why {
+            Resend::InDoubt => true,
+            Resend::Refused => {
+                answer.error_code == ResponseError::NotEnoughReplicas.code() && !lacks_quorum
+            }
+            Resend::Unanswered => false,
+        };
+        // Routers number no batch below format level 4.
+        if needs_deadline && self.id.is_none() && plan().upgrade_at_us.is_none() {
+            let waited_us = host::now_us() - sent_at;
+            assert!(
+                slowest_us(waited_us) >= plan().load.append_patience_us,
+                "outcome: {:?} must resend after {waited_us} us ({why:?}): {message}",
+                self.client.who
+            );
+        }
     }
 
     fn request(&self, batch: &Batch) -> ProduceRequest {

@@ -33,7 +33,7 @@ use std::collections::BTreeMap;
 
 /// Returns the longest time that one drifting clock can show while another shows `us`, if one of
 /// the two is exact.
-fn slowest_us(us: u64) -> u64 {
+pub fn slowest_us(us: u64) -> u64 {
     us * 5 / 4 + 1
 }
 
@@ -48,8 +48,6 @@ pub struct Oracle {
     pub health: health::Health,
     /// The outcome of each record that a producer sent.
     pub records: Records,
-    /// When a primary that a recovery has replaced last called a batch out of sequence.
-    pub stale_refusal_at: Option<u64>,
     /// What each consumer has received.
     pub readers: Readers,
     /// The start and end of each segment.
@@ -67,7 +65,6 @@ impl Oracle {
             commits: Default::default(),
             copies: Default::default(),
             health: Default::default(),
-            stale_refusal_at: None,
             records: Records::default(),
             // The last range is the log of the Kafka group.
             readers: Readers::new(plan.topic.ranges + 1, plan.sizes.consumers),
