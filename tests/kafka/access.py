@@ -1,12 +1,13 @@
 """Tries passwords, refusals and revocations with real clients, and Kafka's tool for ACLs.
 
-A visit logs in, writes a record with idempotence, reads one in a group, and commits. It returns
-`OK`, or a text with Kafka's name for the first error.
+A visit logs in, writes a record, reads one in a group, and commits. It uses idempotence if the
+client has that. It returns `OK`, or a text with Kafka's name for the first error.
 """
 
 import contextlib
 import os
 import time
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -15,7 +16,7 @@ from confluent_kafka import (Consumer, ConsumerGroupTopicPartitions, KafkaExcept
 from confluent_kafka.admin import AdminClient
 
 from cluster import Cluster
-from rig import CLIENTS, attempt, check, installed, java, run, unique, until
+from rig import CLIENTS, attempt, check, go_client, installed, java, run, unique, until
 
 CA = ".seam/pki/ca.crt"
 
@@ -73,6 +74,11 @@ def visit_by_franz_go(login, topic, group):
     return run(program, *login, topic, group, env=os.environ | {"SSL_CERT_FILE": CA}).strip()
 
 
+def visit_by_go_client(name, login, topic, group):
+    return run(go_client(name), "visit", login.bootstrap, topic, group, *login[1:],
+               env=os.environ | {"SSL_CERT_FILE": CA}).strip()
+
+
 def member(login, topic, group):
     settings = {"group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False}
     consumer = Consumer(login.for_librdkafka() | settings)
@@ -106,6 +112,7 @@ def visit_by_librdkafka(login, topic, group):
 
 
 VISITS = {"java": visit_by_java, "librdkafka": visit_by_librdkafka, "franz-go": visit_by_franz_go}
+VISITS |= {name: partial(visit_by_go_client, name) for name in ["sarama", "kafka-go"]}
 
 
 def logins(visit):

@@ -1,4 +1,4 @@
-"""Lets five clients read what each of them wrote with each compression, and share work in groups.
+"""Lets clients read what each of them wrote with each compression, and share work in groups.
 
 A client is a program in clients/ with three verbs. A record is a line of JSON with the key `k`, the
 value `v` and the headers `h`. A reader adds the partition `p` and the offset `o`.
@@ -16,7 +16,7 @@ from collections import Counter
 
 from confluent_kafka import ConsumerGroupTopicPartitions
 
-from rig import CLIENTS, Background, admin_client, check, new_topic, run, until
+from rig import CLIENTS, Background, admin_client, check, go_client, new_topic, run, unique, until
 
 COUNT, PARTITIONS = 10_000, 4
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
@@ -36,6 +36,10 @@ RECORDS = [{
 } for n in range(COUNT)]
 
 
+def program(client):
+    return COMMANDS.get(client) or [go_client(client)]
+
+
 def codecs(client):
     return CODECS[:3] if client == "kafkajs" else CODECS
 
@@ -51,7 +55,7 @@ def cell(claim):
 
 def write(client, bootstrap, topic, codec):
     lines = "".join(json.dumps(record) + "\n" for record in RECORDS)
-    run(*COMMANDS[client], "write", bootstrap, topic, codec, stdin=lines, timeout_s=90)
+    run(*program(client), "write", bootstrap, topic, codec, stdin=lines, timeout_s=90)
 
 
 def content(records):
@@ -78,7 +82,7 @@ def share(client, bootstrap):
         members = [] if answer.exception(60) else answer.result().members
         return [len(it.assignment.topic_partitions) for it in members if it.assignment]
 
-    command = [*COMMANDS[client], "member", bootstrap, topic, group]
+    command = [*program(client), "member", bootstrap, topic, group]
     with Background(f"{client}-1", *command) as one, Background(f"{client}-2", *command) as two:
         until("two members with two partitions each", lambda: shares() == [2, 2])
         write("confluent", bootstrap, topic, "none")
@@ -91,17 +95,31 @@ def share(client, bootstrap):
     assert committed == COUNT, f"the group committed {committed} of {COUNT} records"
 
 
+def hand_over(bootstrap, writer, readers):
+    for codec in codecs(writer):
+        topic, able = new_topic(bootstrap, f"{writer}-{codec}", PARTITIONS), []
+        with cell(f"{writer} writes {codec}"):
+            write(writer, bootstrap, topic, codec)
+            able = [it for it in readers if codec in codecs(it)]
+        for reader in able:
+            with cell(f"{reader} reads {codec} of {writer}"):
+                text = run(*program(reader), "read", bootstrap, topic, COUNT, timeout_s=90)
+                assert_all_once(text.splitlines())
+
+
 def clients(bootstrap):
     for writer in COMMANDS:
-        for codec in codecs(writer):
-            topic, readers = new_topic(bootstrap, f"{writer}-{codec}", PARTITIONS), []
-            with cell(f"{writer} writes {codec}"):
-                write(writer, bootstrap, topic, codec)
-                readers = [it for it in COMMANDS if codec in codecs(it)]
-            for reader in readers:
-                with cell(f"{reader} reads {codec} of {writer}"):
-                    text = run(*COMMANDS[reader], "read", bootstrap, topic, COUNT, timeout_s=90)
-                    assert_all_once(text.splitlines())
+        hand_over(bootstrap, writer, COMMANDS)
     for client in COMMANDS:
         with cell(f"two members of {client} share a topic"):
             share(client, bootstrap)
+
+
+def with_go(client, bootstrap):
+    """Tries Sarama or kafka-go. Both write without idempotence, as they do by default."""
+    hand_over(bootstrap, client, [client, "confluent"])
+    hand_over(bootstrap, "confluent", [client])
+    with cell(f"two members of {client} share a topic"):
+        share(client, bootstrap)
+    with cell(f"{client} reads back each change of a topic"):
+        run(*program(client), "manage", bootstrap, unique("managed"))

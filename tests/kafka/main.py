@@ -28,6 +28,8 @@ JUDGES = {
     "librdkafka-idempotent": (partial(own_tests.librdkafka, flags=["-P"]), "librdkafka"),
     "kafka-python": (own_tests.kafka_python, "kafka-python"),
     "franz-go": (own_tests.franz_go, "franz-go"),
+    "sarama": (partial(exchange.with_go, "sarama"), "sarama"),
+    "kafka-go": (partial(exchange.with_go, "kafka-go"), "kafka-go"),
     "tools": (apache.tools, "kafka"),
     "streams": (apache.streams, "kafka"),
     "connect": (apache.connect, "connect"),

@@ -86,11 +86,20 @@ def installed(name):
     return Path(subprocess.check_output([HERE / "install", name], text=True).strip())
 
 
-def java(program, *arguments, heap="512m", jars="kafka"):
+def java(program, *arguments, heap="512m", jars="kafka", level="warn"):
     """Returns the command for a class of Apache Kafka, or for a source file."""
     return ["java", f"-Xmx{heap}", "-XX:+ExitOnOutOfMemoryError", "-XX:TieredStopAtLevel=1",
-            "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+            f"-Dorg.slf4j.simpleLogger.defaultLogLevel={level}",
             "-cp", installed(jars) / "lib/*", program, *arguments]
+
+
+@functools.cache
+def go_client(name):
+    """Builds the program for Sarama or kafka-go, and returns its path."""
+    program = Path(os.environ["LOGS"], f"{name}-client")
+    run("go", "build", "-o", program, CLIENTS / "verbs.go", CLIENTS / f"{name}.go",
+        cwd=installed(name), timeout_s=900)
+    return program
 
 
 def kcat_write(bootstrap, topic, text, *flags):
