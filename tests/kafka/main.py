@@ -11,6 +11,7 @@ from pathlib import Path
 
 import access
 import apache
+import differential
 import exchange
 import faults
 import groups
@@ -55,6 +56,7 @@ for variant in ["", "-rolling", "-killed"]:
     TESTS |= {name + variant: partial(judged, *it, variant) for name, it in JUDGES.items()}
 for client in ["librdkafka", "java"]:
     TESTS |= {f"{name}-{client}": partial(it, client) for name, it in faults.TESTS.items()}
+TESTS |= {"differential": differential.sequences, "differences-page": differential.page}
 TESTS["coordinator-dies"] = groups.coordinator_dies
 TESTS |= {"upgrade": upgrade.both_ways, "speed": speed.throughput, "idle": speed.idle}
 

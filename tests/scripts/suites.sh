@@ -150,7 +150,8 @@ suite_ship() {
 suite_kafka() {
     if [ "$length" = short ]; then
         build && PROGRAMS=$bin step tests count_summary tests/kafka/run \
-            file tls transactions mistakes login-librdkafka revocation clients-rolling
+            file tls transactions mistakes login-librdkafka revocation clients-rolling \
+            differences-page
     else
         step tests count_summary tests/kafka/run
     fi

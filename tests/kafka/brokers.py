@@ -31,7 +31,7 @@ def fast_java(*arguments, level="warn"):
 
 
 @contextlib.contextmanager
-def running():
+def running(launcher=fast_java, settings=""):
     """Yields the brokers' addresses. The end of `with` kills them, and deletes their data."""
     free = set()
     while len(free) < 6:
@@ -46,16 +46,17 @@ def running():
         for n in clients:
             Path(f"broker-{n}.properties").write_text(
                 f"node.id={n}\ncontroller.quorum.voters={voters}\nlog.dirs={FOLDER}/{n}\n"
-                f"listeners=PLAINTEXT://{clients[n]},CONTROLLER://{controllers[n]}\n{SETTINGS}")
+                f"listeners=PLAINTEXT://{clients[n]},CONTROLLER://{controllers[n]}\n"
+                + SETTINGS + settings)
             run(*java("kafka.tools.StorageTool", "format", "-t", cluster_id,
                       "-c", f"broker-{n}.properties"))
         brokers = []
         for n in clients:
-            command = fast_java("kafka.Kafka", f"broker-{n}.properties", level="info")
+            command = launcher("kafka.Kafka", f"broker-{n}.properties", level="info")
             brokers.append(stack.enter_context(Background(f"broker-{n}", *command)))
         for it in brokers:
             it.until("a broker's start", lambda: "Kafka Server started" in it.log.read_text())
         yield ",".join(clients.values())
         # Two brokers would go on without the third, and write one copy less.
         for it in brokers:
-            assert it.runs(), f"a broker has ended, so the figures are void: see {it.log}"
+            assert it.runs(), f"a broker has ended, so the results are void: see {it.log}"
