@@ -97,7 +97,9 @@ pub use seam_wire::members::{MemberInfo, MemberState};
 pub use seam_wire::routers::RouterView;
 pub use seam_wire::space::{DiskSpace, SpaceLevel, TopicBytes};
 pub use seam_wire::topic::kafka::KafkaSettings;
-pub use seam_wire::topic::{AckMode, Anticipation, Cleanup, Placement, TopicConfig, is_internal};
+pub use seam_wire::topic::{
+    AckMode, Anticipation, Cleanup, Placement, Timestamps, TopicConfig, is_internal,
+};
 pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};
 
 /// Rules, users, quotas and the mode, for [`Admin::change_policy`].

@@ -49,6 +49,7 @@ fn reads_the_bytes_another_implementation_writes() {
         last_offset_delta: 2,
         base_timestamp_ms: 1_700_000_000_000,
         max_timestamp_ms: 1_700_000_000_005,
+        has_append_time: false,
         producer: Some(PRODUCER),
         record_count: 3,
         gap: None,
@@ -241,4 +242,15 @@ fn a_gap_entry_takes_offsets_and_holds_nothing() {
         damaged[at] ^= 1;
         assert!(verify_crc(&damaged).is_err(), "byte {at}");
     }
+}
+
+#[test]
+fn an_append_time_counts_for_every_record_and_no_client_may_set_one() {
+    let stored = with_append_time(hex(GOLDEN_LZ4), 7);
+    let times = records(&stored)
+        .unwrap()
+        .into_iter()
+        .map(|it| it.timestamp_ms);
+    assert_eq!(Vec::from_iter(times), [7; 3]);
+    assert_eq!(verify(&stored, 1 << 20), Err(BatchError::Attributes(8)));
 }

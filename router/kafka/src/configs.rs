@@ -155,6 +155,7 @@ mod tests {
             ("compression.type", "lz4"),
             ("max.message.bytes", "10485760"),
             ("message.timestamp.after.max.ms", "3600000"),
+            ("message.timestamp.type", "LogAppendTime"),
             ("min.insync.replicas", "1"),
             ("min.insync.replicas", "4"),
             ("retention.bytes", "5"),

@@ -176,7 +176,7 @@ async fn serve_stream(
         }) => {
             let name = RangeName::new(topic, topic_id, range_index);
             match session.read(paid, name, from, follow).await {
-                Ok(tail) => tail::serve(session, form, tail, &mut writer).await?,
+                Ok(tail) => tail::serve(session, form, client.known, tail, &mut writer).await?,
                 Err(error) => Err(error),
             }
         }

@@ -4,10 +4,11 @@ use super::throttled;
 use router_service::{FeedItem, Notice, Records, Session, Tail};
 use seam_transport::stream::FrameWriter;
 use seam_transport::telemetry::OpenSpan;
+use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::frame::Frame;
 use seam_wire::message::Form;
 use seam_wire::msg::FromRouter;
-use seam_wire::{RangeId, WireError};
+use seam_wire::{ErrorCode, RangeId, WireError, batch};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -19,10 +20,11 @@ const NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
 const NOTICE_BYTES: usize = 256;
 
 /// Writes `TailOpened` and the records to `client`. Returns the `TailEnd` or the error for the
-/// caller to send, or `None` if the client has left.
+/// caller to send, or `None` if the client has left. `known_level` is that of its greeting.
 pub async fn serve(
     session: &Session,
     form: Form,
+    known_level: u32,
     mut tail: Tail<'_>,
     client: &mut FrameWriter,
 ) -> Option<Result<FromRouter, WireError>> {
@@ -55,6 +57,14 @@ pub async fn serve(
             FeedItem::Records(records) => records,
             FeedItem::End(end) => return Some(end.map(|end| FromRouter::TailEnd { end })),
         };
+        if known_level < LEVEL_OF_0_3
+            && batch::headers(&records.payload)
+                .flatten()
+                .any(|it| it.has_append_time)
+        {
+            let detail = "these records have append times: update this client to 0.3.0 or later";
+            return Some(Err(WireError::refused(ErrorCode::InvalidArgument, detail)));
+        }
         let is_written = tokio::select! {
             biased;
             is_written = write(range, &records, client) => is_written,

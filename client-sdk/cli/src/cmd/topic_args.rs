@@ -154,13 +154,14 @@ mod tests {
             "--ranges 4 --replicas 5 --ack-quorum 4 --ack replicated --placement round-robin \
              --anticipation at-open --segment-bytes 1MiB --segment-records 7 --max-age 10m \
              --retention-bytes 1GiB --retention-age 7d --max-record-bytes 2MiB \
-             --cleanup compact-delete"
+             --cleanup compact-delete --timestamps append-time"
         ));
         let expected = json!({
             "ranges": 4, "replicas": 5, "ack_quorum": 4, "ack": "replicated",
             "placement": "round-robin", "anticipation": "at-open", "segment_bytes": 1 << 20,
             "segment_records": 7, "max_age_ms": 600_000, "retention_bytes": 1 << 30,
             "retention_ms": 604_800_000, "max_record_bytes": 2 << 20, "cleanup": "compact-delete",
+            "timestamps": "append-time",
         });
         for (key, value) in expected.as_object().expect("an object") {
             assert_eq!(&config[key], value, "{key}");

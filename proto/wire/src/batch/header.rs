@@ -29,6 +29,8 @@ pub(super) const AT_RECORD_COUNT: usize = 57;
 pub(super) const MAGIC: i8 = 2;
 /// The attribute bit of a control batch. The gap entry is the only supported control batch.
 pub(super) const GAP_BIT: u16 = 0x20;
+/// The attribute bit which says that all records have the batch's max timestamp.
+pub(super) const APPEND_TIME_BIT: u16 = 0x08;
 const COMPRESSION_BITS: u16 = 0b111;
 
 /// A producer's id, its epoch, and the sequence number of a batch's first record. The id is at most
@@ -50,6 +52,8 @@ pub struct BatchHeader {
     /// Timestamp of the first record, in milliseconds since the Unix epoch.
     pub base_timestamp_ms: i64,
     pub max_timestamp_ms: i64,
+    /// True if `max_timestamp_ms` is the time of the append, and counts for every record.
+    pub has_append_time: bool,
     /// `None` if the producer is not idempotent.
     pub producer: Option<ProducerStamp>,
     /// At least 1, or 0 for a gap entry.
@@ -83,6 +87,7 @@ impl BatchHeader {
             last_offset_delta: record_count.saturating_sub(1),
             base_timestamp_ms: i64::from_be_bytes(field(bytes, AT_BASE_TIMESTAMP)),
             max_timestamp_ms: i64::from_be_bytes(field(bytes, AT_MAX_TIMESTAMP)),
+            has_append_time: attributes(bytes) & APPEND_TIME_BIT != 0,
             producer: parse_producer(bytes)?,
             record_count,
             gap,
@@ -148,11 +153,15 @@ fn parse_length(bytes: &[u8]) -> Result<u32, BatchError> {
     Ok(whole)
 }
 
+pub(super) fn attributes(bytes: &[u8]) -> u16 {
+    u16::from_be_bytes(field(bytes, AT_ATTRIBUTES))
+}
+
 fn parse_attributes(bytes: &[u8]) -> Result<Codec, BatchError> {
-    let attributes = u16::from_be_bytes(field(bytes, AT_ATTRIBUTES));
+    let attributes = attributes(bytes);
     let codec = u8::try_from(attributes & COMPRESSION_BITS).expect("three bits");
     let compression = Codec::from_number(codec)?;
-    if attributes & !COMPRESSION_BITS != 0 && attributes != GAP_BIT {
+    if attributes & !(COMPRESSION_BITS | APPEND_TIME_BIT) != 0 && attributes != GAP_BIT {
         return Err(BatchError::Attributes(attributes));
     }
     Ok(compression)
@@ -160,7 +169,7 @@ fn parse_attributes(bytes: &[u8]) -> Result<Codec, BatchError> {
 
 /// Returns the number of offsets that a gap entry skips, or `None` for an ordinary batch.
 fn parse_gap(bytes: &[u8], length: u32) -> Result<Option<u64>, BatchError> {
-    if u16::from_be_bytes(field(bytes, AT_ATTRIBUTES)) != GAP_BIT {
+    if attributes(bytes) != GAP_BIT {
         return Ok(None);
     }
     let count = |at| i32::from_be_bytes(field(bytes, at));

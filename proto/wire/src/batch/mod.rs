@@ -11,7 +11,7 @@
 //! | 12 | arrival | u32 | see [`arrived_by_ms`]; outside the checksum; Kafka's leader epoch |
 //! | 16 | magic | i8 | 2 |
 //! | 17 | crc | u32 | CRC-32C of everything from `attributes` to the end |
-//! | 21 | attributes | i16 | low 3 bits: the [`Codec`]; `0x20`: [`gap`] entry; others 0 |
+//! | 21 | attributes | i16 | low 3 bits: the [`Codec`]; 8: append time; `0x20`: [`gap`] entry |
 //! | 23 | last offset delta | i32 | record count - 1 |
 //! | 27 | base timestamp | i64 | ms; of the first record |
 //! | 35 | max timestamp | i64 | ms; the largest of all records |
@@ -33,7 +33,7 @@
 //! | value length, value | -1: no value |
 //! | header count | then for each header: key length, UTF-8 key, value length (-1: empty), value |
 //!
-//! These Kafka features are rejected: transactions, control batches from clients, log-append time,
+//! These Kafka features are rejected: transactions, control batches and append times from clients,
 //! and LZ4 frames with linked blocks.
 //!
 //! The router checks each incoming batch completely with [`verify_with`]. segd then needs only
@@ -68,4 +68,4 @@ pub use reader::{
     verify_with,
 };
 pub use split::{headers, split};
-pub use stamp::{stamp_base_offset, stamp_producer, stamped};
+pub use stamp::{stamp_base_offset, stamp_producer, stamped, with_append_time};

@@ -1,7 +1,7 @@
 //! Verifies and decodes the records of a batch. Each limit is checked before memory is allocated.
 
 use super::error::{BatchError, FURTHER_HEADERS, check_limit};
-use super::header::{AT_ATTRIBUTES, BATCH_HEADER_LEN, BatchHeader};
+use super::header::{APPEND_TIME_BIT, AT_ATTRIBUTES, BATCH_HEADER_LEN, BatchHeader};
 use super::limits::BatchLimits;
 use super::stamp::with_max_timestamp;
 use super::varint::{take_i32, take_i64};
@@ -16,7 +16,7 @@ const MAX_NAMED_RECORDS: usize = 1_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecodedRecord {
     pub offset: Offset,
-    /// The producer's timestamp, in milliseconds since 1970.
+    /// The producer's timestamp or the time of the append, in milliseconds since 1970.
     pub timestamp_ms: i64,
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
@@ -41,7 +41,7 @@ pub fn verify(batch: &[u8], max_uncompressed: usize) -> Result<BatchHeader, Batc
 }
 
 /// Checks that `batch` is exactly one valid batch within `limits`: its header, its checksum and
-/// every record. Rejects gap entries.
+/// every record. Rejects what no client may write: a gap entry, or an append time.
 pub fn verify_with(batch: &[u8], limits: &BatchLimits) -> Result<BatchHeader, BatchError> {
     verify_measured(batch, limits, &mut 0)
 }
@@ -54,6 +54,9 @@ pub fn verify_measured(
     unpacked_bytes: &mut usize,
 ) -> Result<BatchHeader, BatchError> {
     let (header, section) = unpack(batch, limits, unpacked_bytes)?;
+    if header.has_append_time {
+        return Err(BatchError::Attributes(APPEND_TIME_BIT));
+    }
     walk(&section, &header, limits, |_, _| ())?;
     Ok(header)
 }
@@ -215,7 +218,11 @@ fn read_record<'s>(
     // Skip the record's attributes, which Kafka does not use.
     input.split_off_first().ok_or(fault("has no attributes"))?;
     let delta_ms = take_i64(input).ok_or(fault("timestamp delta is not a valid varint"))?;
-    let timestamp_ms = header.base_timestamp_ms.checked_add(delta_ms);
+    let timestamp_ms = if header.has_append_time {
+        Some(header.max_timestamp_ms)
+    } else {
+        header.base_timestamp_ms.checked_add(delta_ms)
+    };
     let timestamp_ms = timestamp_ms.ok_or(fault("timestamp overflows"))?;
     let offset_delta = take_i32(input).ok_or(fault("offset delta is not a valid varint"))?;
     if i64::from(offset_delta) != i64::from(index) {

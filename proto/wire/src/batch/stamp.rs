@@ -41,6 +41,15 @@ pub(super) fn with_max_timestamp(batch: Bytes, unix_ms: i64) -> Bytes {
     own.freeze()
 }
 
+/// Gives all records of exactly one batch the timestamp `unix_ms`, as Kafka's `LogAppendTime` does:
+/// only the header changes. Copies bytes that are shared.
+pub fn with_append_time(batch: Bytes, unix_ms: i64) -> Bytes {
+    let marked = attributes(&batch) | APPEND_TIME_BIT;
+    let mut own = BytesMut::from(batch);
+    set_field(&mut own, AT_ATTRIBUTES, marked.to_be_bytes());
+    with_max_timestamp(own.freeze(), unix_ms)
+}
+
 /// Writes the producer fields, all -1 for `None`. Does not update the checksum. Fails without
 /// writing if a field is out of range.
 pub(super) fn write_producer(

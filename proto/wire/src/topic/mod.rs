@@ -14,7 +14,7 @@ pub use setting::{ANY, SettingUnit, TopicSetting};
 use crate::Quorum;
 use crate::batch::MAX_RECORD_BYTES;
 use crate::choice::Choice;
-use crate::codec::LEVEL_OF_0_2;
+use crate::codec::{LEVEL_OF_0_2, LEVEL_OF_0_3};
 use SettingUnit::{Bytes, Count, Millis, Word};
 use serde::{Deserialize, Serialize};
 use setting::topic_settings;
@@ -72,6 +72,9 @@ topic_settings! {
         /// Whether retention applies, and whether records need a key. Seamlog compacts nothing.
         cleanup: Cleanup = Cleanup::default(),
             "cleanup", Word(Cleanup::words), ANY, LEVEL_OF_0_2;
+        /// Whose clock gives a record its timestamp. A change applies at once, to new records.
+        timestamps: Timestamps = Timestamps::default(),
+            "timestamps", Word(Timestamps::words), ANY, LEVEL_OF_0_3;
     }
 }
 
@@ -105,6 +108,24 @@ impl Cleanup {
     pub fn applies_retention(self) -> bool {
         self != Cleanup::Compact
     }
+}
+
+/// Whose clock gives a record its timestamp. It is Kafka's `message.timestamp.type`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[derive(Display, EnumMessage, EnumString, VariantArray, VariantNames)]
+#[strum(serialize_all = "kebab-case")]
+#[strum(parse_err_ty = UnknownWord, parse_err_fn = Self::unknown)]
+pub enum Timestamps {
+    /// A record keeps the timestamp of its producer.
+    #[default]
+    CreateTime,
+    /// The router sets the time of the append. The SDK of 0.2.0 cannot read such records.
+    AppendTime,
+}
+
+impl Choice for Timestamps {
+    const SETTING: &str = "timestamps";
 }
 
 /// When the primary announces a roll. The modes differ only in the soft mark.

@@ -206,7 +206,11 @@ impl Appender {
     ) -> Option<SegmentId> {
         let sequencing = self.sequencing(&batch, may_resume);
         let (range, process) = (&self.range, &self.range.cluster.process);
-        let VerifiedBatch { payload, producer } = batch;
+        let VerifiedBatch {
+            payload,
+            producer,
+            timestamps,
+        } = batch;
         let bytes = payload.len() as u64;
         process.metrics.append_bytes.inc_by(bytes);
         range.metrics.topic_append_bytes.inc_by(bytes);
@@ -227,7 +231,9 @@ impl Appender {
             deadline: received.after_us(timeout_ms.saturating_mul(1_000)),
             trace,
         };
-        range.admit(append, &self.grant.shares().appends).await
+        range
+            .admit(append, timestamps, &self.grant.shares().appends)
+            .await
     }
 
     /// Notes that no append follows. The range drops the sink after the last answer.

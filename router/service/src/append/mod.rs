@@ -6,5 +6,6 @@ pub mod ranges;
 mod recent_acks;
 mod spans;
 mod stamped;
+mod times;
 mod upstream;
 mod verify;

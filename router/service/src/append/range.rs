@@ -6,6 +6,7 @@
 use super::recent_acks::RecentAcks;
 use super::spans::AppendSpans;
 use super::stamped::with_stamp;
+use super::times::AppendTimes;
 use super::upstream::{UpstreamOwner, UpstreamSender};
 use crate::cluster::ends::KnownEnd;
 use crate::cluster::replica::ReplicaAddress;
@@ -22,6 +23,7 @@ use seam_wire::batch::BatchHeader;
 use seam_wire::frame::Frame;
 use seam_wire::gauges::AckSecond;
 use seam_wire::msg::ToSegd;
+use seam_wire::topic::Timestamps;
 use seam_wire::traps::{self, Trap};
 use seam_wire::{Offset, RangeId, SegmentId, TraceContext, WireError};
 use std::collections::HashMap;
@@ -58,6 +60,7 @@ struct RangeState {
     /// The trace spans of the unanswered sampled appends.
     spans: AppendSpans,
     acks: RecentAcks,
+    times: AppendTimes,
 }
 
 /// The outcome of one append.
@@ -67,6 +70,8 @@ pub struct Answer {
     pub seq: u64,
     /// The offset of the batch's first record, or why the append failed.
     pub result: Result<Offset, WireError>,
+    /// The timestamp of all its records, if the router has set one.
+    pub append_time_ms: Option<i64>,
     pub trace: Option<TraceContext>,
 }
 
@@ -123,6 +128,7 @@ impl ActiveRange {
             idle_since: None,
             spans: AppendSpans::default(),
             acks: RecentAcks::default(),
+            times: AppendTimes::default(),
         };
         let metrics = cluster
             .process
@@ -202,7 +208,7 @@ impl ActiveRange {
         effect: Effect,
         trace: Option<TraceContext>,
     ) {
-        let range = self.id;
+        let (range, mut append_time_ms) = (self.id, None);
         let (client, seq, result) = match effect {
             Effect::OpenUpstream { up, segment, node } => {
                 let primary = ReplicaAddress {
@@ -249,6 +255,7 @@ impl ActiveRange {
                 if !traps::active(Trap::WatermarkIgnoresAcks) {
                     self.end.raise(base_offset.plus(header.record_count.into()));
                 }
+                append_time_ms = state.times.of_ack(&header, base_offset);
                 self.metrics.topic_ack_seconds.observe_us(took_us);
                 state.acks.add(unix_ms(), took_us);
                 (client, seq, Ok(base_offset))
@@ -266,6 +273,7 @@ impl ActiveRange {
             range,
             seq,
             result,
+            append_time_ms,
             trace,
         };
         self.reply(state, client, answer);
@@ -307,6 +315,7 @@ impl ActiveRange {
     pub async fn admit(
         self: &Arc<Self>,
         mut append: ClientAppend,
+        timestamps: Timestamps,
         writer: &Arc<Share>,
     ) -> Option<SegmentId> {
         let process = &self.cluster.process;
@@ -329,6 +338,9 @@ impl ActiveRange {
                     if give_up_at.is_some() {
                         let waited_us = process.clock.now().since(append.received);
                         append.deadline = append.deadline.after_us(waited_us);
+                    }
+                    if timestamps == Timestamps::AppendTime {
+                        append.payload = state.times.stamp(append.payload, unix_ms());
                     }
                     let held = writer.force(append.payload.len() + APPEND_BYTES);
                     append.payload = held.attach_to(append.payload);

@@ -12,6 +12,7 @@ use seam_transport::pool::Share;
 use seam_wire::batch::{
     self, BATCH_HEADER_LEN, BatchError, BatchHeader, BatchLimits, Codec, ProducerStamp,
 };
+use seam_wire::topic::Timestamps;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -28,16 +29,19 @@ const MAX_INLINE_RECORD_BYTES: usize = 256 << 10;
 pub struct VerifiedBatch {
     pub(crate) payload: Bytes,
     pub(crate) producer: Option<ProducerStamp>,
+    pub(crate) timestamps: Timestamps,
 }
 
-/// Returns the present limits of `range`. The forwarder refuses the batches of a deleted topic.
-fn limits_of(range: &ActiveRange) -> BatchLimits {
+/// Returns the present settings of `range`. The forwarder refuses the batches of a deleted topic.
+fn settings_of(range: &ActiveRange) -> (BatchLimits, Timestamps) {
     let mut limits = range.cluster.process.limits.batch();
+    let mut timestamps = Timestamps::default();
     if let Some(topic) = range.cluster.metadata.read().topic_of(range.id) {
         limits.max_record_bytes = topic.config.max_record_bytes as usize;
         limits.needs_keys = topic.config.cleanup.needs_keys();
+        timestamps = topic.config.timestamps;
     }
-    limits
+    (limits, timestamps)
 }
 
 /// Accepts only the compressions that the SDK writes.
@@ -54,11 +58,15 @@ pub async fn verify_native(
     }
     let check: Check<BatchHeader> =
         |payload, limits, size| batch::verify_measured(payload, limits, size);
-    let (limits, memory) = (limits_of(range), &range.cluster.process.memory);
+    let ((limits, timestamps), memory) = (settings_of(range), &range.cluster.process.memory);
     let producer = run(check, codec, &payload, limits, memory, threads, throttle)
         .await?
         .producer;
-    Ok(VerifiedBatch { payload, producer })
+    Ok(VerifiedBatch {
+        payload,
+        producer,
+        timestamps,
+    })
 }
 
 /// Follows Kafka: the topic's size limit bounds the compressed batch and no single record, and a
@@ -69,7 +77,7 @@ pub async fn verify_kafka(
     throttle: &Arc<Throttle>,
     payload: Bytes,
 ) -> Result<VerifiedBatch, UnpackError> {
-    let mut limits = limits_of(range);
+    let (mut limits, timestamps) = settings_of(range);
     limits.max_batch_bytes = limits.max_batch_bytes.min(limits.max_record_bytes);
     limits.max_record_bytes = usize::MAX;
     let header = BatchHeader::parse(&payload)?;
@@ -90,7 +98,11 @@ pub async fn verify_kafka(
     )
     .await?;
     let producer = header.producer;
-    Ok(VerifiedBatch { payload, producer })
+    Ok(VerifiedBatch {
+        payload,
+        producer,
+        timestamps,
+    })
 }
 
 type Check<T> = fn(&Bytes, &BatchLimits, &mut usize) -> Result<T, BatchError>;

@@ -1,8 +1,9 @@
 //! Tests `Fetch` and `ListOffsets` on records that a native producer has written.
 
 use super::client::KafkaClient;
+use super::produce::{only, request};
 use crate::client::batch;
-use crate::world::World;
+use crate::world::{World, wait_for};
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -10,9 +11,11 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
-use kafka_protocol::records::{Record, RecordBatchDecoder};
+use kafka_protocol::records::{Record, RecordBatchDecoder, TimestampType};
+use seam_transport::clock::unix_ms;
 use seam_wire::batch::{BatchBuilder, LOSS_GAP, with_arrival};
 use seam_wire::meta::{MetaItem, TopicView};
+use seam_wire::topic::{Timestamps, TopicConfig};
 use seam_wire::{Offset, RangeId, TopicId};
 
 fn topic() -> TopicName {
@@ -238,4 +241,39 @@ async fn the_watermark_covers_each_ack_and_each_end_that_the_router_has_told() {
     world.node.store(1, batch(2, 10, None));
     assert_eq!(find(&mut client, -1).await, (14, -1));
     assert_eq!(fetch(&mut client, 2).await.high_watermark, 14);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn records_acks_retries_and_searches_agree_on_the_append_time() {
+    let world = World::start(|_| {}).await;
+    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    let before = only(client.call(9, &request(-1, timed(0, &[5]))).await);
+    assert_eq!(before.log_append_time_ms, -1);
+    let view = TopicView {
+        id: TopicId(1),
+        name: "t".to_owned(),
+        config: TopicConfig {
+            timestamps: Timestamps::AppendTime,
+            ..TopicConfig::default()
+        },
+        ranges: vec![RangeId(7)],
+        deleted: false,
+        has_grown: false,
+    };
+    world.publish(MetaItem::Topic(view)).await;
+    let (began_ms, write) = (unix_ms() as i64, request(-1, batch(2, 9, Some(0))));
+    let time_ms = only(client.call(9, &write).await).log_append_time_ms;
+    assert!((began_ms..=unix_ms() as i64).contains(&time_ms));
+    wait_for("a later time", async || unix_ms() as i64 > time_ms).await;
+    assert_eq!(
+        only(client.call(9, &write).await).log_append_time_ms,
+        time_ms
+    );
+    assert_eq!(
+        records(fetch(&mut client, 1).await)[0].timestamp_type,
+        TimestampType::LogAppend
+    );
+    assert_eq!(find(&mut client, -3).await, (1, time_ms));
+    producer.commit(0, timed(0, &[5])).await;
+    assert_eq!(find(&mut client, time_ms + 1).await.0, 3);
 }

@@ -13,7 +13,7 @@ pub use value::{ValueType, words};
 use super::{AlterTopic, TopicConfig};
 use crate::batch::MAX_BATCH_BYTES;
 use unused::{COMPRESSION, UNUSED};
-use value::{cleanup, limit, policy, positive};
+use value::{cleanup, limit, policy, positive, timestamp_type, timestamps};
 
 const CLEANUP: &str = "cleanup.policy";
 const MAX_MESSAGE: &str = "max.message.bytes";
@@ -64,7 +64,7 @@ pub fn rows(config: &TopicConfig) -> [(&'static str, &'static str, ValueType, St
             TIMESTAMP_TYPE,
             "log.message.timestamp.type",
             Text,
-            "CreateTime".to_owned(),
+            timestamp_type(config.timestamps).to_owned(),
         ),
         (MIN_IN_SYNC, MIN_IN_SYNC, Int, quorum.to_string()),
         (RETENTION_BYTES, "log.retention.bytes", Long, bytes),
@@ -130,8 +130,7 @@ fn set(patch: &mut AlterTopic, replicas: u8, key: &str, value: &str) -> Result<(
         RETENTION_MS => patch.retention_ms = Some(limit(value)?),
         SEGMENT_BYTES => patch.segment_bytes = Some(positive(value)?),
         SEGMENT_MS => patch.max_age_ms = Some(positive::<u64>(value).and(limit(value))?),
-        TIMESTAMP_TYPE if value == "CreateTime" => {}
-        TIMESTAMP_TYPE => return Err("Seamlog supports only CreateTime".to_owned()),
+        TIMESTAMP_TYPE => patch.timestamps = Some(timestamps(value)?),
         _ => unused::check(key, value)?,
     }
     Ok(())

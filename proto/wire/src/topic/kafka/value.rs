@@ -1,6 +1,6 @@
 //! Parses and prints the values of Kafka's keys.
 
-use crate::topic::Cleanup;
+use crate::topic::{Cleanup, Timestamps};
 
 /// The type of a value, by Kafka's number for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,4 +68,17 @@ pub fn cleanup(policy: &str) -> Result<Cleanup, String> {
         ["compact", "delete"] => Ok(Cleanup::CompactDelete),
         _ => Err("give delete, compact or both".to_owned()),
     }
+}
+
+pub fn timestamp_type(timestamps: Timestamps) -> &'static str {
+    match timestamps {
+        Timestamps::CreateTime => "CreateTime",
+        Timestamps::AppendTime => "LogAppendTime",
+    }
+}
+
+pub fn timestamps(value: &str) -> Result<Timestamps, String> {
+    let mut all = [Timestamps::CreateTime, Timestamps::AppendTime].into_iter();
+    let found = all.find(|it| timestamp_type(*it) == value);
+    found.ok_or_else(|| "give CreateTime or LogAppendTime".to_owned())
 }

@@ -221,10 +221,13 @@ async fn respond(batch: SentBatch, heads: &mut HeadCheck<'_>) -> PartitionProduc
         .with_index(batch.index)
         .with_log_start_offset(start.map_or(-1, |start| start.0 as i64));
     let failure = match outcome {
-        Ok(offset) if traps::active(Trap::KafkaAckOffByOne) => {
+        Ok((offset, _)) if traps::active(Trap::KafkaAckOffByOne) => {
             return response.with_base_offset(offset.0 as i64 + 1);
         }
-        Ok(offset) => return response.with_base_offset(offset.0 as i64),
+        Ok((offset, time_ms)) => {
+            let response = response.with_base_offset(offset.0 as i64);
+            return response.with_log_append_time_ms(time_ms.unwrap_or(-1));
+        }
         Err(failure) => failure,
     };
     let records = failure.records.into_iter().map(|(index, fault)| {

@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// The offset of a batch's first record, or why it has none.
-pub type Outcome = Result<Offset, Failure>;
+/// The offset of a batch's first record and its append time, if it has one; or why it failed.
+pub type Outcome = Result<(Offset, Option<i64>), Failure>;
 
 /// How a client waits for its batches.
 #[derive(Clone, Copy)]
@@ -55,7 +55,8 @@ struct Sink(Arc<Mutex<State>>);
 impl AnswerSink for Sink {
     fn try_send(&self, answer: Answer) -> Result<(), SinkError> {
         if let Some(request) = self.0.lock().unanswered.remove(&answer.seq) {
-            let _ = request.send(answer.result.map_err(Failure::from));
+            let result = answer.result.map(|offset| (offset, answer.append_time_ms));
+            let _ = request.send(result.map_err(Failure::from));
         }
         Ok(())
     }
