@@ -86,9 +86,13 @@ async fn a_search_is_exact_among_shuffled_timestamps_whatever_is_away() {
     let topic = cluster.create(TOPIC, TopicConfig::default()).await;
     let mut times = Vec::from_iter((0..600).map(|at| FUTURE_MS + at + at * 7_919 % 200));
     times[305] = FUTURE_MS + 900;
+    let producer = topic.producer().await;
     for (count, batch) in (1..).zip(times.chunks(20)) {
         let record = |time_ms: &i64| Record::new("x".repeat(1_000)).timestamp_ms(*time_ms);
-        topic.write(batch.iter().map(record)).await;
+        batch
+            .iter()
+            .for_each(|it| drop(producer.submit(record(it))));
+        producer.flush().await.expect("all acknowledged");
         if count % 8 == 0 {
             topic.roll().await;
         }
