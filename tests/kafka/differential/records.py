@@ -169,8 +169,9 @@ def outlive_many_producers(run):
 
     place, quiet = run.partition(), new_id()
     write(run, *place, one(quiet, 0))
-    for _ in range(11):
-        pipeline(run, place, [one(new_id(), 0) for _ in range(100)])
+    with run.ours.other_connections():
+        for _ in range(11):
+            pipeline(run, place, [one(new_id(), 0) for _ in range(100)])
     write(run, *place, one(quiet, 1))
     run.producers.clear()
 

@@ -4,6 +4,7 @@ Requests and answers are dictionaries with the field names of Kafka's protocol. 
 fields that its version lacks. A value may be a function of the server, for what only that knows.
 """
 
+import contextlib
 import socket
 import time
 import uuid
@@ -78,6 +79,13 @@ class Server:
     def disconnect(self):
         while self.connections:
             self.connections.popitem()[1].close()
+
+    @contextlib.contextmanager
+    def other_connections(self):
+        kept, self.connections = self.connections, {}
+        yield
+        self.disconnect()
+        self.connections = kept
 
     def look(self):
         answer = self.ask("Metadata", 12, topics=None)
