@@ -3,6 +3,7 @@
 A request has at most one fault, because a server may report either of two.
 """
 
+from .commits import fetch_commits
 from .records import bounds
 from .sequence import to_all
 from .server import TIMEOUT_MS, TOPIC_RESOURCE, soon
@@ -97,6 +98,8 @@ def add_partitions(run):
            timeout_ms=TIMEOUT_MS, validate_only=run.one_in(6))
     after = len(run.kafka.topics.get(topic, []))
     run.added_partitions |= {(run.kafka.topic_id(topic), it) for it in range(before, after)}
+    for group in range(3):
+        fetch_commits(run, f"{run.prefix}g{group}")
 
 
 def replace_settings(run):

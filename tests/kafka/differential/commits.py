@@ -38,9 +38,9 @@ def commit(run):
         send("x" * 4096, "x" * 4097)
 
 
-def fetch_commits(run):
+def fetch_commits(run, group=None):
     topics = [dict(name=topic, partition_indexes=it) for topic, it in run.partitions().items()]
-    asked = dict(group_id=run.name("g"), topics=run.pick(topics, None))
+    asked = dict(group_id=group or run.name("g"), topics=run.pick(topics, None))
     version = run.version("OffsetFetch", since=0 if asked["topics"] else 2)
     run.both("OffsetFetch", to_coordinator(asked["group_id"]), version,
              **dict(groups=[asked]) if version >= 8 else asked)

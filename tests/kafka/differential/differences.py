@@ -25,6 +25,13 @@ def item_of(it, *lists):
     return len(it.path) > 1 and it.path[-2] in lists
 
 
+def with_earlier_batches(it, run):
+    """Returns the batch of a Produce, and those that its partition has taken from its producer."""
+    batch = it.request["topic_data"][0]["partition_data"][0]["records"]
+    by_producer = run.sent.get((run.kafka.topic_id(it.path[1]), it.path[3]), {})
+    return batch, [records for *_, records in by_producer.get(batch.stamp[0], [])]
+
+
 @named
 def leader_epochs(it, _):
     """Every leader epoch is -1, also that of a commit."""
@@ -39,9 +46,12 @@ def numbered_batches(it, _):
 
 @named
 def repeated_batches(it, run):
-    """Kafka's ack of a repeated batch names an append time even with `CreateTime`. A router's does
-    not."""
-    return it.field == "log_append_time_ms" and it.ours == -1 and it.theirs in run.timestamps
+    """The ack of a repeated batch names no time with `CreateTime`. With `LogAppendTime` it may name
+    the time of the repetition."""
+    if it.field != "log_append_time_ms":
+        return False
+    batch, earlier = with_earlier_batches(it, run)
+    return batch in earlier and it.ours in (-1, Step(len(run.starts_ms)))
 
 
 @named
@@ -50,9 +60,9 @@ def new_epochs(it, run):
     `UNKNOWN_PRODUCER_ID`, not `OUT_OF_ORDER_SEQUENCE_NUMBER`."""
     if it.theirs != "OUT_OF_ORDER_SEQUENCE_NUMBER":
         return False
-    producer, epoch, _ = it.request["topic_data"][0]["partition_data"][0]["records"].stamp
-    last_epoch = run.sent[run.kafka.topic_id(it.path[1]), it.path[3]][producer][-1][0]
-    return epoch > last_epoch and it.ours in ("NOT_ENOUGH_REPLICAS", "UNKNOWN_PRODUCER_ID")
+    batch, earlier = with_earlier_batches(it, run)
+    is_new_epoch = earlier and batch.stamp[1] > earlier[-1].stamp[1]
+    return is_new_epoch and it.ours in ("NOT_ENOUGH_REPLICAS", "UNKNOWN_PRODUCER_ID")
 
 
 @named
