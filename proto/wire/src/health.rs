@@ -29,6 +29,9 @@ pub struct ClusterHealth {
     /// The topics that the loss of one zone can stop. Empty unless the cluster has several zones.
     #[serde(default)]
     pub zone_dependent: Vec<String>,
+    /// The names of the nodes whose removal is complete, and that have not joined again.
+    #[serde(default)]
+    pub removed_nodes: Vec<String>,
 }
 
 /// One reason why writes or repairs do not go on.

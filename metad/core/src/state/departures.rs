@@ -71,6 +71,12 @@ impl Meta {
             && !self.nodes.contains_key(&node)
     }
 
+    /// Iterates over the nodes whose removal is complete, and that have not joined again.
+    pub fn removed_nodes(&self) -> impl Iterator<Item = NodeId> {
+        let ids = self.departures.removed.keys().copied();
+        ids.filter(|id| self.keeps_out(*id))
+    }
+
     /// Returns the node's reservation. An expired one stays until the leader commits its end.
     pub fn reservation(&self, node: NodeId) -> Option<Reservation> {
         self.departures.reservations.get(&node).copied()

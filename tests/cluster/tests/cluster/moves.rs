@@ -51,6 +51,7 @@ async fn new_nodes_get_old_data_and_take_over_from_removed_and_dead_ones() {
         .await_health("the dead node to be replaced", is_replaced)
         .await;
     cluster.seam("nodes remove segd-2 --yes");
+    assert_contains(&cluster.seam("nodes remove segd-2"), &["is removed"]);
     assert_spread(&topic).await;
 
     // The last of the original disks goes too, so the new nodes have the only copies.

@@ -6,7 +6,7 @@ use crate::output::Out;
 use crate::{interrupt, session};
 use anyhow::{Context, Result};
 use clap::Args;
-use seam_ops::{Progress, nodes::find, removal};
+use seam_ops::{OpsError, Progress, nodes::find, removal};
 use seamlog::NodeStatus;
 use serde_json::json;
 
@@ -34,7 +34,12 @@ impl RemoveArgs {
     /// the node. A signal or a stalled removal fails the command, but the order stays.
     pub async fn run(&self, global: &Global, out: &mut Out) -> Result<()> {
         let (admin, name) = (session::admin(global).await?, &self.node);
-        let node = find(&admin, name).await?;
+        let found = find(&admin, name).await;
+        let is_unknown = matches!(found, Err(OpsError::UnknownNode(_)));
+        if is_unknown && admin.health().await?.removed_nodes.contains(name) {
+            return print_removed(name, out);
+        }
+        let node = found?;
         if !node.leaving {
             self.consent
                 .ask(&format!("empty {name} and remove it for good"))?;
@@ -53,7 +58,11 @@ impl RemoveArgs {
                 return Err(signal).context(note);
             }
         }
-        let text = format!("{name} is removed: you can switch it off and wipe its disk");
-        out.json_or_line(&json!({ "node": name, "state": "removed" }), text)
+        print_removed(name, out)
     }
+}
+
+fn print_removed(name: &str, out: &mut Out) -> Result<()> {
+    let text = format!("{name} is removed: you can switch it off and wipe its disk");
+    out.json_or_line(&json!({ "node": name, "state": "removed" }), text)
 }
