@@ -210,6 +210,7 @@ def users():
         check("kafka-configs reads a user and its quota back",
               "SCRAM-SHA-512=iterations=8192" in shown and "byte_rate=5000000" in shown, shown)
         check("the new password works", visit("SCRAM-SHA-512", "chosen") == "OK")
+        check("it works by PLAIN too", visit("PLAIN", "chosen") == "OK")
         check("the old one has ended", "FAILED" in visit("SCRAM-SHA-256", ann.password))
         configs("--alter --delete-config SCRAM-SHA-512")
         check("kafka-configs deletes the user", "ann" not in cluster.seam("user list"))

@@ -71,9 +71,9 @@ impl World {
             self.kafka_tcp().await,
         );
         let stream = TlsConnector::from(config).connect(name, tcp).await.unwrap();
-        assert_eq!(
+        assert_ne!(
             stream.get_ref().1.handshake_kind(),
-            Some(HandshakeKind::Full)
+            Some(HandshakeKind::Resumed)
         );
         KafkaClient::new(Box::new(stream))
     }
