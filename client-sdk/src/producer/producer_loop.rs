@@ -21,6 +21,8 @@ use std::time::Instant;
 
 /// How many further answers the loop handles before it looks for new batches again.
 const ANSWER_BURST: usize = 64;
+/// How long a router may call the range unavailable before the loop tries another.
+const UNAVAILABLE_PATIENCE_US: u64 = 4_000_000;
 /// These limits are never reached, because `max_in_flight` bounds the stream's send queue.
 const SEND_QUEUE: WriterLimits = WriterLimits {
     frames: 64,
@@ -43,6 +45,8 @@ struct ProduceStream {
     sender: FrameSender<ToRouter>,
     /// The send times and trace spans of the unanswered appends.
     spans: ProduceSpans,
+    /// When the router first called the range unavailable since its last ack.
+    unavailable_since: Option<Tick>,
 }
 
 pub(super) struct ProducerLoop {
@@ -234,6 +238,7 @@ impl ProducerLoop {
             reader: new.reader,
             sender: stream::spawn_writer_with(new.writer.into_inner(), SEND_QUEUE),
             spans: ProduceSpans::default(),
+            unavailable_since: None,
         });
         let mut queue = self.shared.inboxes[self.range as usize].queue.lock();
         queue.records.set_quota(None);
@@ -313,6 +318,7 @@ impl ProducerLoop {
         let stream = open.id;
         match frame.msg {
             FromRouter::AppendAck { seq, base_offset } => {
+                open.unavailable_since = None;
                 if let Some(waited) = open.spans.on_answer(seq, frame.trace) {
                     self.shared.counters().batches_acked.add(1);
                     self.shared.counters().ack_wait_us.add(micros(waited));
@@ -325,7 +331,11 @@ impl ProducerLoop {
             }
             FromRouter::AppendError { seq, error } => {
                 open.spans.on_answer(seq, frame.trace);
+                let why = (error.code == ErrorCode::Unavailable).then(|| error.detail.clone());
                 self.step(Input::Failed { stream, seq, error });
+                if let Some(why) = why {
+                    self.on_unavailable(&why);
+                }
             }
             FromRouter::Throttled {
                 waited_ms,
@@ -336,6 +346,18 @@ impl ProducerLoop {
                 self.step(Input::Refused { stream, error });
             }
             other => self.on_broken(&format!("unexpected message {other:?}")),
+        }
+    }
+
+    /// Treats lasting refusals like silence: asks metad for the reason, and leaves the router,
+    /// whose view of the nodes may be out of date.
+    fn on_unavailable(&mut self, why: &str) {
+        let Some(open) = &mut self.stream else { return };
+        let now = self.shared.settings.client.inner.clock.now();
+        if now.since(*open.unavailable_since.get_or_insert(now)) >= UNAVAILABLE_PATIENCE_US {
+            let super::ProducerBuilder { client, topic, .. } = &self.shared.settings;
+            self.diagnosis().refresh(client, topic, self.range);
+            self.on_broken(why);
         }
     }
 
