@@ -152,6 +152,10 @@ impl NodeLoop {
                 *self.health.load.lock() = self.runner.machine.load(now);
                 let limit = self.background.limit_bytes_per_s().unwrap_or(0);
                 self.counters.background_limit_bytes.set(limit as i64);
+                if *self.metad.marked.borrow() >= seam_wire::codec::LEVEL_OF_0_3 {
+                    self.take(NodeEvent::Input(Input::CheckIdle));
+                    self.settle();
+                }
             }
             // While the disk is behind, peers and routers wait. This bounds the node's memory.
             let behind = self.store.is_behind();

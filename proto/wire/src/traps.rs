@@ -124,6 +124,8 @@ traps! {
     BeforeReady = "before-ready",
     /// After an unclean stop, a replica assumes that it lost no unsynced records.
     CleanStopBelieved = "clean-stop-believed",
+    /// A replica confirms the first records behind its idle mark before their sync.
+    IdleMarkBroken = "idle-mark-broken",
     /// A node whose segment file was deleted creates the replica again, empty.
     DeletedFileIsEmpty = "deleted-file-is-empty",
     /// A node deletes a spare copy on an order that is old or contradicts its view.

@@ -115,6 +115,9 @@ pub enum Input {
     WrongDigest { segment: SegmentId, found: Digest },
     /// metad has answered a report. If `done` is false, the node repeats the report soon.
     ReportAnswered { id: ReportId, done: bool },
+    /// Idle replicas may journal [`Write::IDLE_MARK`]. The shell sends this several times a second,
+    /// from format level 4 on: release 0.2 would not keep the mark's promise.
+    CheckIdle,
     /// The time returned by `next_deadline` has come.
     Tick,
 }
@@ -158,6 +161,11 @@ pub enum Write {
     Promise(Epoch),
     /// The final end and successor.
     Decided(Decision),
+}
+
+impl Write {
+    /// The promise to confirm the next start or records only after a sync. No agent has this epoch.
+    pub const IDLE_MARK: Write = Write::Promise(Epoch::PRIMARY);
 }
 
 #[derive(Clone, Debug)]

@@ -15,6 +15,7 @@ pub mod fill;
 pub mod gate;
 pub mod handoff;
 pub mod identity;
+mod idle;
 pub mod inventory;
 pub mod io;
 mod marks;

@@ -34,6 +34,8 @@ pub struct Agent {
     answers: BTreeMap<NodeId, ReplicaTail>,
     /// The replicas that answered `CannotAnswer` or `Testified`: they may have lost records.
     unable: BTreeSet<NodeId>,
+    /// The primary, if its replica has all that any other has had.
+    whole_primary: Option<NodeId>,
     /// The agent no longer waits for the replicas that have not answered.
     given_up: bool,
     /// Set if an operator accepted a loss: the rounds left to wait for silent replicas, before the
@@ -61,6 +63,7 @@ impl Agent {
             quorum: spec.quorum().recovery(),
             answers: BTreeMap::new(),
             unable: BTreeSet::new(),
+            whole_primary: None,
             given_up: false,
             loss_rounds: None,
             stalled_rounds: 0,
@@ -76,6 +79,25 @@ impl Agent {
             loss_rounds: Some(LOSS_ROUNDS),
             ..self
         }
+    }
+
+    /// Lets the promise of `primary` stand in for a recovery quorum, if all replicas have replied
+    /// and too many cannot answer (ADR 90). The process that wrote the segment must still run
+    /// there: it has journaled each entry before it sent it.
+    pub fn relying_on(self, primary: NodeId) -> Self {
+        Agent {
+            whole_primary: Some(primary),
+            ..self
+        }
+    }
+
+    /// Returns whether the agent relies on a primary that has not said that it cannot answer.
+    pub fn has_whole_primary(&self) -> bool {
+        self.whole_primary.is_some_and(|node| !self.is_unable(node))
+    }
+
+    fn primary_suffices(&self) -> bool {
+        self.has_whole_primary() && self.answers.len() + self.unable.len() == self.replicas
     }
 
     /// Notes that `node` is durably fenced, and that its start, end and seal entry are `tail`.
@@ -102,6 +124,8 @@ impl Agent {
             1
         } else if inherited {
             self.replicas
+        } else if self.primary_suffices() {
+            1
         } else {
             self.quorum
         };
@@ -200,7 +224,8 @@ impl Agent {
     ///
     /// Enough is a recovery quorum, and also an ack quorum as far as that many can be reached.
     /// Silent replicas count as reachable until the agent gives up on them. After an accepted loss,
-    /// the replicas that promised suffice, and one does if the copying has stalled.
+    /// the replicas that promised suffice, and one does if the copying has stalled. They also
+    /// suffice if the agent [relies on the primary](Agent::relying_on).
     pub fn safe(&self) -> Option<Decision> {
         let decision = self.decision?;
         let full = self.holds.len() - self.behind().len();
@@ -213,7 +238,7 @@ impl Agent {
         if traps::active(Trap::RecoveryWaitsForAll) {
             needed = self.ack_quorum;
         }
-        if self.loss_rounds.is_some() {
+        if self.loss_rounds.is_some() || self.primary_suffices() {
             needed = needed.min(self.answers.len());
         }
         if self.stalled_rounds == LOSS_ROUNDS {

@@ -1,8 +1,8 @@
 //! The marker file of a clean stop.
 //!
 //! A topic with `ack = replicated` acknowledges before the sync, so after a crash its replicas may
-//! lack acknowledged records and must not take part in recoveries. A clean stop syncs everything
-//! and then writes this file. The file lists the replicas that were already in doubt.
+//! lack acknowledged records and take part in recoveries only if they were idle. A clean stop syncs
+//! everything and then writes this file. The file lists the replicas that were already in doubt.
 //! While the node runs the file has no content, but keeps its sector for a stop on a full disk.
 
 use seam_journal::{Disk, whole};

@@ -48,6 +48,8 @@ pub struct RecoveredSegment {
     promised: Epoch,
     /// The final end and successor, if the replica had stored them.
     decision: Option<Decision>,
+    /// Neither the start nor a batch follows the last idle mark.
+    is_idle: bool,
 
     /// The length of the file's prefix of valid envelopes.
     pub valid_bytes: u64,
@@ -115,6 +117,7 @@ impl RecoveredSegment {
 
     /// Applies the segment's next envelope. `position` is `None` if only the journal has it.
     fn take(&mut self, item: Content, position: Option<u64>) {
+        self.is_idle &= !matches!(item, Content::Start { .. } | Content::Batch { .. });
         match item {
             Content::Header(spec) => self.spec = Some(spec),
             Content::Start { start, table } => {
@@ -140,6 +143,7 @@ impl RecoveredSegment {
                 }
             }
             Content::Seal(seal) => self.seal = Some(seal),
+            Content::Promise(Epoch::PRIMARY) => self.is_idle = true,
             Content::Promise(epoch) => self.promised = self.promised.max(epoch),
             Content::Decided(decision) => self.decision = Some(decision),
             Content::Reclaimed | Content::Footer(_) => {}
@@ -245,7 +249,9 @@ impl RecoveredSegment {
         // records.
         let synced_first = spec.config.ack == AckMode::Durable;
         let has_ended = self.seal.is_some() || self.decision.is_some();
-        let stopped_well = synced_first || has_ended || last_stop.knows_tail(segment);
+        // Damage may hide records behind the mark.
+        let was_idle = self.is_idle && !self.is_damaged();
+        let stopped_well = synced_first || has_ended || was_idle || last_stop.knows_tail(segment);
         let tail_known = stopped_well && !self.is_damaged();
         if !stopped_well {
             tracing::warn!(%segment, "a crash may have lost records; replica is out of service");

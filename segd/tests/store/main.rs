@@ -313,9 +313,33 @@ fn a_journal_entry_that_cannot_be_read_keeps_the_store_closed() {
     }
 }
 
+#[test]
+fn a_crashed_replica_knows_its_end_while_nothing_follows_its_idle_mark() {
+    let (dir, mut spec) = (tempfile::tempdir().unwrap(), spec());
+    spec.config.ack = AckMode::Replicated;
+    let (mut rig, _) = open(dir.path());
+    rig.store.begin().unwrap();
+    rig.persist(&[Write::Header { spec }]);
+    let (start, table) = (Offset(10), TableSnapshot::default());
+    let fence = Write::Promise(seam_wire::Epoch(1));
+    for (writes, is_known) in [
+        ([Write::IDLE_MARK, Write::Start { start, table }], false),
+        ([Write::IDLE_MARK, records(10, 0, b"a")], false),
+        ([Write::IDLE_MARK, fence], true),
+    ] {
+        rig.persist(&writes);
+        let crashed = tempfile::tempdir().unwrap();
+        copy_dir(dir.path(), crashed.path());
+        let (again, restored) = open(crashed.path());
+        assert_eq!(restored[0].state.tail_known, is_known, "{writes:?}");
+        again.stop();
+    }
+    rig.stop();
+}
+
 /// With `ack = replicated`, a crash may lose acknowledged records.
 #[test]
-fn the_tail_of_a_replicated_topic_is_known_after_a_clean_stop_only() {
+fn the_tail_of_a_busy_replicated_topic_is_known_after_a_clean_stop_only() {
     let (dir, crashed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let config = TopicConfig {
         ack: AckMode::Replicated,

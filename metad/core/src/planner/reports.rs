@@ -205,6 +205,7 @@ impl Planner {
             Report::Undecidable { epoch, damaged, .. } => {
                 if agent_in(epoch) == Some(node) {
                     self.recoveries.note_damaged(id, damaged);
+                    self.out.schedule.wake_at(cx.now, cx.meta.record(id).range);
                 }
                 ReportAction::Done
             }

@@ -186,6 +186,29 @@ fn replicas_that_lost_their_copy_make_a_range_stuck() {
 }
 
 #[test]
+fn a_running_primary_takes_over_from_followers_that_crashed_before_their_sync() {
+    let config = seam_wire::topic::TopicConfig {
+        ack: seam_wire::topic::AckMode::Replicated,
+        ..Default::default()
+    };
+    let (mut rig, segment) = (Rig::with_config(3, config), SegmentId(1));
+    let replicas = rig.view(1).spec.replicas;
+    let undecidable = |epoch| Report::Undecidable {
+        segment,
+        epoch,
+        damaged: replicas[1..].to_vec(),
+    };
+    assert!(rig.is_handled(replicas[0].0, Report::Stalled { segment }));
+    let first = rig.await_recovery(1000, 1);
+    assert!(rig.is_handled(first.agent.0, undecidable(first.epoch)));
+    let second = rig.await_recovery(200, 2);
+    assert_eq!((second.agent, stuck(&rig)), (replicas[0], None));
+    // A primary of release 0.2 gives up too.
+    assert!(rig.is_handled(second.agent.0, undecidable(second.epoch)));
+    assert!(stuck(&rig).is_some());
+}
+
+#[test]
 fn a_stall_report_starts_a_recovery_through_another_replica() {
     let mut rig = Rig::with_topic(5);
     let stalled = |segment| Report::Stalled { segment };

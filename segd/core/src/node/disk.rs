@@ -1,6 +1,7 @@
 //! The node's disk as the core sees it: unfinished reads and writes.
 
 use super::context::Context;
+use super::{Node, Outbox};
 use crate::io::{Durability, Effect, Token, Write};
 use seam_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::collections::{BTreeMap, VecDeque};
@@ -15,6 +16,8 @@ pub(crate) enum PendingWrite {
     Promise(Epoch),
     /// The segment's decided end and successor. Nothing waits for this write.
     Decision,
+    /// Nothing waits for this write either.
+    IdleMark,
 }
 
 /// A write of a segment's start, records or seal entry, or several of them.
@@ -65,6 +68,24 @@ impl DiskQueue {
         let &(_, segment, write) = self.writes.front().filter(|write| write.0 <= completed)?;
         self.writes.pop_front();
         Some((segment, write))
+    }
+}
+
+impl Node {
+    /// Journals the idle marks that are due. A full disk keeps its room for rolls and recoveries.
+    pub(super) fn check_idle(&mut self, out: &mut Outbox) {
+        if self.now < self.next_idle_check || self.verdict.is_none() || self.metadata.room.is_full {
+            return;
+        }
+        self.next_idle_check = self.now.after_us(self.settings.idle_us);
+        let all = self.segments.iter_mut();
+        let idle = all.filter_map(|(id, it)| it.role.replica_mut()?.check_idle().then_some(*id));
+        for id in Vec::from_iter(idle) {
+            self.visit(id, out, |_, cx| {
+                let mark = vec![Write::IDLE_MARK];
+                cx.persist(mark, PendingWrite::IdleMark, Durability::Received);
+            });
+        }
     }
 }
 

@@ -70,6 +70,7 @@ pub struct Node {
     queues: SharedQueues,
     /// Once this is set, the node ignores all inputs.
     journal_failed: bool,
+    next_idle_check: Tick,
     /// The time of the current call to `take` or `settle`.
     now: Tick,
 }
@@ -140,6 +141,7 @@ impl Node {
             verdict: None,
             queues: SharedQueues::default(),
             journal_failed: false,
+            next_idle_check: Tick::default(),
             now: Tick::default(),
         };
         node.queues.usage = node.count_usage();
@@ -321,6 +323,7 @@ impl Node {
             }
             Input::Delete { order, age_us } => self.on_delete_order(&order, age_us, out),
             Input::DiskRoom(room) => self.on_disk_room(room, out),
+            Input::CheckIdle => self.check_idle(out),
             Input::Tick => {}
         }
     }

@@ -40,6 +40,8 @@ pub struct NodeSettings {
     pub delete_order_us: u64,
     /// The time that a node with many filling segments tries to leave between two of its rolls.
     pub roll_spacing_us: u64,
+    /// The interval of the idle check. A replica counts as idle after a whole one without a write.
+    pub idle_us: u64,
     /// The bytes of batches that all primaries together cache for their followers. Older batches
     /// are read back from the store.
     pub recent_bytes: usize,
@@ -77,6 +79,7 @@ impl Default for NodeSettings {
             catch_up_us: 5_000_000,
             delete_order_us: 2_000_000,
             roll_spacing_us: 100_000,
+            idle_us: 3_000_000,
             recent_bytes: 64 << 20,
             sent_bytes: 128 << 20,
             follower_window_bytes: 8 << 20,

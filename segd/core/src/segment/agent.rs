@@ -20,6 +20,7 @@ use seam_wire::meta::{Recovery, SegmentSpec};
 use seam_wire::msg::{Decision, Peer, ReplicaTail, RollPace};
 use seam_wire::report::{AgentStats, Report};
 use seam_wire::table::TableSnapshot;
+use seam_wire::topic::AckMode;
 use seam_wire::{Epoch, NodeId, Offset, Tick};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,6 +64,11 @@ impl RecoveryRun {
             agent = agent.accepting_loss();
         }
         let opener = cx.view().and_then(|view| view.primary_incarnation);
+        // Only the primary itself knows that it has not restarted: a view may be out of date.
+        let has_written = opener == Some(cx.incarnation);
+        if spec.config.ack == AckMode::Replicated && spec.primary() == cx.me && has_written {
+            agent = agent.relying_on(cx.me);
+        }
         let restarted = opener.is_some_and(|run| !cx.metadata.is_current(spec.primary(), run));
         let run = RecoveryRun {
             gathered: restarted.then(BTreeMap::new),
@@ -173,7 +179,7 @@ impl RecoveryRun {
             self.measure_fencing(cx);
         }
         self.end_gathering_if_complete(cx);
-        let is_short = self.agent.undecidable().is_some();
+        let is_short = self.agent.undecidable().is_some() && !self.agent.has_whole_primary();
         if is_short && !self.salvage.may_reach_quorum(&self.agent, &self.replicas) {
             self.report_undecidable(self.unable(), cx);
         }

@@ -2,6 +2,7 @@
 //! up to date, and answers only after the journal has completed the write (invariant R1).
 
 use super::Chunk;
+use crate::idle::IdleMark;
 use crate::io::{Counter, Durability, Effect, Write};
 use crate::node::context::Context;
 use crate::node::disk::{PendingWrite, RecordsWrite};
@@ -50,6 +51,7 @@ pub(crate) struct LocalReplica {
     pub committed: Offset,
     /// How far records must be written before they count as stored, by the topic's ack mode.
     record_durability: Durability,
+    idle: IdleMark,
     /// The primary that gets `Opened` when the header becomes durable.
     waiting_primary: Option<NodeId>,
     write_starts: WriteStarts,
@@ -73,6 +75,7 @@ impl From<RestoredReplica> for LocalReplica {
             table: restored.table,
             bytes: restored.bytes,
             committed: restored.committed,
+            idle: IdleMark::RESTORED,
             ..LocalReplica::empty(&restored.spec)
         }
     }
@@ -89,6 +92,7 @@ impl LocalReplica {
             bytes: 0,
             committed: Offset(0),
             record_durability: spec.config.ack.into(),
+            idle: IdleMark::default(),
             waiting_primary: None,
             write_starts: WriteStarts::default(),
         }
@@ -226,13 +230,24 @@ impl LocalReplica {
         }
     }
 
-    fn persist_records(&self, writes: Vec<Write>, pending: RecordsWrite, cx: &mut Context<'_>) {
+    fn persist_records(&mut self, writes: Vec<Write>, pending: RecordsWrite, cx: &mut Context<'_>) {
         let durability = match pending.sealed {
             _ if traps::active(Trap::AckBeforeSync) => Durability::Received,
             true => Durability::Synced,
-            false => self.record_durability,
+            false => self.idle.write(self.record_durability),
         };
         cx.persist(writes, PendingWrite::Records(pending), durability);
+    }
+
+    /// Counts an idle check, and returns whether the caller must journal an idle mark. Only a
+    /// replica that knows its end now, and would not after a crash, gets one.
+    pub fn check_idle(&mut self) -> bool {
+        self.record_durability == Durability::Received
+            && self.header_durable
+            && self.state.tail_known()
+            && self.state.decision().is_none()
+            && self.state.tail().seal.is_none()
+            && self.idle.check()
     }
 
     /// Marks the write as durable. Sends `Stored` to its sender and, for a seal entry, `SealHeld`

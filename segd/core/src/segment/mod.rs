@@ -80,7 +80,7 @@ impl ReplicaRole {
         }
     }
 
-    fn replica_mut(&mut self) -> Option<&mut LocalReplica> {
+    pub fn replica_mut(&mut self) -> Option<&mut LocalReplica> {
         match self {
             Self::Absent => None,
             Self::Follower(replica) => Some(replica),
@@ -299,7 +299,7 @@ impl Segment {
                 recovery.on_local_progress(self.role.replica()?, cx);
             }
             PendingWrite::Promise(epoch) => replica.on_promise_durable(epoch, cx),
-            PendingWrite::Decision => {}
+            PendingWrite::Decision | PendingWrite::IdleMark => {}
         }
         Some(())
     }

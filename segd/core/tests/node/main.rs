@@ -11,6 +11,7 @@ mod loss;
 mod many;
 mod pace;
 mod recovery;
+mod replicated;
 mod rig;
 mod room;
 mod salvage;

@@ -111,7 +111,7 @@ impl World {
         if is_first {
             self.check_restart(n, node);
         }
-        if !matches!(input, Input::Tick) {
+        if !matches!(input, Input::Tick | Input::CheckIdle) {
             trace!(self, "{who:?} <- {input:?}");
         }
         match *input {

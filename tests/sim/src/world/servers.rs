@@ -323,6 +323,7 @@ async fn run_segd(n: u8) {
         resend_us: 80 * MS,
         full_patience_us: 150 * MS,
         stall_patience_us: 300 * MS,
+        idle_us: 100 * MS,
         catch_up_us: 200 * MS,
         delete_order_us: DELETE_ORDER_US,
         recent_bytes: 2_000,

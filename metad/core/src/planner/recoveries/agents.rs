@@ -10,6 +10,7 @@ use crate::planner::{Context, Nodes, Outbox};
 use crate::{Appointment, Command, RecoveryCause, RecoveryStats};
 use seam_wire::meta::Recovery;
 use seam_wire::report::AgentStats;
+use seam_wire::topic::AckMode;
 use seam_wire::{Epoch, NodeId, SegmentId, Tick};
 
 /// A `Stalled` report that is not repeated expires after this multiple of `recovery_patience_ms`.
@@ -35,6 +36,8 @@ pub(super) struct AgentTimes {
     /// Number of earlier agents that this leader has seen for the segment. It lengthens the time
     /// that the agent gets.
     retries: u32,
+    /// The agent has reported `Undecidable`.
+    pub has_given_up: bool,
     /// When the appointment was proposed, or `appointed_at` if that is unknown. `None` if it was
     /// committed under an earlier leader.
     proposed_at: Option<Tick>,
@@ -150,6 +153,23 @@ impl Recoveries {
         }))
     }
 
+    /// Returns whether only the primary of head `id` can end its recovery, and has not given up.
+    /// With `ack = replicated`, it needs no recovery quorum unless it has restarted (ADR 90).
+    pub(super) fn is_primarys_turn(&self, cx: Context<'_>, nodes: &Nodes, id: SegmentId) -> bool {
+        let (head, Some(damaged)) = (cx.meta.record(id), self.damaged_replicas.get(&id)) else {
+            return false;
+        };
+        let has_given_up = self.agents.get(&id).is_some_and(|it| it.has_given_up);
+        let is_over =
+            |it: &Recovery| it.loss_accepted || (it.agent == head.primary() && has_given_up);
+        cx.meta.config_of(head).ack == AckMode::Replicated
+            && !head.recovery.as_deref().is_some_and(is_over)
+            && damaged.len() >= head.quorum().ack
+            && !damaged.contains(&head.primary())
+            && !nodes.primary_failed(cx, head)
+            && head.replicas.iter().all(|it| nodes.is_reachable(cx, *it))
+    }
+
     /// Picks one of `choices`. Above all it avoids damaged replicas, which have nothing to copy
     /// from; then suspect nodes; then full disks; then the agent that just failed; then the
     /// primary, where the fault most likely is.
@@ -161,6 +181,9 @@ impl Recoveries {
         mut choices: Vec<NodeId>,
     ) -> Option<NodeId> {
         let segment = cx.meta.record(id);
+        if self.is_primarys_turn(cx, nodes, id) {
+            return Some(segment.primary());
+        }
         let previous = segment.recovery.as_ref().map(|recovery| recovery.agent);
         let damaged = self.damaged_replicas.get(&id);
         let rotation = segment.epoch().0 as usize % choices.len().max(1);
@@ -190,6 +213,8 @@ impl Recoveries {
         let candidate = cx.meta.segments.get(&recovery.candidate);
         times.is_none_or(|times| times.epoch != recovery.epoch || cx.now < times.deadline)
             && cx.meta.incarnation(recovery.agent) == Some(recovery.agent_incarnation)
+            && (recovery.agent == cx.meta.record(id).primary()
+                || !self.is_primarys_turn(cx, nodes, id))
             && !nodes.is_lost(cx, recovery.agent)
             && candidate.is_some_and(|c| c.state.is_candidate() && !nodes.primary_failed(cx, c))
     }
@@ -211,6 +236,7 @@ impl Recoveries {
                 .now
                 .after_ms(cx.timing.recovery_patience_ms << retries.min(4)),
             retries,
+            has_given_up: false,
             proposed_at,
             appointed_at: cx.now,
             reported_at: None,

@@ -30,7 +30,8 @@ impl Recoveries {
         };
         let problems: Vec<String> = head.replicas.iter().filter_map(problem).collect();
         let (needed, all) = (head.quorum().recovery(), head.replicas.len());
-        (self.needs_recovery(cx, nodes, out, id) && all - problems.len() < needed).then(|| {
+        let is_short = all - problems.len() < needed && !self.is_primarys_turn(cx, nodes, id);
+        (self.needs_recovery(cx, nodes, out, id) && is_short).then(|| {
             let range = &cx.meta.ranges[&range];
             let topic = cx.meta.topic(range.topic).map(|topic| topic.name);
             let config = cx.meta.config_of(head);

@@ -56,6 +56,9 @@ impl Recoveries {
     /// Records the replicas that the agent of segment `id` has reported as damaged.
     pub fn note_damaged(&mut self, id: SegmentId, damaged: Vec<NodeId>) {
         self.damaged_replicas.insert(id, damaged);
+        self.agents
+            .entry(id)
+            .and_modify(|it| it.has_given_up = true);
     }
 
     /// Traces the appointment of an agent and starts its timer. `proposed_at` is `None` if this
