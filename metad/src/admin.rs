@@ -5,6 +5,7 @@
 
 use crate::access::{Caller, needed_for};
 use crate::audit::AuditLine;
+use crate::check_ins::{CheckIns, page_ranges};
 use crate::engine::{Engine, EngineGuard};
 use crate::intake::shortened;
 use crate::log::Log;
@@ -23,8 +24,10 @@ use seam_wire::access::{Action, Resource};
 use seam_wire::admin::{AcceptedLoss, AdminChange, AdminRequest, TopicInfo, request};
 use seam_wire::members::MemberAddr;
 use seam_wire::meta::TopicView;
+use seam_wire::routers::CheckedIn;
 use seam_wire::{ErrorCode, TopicId, WireError};
 use std::sync::Arc;
+use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 /// One metad member's implementation of the service.
@@ -44,6 +47,7 @@ pub struct AdminService {
     pub changes: Throttles,
     /// Limits for how long the queries of each tenant hold the lock.
     pub queries: Throttles,
+    pub check_ins: CheckIns,
 }
 
 impl AdminService {
@@ -206,6 +210,21 @@ impl AdminService {
                 let guard = self.lock_for(caller).await?;
                 answer_to::<request::ListRouters>(&guard.meta().routers().to_vec())
             }
+            AdminRequest::CheckIn(check_in) => {
+                let from = check_in.ranges_from;
+                let routers = self.check_ins.exchange(Instant::now(), check_in);
+                // A leader that is cut off together with the router must not answer.
+                let guard = self.lock_current().await?;
+                let count = page_ranges(guard.meta().routers().len());
+                let page = |from| {
+                    guard
+                        .planner()
+                        .range_page(guard.now, guard.meta(), from, count)
+                };
+                let ranges = from.map(page).unwrap_or_default();
+                drop(guard);
+                answer_to::<request::CheckInRouter>(&CheckedIn { routers, ranges })
+            }
             AdminRequest::ClusterTime => {
                 // Only the leader has the nodes' clocks.
                 drop(self.lock_current().await?);
@@ -214,7 +233,10 @@ impl AdminService {
             }
             AdminRequest::Health => {
                 let guard = self.lock_for(caller).await?;
-                answer_to::<request::Health>(&cluster_health(&guard))
+                let mut health = cluster_health(&guard);
+                drop(guard);
+                health.router_cuts = self.check_ins.cuts(Instant::now(), &health.nodes);
+                answer_to::<request::Health>(&health)
             }
             AdminRequest::CheckZone(zone) => {
                 let guard = self.lock_for(caller).await?;

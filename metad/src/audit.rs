@@ -30,6 +30,7 @@ impl AuditLine {
         let is_routine = matches!(
             request,
             AdminRequest::Access(AccessRequest::Report(_) | AccessRequest::Version)
+                | AdminRequest::CheckIn(_)
                 | AdminRequest::EnsureGroup(_)
         );
         if only_reads || is_routine {

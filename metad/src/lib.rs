@@ -12,6 +12,7 @@ mod access;
 mod admin;
 mod audit;
 mod backups;
+mod check_ins;
 mod clocks;
 mod cluster_file;
 pub mod config;

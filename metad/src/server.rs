@@ -316,6 +316,7 @@ fn routes(
         watch_idle: Duration::from_millis(config.limits.watch_idle_ms),
     };
     let admin = AdminService {
+        check_ins: Default::default(),
         changes: seam_service::throttle::Throttles::new(crate::quota::BURST_US),
         queries: seam_service::throttle::Throttles::new(crate::quota::QUERY_BURST_US),
         memory,

@@ -153,6 +153,7 @@ pub fn cluster_health(guard: &EngineGuard<'_>) -> ClusterHealth {
         waits: planner.waits(now, meta),
         zone_dependent: meta.zone_dependent_topics(),
         removed_nodes: meta.removed_nodes().map(|id| id.to_string()).collect(),
+        router_cuts: Vec::new(),
     }
 }
 

@@ -35,6 +35,7 @@ pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
         AdminRequest::Change(
             AdminChange::AlterTopic { name, .. } | AdminChange::DeleteTopic { name },
         ) if role == Role::Router && is_internal(name) => Need::Role(Action::ActAsRouter, Cluster),
+        AdminRequest::CheckIn(it) => Need::Role(Action::ActAsRouter, ProcessName(&it.router)),
         AdminRequest::EnsureGroup(needs) => needed_for_group(needs),
         AdminRequest::Change(change) => needed_for_change(change),
         AdminRequest::Access(request) => needed_for_access(request),

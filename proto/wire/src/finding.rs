@@ -46,6 +46,7 @@ pub enum FindingCode {
     NodeUnreachable,
     DiskFull,
     RouterDown,
+    RouterCutOff,
     LinkDown,
     RecordsLost,
     RangeStuck,
@@ -93,11 +94,11 @@ impl FindingCode {
             NoLeader | NodeRefused | NoNodes | DiskFull | RecordsLost | RangeStuck
             | RangeUnserved | SegmentsUnreadable | RecoveryFailing => Severity::Critical,
             MemberDown | NotAuthorized | NodeDead | DiskFailed | NodeSilent | NodeUnreachable
-            | RouterDown | LinkDown | RecoveryWaiting | RollFailing | NoPlacement | TooFewNodes
-            | DrainBlocksReplica | ReservedNodeNeeded | CopiesDiffer | RepairBlocked
-            | RepairFailing | ZoneFull | VerificationOverdue | MemberBehind | UnderReplicated
-            | DiskLow | ClockWrong | RulesNotEnforced | AdminsMisconfigured | ZoneIndispensable
-            | DiskFilling | Waiting => Severity::Warning,
+            | RouterDown | RouterCutOff | LinkDown | RecoveryWaiting | RollFailing
+            | NoPlacement | TooFewNodes | DrainBlocksReplica | ReservedNodeNeeded
+            | CopiesDiffer | RepairBlocked | RepairFailing | ZoneFull | VerificationOverdue
+            | MemberBehind | UnderReplicated | DiskLow | ClockWrong | RulesNotEnforced
+            | AdminsMisconfigured | ZoneIndispensable | DiskFilling | Waiting => Severity::Warning,
             NodeFilling | RepairDelayed | Verifying | NodeLeaving | SegmentsCrowded
             | InventoryPending | SingleCopy | MixedReleases | UpgradeUnfinished => Severity::Info,
         }

@@ -32,6 +32,9 @@ pub struct ClusterHealth {
     /// The names of the nodes whose removal is complete, and that have not joined again.
     #[serde(default)]
     pub removed_nodes: Vec<String>,
+    /// What routers do not reach although it runs, sorted.
+    #[serde(default)]
+    pub router_cuts: Vec<crate::routers::RouterCut>,
 }
 
 /// One reason why writes or repairs do not go on.

@@ -1,9 +1,10 @@
 //! The routers that serve Kafka clients, which know them as brokers (ADR 58).
 //!
-//! metad stores their ids and addresses. It does not know which of them run: the routers learn
-//! that from each other's heartbeats.
+//! metad stores their ids and addresses. It judges none of them: the routers learn from each
+//! other's heartbeats and check-ins which of them run, and what each reaches (ADR 86).
 
 use crate::frame::{Family, Message};
+use crate::{NodeId, RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
 
 /// What a router with a Kafka listener tells metad about itself.
@@ -67,9 +68,98 @@ pub enum RouterHeartbeat {
         /// The version of the router's metadata; 0 below format level 4.
         #[serde(default)]
         version: u64,
+        /// `None` below format level 4.
+        #[serde(default)]
+        contacts: Option<Contacts>,
     },
 }
 
 impl Message for RouterHeartbeat {
     const FAMILY: Family = Family::RouterHeartbeat;
+}
+
+/// A service that a router needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Upstream {
+    /// metad's leader.
+    Metad,
+    Node(NodeId),
+}
+
+/// What a router does not reach. Both lists are sorted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Contacts {
+    /// These do not answer the router now. They may be down.
+    pub silent: Vec<Upstream>,
+    /// These have been silent for seconds in which another router has reached them.
+    pub lost: Vec<Upstream>,
+}
+
+/// A router has not reached a running process for seconds.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RouterCut {
+    /// The router's name.
+    pub router: String,
+    /// What it does not reach.
+    pub from: CutFrom,
+}
+
+/// The other end of a [`RouterCut`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CutFrom {
+    /// metad's leader.
+    Metad,
+    /// The node with this name.
+    Node(String),
+    /// The router with this name.
+    Router(String),
+}
+
+/// What a router tells metad's leader twice a second, from format level 4 on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckIn {
+    pub router: String,
+    pub contacts: Contacts,
+    /// The router's own cuts, and those of other routers that cannot tell metad.
+    pub cuts: Vec<RouterCut>,
+    /// Asks for the check-ins of the routers with these names, whose heartbeats are missing.
+    pub unheard: Vec<String>,
+    /// Asks for a page of the ranges from this id on.
+    pub ranges_from: Option<RangeId>,
+}
+
+/// The answer to a [`CheckIn`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckedIn {
+    /// Those of the unheard routers that have checked in lately.
+    pub routers: Vec<RelayedRouter>,
+    pub ranges: RangePage,
+}
+
+/// The last check-in of another router.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RelayedRouter {
+    pub name: String,
+    pub contacts: Contacts,
+    pub age_ms: u64,
+}
+
+/// The state of the copies in a span of range ids.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RangePage {
+    /// The span's other ranges have all their copies.
+    pub degraded: Vec<DegradedRange>,
+    /// The first id after the span, or `None` if the span includes all later ranges.
+    pub next: Option<RangeId>,
+}
+
+/// A range that lacks a copy or is stuck.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DegradedRange {
+    pub range: RangeId,
+    /// The good copies of the segment that has the fewest.
+    pub good_copies: u8,
+    /// The head, if no recovery can decide its end.
+    pub stuck: Option<SegmentId>,
 }

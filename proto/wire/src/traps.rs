@@ -174,6 +174,16 @@ traps! {
     EmptyBelowWatermark = "empty-below-watermark",
     /// A router's acks do not raise the watermark of its Kafka fetches.
     WatermarkIgnoresAcks = "watermark-ignores-acks",
+    /// A router goes on leading although it has lost the nodes or metad.
+    CutRouterLeads = "cut-router-leads",
+    /// A router withdraws although no other reaches more.
+    WithdrawsForNobody = "withdraws-for-nobody",
+    /// A router that has withdrawn keeps its clients.
+    WithdrawnKeepsClients = "withdrawn-keeps-clients",
+    /// A router takes another for dead although metad hears from it.
+    CheckInsIgnored = "check-ins-ignored",
+    /// Metadata names a leader for a partition whose nodes are all away.
+    DeadPartitionLed = "dead-partition-led",
     /// A coordinator confirms a commit before it has written it.
     CommitConfirmedEarly = "commit-confirmed-early",
     /// A rebalance makes a Kafka group forget its commits.

@@ -160,6 +160,7 @@ fn golden_admin_messages() {
         .stored::<loss::SealedLoss>("SealedLoss")
         .stored::<members::MemberInfo>("MemberInfo")
         .stored::<routers::RouterView>("RouterView")
+        .stored::<routers::CheckedIn>("CheckedIn")
         .stored::<policy::AccessInfo>("AccessInfo")
         .stored::<policy::PolicyChanged>("PolicyChanged")
         .check();

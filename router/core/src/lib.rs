@@ -4,15 +4,18 @@
 //! - [`forwarder`] sends the appends of one range to its head, in order, across rolls and failures.
 //! - [`seek`] chooses the batches that a search by arrival reads.
 //! - [`tail`] delivers one client's records without gap or duplicate, across segments.
+//! - [`contacts`] and [`withdrawals`] decide which ranges a router leaves to the others.
 //!
 //! This crate is a pure core: it does no I/O and reads no clock. All its state is in memory, and a
 //! router that restarts loses nothing that clients cannot send again.
 
 pub mod chain;
+pub mod contacts;
 pub mod forwarder;
 pub mod reach;
 pub mod seek;
 pub mod tail;
+pub mod withdrawals;
 
 pub use chain::{Chains, Changes};
 pub use forwarder::{ForwarderSettings, RangeForwarder};

@@ -26,6 +26,8 @@ use tokio_util::sync::CancellationToken;
 const MAX_UNANSWERED: usize = 64;
 /// The router closes a connection after this time without a request, as Kafka does by default.
 const IDLE_LIMIT: Duration = Duration::from_secs(600);
+/// How long a router that sends a client away still waits for the acks of its batches.
+const LAST_ACKS: Duration = Duration::from_millis(500);
 
 /// Serves requests until the connection must end, and returns why.
 pub async fn serve(
@@ -58,6 +60,10 @@ pub async fn serve(
         why = session.until_closed() => {
             let is_evicted = why.code == ErrorCode::Overloaded;
             End::cut(if is_evicted { "memory" } else { "revoked" }, why.detail)
+        }
+        why = session.until_sent_away() => {
+            let _ = timeout(LAST_ACKS, connection.unanswered.shrink_to(0)).await;
+            return End::cut("withdrawn", why);
         }
         end = until_distrusted(lease) => end,
         end = connection.serve_all() => end,

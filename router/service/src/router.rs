@@ -4,8 +4,8 @@ use crate::append::ranges::ActiveRanges;
 use crate::cluster::away;
 use crate::cluster::brokers::BrokerList;
 use crate::cluster::nodes::NodeConnections;
-use crate::cluster::pings;
 use crate::cluster::state::Cluster;
+use crate::cluster::{check_in, pings};
 use crate::process::limits::RouterLimits;
 use crate::process::state::Process;
 use crate::read::state::Reads;
@@ -110,6 +110,8 @@ impl Router {
     pub fn join_cluster(&self, metad: MetaClient, max_age: Duration, tasks: &mut JoinSet<()>) {
         let (tenants, cluster) = (&self.service.tenants, &self.service.cluster);
         tasks.spawn(seam_work::task(pings::run(cluster.clone(), metad.clone())));
+        let check_ins = check_in::run(cluster.clone(), metad.clone());
+        tasks.spawn(seam_work::task(check_ins));
         tasks.spawn(seam_work::task(access_report::run(
             tenants.clone(),
             metad.clone(),

@@ -130,6 +130,7 @@ async fn serve_connection(
         biased;
         // This code sends the client to another router.
         why = session.until_closed() => quic::close(connection, code::SHUTDOWN, &why.detail),
+        why = session.until_sent_away() => quic::close(connection, code::SHUTDOWN, why),
         () = unread::watch(session, connection, intake, config.connection_window_bytes) => {}
         () = greeter.serve_client(connection, serve_streams) => {}
     }

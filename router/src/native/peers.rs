@@ -102,8 +102,16 @@ async fn send(
             } else {
                 0
             };
+            let contacts = list.contacts();
             writer
-                .write(&Frame::new(RouterHeartbeat::Serving { name, version }).form(form))
+                .write(
+                    &Frame::new(RouterHeartbeat::Serving {
+                        name,
+                        version,
+                        contacts,
+                    })
+                    .form(form),
+                )
                 .await?;
             tokio::select! {
                 biased;
@@ -123,10 +131,15 @@ async fn receive(
     let mut reader = FrameReader::new(connection.accept_uni().await?);
     let (mut link, peer) = (None, list.versions.peer());
     while let Some(frame) = reader.read::<RouterHeartbeat>().await? {
-        let RouterHeartbeat::Serving { name, version } = frame.msg;
+        let RouterHeartbeat::Serving {
+            name,
+            version,
+            contacts,
+        } = frame.msg;
         peer.note(version);
         silent_rounds.store(0, Ordering::Relaxed);
-        link.get_or_insert_with(|| list.link(name));
+        link.get_or_insert_with(|| list.link(name))
+            .note_heartbeat(contacts);
     }
     Ok(())
 }

@@ -20,6 +20,7 @@ const NAMED_RULES: &[&str] = &[
     "precaution",
     "fetch",
     "commit",
+    "leaders",
     "superseded",
     "generation",
     "protocol",

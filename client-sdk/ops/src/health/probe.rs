@@ -10,6 +10,8 @@ pub struct Probe {
     pub answer: Option<Status>,
     /// `None` if the process has named no cluster.
     pub cluster: Option<String>,
+    /// The router has failed to pass a call on to metad.
+    pub lacks_metad: bool,
 }
 
 impl Probe {
@@ -37,10 +39,15 @@ impl Probe {
     pub async fn router(config: &ClientConfig, peer: &Peer) -> Probe {
         let mut alone = config.clone();
         alone.routers = vec![peer.clone()];
+        alone.metad.clear();
         let asked = async {
             let client = Client::connect(alone)?;
             client.connect_router().await?;
-            Ok::<_, Error>(Probe::new(peer, PeerState::Answers, client.cluster_id()))
+            let time = client.admin().cluster_time().await;
+            Ok::<_, Error>(Probe {
+                lacks_metad: time.is_err_and(|error| error.is_retryable()),
+                ..Probe::new(peer, PeerState::Answers, client.cluster_id())
+            })
         };
         asked.await.unwrap_or_else(|why| Probe::failed(peer, &why))
     }
@@ -54,6 +61,7 @@ impl Probe {
                 error: None,
             },
             answer: None,
+            lacks_metad: false,
             cluster,
         }
     }

@@ -5,7 +5,7 @@ use crate::copies_view::node_activity;
 use seam_wire::finding::FindingCode::{self, *};
 use seam_wire::units::count;
 use seamlog::HealthState::{Healing, Healthy, NeedsOperator};
-use seamlog::{NodeInfo, NodeStatus};
+use seamlog::{CutFrom, NodeInfo, NodeStatus, RouterCut};
 
 impl Survey {
     pub(super) fn process_findings(&self) -> Vec<Finding> {
@@ -19,6 +19,8 @@ impl Survey {
             );
         }
         found.extend(self.routers.iter().filter_map(|it| of_peer(it, RouterDown)));
+        let by_router = self.router_cuts.chunk_by(|a, b| a.router == b.router);
+        found.extend(by_router.map(of_cuts));
         match &self.unknown {
             Some(why) if self.is_refused => {
                 let remedy = "use a client with that permission; see docs/operating/access.md";
@@ -78,6 +80,19 @@ fn of_peer(peer: &PeerStatus, down: FindingCode) -> Option<Finding> {
     };
     let finding = Finding::new(code, summary, remedy).about(vec![peer.name.clone()]);
     Some(finding.making(state, &peer.state.to_string()))
+}
+
+/// Describes the cuts of one router. A node that nobody reaches explains them.
+fn of_cuts(cuts: &[RouterCut]) -> Finding {
+    let unreached = Vec::from_iter(cuts.iter().map(|cut| match &cut.from {
+        CutFrom::Metad => "metad".to_owned(),
+        CutFrom::Node(name) | CutFrom::Router(name) => name.clone(),
+    }));
+    let router = cuts[0].router.clone();
+    let summary = format!("{router} does not reach {}", unreached.join(", "));
+    let remedy = "repair the network between them, or stop the router";
+    let finding = Finding::new(RouterCutOff, summary, remedy).about(vec![router]);
+    finding.needing(unreached).making(NeedsOperator, "cut off")
 }
 
 /// All dead nodes share a finding, because they share their consequences.

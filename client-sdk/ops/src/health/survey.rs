@@ -12,8 +12,8 @@ use crate::error::Result;
 use futures::future::{join, join_all, join3};
 use seam_wire::units::count;
 use seamlog::{
-    Client, ClientConfig, ClusterHealth, CopyHealth, ErrorCode, HealthState, NodeInfo, RangeHealth,
-    Wait,
+    Client, ClientConfig, ClusterHealth, CopyHealth, CutFrom, ErrorCode, HealthState, NodeInfo,
+    RangeHealth, RouterCut, Wait,
 };
 use serde::Serialize;
 
@@ -36,6 +36,8 @@ pub struct Survey {
     pub metad: Vec<PeerStatus>,
     /// The routers in the config file; the cluster may have more.
     pub routers: Vec<PeerStatus>,
+    /// What routers do not reach although it runs, sorted. Empty if `unknown` is set.
+    pub router_cuts: Vec<RouterCut>,
     /// `None` if `unknown` is set.
     pub nodes: Option<Vec<NodeInfo>>,
     /// Only the ranges that are stuck or under-replicated. Empty if `unknown` is set.
@@ -116,6 +118,17 @@ impl Survey {
         }
         let metad = super::members::combine(metad, listed.as_deref().unwrap_or_default().to_vec());
         let access = super::access::findings(answers.iter().flatten());
+        if let Ok(health) = &mut health {
+            let cut_off = routers
+                .iter()
+                .filter(|it| it.lacks_metad && it.row.error.is_none());
+            health.router_cuts.extend(cut_off.map(|it| RouterCut {
+                router: it.row.name.clone(),
+                from: CutFrom::Metad,
+            }));
+            health.router_cuts.sort();
+            health.router_cuts.dedup();
+        }
         let mut survey = Survey {
             metad,
             routers: routers.into_iter().map(|it| it.row).collect(),
@@ -151,6 +164,7 @@ impl Survey {
         self.zone_dependent = health.zone_dependent;
         self.losses = health.losses;
         self.waits = health.waits;
+        self.router_cuts = health.router_cuts;
         self.unknown_nodes = health.unknown_nodes;
     }
 

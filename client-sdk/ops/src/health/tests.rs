@@ -41,6 +41,22 @@ fn outline(survey: &Survey) -> Vec<String> {
 }
 
 #[test]
+fn a_router_that_is_cut_off_gets_one_finding_and_needs_an_operator() {
+    use seamlog::{CutFrom, RouterCut};
+    let mut health = cluster(Live);
+    for from in [CutFrom::Metad, CutFrom::Node("segd-1".into())] {
+        let router = "router-2".into();
+        health.router_cuts.push(RouterCut { router, from });
+    }
+    let found = survey(health);
+    assert_eq!(found.state, HealthState::NeedsOperator);
+    assert_eq!(
+        found.findings[0].summary,
+        "router-2 does not reach metad, segd-1"
+    );
+}
+
+#[test]
 fn a_dead_node_stands_first_with_its_consequences_and_their_severity() {
     let mut health = cluster(Dead);
     health.waits.push(Wait {

@@ -11,6 +11,7 @@ use seam_wire::health::{
 };
 use seam_wire::loss::SealedLoss;
 use seam_wire::meta::TopicView;
+use seam_wire::routers::{DegradedRange, RangePage};
 use seam_wire::space::TopicBytes;
 use seam_wire::{NodeId, RangeId, SegmentId, Tick};
 use std::collections::BTreeMap;
@@ -128,6 +129,26 @@ impl Planner {
         let cx = self.context(now, meta);
         self.copies
             .unhealthy_ranges(cx, &self.nodes, &self.rolls, &self.recoveries, &self.out)
+    }
+
+    /// Looks at `count` ranges from the id `from` on, and lists the degraded ones.
+    pub fn range_page(&self, now: Tick, meta: &Meta, from: RangeId, count: usize) -> RangePage {
+        let (cx, mut ranges) = (self.context(now, meta), meta.ranges.range(from..));
+        let degraded = ranges.by_ref().take(count).filter_map(|(&range, record)| {
+            let head = record.head?;
+            let good_copies = self.copies.fewest_copies(cx, &self.rolls, head);
+            let stuck = self.recoveries.stuck(cx, &self.nodes, &self.out, range);
+            let lacks = usize::from(good_copies) < meta.wanted_copies(meta.record(head));
+            (lacks || stuck.is_some()).then_some(DegradedRange {
+                range,
+                good_copies,
+                stuck: stuck.map(|_| head),
+            })
+        });
+        RangePage {
+            degraded: degraded.collect(),
+            next: ranges.next().map(|(id, _)| *id),
+        }
     }
 
     /// Describes the copies of every node.

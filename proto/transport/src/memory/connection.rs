@@ -339,6 +339,7 @@ impl Connection {
     pub fn stats(&self) -> ConnectionStats {
         let mut stats = ConnectionStats::default();
         stats.udp_rx.datagrams = crate::clock::unix_ms();
+        stats.frame_rx.acks = stats.udp_rx.datagrams;
         stats
     }
 }

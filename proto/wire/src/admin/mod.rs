@@ -56,6 +56,8 @@ pub enum AdminRequest {
     SummarizeTopics,
     /// Asks for the newest segments and rolls of a few ranges. Its cost is bounded.
     DescribeRecent(crate::gauges::RangeSpan),
+    /// A router says what it reaches, and asks about other routers and about copies.
+    CheckIn(crate::routers::CheckIn),
 }
 
 /// An operator's request that changes the cluster's state. `name` is the name of a topic.

@@ -14,7 +14,7 @@ use crate::members::{MemberAddr, MemberInfo, MembersRequest};
 use crate::policy::{
     AccessInfo, AccessRequest, PolicyChange, PolicyChanged, Quota, RouterReport, Rule, RuleFilter,
 };
-use crate::routers::{RouterRegistration, RouterView};
+use crate::routers::{CheckIn, CheckedIn, RouterRegistration, RouterView};
 use crate::topic::{self, TopicConfig};
 use crate::{NodeId, Offset, SegmentId, TopicId};
 use serde::Serialize;
@@ -88,6 +88,7 @@ requests! {
     ListRouters -> Vec<RouterView> = Self::ListRouters;
     RegisterRouter { router: RouterRegistration } -> ()
         = Self::Change(AdminChange::RegisterRouter(router));
+    CheckInRouter { check_in: CheckIn } -> CheckedIn = Self::CheckIn(check_in);
     RemoveRouter { name: String } -> () = Self::Change(AdminChange::RemoveRouter(name));
 
     ChangePolicy { changes: Vec<PolicyChange> } -> PolicyChanged

@@ -115,6 +115,18 @@ impl Chains {
         self.nodes.len()
     }
 
+    /// Returns all nodes, dead ones included, ordered by id.
+    pub fn all_nodes(&self) -> impl Iterator<Item = &NodeView> {
+        self.nodes.values()
+    }
+
+    /// Returns the sealed segments of `range` that retention has not trimmed.
+    pub(crate) fn sealed_segments(&self, range: RangeId) -> impl Iterator<Item = &SegmentView> {
+        let chain = self.ranges.get(&range).into_iter().flat_map(|it| &it.chain);
+        let views = chain.filter_map(|(_, id)| self.segment(*id));
+        views.filter(|view| view.state.decision().is_some())
+    }
+
     /// Returns the live and the draining nodes.
     pub fn live_nodes(&self) -> impl Iterator<Item = &NodeView> {
         self.nodes.values().filter(|node| self.is_alive(node.id))

@@ -3,13 +3,16 @@
 //! segd announces a roll with `Moved` and `End` before metad records it. Forwarders and tails keep
 //! that newer knowledge to themselves.
 
+mod copies;
 mod lookup;
 mod quorum;
 mod range;
 
+pub use copies::RangeCopies;
+
 use range::RangeIndex;
 use seam_wire::meta::{MetaItem, MetaUpdate, NodeView, SegmentState, SegmentView, TopicView};
-use seam_wire::routers::RouterView;
+use seam_wire::routers::{DegradedRange, RouterView};
 use seam_wire::{ErrorCode, NodeId, RangeId, SegmentId, TopicId, WireError};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,6 +39,10 @@ pub struct Chains {
     pub avoided: BTreeSet<NodeId>,
     /// The dead nodes that do not answer this router either.
     pub away: BTreeSet<NodeId>,
+    /// The ranges that lack a copy or are stuck, as metad's leader has last told this router.
+    degraded: BTreeMap<RangeId, DegradedRange>,
+    /// Where the next page of them starts. `None` stands for the first range.
+    next_page: Option<RangeId>,
     /// All topics, deleted ones included.
     topics: BTreeMap<TopicId, TopicView>,
     /// The ids of the topics that are not deleted.

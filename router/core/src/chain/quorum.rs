@@ -13,6 +13,9 @@ impl Chains {
         let Some(view) = self.segment(head) else {
             return false;
         };
+        if self.is_stuck(&view.spec) {
+            return true;
+        }
         let is_there = |id: &&NodeId| self.is_alive(**id) || is_connected(**id);
         let quorum = view.spec.quorum();
         let replicas = view.spec.replicas.iter().filter(is_there).count();

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod chain;
+mod copies;
 mod forwarder;
 mod forwarder_model;
 mod no_copy;
@@ -11,3 +12,4 @@ mod support;
 mod tail;
 mod tail_model;
 mod tail_stuck;
+mod withdrawals;

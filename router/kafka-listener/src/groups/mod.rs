@@ -91,6 +91,7 @@ impl Groups {
                 return Err(forbidden(error, group).0);
             }
             answer = answer => answer,
+            () = session.until_group_withdrawn(name) => return Err(ResponseError::NotCoordinator),
         };
         match answer {
             Ok(outcome) => outcome,

@@ -185,14 +185,20 @@ async fn create(cx: &Context, name: &str, by: Instant) -> Result<TopicView, Resp
 
 fn describe(session: &Session, brokers: &Brokers, topic: TopicView) -> MetadataResponseTopic {
     let partitions = topic.ranges.iter().zip(0..).map(|(range, index)| {
-        let ids = brokers.replicas(*range, topic.config.replicas).into_iter();
-        let replicas = Vec::from_iter(ids.map(|id| BrokerId(id as i32)));
+        let view = session.partition_view(brokers, &topic, *range);
+        let list = |ids: Vec<u32>| Vec::from_iter(ids.into_iter().map(|id| BrokerId(id as i32)));
+        let (error, leader) = match view.leader {
+            Some(id) => (0, id as i32),
+            None => (ResponseError::LeaderNotAvailable.code(), -1),
+        };
         MetadataResponsePartition::default()
+            .with_error_code(error)
             .with_partition_index(index)
-            .with_leader_id(replicas[0])
+            .with_leader_id(BrokerId(leader))
             .with_leader_epoch(-1)
-            .with_isr_nodes(replicas.clone())
-            .with_replica_nodes(replicas)
+            .with_replica_nodes(list(view.replicas))
+            .with_isr_nodes(list(view.in_sync))
+            .with_offline_replicas(list(view.offline))
     });
     MetadataResponseTopic::default()
         .with_partitions(partitions.collect())

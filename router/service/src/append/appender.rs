@@ -91,6 +91,12 @@ impl Appender {
         &self.meter
     }
 
+    /// Returns whether Metadata shows the range without a leader.
+    pub fn is_range_dead(&self) -> bool {
+        let chains = self.range.cluster.metadata.read();
+        chains.copies_of(self.range.id).is_dead
+    }
+
     pub fn is_topic_deleted(&self) -> bool {
         self.range.cluster.metadata.read().deleted(self.range.id)
     }

@@ -20,7 +20,7 @@ pub async fn run(cluster: Arc<Cluster>) {
         sleep(PAUSE).await;
         let dead = cluster.metadata.read().dead_nodes();
         let pings = dead.into_iter().map(|node| async move {
-            let answer = timeout(PING_TIMEOUT, ping(cluster, node)).await;
+            let answer = timeout(PING_TIMEOUT, ping(&cluster.nodes, node)).await;
             answer.ok().flatten().is_none().then_some(node)
         });
         let silent = join_all(pings).await.into_iter().flatten();

@@ -1,18 +1,23 @@
 //! Registers this router with metad, and keeps the list of live routers that Kafka clients get as
 //! their brokers (ADR 58).
 //!
-//! A registered router is live while the native listener has a link to it.
+//! A registered router is live while the native listener has a link to it, or metad relays its
+//! check-ins.
 
+use super::peers::Peer;
 use kafka_core::leaders::Brokers;
 use parking_lot::Mutex;
+use router_core::withdrawals::Withdrawals;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::admin::request::RegisterRouter;
-use seam_wire::routers::{RouterRegistration, RouterView};
+use seam_wire::routers::{Contacts, RelayedRouter, RouterRegistration, RouterView};
+use seam_wire::traps::{self, Trap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 /// How long a starting router waits for the other registered routers. Those may be down.
@@ -26,13 +31,27 @@ pub struct BrokerList {
     own: RouterRegistration,
     /// metad's registry, or `None` before the first update.
     registry: watch::Sender<Option<Vec<RouterView>>>,
-    /// The peer's name for each link. Two routers usually have two links, because both dial.
-    links: Mutex<Vec<String>>,
+    known: Mutex<Known>,
     /// This router has the id 0 in it until it is registered.
     live: watch::Sender<Arc<Brokers>>,
     stop: CancellationToken,
     /// Set once this router's Kafka listener accepts clients.
     pub(crate) listens: AtomicBool,
+}
+
+#[derive(Default)]
+struct Known {
+    /// By name.
+    peers: BTreeMap<String, Peer>,
+    /// This router's own. `None` below format level 4.
+    contacts: Option<Contacts>,
+    withdrawals: Arc<Withdrawals>,
+}
+
+impl Known {
+    fn peer(&mut self, name: &str) -> &mut Peer {
+        self.peers.entry(name.to_owned()).or_default()
+    }
 }
 
 /// Counts another router as live until it is dropped.
@@ -41,13 +60,20 @@ pub struct Link<'a> {
     name: String,
 }
 
+impl Link<'_> {
+    pub fn note_heartbeat(&self, contacts: Option<Contacts>) {
+        let mut known = self.list.known.lock();
+        known
+            .peer(&self.name)
+            .note_heartbeat(Instant::now(), contacts);
+    }
+}
+
 impl Drop for Link<'_> {
     fn drop(&mut self) {
-        let mut links = self.list.links.lock();
-        if let Some(at) = links.iter().position(|name| *name == self.name) {
-            links.swap_remove(at);
-        }
-        self.list.publish(&links);
+        let mut known = self.list.known.lock();
+        known.peer(&self.name).links -= 1;
+        self.list.publish(&known);
     }
 }
 
@@ -59,7 +85,7 @@ impl BrokerList {
             live: watch::Sender::new(Arc::new(Brokers::new(own.with_id(0), []))),
             own,
             registry: watch::Sender::new(None),
-            links: Mutex::default(),
+            known: Mutex::default(),
             stop,
             listens: AtomicBool::new(false),
         }
@@ -85,8 +111,13 @@ impl BrokerList {
     }
 
     pub(crate) fn set_registry(&self, routers: Vec<RouterView>) {
+        let mut known = self.known.lock();
+        let is_registered = |name: &str| routers.iter().any(|it| it.name == name);
+        known
+            .peers
+            .retain(|name, peer| peer.links > 0 || is_registered(name));
         self.registry.send_replace(Some(routers));
-        self.publish(&self.links.lock());
+        self.publish(&known);
     }
 
     /// Makes a router without metad the only broker, with the id 1.
@@ -96,14 +127,49 @@ impl BrokerList {
 
     /// Notes that the router `name` sends heartbeats.
     pub fn link(&self, name: String) -> Link<'_> {
-        let mut links = self.links.lock();
-        links.push(name.clone());
-        self.publish(&links);
+        let mut known = self.known.lock();
+        known.peer(&name).links += 1;
+        self.publish(&known);
         Link { list: self, name }
     }
 
-    /// Derives the live routers. The caller holds the lock of `links`, which orders all changes.
-    fn publish(&self, links: &[String]) {
+    /// Returns what this router does not reach, or `None` below format level 4.
+    pub fn contacts(&self) -> Option<Contacts> {
+        self.known.lock().contacts.clone()
+    }
+
+    /// Returns the other registered routers, live or not.
+    pub(super) fn peers(&self) -> Vec<(RouterView, Peer)> {
+        let registry = self.registry.borrow().clone().unwrap_or_default();
+        let mut known = self.known.lock();
+        let others = registry.into_iter().filter(|it| it.name != self.own.name);
+        Vec::from_iter(others.map(|router| {
+            let peer = known.peer(&router.name).clone();
+            (router, peer)
+        }))
+    }
+
+    /// Notes the check-ins that metad has relayed for a call from `asked_at`.
+    pub(super) fn note_relayed(&self, asked_at: Instant, routers: Vec<RelayedRouter>) {
+        let mut known = self.known.lock();
+        for router in routers {
+            let at = asked_at.checked_sub(Duration::from_millis(router.age_ms));
+            if let Some(at) = at.filter(|_| !traps::active(Trap::CheckInsIgnored)) {
+                known.peer(&router.name).note_check_in(at, router.contacts);
+            }
+        }
+        self.publish(&known);
+    }
+
+    /// Takes the results of a round, and drops the routers whose check-ins have grown old.
+    pub(super) fn end_round(&self, contacts: Contacts, withdrawals: Arc<Withdrawals>) {
+        let mut known = self.known.lock();
+        (known.contacts, known.withdrawals) = (Some(contacts), withdrawals);
+        self.publish(&known);
+    }
+
+    /// Derives the live routers. The caller holds the lock of `known`, which orders all changes.
+    fn publish(&self, known: &Known) {
         let old = Arc::clone(&self.live.borrow());
         // A stopping router loses its links, and must not conclude that it leads everything.
         let new = if self.stop.is_cancelled() {
@@ -112,12 +178,19 @@ impl BrokerList {
             let mut others = self.registry.borrow().clone().unwrap_or_default();
             let own = others.iter().find(|router| self.is_own(router));
             let id = own.map_or(old.own().id, |router| router.id);
-            others.retain(|router| router.name != self.own.name && links.contains(&router.name));
-            Brokers::new(self.own.with_id(id), others)
+            others.retain(|router| {
+                let peer = known.peers.get(&router.name);
+                let is_live = peer.is_some_and(|it| it.is_live(Instant::now()));
+                router.name != self.own.name
+                    && (is_live || known.withdrawals.presumed.contains(&router.id))
+            });
+            Brokers::new(self.own.with_id(id), others).with(known.withdrawals.clone())
         };
-        if new != *old {
+        if new.all() != old.all() {
             let routers = Vec::from_iter(new.all().iter().map(|router| &router.name));
             tracing::info!(?routers, "these routers serve Kafka clients now");
+        }
+        if new != *old {
             self.live.send_replace(Arc::new(new));
         }
     }

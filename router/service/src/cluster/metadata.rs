@@ -5,6 +5,7 @@ use crate::process::metrics::RouterMetrics;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use router_core::{Chains, Changes};
 use seam_wire::meta::MetaUpdate;
+use seam_wire::routers::RangePage;
 use seam_wire::{NodeId, RangeId};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::watch;
@@ -65,6 +66,12 @@ impl MetadataCache {
                 ..Changes::default()
             });
         }
+    }
+
+    /// Takes what metad's leader says about copies, and wakes the subscribers of stuck ranges.
+    pub fn take_page(&self, page: RangePage) {
+        let changes = self.chains.write().take_page(page);
+        self.notify(&changes);
     }
 
     /// Wakes the subscribers of the changed ranges, or all of them if a node changed. Forgets

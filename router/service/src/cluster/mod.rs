@@ -2,10 +2,12 @@
 
 pub mod away;
 pub mod brokers;
+pub mod check_in;
 pub mod ends;
 pub mod metadata;
 pub mod nodes;
 pub mod offsets;
+pub mod peers;
 pub mod pings;
 pub mod range_name;
 pub mod replica;

@@ -7,6 +7,7 @@ use super::metadata::MetadataCache;
 use crate::process::error::unavailable;
 use crate::process::state::Process;
 use parking_lot::Mutex;
+use router_core::contacts::AckWatch;
 use seam_transport::quic;
 use seam_transport::quic::{Connection, Dialer, SendStream};
 use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
@@ -42,6 +43,7 @@ struct NodeLink {
     node: NodeView,
     /// `None` while the node is not connected.
     connection: watch::Receiver<Option<Connection>>,
+    acks: AckWatch,
     /// Connects, and reconnects after each loss.
     _dialer: AbortOnDropHandle<()>,
 }
@@ -122,6 +124,32 @@ impl NodeConnections {
             .is_some_and(|link| link.connection.borrow().is_some())
     }
 
+    /// Returns whether `node` is connected and not silent. A killed node stays connected until
+    /// QUIC's idle timeout.
+    pub fn answers(&self, node: NodeId) -> bool {
+        let answers =
+            |link: &NodeLink| link.connection.borrow().is_some() && !link.acks.is_silent();
+        self.links.lock().get(&node).is_some_and(answers)
+    }
+
+    /// Ends a round for [`Self::answers`], and returns the nodes that the caller must ping.
+    pub fn end_round(&self) -> Vec<NodeId> {
+        let mut quiet = Vec::new();
+        for (id, link) in self.links.lock().iter_mut() {
+            let Some(stats) = link.connection.borrow().as_ref().map(Connection::stats) else {
+                link.acks = AckWatch::default();
+                continue;
+            };
+            let sent = stats.frame_tx.stream + stats.frame_tx.ping;
+            quiet.extend(
+                link.acks
+                    .end_round(stats.frame_rx.acks, sent)
+                    .then_some(*id),
+            );
+        }
+        quiet
+    }
+
     /// Returns an entry for each node that is connected or being dialed, ordered by id.
     pub fn status(&self) -> Vec<LinkStatus> {
         let status = |link: &NodeLink| LinkStatus {
@@ -154,6 +182,7 @@ impl NodeConnections {
                 let link = NodeLink {
                     node: node.clone(),
                     connection,
+                    acks: AckWatch::default(),
                     _dialer: AbortOnDropHandle::new(seam_work::spawn(dialer)),
                 };
                 links.insert(node.id, link);

@@ -1,6 +1,7 @@
 //! Pings the live nodes while clients use this router. Tails avoid a node that is silent or does
 //! not keep up, and metad learns of a silent one, so that it moves the node's primaries.
 
+use super::nodes::NodeConnections;
 use super::state::Cluster;
 use router_core::reach::Reach;
 use seam_transport::meta_client::MetaClient;
@@ -29,8 +30,10 @@ pub async fn run(cluster: Arc<Cluster>, metad: MetaClient) {
         for node in reach.begin_round(&nodes) {
             let cluster = cluster.clone();
             pings.spawn(async move {
-                let answer =
-                    tokio::time::timeout(cluster.process.limits.query(), ping(&cluster, node));
+                let answer = tokio::time::timeout(
+                    cluster.process.limits.query(),
+                    ping(&cluster.nodes, node),
+                );
                 (node, answer.await.ok().flatten())
             });
         }
@@ -52,8 +55,8 @@ pub async fn run(cluster: Arc<Cluster>, metad: MetaClient) {
 }
 
 /// Returns whether `node` keeps up, or `None` if it gave no answer.
-pub(super) async fn ping(cluster: &Cluster, node: NodeId) -> Option<bool> {
-    let request = cluster.nodes.request(node, Frame::new(ToSegd::Ping));
+pub(super) async fn ping(nodes: &NodeConnections, node: NodeId) -> Option<bool> {
+    let request = nodes.request(node, Frame::new(ToSegd::Ping));
     let answer = request.await.ok()?.read::<FromSegd>().await.ok()??;
     Some(answer.msg == FromSegd::Pong { keeps_up: true })
 }

@@ -23,6 +23,10 @@ seam_service::metric_struct! {
         pub ranges: Gauge,
         /// Established connections to segd nodes: one per node for appends, and one for tails.
         pub segd_connections: Gauge,
+        /// Live nodes and routers that this router has not reached for seconds.
+        pub unreached_peers: Gauge,
+        /// 1 while this router leaves ranges to another, which reaches their nodes or metad.
+        pub withdrawn: Gauge,
         /// The version of this router's copy of the metadata.
         pub meta_version: Gauge,
         /// Open append streams to candidates.

@@ -6,13 +6,13 @@ use super::handle::Session;
 use super::service::Service;
 use crate::cluster::brokers::BrokerList;
 use crate::cluster::state::Cluster;
-use kafka_core::leaders::Brokers;
+use kafka_core::leaders::{Brokers, PartitionView};
 use seam_wire::access::{Action, Principal, Resource, permit};
 use seam_wire::identity::ClusterId;
 use seam_wire::meta::TopicView;
 use seam_wire::policy::Operation;
 use seam_wire::topic::is_internal;
-use seam_wire::{ErrorCode, TopicId, WireError};
+use seam_wire::{ErrorCode, RangeId, TopicId, WireError};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::watch;
@@ -52,6 +52,17 @@ impl Session {
     /// Follows the live routers.
     pub fn watch_brokers(&self) -> watch::Receiver<Arc<Brokers>> {
         broker_list(&self.cluster).live()
+    }
+
+    /// Describes a partition of a topic that the client has looked up.
+    pub fn partition_view(
+        &self,
+        brokers: &Brokers,
+        topic: &TopicView,
+        range: RangeId,
+    ) -> PartitionView {
+        let copies = self.cluster.metadata.read().copies_of(range);
+        brokers.partition(range, topic.config.replicas, copies)
     }
 
     /// Returns the cluster's id. The router learns it with its first metadata; before, it is 0.

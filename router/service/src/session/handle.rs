@@ -6,6 +6,7 @@ use crate::cluster::state::Cluster;
 use crate::process::limits::RouterLimits;
 use crate::read::state::Reads;
 use crate::tenants::client::Client;
+use parking_lot::Mutex;
 use seam_transport::clock::Clock;
 use seam_wire::policy::Operation;
 use seam_wire::{ErrorCode, RangeId, WireError};
@@ -21,6 +22,8 @@ pub struct Session {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) ranges: Arc<ActiveRanges>,
     pub(crate) reads: Arc<Reads>,
+    /// The ranges that the client has opened, sorted.
+    pub(super) used: Arc<Mutex<Vec<RangeId>>>,
 }
 
 impl Deref for Session {

@@ -9,3 +9,4 @@ mod records;
 pub mod service;
 mod sizes;
 mod topics;
+mod withdrawal;

@@ -21,6 +21,7 @@ impl Session {
     /// Finds a range to append to. Fails if the client may not write to the topic, or the range is
     /// unknown.
     pub fn writable(&self, name: RangeName) -> Result<WritableRange<'_>, WireError> {
+        self.note_use(&name);
         WritableRange::find(&self.ranges, &self.client, name)
     }
 
@@ -42,6 +43,7 @@ impl Session {
         from: TailFrom,
         follow: bool,
     ) -> BoxFuture<'_, Result<Tail<'_>, WireError>> {
+        self.note_use(&name);
         Box::pin(Tail::open(&self.reads, &self.client, name, from, follow))
     }
 
@@ -57,6 +59,7 @@ impl Session {
         from: Offset,
         news: Arc<News>,
     ) -> Result<Cursor, WireError> {
+        self.note_use(&name);
         Cursor::open(&self.reads, &self.client, name, from, news)
     }
 

@@ -80,6 +80,7 @@ impl Service {
             cluster: self.cluster.clone(),
             ranges: self.ranges.clone(),
             reads: self.reads.clone(),
+            used: Arc::default(),
         }
     }
 }

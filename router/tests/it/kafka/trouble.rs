@@ -84,7 +84,7 @@ async fn a_range_without_its_quorum_refuses_the_batches_of_both_protocols() {
         let answer = client
             .call(VERSION, &request(acks, batch(1, 9, None)))
             .await;
-        assert_eq!(only(answer).error_code, 19);
+        assert_eq!(only(answer).error_code, 6, "the partition has no leader");
     }
     client.send(VERSION, &request(0, batch(1, 9, None))).await;
     client.expect_closed().await;

@@ -3,10 +3,12 @@
 use crate::rig::kafka::{Connection, Fields, take_text};
 use crate::rig::{Cluster, array, number, until};
 use bytes::{Buf, Bytes};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 const METADATA: i16 = 3;
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
+const LEADER_NOT_AVAILABLE: i16 = 5;
 const INVALID_TOPIC: i16 = 17;
 
 #[derive(Debug, PartialEq)]
@@ -15,6 +17,9 @@ struct Metadata {
     brokers: Vec<(i32, String)>,
     topics: Vec<Topic>,
 }
+
+/// For each partition in an answer: the number of its replicas, and of those in sync.
+type Counts = Vec<[usize; 2]>;
 
 #[derive(Debug, PartialEq)]
 struct Topic {
@@ -26,6 +31,10 @@ struct Topic {
 
 /// Sends Metadata in version 0, 1 or 4. Only version 4 forbids the creation of topics.
 fn ask(router: SocketAddr, version: i16, names: Option<&[&str]>) -> Metadata {
+    ask_with_counts(router, version, names).0
+}
+
+fn ask_with_counts(router: SocketAddr, version: i16, names: Option<&[&str]>) -> (Metadata, Counts) {
     let mut request = Fields::default().int(names.map_or(-1, |names| names.len() as i32));
     for name in names.unwrap_or_default() {
         request = request.text(name);
@@ -37,7 +46,7 @@ fn ask(router: SocketAddr, version: i16, names: Option<&[&str]>) -> Metadata {
     parse(&mut sent.answer(), version)
 }
 
-fn parse(rest: &mut Bytes, version: i16) -> Metadata {
+fn parse(rest: &mut Bytes, version: i16) -> (Metadata, Counts) {
     let _throttle_ms = (version == 4).then(|| rest.get_i32());
     let brokers = list(rest, |rest| {
         let (id, host, port) = (rest.get_i32(), take_text(rest), rest.get_i32());
@@ -48,6 +57,7 @@ fn parse(rest: &mut Bytes, version: i16) -> Metadata {
     if version > 0 {
         assert_eq!(rest.get_i32(), brokers[0].0, "the controller is listed");
     }
+    let mut counts = Vec::new();
     let topics = list(rest, |rest| Topic {
         error: rest.get_i16(),
         name: take_text(rest),
@@ -55,14 +65,19 @@ fn parse(rest: &mut Bytes, version: i16) -> Metadata {
         leaders: list(rest, |rest| {
             let (error, _index, leader) = (rest.get_i16(), rest.get_i32(), rest.get_i32());
             let (replicas, in_sync) = (list(rest, Bytes::get_i32), list(rest, Bytes::get_i32));
-            assert_eq!((error, leader, &replicas), (0, replicas[0], &in_sync));
+            let expected = in_sync
+                .first()
+                .map_or((LEADER_NOT_AVAILABLE, -1), |id| (0, *id));
+            assert_eq!((error, leader), expected);
+            assert!(replicas.starts_with(&in_sync));
+            counts.push([BTreeSet::from_iter(replicas).len(), in_sync.len()]);
             leader
         }),
     });
-    Metadata { brokers, topics }
+    (Metadata { brokers, topics }, counts)
 }
 
-fn list<T>(rest: &mut Bytes, item: impl Fn(&mut Bytes) -> T) -> Vec<T> {
+fn list<T>(rest: &mut Bytes, mut item: impl FnMut(&mut Bytes) -> T) -> Vec<T> {
     (0..rest.get_i32()).map(|_| item(rest)).collect()
 }
 
@@ -97,6 +112,23 @@ async fn leaders_change_only_with_the_live_routers() {
     assert_eq!(number(&cluster.json("routers")[1]["id"]), 3);
     cluster.seam("dev scale router=1");
     assert_eq!(array(&cluster.json("routers")).len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_replicas_in_sync_follow_the_copies_until_the_partition_is_dead() {
+    let cluster = Cluster::up("--metad 1 --segd 3 --router 1");
+    let router = cluster.lab.topology().expect("a cluster").kafka_addrs()[0];
+    cluster.seam("topic create events --ranges 1 --replicas 3");
+    let shows = |in_sync| ask_with_counts(router, 4, Some(&["events"])).1 == [[3, in_sync]];
+    until("a roll", || cluster.run("roll events", "").status.success());
+    until("three in sync", || shows(3));
+    cluster.kill("segd-1");
+    until("two in sync", || shows(2));
+    cluster.kill("segd-2");
+    cluster.kill("segd-3");
+    until("a dead partition", || shows(0));
+    cluster.restart("segd").await;
+    until("three in sync again", || shows(3));
 }
 
 fn topics_are_listed_and_created(router: SocketAddr) {

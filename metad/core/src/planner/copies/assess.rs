@@ -84,6 +84,9 @@ impl Survey<'_> {
                 .iter()
                 .find(|(condition, _)| self.count(*condition) > 0);
             findings.push(cause.map_or(Finding::Missing, |(_, cause)| *cause));
+            findings.push(Finding::GoodCopies(
+                (self.good() + self.count(Unknown)) as u8,
+            ));
             let lacking = holders().filter(|copy| !copy.condition.is_good());
             findings.extend(lacking.map(|copy| Finding::LackingOn(copy.node)));
             findings.extend(

@@ -19,6 +19,8 @@ pub(super) enum Finding {
     Away,
     /// The holders report different digests, and none is committed or has the most votes.
     Disputed,
+    /// The segment is under-replicated, and this many copies are good or not yet listed.
+    GoodCopies(u8),
     /// Some records are readable on no live node.
     Unreadable,
     /// The segment needs another holder and cannot get one.
@@ -157,6 +159,16 @@ impl Ledger {
     /// Sums a finding over one range.
     pub fn in_range(&self, range: RangeId, finding: Finding) -> Amount {
         self.sums.get((Some(range), finding))
+    }
+
+    /// Returns the fewest good copies among the under-replicated segments of a range.
+    pub fn fewest_copies(&self, range: RangeId) -> Option<u8> {
+        let key = |count| (Some(range), Finding::GoodCopies(count));
+        let ((_, Finding::GoodCopies(count)), _) = self.sums.range(key(0)..=key(u8::MAX)).next()?
+        else {
+            unreachable!("no other finding lies between these keys");
+        };
+        Some(count)
     }
 
     /// Counts the under-replicated segments of a range, or of the cluster for `None`.

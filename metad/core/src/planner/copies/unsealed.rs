@@ -43,12 +43,23 @@ impl Copies {
         nodes.map(|&node| (node, condition(node))).collect()
     }
 
-    /// Returns whether an unsealed segment has fewer good replicas than its topic asks for. A
-    /// replica counts as good while the leader awaits its node's list of copies.
-    pub(super) fn lacks_replica(&self, cx: Context<'_>, rolls: &Rolls, id: SegmentId) -> bool {
+    /// Counts the good replicas of an unsealed segment. A replica counts as good while the leader
+    /// awaits its node's list of copies.
+    fn good_replicas(&self, cx: Context<'_>, rolls: &Rolls, id: SegmentId) -> usize {
         let replicas = self.replicas(cx, rolls, id).into_iter();
         let good = replicas.filter(|(_, condition)| condition.is_good() || *condition == Unknown);
-        good.count() < cx.meta.wanted_copies(cx.meta.record(id))
+        good.count()
+    }
+
+    /// Returns whether an unsealed segment has fewer good replicas than its topic asks for.
+    pub(super) fn lacks_replica(&self, cx: Context<'_>, rolls: &Rolls, id: SegmentId) -> bool {
+        self.good_replicas(cx, rolls, id) < cx.meta.wanted_copies(cx.meta.record(id))
+    }
+
+    /// Returns the fewest good copies among `head` and the sealed segments of its range.
+    pub fn fewest_copies(&self, cx: Context<'_>, rolls: &Rolls, head: SegmentId) -> u8 {
+        let sealed = self.ledger.fewest_copies(cx.meta.record(head).range);
+        (self.good_replicas(cx, rolls, head) as u8).min(sealed.unwrap_or(u8::MAX))
     }
 
     /// Returns whether all lost replicas of an unsealed segment were created during the current

@@ -4,7 +4,7 @@ use super::fleet::*;
 use metad_core::{Command, RollBy, RollDecision};
 use seam_wire::copies::{CopyState, Digest};
 use seam_wire::health::HealthState::*;
-use seam_wire::{Incarnation, Machine, NodeId, Offset, SegmentId};
+use seam_wire::{Incarnation, Machine, NodeId, Offset, RangeId, SegmentId};
 
 #[test]
 fn a_node_that_was_down_gets_what_was_sealed_meanwhile() {
@@ -28,6 +28,27 @@ fn a_node_that_was_down_gets_what_was_sealed_meanwhile() {
     );
     fleet.heal(2000);
     assert_eq!(fleet.disk(3).ordered, 5);
+}
+
+#[test]
+fn routers_learn_of_a_lacking_copy_until_it_is_filled() {
+    let mut fleet = Fleet::new(3, 3, 4);
+    let good_copies = |fleet: &Fleet| {
+        let rig = &fleet.rig;
+        let page = |from, count| rig.planner.range_page(rig.now, &rig.meta, from, count);
+        let last = page(page(RangeId(0), 0).next.unwrap(), 1);
+        assert_eq!(last.next, None);
+        last.degraded.first().map(|range| range.good_copies)
+    };
+    assert_eq!(good_copies(&fleet), None);
+    fleet.rig.kill(3);
+    fleet.write(6);
+    assert_eq!(good_copies(&fleet), Some(2));
+    fleet.rig.restart(3);
+    fleet.step();
+    assert_eq!(good_copies(&fleet), Some(2));
+    fleet.heal(2000);
+    assert_eq!(good_copies(&fleet), None);
 }
 
 #[test]

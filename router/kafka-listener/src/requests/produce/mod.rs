@@ -215,6 +215,13 @@ async fn respond(batch: SentBatch, heads: &mut HeadCheck<'_>) -> PartitionProduc
             .conclude(producer, head, &mut outcome, heads)
             .await;
     }
+    // Only this error makes a producer ask for the leaders, and then avoid the partition.
+    if let (Err(failure), Some(partition)) = (&mut outcome, &batch.partition)
+        && failure.error == ResponseError::NotEnoughReplicas
+        && partition.appender.is_range_dead()
+    {
+        failure.error = ResponseError::NotLeaderOrFollower;
+    }
     // A failure needs the log start too: without it, Java retries UNKNOWN_PRODUCER_ID in vain.
     let start = batch.partition.and_then(|known| known.appender.log_start());
     let response = PartitionProduceResponse::default()

@@ -13,7 +13,8 @@ use crate::world::{MS, TOPIC, plan, world};
 use bytes::Bytes;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    FindCoordinatorRequest, MetadataRequest, RequestHeader, ResponseHeader, TopicName,
+    FindCoordinatorRequest, MetadataRequest, MetadataResponse, RequestHeader, ResponseHeader,
+    TopicName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
 use seam_transport::net::port::{ByteStream, connect};
@@ -37,7 +38,7 @@ pub struct KafkaClient {
     pub who: Proc,
     connections: BTreeMap<Proc, Connection>,
     /// The router of each partition. Empty if the client must ask again.
-    leaders: Vec<Proc>,
+    leaders: Vec<Option<Proc>>,
     /// A fetch session outlives its connection here, as in Kafka's clients, but not in the router.
     pub sessions: BTreeMap<Proc, FetchSession>,
 }
@@ -138,27 +139,52 @@ impl KafkaClient {
     /// Returns the leader of a partition. Also `None` if the router that it asks knows none.
     pub async fn leader(&mut self, partition: u32) -> Option<Proc> {
         if self.leaders.len() <= partition as usize {
-            let topic = MetadataRequestTopic::default().with_name(Some(topic_name()));
-            let request = MetadataRequest::default()
-                .with_topics(Some(vec![topic]))
-                .with_allow_auto_topic_creation(false);
-            let answer = self.call(self.any_router(), 9, &request).await?;
-            let leaders = answer.topics[0].partitions.iter().map(|partition| {
-                let mut brokers = answer.brokers.iter();
-                let broker = brokers.find(|it| it.node_id == partition.leader_id);
-                let broker = broker.expect("protocol: a leader is not among the brokers");
-                router_at(&broker.host, broker.port)
-            });
-            self.leaders = leaders.collect();
+            self.leaders = leaders_in(&self.metadata(self.any_router()).await?);
         }
-        self.leaders.get(partition as usize).copied()
+        let leader = *self.leaders.get(partition as usize)?;
+        if leader.is_none() {
+            self.forget_leaders();
+        }
+        leader
+    }
+
+    /// Asks `router` about the topic.
+    pub async fn metadata(&mut self, router: Proc) -> Option<MetadataResponse> {
+        let topic = MetadataRequestTopic::default().with_name(Some(topic_name()));
+        let request = MetadataRequest::default()
+            .with_topics(Some(vec![topic]))
+            .with_allow_auto_topic_creation(false);
+        self.call(router, 9, &request).await
+    }
+
+    /// Returns whether `router` closes this client's idle connection within `limit_us`.
+    pub async fn is_closed_within(&mut self, router: Proc, limit_us: u64) -> bool {
+        let connection = self.connections.get_mut(&router).expect("it is open");
+        let limit = Duration::from_micros(limit_us);
+        let read = tokio::time::timeout(limit, connection.stream.read_u8()).await;
+        read.is_ok_and(|read| self.close_if_failed(router, read).is_none())
     }
 
     pub async fn find_coordinator(&mut self) -> Option<Proc> {
+        self.coordinator_named_by(self.any_router()).await
+    }
+
+    pub async fn coordinator_named_by(&mut self, router: Proc) -> Option<Proc> {
         let request = FindCoordinatorRequest::default().with_key(GROUP.into());
-        let answer = self.call(self.any_router(), 3, &request).await?;
+        let answer = self.call(router, 3, &request).await?;
         (answer.error_code == 0).then(|| router_at(&answer.host, answer.port))
     }
+}
+
+/// Returns the leader of each partition, or `None` for a dead one.
+pub fn leaders_in(answer: &MetadataResponse) -> Vec<Option<Proc>> {
+    let leaders = answer.topics[0].partitions.iter().map(|partition| {
+        let leader = (partition.error_code == 0).then_some(partition.leader_id)?;
+        let broker = answer.brokers.iter().find(|it| it.node_id == leader);
+        let broker = broker.expect("protocol: a leader is not among the brokers");
+        Some(router_at(&broker.host, broker.port))
+    });
+    leaders.collect()
 }
 
 fn router_at(host: &str, port: i32) -> Proc {

@@ -3,9 +3,11 @@
 //! They use the same topic as the SDK's clients. A `producer` writes to one partition, and each
 //! `member` of the one group fetches and commits. Both send through a `client`, and report what
 //! they see to the oracle. `plan` draws them and their faults, and `progress` ends their run.
+//! Some runs end with a `long_cut`, which checks who leads.
 
 mod client;
 mod fetch;
+mod long_cut;
 mod member;
 pub mod plan;
 mod producer;

@@ -1,5 +1,6 @@
 //! Adds Kafka clients to a finished plan, with the faults that aim at them and their coordinator.
 
+use super::long_cut::LongCut;
 use crate::world::MS;
 use crate::world::draw_faults::draw_losses;
 use crate::world::fault::Fault;
@@ -30,6 +31,9 @@ pub struct KafkaPlan {
     /// Whether the idempotent producer's first batch gets lost, while those behind it arrive.
     #[serde(default)]
     pub loses_first_batch: bool,
+    /// The cut that follows the probes.
+    #[serde(default)]
+    pub long_cut: Option<LongCut>,
 }
 
 pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
@@ -41,6 +45,7 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
         log_rolls: rng.pick(&[0, 1, 3]),
         searches: plan.upgrade_at_us.is_none() && plan.seed.is_multiple_of(3),
         loses_first_batch: mode != FaultMode::None && plan.seed % 3 == 1,
+        long_cut: None,
     });
     let sizes = &mut plan.sizes;
     sizes.kafka_producers = 2;
@@ -63,6 +68,7 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
             }
         }
         plan.faults.sort_by_key(|(at, _)| *at);
+        super::long_cut::draw(plan, &mut Rng::new(plan.seed, 86));
     }
 }
 

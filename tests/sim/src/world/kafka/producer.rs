@@ -21,11 +21,11 @@ const VERSION: i16 = 9;
 /// Kafka's limit for an idempotent producer.
 const MAX_IN_FLIGHT: usize = 5;
 
-struct Producer {
-    client: KafkaClient,
+pub struct Producer {
+    pub client: KafkaClient,
     /// The client's index.
     n: u8,
-    partition: u32,
+    pub partition: u32,
     /// `None` without idempotence.
     id: Option<ProducerId>,
     next_sequence: i32,
@@ -62,7 +62,14 @@ pub async fn run(n: u8, is_idempotent: bool) {
     }
     producer.produce(plan.load.batches as usize).await;
     wait_until(|world| world.stage == Stage::Probing).await;
+    let cut = super::settings().long_cut.filter(|_| is_idempotent);
+    world(|world| world.busy_producers += u8::from(cut.is_some()));
     producer.produce(plan.load.probe_batches as usize).await;
+    if let Some(cut) = cut {
+        wait_until(|world| world.busy_producers == 1).await;
+        super::long_cut::run(&mut producer, cut).await;
+        world(|world| world.busy_producers -= 1);
+    }
 }
 
 impl Producer {
@@ -82,6 +89,12 @@ impl Producer {
             host::sleep_us(load.gap_us * count as u64).await;
         }
         world(|world| world.busy_producers -= 1);
+    }
+
+    /// Sends one more batch, and waits for its ack.
+    pub async fn produce_one(&mut self) {
+        world(|world| world.busy_producers += 1);
+        self.produce(1).await;
     }
 
     fn add_batch(&mut self, max_records: u32) {

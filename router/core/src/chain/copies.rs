@@ -1,0 +1,90 @@
+//! Tells how many good copies a range has, and whether it is dead (ADR 86).
+//!
+//! Only metad's leader knows of damaged, missing and lagging copies. The router reads that page by
+//! page, and adds what the watch says about the head's nodes, because the watch is quicker.
+
+use super::{Chains, Changes};
+use seam_wire::meta::SegmentSpec;
+use seam_wire::routers::RangePage;
+use seam_wire::traps::{self, Trap};
+use seam_wire::{NodeId, RangeId};
+
+/// The state of one range's copies.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RangeCopies {
+    /// How many of the topic's replicas the segment with the fewest good copies lacks.
+    pub lacking: u8,
+    /// How many of the head's replicas are on nodes that are away.
+    pub offline: u8,
+    /// The range has no primary, and gets none until a node returns or an operator acts.
+    pub is_dead: bool,
+}
+
+impl Chains {
+    /// Returns the id at which the next page must start.
+    pub fn next_page(&self) -> RangeId {
+        self.next_page.unwrap_or(RangeId(0))
+    }
+
+    /// Takes the page that starts at [`Self::next_page`]. Names its ranges that are or were stuck.
+    pub fn take_page(&mut self, page: RangePage) -> Changes {
+        let end = page.next.unwrap_or(RangeId(u64::MAX));
+        let later = self.degraded.range(self.next_page()..).map(|(_, it)| *it);
+        let old = Vec::from_iter(later.take_while(|it| it.range < end));
+        for known in &old {
+            self.degraded.remove(&known.range);
+        }
+        self.degraded
+            .extend(page.degraded.iter().map(|it| (it.range, *it)));
+        self.next_page = page.next;
+        let stuck = old
+            .iter()
+            .chain(&page.degraded)
+            .filter(|it| it.stuck.is_some());
+        Changes {
+            ranges: stuck.map(|it| it.range).collect(),
+            ..Changes::default()
+        }
+    }
+
+    /// Describes the copies of `range`.
+    pub fn copies_of(&self, range: RangeId) -> RangeCopies {
+        let head = self.head(range).and_then(|id| self.segment(id));
+        let Some((head, topic)) = head.map(|it| &it.spec).zip(self.topic_of(range)) else {
+            return RangeCopies::default();
+        };
+        let offline = head
+            .replicas
+            .iter()
+            .filter(|id| self.is_offline(**id))
+            .count() as u8;
+        let told = self
+            .degraded
+            .get(&range)
+            .map_or(u8::MAX, |it| it.good_copies);
+        let good = told.min(head.replicas.len() as u8 - offline);
+        RangeCopies {
+            lacking: topic.config.replicas.saturating_sub(good),
+            offline,
+            is_dead: self.has_no_primary(head)
+                && self.lacks_quorum(head.id, &|node| !self.is_offline(node))
+                && !traps::active(Trap::DeadPartitionLed),
+        }
+    }
+
+    /// Returns whether `head` has no primary, and metad says that no recovery can replace it.
+    pub(super) fn is_stuck(&self, head: &SegmentSpec) -> bool {
+        let told = self.degraded.get(&head.range);
+        told.is_some_and(|it| it.stuck == Some(head.id)) && self.has_no_primary(head)
+    }
+
+    /// A primary that has lost only metad still counts (invariant R12).
+    fn has_no_primary(&self, head: &SegmentSpec) -> bool {
+        let has_restarted = self.is_alive(head.primary()) && self.primary_is_lost(head.id);
+        has_restarted || self.is_offline(head.primary())
+    }
+
+    fn is_offline(&self, node: NodeId) -> bool {
+        !self.is_alive(node) && self.away.contains(&node)
+    }
+}

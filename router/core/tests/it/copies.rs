@@ -1,0 +1,63 @@
+//! Tests what a router says about the copies of a range.
+
+use crate::support::*;
+use seam_wire::meta::NodeState;
+use seam_wire::routers::{DegradedRange, RangePage};
+use seam_wire::{NodeId, RangeId, SegmentId};
+
+fn page(good_copies: u8, stuck: Option<u64>) -> RangePage {
+    let degraded = vec![DegradedRange {
+        range: RANGE,
+        good_copies,
+        stuck: stuck.map(SegmentId),
+    }];
+    RangePage {
+        degraded,
+        next: None,
+    }
+}
+
+#[test]
+fn a_range_is_dead_only_without_a_primary_and_without_a_way_to_another() {
+    for (dead, answers, told, expected) in [
+        (&[][..], false, page(2, None), (1, 0, false)),
+        (&[10], false, page(3, None), (1, 1, false)),
+        (&[11, 12], false, page(3, None), (2, 2, false)),
+        (&[10, 11], false, page(3, None), (2, 2, true)),
+        (&[10], false, page(1, Some(1)), (2, 1, true)),
+        (&[10], false, page(1, Some(9)), (2, 1, false)),
+        (&[10, 11], true, page(1, Some(1)), (2, 0, false)),
+    ] {
+        let mut chains = chains([segment(1, None, open(0))]);
+        apply(
+            &mut chains,
+            dead.iter().map(|id| node(*id, NodeState::Dead)),
+        );
+        chains.away = dead
+            .iter()
+            .filter(|_| !answers)
+            .map(|id| NodeId(*id))
+            .collect();
+        chains.take_page(told);
+        let found = chains.copies_of(RANGE);
+        assert_eq!(
+            (found.lacking, found.offline, found.is_dead),
+            expected,
+            "{dead:?}"
+        );
+    }
+}
+
+#[test]
+fn a_page_replaces_only_its_own_span() {
+    let mut chains = chains([segment(1, None, open(0))]);
+    chains.take_page(page(2, None));
+    for (next, lacking) in [(Some(RANGE), 1), (None, 0)] {
+        chains.take_page(RangePage {
+            degraded: Vec::new(),
+            next,
+        });
+        assert_eq!(chains.copies_of(RANGE).lacking, lacking);
+        assert_eq!(chains.next_page(), next.unwrap_or(RangeId(0)));
+    }
+}
