@@ -90,28 +90,33 @@ fn decode<A: DeserializeOwned>(what: &str, answer: Result<Bytes, WireError>) -> 
 /// Sends `request`, or with `None` asks for a member's status. Returns the encoded answer. The
 /// future is boxed so that the compiler builds it once for all requests.
 fn call(client: &Client, request: Option<AdminRequest>) -> BoxFuture<'_, Result<Bytes, WireError>> {
-    Box::pin(repeat(
-        client,
-        request.map(|it| AdminMessage::pack_request(&it).body),
-    ))
+    let body = request.map(|it| AdminMessage::pack_request(&it).body);
+    let frame_for = move |timeout_ms| match &body {
+        Some(body) => Frame::new(ToRouter::Admin { timeout_ms }).payload(body.clone()),
+        None => Frame::new(ToRouter::MetadStatus { timeout_ms }),
+    };
+    Box::pin(async move { repeat(client, &frame_for).await })
 }
 
-/// Asks routers until metad has answered, an error is final or `request_timeout_ms` has passed.
-async fn repeat(client: &Client, request: Option<Bytes>) -> Result<Bytes, WireError> {
+/// Asks routers until one has the answer, an error is final or `request_timeout_ms` has passed.
+/// `frame_for` takes the milliseconds that an attempt may last.
+pub async fn repeat(
+    client: &Client,
+    frame_for: &(dyn Fn(u64) -> Frame<ToRouter> + Sync),
+) -> Result<Bytes, WireError> {
     let (routers, started) = (client.connector()?, Instant::now());
     let margin = MAX_MARGIN.min(client.request_timeout() / 10);
     let total = client.request_timeout() - margin;
-    let (mut avoid, mut unsure) = (None, false);
+    let (mut avoid, mut unsure, mut last) = (None, false, None);
     loop {
         let patience = ROUTER_PATIENCE.min(total.saturating_sub(started.elapsed()));
-        let timeout_ms = patience.as_millis() as u64;
-        let frame = match &request {
-            Some(body) => Frame::new(ToRouter::Admin { timeout_ms }).payload(body.clone()),
-            None => Frame::new(ToRouter::MetadStatus { timeout_ms }),
-        };
+        let frame = frame_for(patience.as_millis() as u64);
         let (limit, mut used) = (patience + margin, None);
         let answer = timeout(limit, routers.exchange(frame, avoid, &mut used)).await;
-        let mut error = match answer.unwrap_or_else(|_| Err(routers.timeout_error(limit, used))) {
+        // The last attempt may be too short for a router to tell its reason again.
+        let earlier = last.take().filter(|_| patience < ROUTER_PATIENCE);
+        let late = |_| Err(earlier.unwrap_or_else(|| routers.timeout_error(limit, used)));
+        let mut error = match answer.unwrap_or_else(late) {
             Ok((frame, _)) if frame.msg == FromRouter::AdminAnswer => return Ok(frame.payload),
             Ok((
                 Frame {
@@ -136,6 +141,7 @@ async fn repeat(client: &Client, request: Option<Bytes>) -> Result<Bytes, WireEr
             }
             return Err(error);
         }
+        last = Some(error);
         avoid = used.or(avoid);
         sleep(RETRY_PAUSE).await;
     }

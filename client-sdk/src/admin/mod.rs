@@ -3,7 +3,7 @@
 
 mod access;
 mod copies;
-mod forwarded;
+pub(crate) mod forwarded;
 mod members;
 mod quotas;
 mod ranges;

@@ -143,9 +143,11 @@ impl RouterConnector {
         used: &mut Option<DialNumber>,
     ) -> Result<(Frame<FromRouter>, RouterStream), WireError> {
         let router = self.connection(avoid).await?;
-        if router.known_level < LEVEL_OF_0_3 && matches!(request.msg, ToRouter::FindTime { .. }) {
+        if router.known_level < LEVEL_OF_0_3
+            && matches!(request.msg, ToRouter::FindTime { .. } | ToRouter::Group)
+        {
             let remedy = "upgrade it, or use a client of 0.2.0";
-            let detail = format!("{} is too old to search by time: {remedy}", router.name);
+            let detail = format!("{} is too old for this request: {remedy}", router.name);
             return Err(WireError::refused(ErrorCode::InvalidArgument, detail));
         }
         let broken = |error| self.stream_error(&router, &error);

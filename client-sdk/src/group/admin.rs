@@ -1,22 +1,23 @@
-//! Resets and deletes consumer groups, without joining them.
+//! Asks a router to reset or delete a consumer group.
 
-use super::describe::kafka_label;
-use super::log::{self, GroupLog};
+use super::log;
 use super::upkeep::LogNeeds;
+use crate::admin::forwarded;
 use crate::consumer::{ReadFrom, TopicReader, resolve};
 use crate::error::{Error, GroupAdminError, require_range};
 use crate::{Client, Offsets};
-use client_core::group::liveness::FailureDetector;
-use seam_group::entry::GroupEntry;
-use seam_group::state::{FoldOutcome, MemberInfo};
+use bytes::Bytes;
+use seam_group::admin::{GroupAction, GroupAnswer, GroupRequest, LogId, Reset, Silence};
 use seam_group::topic_of;
 use seam_wire::Offset;
+use seam_wire::frame::Frame;
+use seam_wire::msg::ToRouter;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep};
 
-/// How often a reset or a deletion checks whether a silent member's session has timed out.
-const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// How often a reset or a deletion asks whether a silent member's session has timed out.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Where a reset moves committed offsets.
 ///
@@ -70,10 +71,8 @@ impl Groups {
     ) -> Result<BTreeMap<u32, Offset>, GroupAdminError> {
         let subscription =
             log::subscription(topic, crate::query::find_topic(&self.client, topic).await?);
-        let mut log = GroupLog::read(&self.client, group).await?;
-        if !force {
-            log.wait_until_idle(Some(topic)).await?;
-        }
+        let log = self.find_log(&topic_of(group)).await?;
+        let log = log.ok_or_else(|| unknown(group))?;
         for range in only {
             require_range(topic, *range, subscription.ranges)?;
         }
@@ -81,23 +80,19 @@ impl Groups {
         ranges.retain(|range| only.is_empty() || only.contains(range));
         let offsets = self.resolve(topic, to.0, ranges).await?;
         LogNeeds::copies(&self.client, group, topic).raise().await?;
-        log.add_ranges(&subscription).await?;
-        let reset = GroupEntry::Reset {
-            ticket: rand::random(),
+        let reset = Reset {
             force,
             topic: subscription,
             offsets: offsets.clone().into_iter().collect(),
         };
-        log.append(&reset).await?;
-        let deadline = log.deadline();
-        loop {
-            let (folded, _) = log.fold_next(deadline).await?;
-            return match folded.iter().find(|(entry, _)| *entry == reset) {
-                None => continue,
-                Some((_, FoldOutcome::Applied)) => Ok(offsets),
-                Some((_, FoldOutcome::InUse(_))) => Err(log.in_use(Some(topic))),
-                Some((_, other)) => Err(log.error(format!("the reset did not apply: {other:?}"))),
-            };
+        let action = |silence| GroupAction::Reset {
+            reset: reset.clone(),
+            silence,
+        };
+        let what = format!("reset group {group:?}");
+        match self.ask_when_idle(&what, &log, &action).await? {
+            GroupAnswer::Reset => Ok(offsets),
+            other => Err(refusal(group, other)),
         }
     }
 
@@ -134,59 +129,82 @@ impl Groups {
     /// running member, and may take a session timeout to evict dead members. With `force`, running
     /// native members stop with an error, and Kafka members create the group again.
     pub async fn delete(&self, group: &str, force: bool) -> Result<(), GroupAdminError> {
-        // Force must work even if the log cannot be read.
-        if !force {
-            GroupLog::read(&self.client, group)
-                .await?
-                .wait_until_idle(None)
-                .await?;
-        } else if log::find(&self.client, &topic_of(group)).await?.is_none() {
-            return Err(GroupAdminError::Unknown {
-                group: group.to_owned(),
-            });
+        let log = self.find_log(&topic_of(group)).await?;
+        let log = log.ok_or_else(|| unknown(group))?;
+        // Force must work even if no router can read the log.
+        if force {
+            return Ok(self
+                .client
+                .admin()
+                .delete_internal_topic(&log.topic)
+                .await?);
         }
-        let admin = self.client.admin();
-        Ok(admin.delete_internal_topic(&topic_of(group)).await?)
+        let action = |silence| GroupAction::Delete { silence };
+        let what = format!("delete group {group:?}");
+        match self.ask_when_idle(&what, &log, &action).await? {
+            GroupAnswer::Gone => Ok(()),
+            other => Err(refusal(group, other)),
+        }
+    }
+
+    pub(super) async fn find_log(&self, topic: &str) -> Result<Option<LogId>, Error> {
+        let found = log::find(&self.client, topic).await?;
+        Ok(found.map(|it| LogId {
+            topic: topic.to_owned(),
+            id: it.id,
+        }))
+    }
+
+    /// Repeats a request until the group's silent members have timed out, or one has written.
+    async fn ask_when_idle(
+        &self,
+        what: &str,
+        log: &LogId,
+        action: &(dyn Fn(Option<Silence>) -> GroupAction + Sync),
+    ) -> Result<GroupAnswer, Error> {
+        let mut answer = self.ask(what, log, action(None)).await?;
+        let since = Instant::now();
+        while let GroupAnswer::Silent { end } = answer {
+            sleep(CHECK_INTERVAL).await;
+            let waited_ms = since.elapsed().as_millis() as u64;
+            let action = action(Some(Silence { end, waited_ms }));
+            answer = self.ask(what, log, action).await?;
+        }
+        Ok(answer)
+    }
+
+    pub(super) async fn ask(
+        &self,
+        what: &str,
+        log: &LogId,
+        action: GroupAction,
+    ) -> Result<GroupAnswer, Error> {
+        let log = log.clone();
+        let body = Bytes::from(GroupRequest { log, action }.encode());
+        let frame_for = |_| Frame::new(ToRouter::Group).payload(body.clone());
+        let answer = forwarded::repeat(&self.client, &frame_for).await;
+        let answer = answer.map_err(Error::during(what))?;
+        GroupAnswer::decode(&answer).map_err(|error| Error::Protocol {
+            what: what.to_owned(),
+            detail: error.to_string(),
+        })
     }
 }
 
-/// A `topic` of `None` means any topic.
-impl GroupLog<'_> {
-    /// Waits until `topic` has no subscriber, and evicts members whose session times out. Fails as
-    /// soon as a subscriber appends an entry, and at once if the group has Kafka members.
-    async fn wait_until_idle(&mut self, topic: Option<&str>) -> Result<(), GroupAdminError> {
-        let (mut detector, start) = (FailureDetector::default(), self.state().next());
-        loop {
-            if !self.state().kafka_members().is_empty() {
-                return Err(self.in_use(topic));
-            }
-            match self.subscribers(topic).map(|it| it.last_seen).max() {
-                None => return Ok(()),
-                Some(newest) if newest >= start => return Err(self.in_use(topic)),
-                Some(_) => {}
-            }
-            let now = self.client.inner.clock.now();
-            detector.observe(now, self.state(), None);
-            for eviction in detector.evictions(now) {
-                self.append(&eviction).await?;
-            }
-            if let Ok(folded) = timeout(CHECK_INTERVAL, self.fold_next(self.deadline())).await {
-                folded?;
-            }
-        }
-    }
+pub(super) fn unknown(group: &str) -> GroupAdminError {
+    refusal(group, GroupAnswer::Gone)
+}
 
-    fn subscribers(&self, topic: Option<&str>) -> impl Iterator<Item = &MemberInfo> {
-        let members = self.state().members().values();
-        members.filter(move |member| topic.is_none_or(|topic| member.topics.contains(topic)))
-    }
-
-    fn in_use(&self, topic: Option<&str>) -> GroupAdminError {
-        let native = self.subscribers(topic).map(|it| it.label.clone());
-        let kafka = self.state().kafka_members().iter().map(kafka_label);
-        GroupAdminError::InUse {
-            group: self.group.clone(),
-            members: native.chain(kafka).collect(),
+/// Converts an answer that is not the success of its request.
+fn refusal(group: &str, answer: GroupAnswer) -> GroupAdminError {
+    let group = group.to_owned();
+    let detail = match answer {
+        GroupAnswer::Gone => return GroupAdminError::Unknown { group },
+        GroupAnswer::InUse { members } => return GroupAdminError::InUse { group, members },
+        GroupAnswer::Refused { why } => why,
+        GroupAnswer::Described(_) | GroupAnswer::Reset | GroupAnswer::Silent { .. } => {
+            format!("the router sent the unexpected answer {answer:?}")
         }
-    }
+    };
+    GroupAdminError::Log { group, detail }
 }

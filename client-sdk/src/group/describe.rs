@@ -1,15 +1,17 @@
-//! Lists and describes consumer groups, those of Kafka clients too.
+//! Lists and describes consumer groups, those of Kafka clients too. metad names the logs, and a
+//! router reads them.
 
-use super::log::{self, GroupLog, LOGS_AT_ONCE};
+use super::admin::unknown;
+use super::log::{self, LOGS_AT_ONCE};
 use super::upkeep::is_refusal;
 use super::{GroupInfo, GroupMember, GroupRange, GroupTopic, Groups};
 use crate::Offsets;
 use crate::error::{Error, GroupAdminError};
 use crate::query::ATTEMPT_TIMEOUT;
 use futures::future::join_all;
-use seam_group::kafka::{KafkaMember, Round};
-use seam_group::log::{group_of, is_hashed};
-use seam_group::state::TopicState;
+use seam_group::admin::{GroupAction, GroupAnswer};
+use seam_group::log::{group_of, is_hashed, topic_of};
+use seam_group::view::{GroupView, TopicProgress};
 use std::collections::BTreeMap;
 use tokio::time::timeout;
 
@@ -53,50 +55,60 @@ impl Groups {
 
     /// Returns `None` if the group is gone, or if the client may not read its log.
     async fn name_in(&self, log: &str) -> Result<Option<String>, String> {
-        match timeout(ATTEMPT_TIMEOUT, GroupLog::read_topic(&self.client, log)).await {
-            Ok(Ok(read)) => Ok(read.state().name().map(str::to_owned)),
-            Ok(Err(GroupAdminError::Unknown { .. })) => Ok(None),
-            Ok(Err(GroupAdminError::Cluster(error))) if is_refusal(&error) => Ok(None),
+        match timeout(ATTEMPT_TIMEOUT, self.view(log)).await {
+            Ok(Ok(view)) => Ok(view.and_then(|it| it.name)),
+            Ok(Err(error)) if is_refusal(&error) => Ok(None),
             Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err("no record came in time".to_owned()),
+        }
+    }
+
+    /// Has a router read the topic `log`. Returns `None` if there is no such group.
+    pub(super) async fn view(&self, log: &str) -> Result<Option<GroupView>, Error> {
+        let what = format!("read group {:?}", group_of(log).unwrap_or(log));
+        let Some(log) = self.find_log(log).await? else {
+            return Ok(None);
+        };
+        match self.ask(&what, &log, GroupAction::Describe).await? {
+            GroupAnswer::Described(view) => Ok(Some(view)),
+            GroupAnswer::Gone => Ok(None),
+            other => Err(Error::Protocol {
+                what,
+                detail: format!("the router sent the unexpected answer {other:?}"),
+            }),
         }
     }
 
     /// Returns a group's members, and its owner, committed offset and lag in each range. Leaves out
     /// the topics that the client may not describe.
     pub async fn describe(&self, group: &str) -> Result<GroupInfo, GroupAdminError> {
-        let log = GroupLog::read(&self.client, group).await?;
-        let state = log.state();
-        let members = Vec::from_iter(state.members().iter().map(|(id, it)| GroupMember {
-            id: id.to_string(),
-            label: it.label.clone(),
-            session_timeout_ms: it.session_timeout_ms,
-            topics: it.topics.iter().cloned().collect(),
-        }));
+        let view = self.view(&topic_of(group)).await?;
+        let view = view.ok_or_else(|| unknown(group))?;
         let mut info = GroupInfo {
             name: group.to_owned(),
-            generation: state.generation(),
-            kafka_protocol_type: None,
-            members,
+            generation: view.generation,
+            kafka_protocol_type: view.kafka_protocol_type,
+            members: Vec::new(),
             topics: Vec::new(),
         };
         let mut owners = BTreeMap::<String, KafkaOwners>::new();
-        if let Some(round) = state.round().filter(|it| !it.protocol_type.is_empty()) {
-            info.generation = u64::try_from(round.generation).unwrap_or(0);
-            info.kafka_protocol_type = Some(round.protocol_type.clone());
-            for member in &round.members {
-                info.members.push(describe_member(round, member));
-                for (topic, ranges) in round.ranges_of(member) {
-                    let owned = ranges.into_iter().map(|range| (range, member.id.clone()));
-                    owners.entry(topic).or_default().extend(owned);
-                }
+        for member in view.members {
+            for (topic, ranges) in member.assigned {
+                let owned = ranges.into_iter().map(|range| (range, member.id.clone()));
+                owners.entry(topic).or_default().extend(owned);
             }
+            info.members.push(GroupMember {
+                id: member.id,
+                label: member.label,
+                session_timeout_ms: member.session_timeout_ms,
+                topics: member.topics,
+            });
         }
-        for topic in state.topics().keys() {
+        for topic in view.topics.keys() {
             owners.entry(topic.clone()).or_default();
         }
         for (topic, owners) in owners {
-            let known = state.topics().get(&topic);
+            let known = view.topics.get(&topic);
             let described = self.describe_topic(topic, known, owners).await;
             if !described.as_ref().is_err_and(is_refusal) {
                 info.topics.push(described?);
@@ -109,13 +121,13 @@ impl Groups {
     async fn describe_topic(
         &self,
         topic: String,
-        state: Option<&TopicState>,
+        state: Option<&TopicProgress>,
         mut kafka_owners: KafkaOwners,
     ) -> Result<GroupTopic, Error> {
         let found = log::find(&self.client, &topic).await?;
         // The offsets of a deleted topic do not apply to a new topic with the same name.
         let state = state.filter(|state| found.is_none_or(|it| it.id == state.id));
-        let mut ownerships = state.map_or_else(Vec::new, |it| it.ownerships.clone());
+        let mut ownerships = state.map_or_else(Vec::new, |it| it.ranges.clone());
         if let Some(found) = found {
             ownerships.resize(found.ranges as usize, Default::default());
         }
@@ -127,11 +139,10 @@ impl Groups {
             };
             let committed = ownership.committed;
             let resume_at = |ends: Offsets| committed.unwrap_or_default().max(ends.earliest);
-            let native_owner = ownership.owner.map(|id| id.to_string());
             ranges.push(GroupRange {
                 range,
-                owner: native_owner.or_else(|| kafka_owners.remove(&range)),
-                moving_to: ownership.next_owner.map(|id| id.to_string()),
+                owner: ownership.owner.or_else(|| kafka_owners.remove(&range)),
+                moving_to: ownership.next_owner,
                 committed,
                 earliest: ends.map(|ends| ends.earliest),
                 end: ends.map(|ends| ends.latest),
@@ -140,19 +151,4 @@ impl Groups {
         }
         Ok(GroupTopic { topic, ranges })
     }
-}
-
-fn describe_member(round: &Round, member: &KafkaMember) -> GroupMember {
-    GroupMember {
-        id: member.id.clone(),
-        label: kafka_label(member),
-        session_timeout_ms: member.session_timeout_ms,
-        topics: round.topics_of(member),
-    }
-}
-
-/// Returns the name by which an operator can find the process of a Kafka member.
-pub(super) fn kafka_label(member: &KafkaMember) -> String {
-    let name = member.instance.as_ref().unwrap_or(&member.client_id);
-    format!("{name}@{}", member.client_host.trim_start_matches('/'))
 }

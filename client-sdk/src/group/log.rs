@@ -5,7 +5,7 @@ use crate::query::{self, FoundTopic};
 use crate::{Client, ConsumedRecord, Consumer, Offsets, Producer, ReadFrom, Record};
 use seam_group::entry::{GroupEntry, Subscription};
 use seam_group::log::{is_plain_name, recent_start, topic_of};
-use seam_group::replay::{Folded, LogRecord, Replay};
+use seam_group::replay::{LogRecord, Replay};
 use seam_group::state::Group;
 use seam_wire::{ErrorCode, Offset, WireError};
 use std::time::Duration;
@@ -54,7 +54,7 @@ pub async fn writer(client: &Client, log: &str, deadline: Duration) -> Result<Pr
     builder.deadline(deadline).build_internal().await
 }
 
-/// One group's log, for an operator or a member that has not joined yet.
+/// One group's log, for a member that has not joined yet.
 pub struct GroupLog<'c> {
     pub client: &'c Client,
     /// The group's name.
@@ -68,19 +68,7 @@ pub struct GroupLog<'c> {
 impl<'c> GroupLog<'c> {
     /// Opens the log and folds it up to its current end.
     pub async fn read(client: &'c Client, group: &str) -> Result<Self, GroupAdminError> {
-        Self::read_as(client, &topic_of(group), group.to_owned()).await
-    }
-
-    /// Like [`Self::read`], for a caller that knows only the log's name and appends nothing.
-    pub async fn read_topic(client: &'c Client, log: &str) -> Result<Self, GroupAdminError> {
-        Self::read_as(client, log, log.to_owned()).await
-    }
-
-    async fn read_as(
-        client: &'c Client,
-        log: &str,
-        group: String,
-    ) -> Result<Self, GroupAdminError> {
+        let (log, group) = (&topic_of(group), group.to_owned());
         let reader = match reader(client, log).await {
             Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {
                 return Err(GroupAdminError::Unknown { group });
@@ -118,7 +106,7 @@ impl<'c> GroupLog<'c> {
         self.reader.seek(0, from)?;
         let mut next = Offset(0);
         while next < end {
-            (_, next) = self.fold_next(self.deadline()).await?;
+            next = self.fold_next(self.deadline()).await?;
         }
         Ok(())
     }
@@ -128,15 +116,12 @@ impl<'c> GroupLog<'c> {
     }
 
     /// Returns the deadline of a request that starts now.
-    pub fn deadline(&self) -> Instant {
+    fn deadline(&self) -> Instant {
         Instant::now() + self.client.request_timeout()
     }
 
-    /// Reads one record or gap entry. Returns the entries that it folded, and the next offset.
-    pub async fn fold_next(
-        &mut self,
-        by: Instant,
-    ) -> Result<(Vec<Folded>, Offset), GroupAdminError> {
+    /// Reads one record or gap entry. Returns the next offset.
+    async fn fold_next(&mut self, by: Instant) -> Result<Offset, GroupAdminError> {
         let next = timeout_at(by, self.reader.next()).await.map_err(|_| {
             let source = WireError::unknown(ErrorCode::DeadlineExceeded, "no record came in time");
             Error::during(format!("read group {:?}", self.group))(source)
@@ -146,12 +131,10 @@ impl<'c> GroupLog<'c> {
             .map(record)
         {
             Ok(record) => match self.replay.take(&record) {
-                Ok(folded) => Ok((folded, record.offset.plus(1))),
+                Ok(_) => Ok(record.offset.plus(1)),
                 Err(error) => Err(self.error(error)),
             },
-            Err(ConsumeError::Lost { from, next, .. }) if self.replay.skip(from, next) => {
-                Ok((Vec::new(), next))
-            }
+            Err(ConsumeError::Lost { from, next, .. }) if self.replay.skip(from, next) => Ok(next),
             Err(ConsumeError::NoCopy { error, .. }) => {
                 Err(Error::during(format!("read the log of group {:?}", self.group))(error).into())
             }

@@ -76,6 +76,13 @@ impl MemberLoop {
         let mut read = GroupLog::read(client, &settings.group)
             .await
             .map_err(failed)?;
+        if read.state().is_deleted() {
+            // A router finishes the deletion when it reads the log.
+            client.groups().view(&needs.log()).await?;
+            needs.ensure().await?;
+            let again = GroupLog::read(client, &settings.group).await;
+            read = again.map_err(failed)?;
+        }
         if !read.state().knows(&settings.subscription) {
             read.forget_deleted().await.map_err(failed)?;
         }

@@ -154,9 +154,9 @@ impl Groups {
         if group_of(name).is_none() && !is_hashed(name) {
             return Ok(());
         }
-        match timeout(ATTEMPT_TIMEOUT, GroupLog::read_topic(&self.client, name)).await {
-            Ok(Ok(read)) if !read.state().topics().contains_key(&topic.name) => return Ok(()),
-            Ok(Ok(_)) => {}
+        match timeout(ATTEMPT_TIMEOUT, self.view(name)).await {
+            Ok(Ok(Some(view))) if view.topics.contains_key(&topic.name) => {}
+            Ok(Ok(_)) => return Ok(()),
             // A log is small, so needless copies cost less than lost commits.
             Ok(Err(_)) | Err(_) => {
                 tracing::warn!(%name, "cannot read the group's topics; its log gets more copies");

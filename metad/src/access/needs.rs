@@ -33,7 +33,7 @@ pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
     match request {
         // A Kafka coordinator looks after its group's log also when no client asks.
         AdminRequest::Change(
-            AdminChange::AlterTopic { name, .. } | AdminChange::DeleteTopic { name },
+            AdminChange::AlterTopic { name, .. } | AdminChange::DeleteTopic { name, .. },
         ) if role == Role::Router && is_internal(name) => Need::Role(Action::ActAsRouter, Cluster),
         AdminRequest::CheckIn(it) => Need::Role(Action::ActAsRouter, ProcessName(&it.router)),
         AdminRequest::EnsureGroup(needs) => needed_for_group(needs),
@@ -81,7 +81,7 @@ fn needed_for_change(change: &AdminChange) -> Need<'_> {
         AdminChange::AddRanges { name, .. } | AdminChange::RollTopic { name, .. } => {
             Need::rule(Alter, Topic(name))
         }
-        AdminChange::DeleteTopic { name } | AdminChange::DeleteRecords { name, .. } => {
+        AdminChange::DeleteTopic { name, .. } | AdminChange::DeleteRecords { name, .. } => {
             Need::rule(Delete, Topic(name))
         }
         AdminChange::CheckNode { reserve: false, .. } => Need::rule(Describe, Cluster),

@@ -17,6 +17,11 @@ pub const MAX_ROUND_BYTES: usize = 2 << 20;
 /// The protocol type of consumers. Connect workers, for example, have another.
 pub const CONSUMER_PROTOCOL: &str = "consumer";
 
+/// The only member of a deleted group. No client has this id, because theirs end in a number.
+pub(crate) const DELETION: &str = "deletion";
+/// A router of 0.2 evicts that member after this time, which is the longest session.
+const DELETION_TIMEOUT_MS: u64 = 30 * 60_000;
+
 /// One change by a coordinator. It applies as a whole or not at all.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KafkaChange {
@@ -63,6 +68,12 @@ pub struct KafkaMember {
 }
 
 impl KafkaMember {
+    /// Returns the name by which an operator can find the member's process.
+    pub fn label(&self) -> String {
+        let name = self.instance.as_ref().unwrap_or(&self.client_id);
+        format!("{name}@{}", self.client_host.trim_start_matches('/'))
+    }
+
     /// Estimates the memory of the member, without its assignment.
     pub fn memory_bytes(&self) -> usize {
         const FIXED_BYTES: usize = 128;
@@ -98,6 +109,26 @@ pub struct RangeCommit {
 seam_wire::stored_as_row!(RangeCommit: range, offset, metadata);
 
 impl Round {
+    /// Returns the round that deletes a group (ADR 87). Release 0.2 folds it as this one does, and
+    /// lets nobody join beside its member.
+    pub fn of_deleted_group() -> Round {
+        let member = KafkaMember {
+            id: DELETION.into(),
+            client_id: DELETION.into(),
+            session_timeout_ms: DELETION_TIMEOUT_MS,
+            rebalance_timeout_ms: DELETION_TIMEOUT_MS,
+            protocols: vec![(DELETION.into(), Bytes::new())],
+            ..KafkaMember::default()
+        };
+        Round {
+            protocol_type: DELETION.into(),
+            protocol: Some(DELETION.into()),
+            leader: Some(DELETION.into()),
+            members: vec![member],
+            ..Round::default()
+        }
+    }
+
     /// Returns the topics that `member` subscribes to. Empty unless it is a consumer whose metadata
     /// is well formed.
     pub fn topics_of(&self, member: &KafkaMember) -> Vec<String> {

@@ -8,11 +8,14 @@
 //! | [`log`] | the name and the settings of the log's topic |
 //! | [`ensure`] | the change that gives a log what a member needs |
 //! | [`state`] | the folded state: members, generation, owners, committed offsets |
+//! | [`admin`] | an operator's requests to a router, and the answers |
+//! | [`view`] | what a router tells of a group |
 //! | `assign` | the assignment of ranges to members |
 //! | [`replay`] | rebuilding the state from a log that retention may have trimmed |
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod admin;
 mod assign;
 pub mod ensure;
 pub mod entry;
@@ -20,5 +23,6 @@ pub mod kafka;
 pub mod log;
 pub mod replay;
 pub mod state;
+pub mod view;
 
 pub use log::{TOPIC_PREFIX, group_of, topic_of};

@@ -82,6 +82,9 @@ pub enum ToRouter {
     Admin { timeout_ms: u64 },
     /// Like `Admin`, without a payload. Asks for the status of one metad member.
     MetadStatus { timeout_ms: u64 },
+    /// The only frame of a query stream. Payload: a `seam_group::admin::GroupRequest`. Only a
+    /// router that knows format level 4 takes it.
+    Group,
     /// The only frame of a query stream. Asks how full the heads of these ranges are.
     HeadGauges { span: RangeSpan },
     /// The only frame of a query stream. Asks how long this router's acks of these ranges took.
@@ -126,7 +129,7 @@ pub enum FromRouter {
     Error { error: WireError },
     /// Answers `FindTopic` with the topic's id and its number of ranges.
     TopicFound { id: TopicId, ranges: u32 },
-    /// Answers `Admin` and `MetadStatus`. Payload: the answer, encoded as an admin answer of metad.
+    /// Answers `Admin`, `MetadStatus` and `Group`. Payload: the encoded answer.
     AdminAnswer,
     /// The client's quota has held this produce stream or tail back for another `waited_ms`, and
     /// allows `bytes_per_s` (`None`: any rate).

@@ -192,6 +192,16 @@ traps! {
     SupersededConfirms = "superseded-confirms",
     /// A coordinator returns commits without proof that no other has taken its group over.
     StaleCommitRead = "stale-commit-read",
+    /// A router returns the commits of a group without members from a replaced primary.
+    StaleIdleRead = "stale-idle-read",
+    /// A router deletes a group without an entry that keeps new members out.
+    DeletionUnfenced = "deletion-unfenced",
+    /// metad deletes whichever log has the name, although the request is for an earlier one.
+    DeletionByName = "deletion-by-name",
+    /// A coordinator that must wait fails OffsetFetch with an error at which librdkafka gives up.
+    ReaderGivesUp = "reader-gives-up",
+    /// metad recovers the logs of idle groups before a range that a client waits for.
+    IdleGroupsFirst = "idle-groups-first",
     /// A coordinator takes a commit without checking its member and its generation.
     OldGenerationCommits = "old-generation-commits",
     /// A router never starts a group's task again once it has ended.

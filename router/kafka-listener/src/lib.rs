@@ -12,7 +12,6 @@ mod config;
 mod connection;
 mod end;
 mod frames;
-mod groups;
 mod listen;
 mod login;
 mod metrics;

@@ -150,7 +150,7 @@ async fn serve_stream(
     let first = intake.read(session, &mut reader, MAX_REQUEST_BYTES as usize);
     let first = first.await.transpose()?.map(|(frame, _)| {
         // A stream may live long, so it keeps no payload that it does not need.
-        if let ToRouter::Admin { .. } = frame.msg {
+        if let ToRouter::Admin { .. } | ToRouter::Group = frame.msg {
             payload = frame.payload;
         }
         form = frame.form;
@@ -226,6 +226,14 @@ async fn serve_stream(
                 let limit = Duration::from_millis(timeout_ms);
                 let call = session.admin_knowing(client.known, request, limit);
                 Err(admin::serve(call, form, &mut writer).await?)
+            }
+            Err(error) => Err(error),
+        },
+        Ok(ToRouter::Group) => match session.manage_group(paid, payload).await {
+            Ok(answer) => {
+                let frame = Frame::new(FromRouter::AdminAnswer).payload(answer);
+                writer.write(&frame.form(form)).await.ok()?;
+                return finish(&mut writer).await;
             }
             Err(error) => Err(error),
         },

@@ -1,5 +1,5 @@
 //! Folds arbitrary records that a router would admit to a group's log, and reads arbitrary bytes as
-//! a Kafka consumer's subscription.
+//! a Kafka consumer's subscription and as an operator's request.
 #![no_main]
 
 use seam_group::entry::GroupEntry;
@@ -12,6 +12,7 @@ const SEPARATOR: u8 = 0xc1;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let _ = subscribed_topics(input);
+    let _ = seam_group::admin::GroupRequest::decode(input);
     let mut state = Group::default();
     for value in input.split(|byte| *byte == SEPARATOR) {
         let mut batch = BatchBuilder::new(Compression::None, None);

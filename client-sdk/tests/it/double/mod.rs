@@ -1,6 +1,7 @@
 //! A fake cluster in the test's process: routers over QUIC and one metad over gRPC, with real
 //! certificates. The logs are in memory, and the test chooses the faults.
 
+mod groups;
 mod log;
 mod metad;
 mod plan;

@@ -68,7 +68,13 @@ struct ServedStream {
 
 impl ServedStream {
     async fn serve(mut self, router: RouterDouble) -> Option<()> {
-        let request = self.reader.read::<ToRouter>().await.ok()??.msg;
+        let first = self.reader.read::<ToRouter>().await.ok()??;
+        let request = first.msg;
+        if request == ToRouter::Group {
+            let answer = super::groups::answer(&router.groups, &first.payload).encode();
+            let frame = Frame::new(FromRouter::AdminAnswer).payload(Bytes::from(answer));
+            return self.sender.send(frame).await.ok();
+        }
         if let ToRouter::FindTopic { topic } = &request {
             self.pass(FaultPoint::Offsets).await?;
             let ranges = match router.groups.log(topic) {

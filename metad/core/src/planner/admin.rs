@@ -15,7 +15,8 @@ use seam_wire::topic::{
     AlterTopic, MAX_RANGES_OF_0_2, TopicConfig, is_internal, kafka, validate_name,
     validate_user_name,
 };
-use seam_wire::{NodeId, Offset, RangeId, TopicId};
+use seam_wire::traps::{self, Trap};
+use seam_wire::{ErrorCode, NodeId, Offset, RangeId, TopicId};
 use std::collections::BTreeMap;
 
 impl Planner {
@@ -103,9 +104,14 @@ impl Planner {
             AdminChange::DeleteRecords { name, id, starts } => {
                 delete_records(cx.meta, &name, id, &starts)?
             }
-            AdminChange::DeleteTopic { name } => Command::DeleteTopic {
-                topic: find_topic(cx.meta, &name)?.id,
-            },
+            AdminChange::DeleteTopic { name, id } => {
+                let topic = find_topic(cx.meta, &name)?.id;
+                if id.is_some_and(|id| id != topic) && !traps::active(Trap::DeletionByName) {
+                    let why = format!("that topic is deleted, and a newer one is named {name:?}");
+                    return Err(WireError::refused(ErrorCode::UnknownTopic, why));
+                }
+                Command::DeleteTopic { topic }
+            }
             AdminChange::DrainNode { node, drain: false } if cx.meta.keeps_out(node) => {
                 let departure = Departure::Admit;
                 Command::Depart { node, departure }

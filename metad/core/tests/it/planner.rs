@@ -242,7 +242,10 @@ fn sticky_and_round_robin_successors() {
 #[test]
 fn callers_are_answered_when_leadership_is_lost_or_the_log_is_silent() {
     let mut rig = Rig::with_topic(5);
-    let admin = rig.admin(AdminChange::DeleteTopic { name: "t".into() });
+    let admin = rig.admin(AdminChange::DeleteTopic {
+        name: "t".into(),
+        id: None,
+    });
     let mark = rig.soft_mark(1, 1);
     rig.advance_silently(5100);
     assert!(matches!(rig.answer(admin), Answer::Failed(e) if e.retryable));
@@ -250,7 +253,10 @@ fn callers_are_answered_when_leadership_is_lost_or_the_log_is_silent() {
     let roll = rig.admin(roll_topic(None));
     rig.lose_leadership();
     assert_eq!(rig.answer(roll), Answer::NotLeader);
-    let late = rig.admin(AdminChange::DeleteTopic { name: "t".into() });
+    let late = rig.admin(AdminChange::DeleteTopic {
+        name: "t".into(),
+        id: None,
+    });
     assert_eq!(rig.answer(late), Answer::NotLeader);
     assert_eq!(rig.planner.next_deadline(), None);
 }
@@ -260,7 +266,10 @@ fn a_deleted_topic_is_left_alone() {
     let mut rig = Rig::with_topic(5);
     rig.soft_mark(1, 1);
     rig.settle();
-    let answer = rig.call(AdminChange::DeleteTopic { name: "t".into() });
+    let answer = rig.call(AdminChange::DeleteTopic {
+        name: "t".into(),
+        id: None,
+    });
     assert_eq!(answer, Answer::Recorded);
     rig.run_until(2000, |rig| rig.segments().is_empty());
     rig.restart(1);

@@ -49,7 +49,10 @@ fn ranges_count_against_their_creator_from_the_proposal_to_the_deletion() {
     };
     assert!(is_over_quota(rig.call(grow(21))));
     assert!(matches!(rig.call(grow(20)), Answer::Topic(_)));
-    rig.call(AdminChange::DeleteTopic { name: name() });
+    rig.call(AdminChange::DeleteTopic {
+        name: name(),
+        id: None,
+    });
     let again = create(&mut rig, "User:a", "second", 20);
     rig.settle();
     assert!(matches!(rig.answer(again), Answer::Topic(_)));

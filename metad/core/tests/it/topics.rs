@@ -134,3 +134,18 @@ fn a_stored_key_stays_until_a_setting_contradicts_it() {
             .all(|it| it.spec.config.kafka.is_empty())
     );
 }
+
+#[test]
+fn a_late_deletion_spares_a_newer_topic_of_that_name() {
+    let mut rig = Rig::with_topic(3);
+    let old = rig.meta.topic_named("t").unwrap();
+    let delete = AdminChange::DeleteTopic {
+        name: old.name,
+        id: Some(old.id),
+    };
+    rig.call(delete.clone());
+    assert!(rig.meta.topic_named("t").is_none());
+    rig.create("t", old.config);
+    rig.call(delete);
+    assert!(rig.meta.topic_named("t").is_some());
+}

@@ -8,7 +8,8 @@ use super::topics::snapshot_bytes;
 use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, RangeOwnership, TopicState};
 use crate::entry::Writer;
 use crate::kafka::{
-    KafkaChange, KafkaMember, MAX_NAME_BYTES, MAX_ROUND_BYTES, RangeCommit, Round, TopicCommits,
+    DELETION, KafkaChange, KafkaMember, MAX_NAME_BYTES, MAX_ROUND_BYTES, RangeCommit, Round,
+    TopicCommits,
 };
 use seam_wire::traps::{self, Trap};
 use seam_wire::{Offset, TopicId, codec};
@@ -61,6 +62,11 @@ impl Group {
     /// Returns the members of the last round.
     pub fn kafka_members(&self) -> &[KafkaMember] {
         self.round().map_or(&[], |round| &round.members)
+    }
+
+    /// Whether a router has deleted the group, so that metad must delete its log.
+    pub fn is_deleted(&self) -> bool {
+        matches!(self.kafka_members(), [only] if only.id == DELETION)
     }
 
     /// Returns the group's name, if its log is named by a hash and has an entry.

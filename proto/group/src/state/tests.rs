@@ -2,6 +2,7 @@
 
 use super::FoldOutcome::{Applied, Full, InUse, OtherKind, Stale};
 use super::{FoldOutcome, Group};
+use crate::admin::{GroupAnswer, Reset, Silence};
 use crate::entry::{Action, GroupEntry, MemberId, Subscription, Writer};
 use crate::kafka::{KafkaChange, KafkaMember, MAX_ROUND_BYTES, RangeCommit, Round, TopicCommits};
 use crate::replay::{LogRecord, Replay};
@@ -210,4 +211,45 @@ fn added_ranges_get_an_owner_and_start_at_offset_0() {
         assert_eq!(fold(&mut group, &late), Stale);
     }
     assert_eq!(fold(&mut group, &grow(1, 1025)), Full("ranges in a topic"));
+}
+
+#[test]
+fn of_a_deletion_and_a_new_member_only_the_first_in_the_log_counts() {
+    let deletion = || KafkaChange::Round(Round::of_deleted_group());
+    let (mut group, coordinator) = new_group();
+    let deleter = take_over(&group, 2);
+    let (mut with_native, mut with_kafka) = (group.clone(), group.clone());
+    assert_eq!(fold(&mut with_native, &join()), Applied);
+    assert_eq!(write(&mut with_native, deleter, deletion()), OtherKind);
+    assert_eq!(write(&mut with_kafka, coordinator, round(1, 0)), Applied);
+    assert_eq!(write(&mut with_kafka, deleter, deletion()), Stale);
+    assert!(!with_native.is_deleted() && !with_kafka.is_deleted());
+
+    let reset = Reset {
+        force: true,
+        topic: topic(1, 1),
+        offsets: Vec::new(),
+    };
+    let late_reset = reset.entries(&group, 0).unwrap();
+    assert_eq!(write(&mut group, deleter, deletion()), Applied);
+    assert_eq!(fold(&mut group, &join()), OtherKind);
+    assert_eq!(write(&mut group, coordinator, commit(1)), Stale);
+    assert_eq!(fold(&mut group, &late_reset[0]), InUse(1));
+    assert!(group.is_deleted());
+}
+
+#[test]
+fn an_operator_evicts_only_a_member_that_stays_silent_for_its_session() {
+    let (mut group, end) = (Group::default(), Offset(1));
+    fold(&mut group, &join());
+    let first = |topic| GroupAnswer::unless_idle(&group, topic, None);
+    assert_eq!(first(None), Some(GroupAnswer::Silent { end }));
+    assert_eq!(first(Some("another")), None);
+    let after = |waited_ms| Silence { end, waited_ms };
+    assert_eq!(after(7_999).evictions(&group), []);
+    assert_eq!(after(8_000).evictions(&group).len(), 1);
+    fold(&mut group, &native(Action::Heartbeat));
+    assert_eq!(after(8_000).evictions(&group), []);
+    let answer = GroupAnswer::unless_idle(&group, None, Some(after(8_000)));
+    assert!(matches!(answer, Some(GroupAnswer::InUse { .. })));
 }

@@ -67,8 +67,13 @@ pub enum AdminChange {
     CreateTopic { name: String, config: TopicConfig },
     /// Changes the topic's settings. The answer shows the new ones.
     AlterTopic { name: String, patch: AlterTopic },
-    /// Deletes the topic with all its records.
-    DeleteTopic { name: String },
+    /// Deletes the topic with all its records. With an `id` it spares a later topic of that name;
+    /// release 0.2 ignores this field.
+    DeleteTopic {
+        name: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        id: Option<TopicId>,
+    },
     /// Asks the head of one range, or of all ranges for `None`, to roll. The answer has the ids of
     /// these segments.
     RollTopic {

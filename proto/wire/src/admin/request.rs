@@ -65,7 +65,9 @@ requests! {
         = Self::Change(AdminChange::AlterTopic { name, patch });
     AlterKafkaSettings { name: String, edits: topic::kafka::KafkaEdits } -> TopicInfo
         = Self::Change(AdminChange::AlterKafkaSettings { name, edits });
-    DeleteTopic { name: String } -> () = Self::Change(AdminChange::DeleteTopic { name });
+    DeleteTopic { name: String } -> () = Self::Change(AdminChange::DeleteTopic { name, id: None });
+    DeleteGroupLog { name: String, id: TopicId } -> ()
+        = Self::Change(AdminChange::DeleteTopic { name, id: Some(id) });
     AddRanges { name: String, total: u32 } -> TopicInfo
         = Self::Change(AdminChange::AddRanges { name, total });
     DeleteRecords { name: String, id: TopicId, starts: Vec<(u32, Offset)> } -> ()

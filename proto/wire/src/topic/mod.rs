@@ -267,6 +267,11 @@ pub fn is_internal(name: &str) -> bool {
     name.starts_with(INTERNAL_PREFIX)
 }
 
+/// Returns whether the topic with this name is the log of a consumer group.
+pub fn is_group_log(name: &str) -> bool {
+    name.starts_with(GROUP_PREFIX) || name.starts_with(HASHED_PREFIX)
+}
+
 /// Like [`validate_name`], but also rejects the names of internal topics.
 pub fn validate_user_name(name: &str) -> Result<(), TopicConfigError> {
     validate_name(name)?;

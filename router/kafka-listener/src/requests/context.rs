@@ -1,8 +1,8 @@
 //! The context of one request.
 
 use crate::config::KafkaConfig;
-use crate::groups::Groups;
 use router_service::Session;
+use router_service::kafka_groups::Groups;
 use std::net::SocketAddr;
 use std::sync::Arc;
 

@@ -13,9 +13,9 @@ mod tests;
 
 pub use io::{Description, GroupState, Identity, Join, JoinAnswer, Joined, Outcome, Output};
 pub use io::{SyncRequest, Synced};
+pub use kafka_protocol::error::ResponseError;
 
 use bytes::Bytes;
-use kafka_protocol::error::ResponseError;
 use member::Member;
 use seam_group::kafka::{CONSUMER_PROTOCOL, KafkaMember, Round, subscribed_topics};
 use seam_wire::Tick;

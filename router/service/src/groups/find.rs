@@ -21,7 +21,7 @@ use tokio::time::Instant;
 impl Session {
     /// Reads the log of the group `name` to its end, and writes nothing. Returns `None` if metad
     /// confirms that there is no such group. That question and the replay count against `client`.
-    pub fn open_group<'a>(
+    pub(super) fn open_group<'a>(
         &'a self,
         client: &'a Session,
         name: &'a str,
@@ -42,13 +42,18 @@ impl Session {
                 }
             }
             let range = self.wait_for_log(&topic).await?;
-            GroupLog::open(self, client, name, range).await.map(Some)
+            let log = GroupLog::open(self, client, Some(name), range).await?;
+            match log.unless_deleted().await? {
+                // Another router may have created the group anew.
+                None => self.open_group(client, name).await,
+                log => Ok(log),
+            }
         })
     }
 
     /// Like [`Self::open_group`], but first creates a missing log, as safe as a topic with the
     /// settings `model`. metad permits and counts the log as that of `client`.
-    pub fn create_group<'a>(
+    pub(super) fn create_group<'a>(
         &'a self,
         client: &'a Session,
         name: &'a str,
@@ -77,7 +82,8 @@ impl Session {
                 return Err(error.into());
             }
             let range = self.wait_for_log(&topic).await?;
-            GroupLog::open(self, client, name, range).await
+            let log = GroupLog::open(self, client, Some(name), range).await?;
+            log.unless_deleted().await?.ok_or(GroupLogError::Superseded)
         })
     }
 
@@ -85,7 +91,7 @@ impl Session {
     /// be read, the router warns and leaves it out.
     ///
     /// Every client may ask for a list, so the router reads only the logs that `known` lacks.
-    pub fn group_names<'a>(
+    pub(super) fn group_names<'a>(
         &'a self,
         known: &'a Mutex<BTreeMap<RangeId, String>>,
     ) -> BoxFuture<'a, Result<Vec<String>, GroupLogError>> {

@@ -1,4 +1,4 @@
-//! A coordinator's hold on its group's log.
+//! A router's hold on a group's log.
 //!
 //! A change counts only once the coordinator has read it back and the fold has applied it. So a
 //! coordinator that is cut off or superseded confirms nothing.
@@ -10,9 +10,10 @@ use super::upkeep::Upkeep;
 use crate::cluster::offsets;
 use crate::session::handle::Session;
 use futures::future::BoxFuture;
+use seam_group::admin::LogId;
 use seam_group::entry::{GroupEntry, Writer};
 use seam_group::kafka::KafkaChange;
-use seam_group::log::{SNAPSHOT_BYTES, SNAPSHOT_RECORDS, is_plain_name, topic_of};
+use seam_group::log::{SNAPSHOT_BYTES, SNAPSHOT_RECORDS, is_plain_name};
 use seam_group::state::{FoldOutcome, Group};
 use seam_transport::clock::unix_ms;
 use seam_wire::{ErrorCode, RangeId, WireError};
@@ -26,9 +27,11 @@ const RECOUNT_BYTES: usize = 16 << 10;
 /// After an error or a cancelled call the caller must drop it and open the log again. Only
 /// [`Self::follow`] is cancel safe, and only that call has no time limit.
 pub struct GroupLog {
-    session: Session,
-    /// The group's name.
-    name: String,
+    /// A session with the router's own rights.
+    pub session: Session,
+    pub id: LogId,
+    /// The group's name, if the caller knows it and the log's name is its hash.
+    hashed_name: Option<String>,
     log: FoldedLog,
     writer: Writer,
     upkeep: Upkeep,
@@ -38,11 +41,23 @@ impl GroupLog {
     pub(crate) async fn open(
         session: &Session,
         payer: &Session,
-        name: &str,
+        name: Option<&str>,
         range: RangeId,
     ) -> Result<Self, GroupLogError> {
+        let id = session
+            .cluster
+            .metadata
+            .read()
+            .topic_of(range)
+            .map(|it| LogId {
+                topic: it.name.clone(),
+                id: it.id,
+            });
+        let id = id.ok_or(GroupLogError::Superseded)?;
         let log = FoldedLog::read(payer, range).await?;
-        if let Some(other) = log.state().name().filter(|it| *it != name) {
+        if let Some((name, other)) = name.zip(log.state().name())
+            && name != other
+        {
             let detail = format!("the group {other:?} has the same hash; choose another name");
             return Err(WireError::refused(ErrorCode::AlreadyExists, detail).into());
         }
@@ -52,7 +67,8 @@ impl GroupLog {
         };
         Ok(GroupLog {
             session: session.clone(),
-            name: name.to_owned(),
+            id,
+            hashed_name: name.filter(|it| !is_plain_name(it)).map(str::to_owned),
             log,
             writer,
             upkeep: Upkeep::new(session.clone(), range),
@@ -62,6 +78,15 @@ impl GroupLog {
     /// Returns the state as far as the log is read. It includes every write that has returned.
     pub fn state(&self) -> &Group {
         self.log.state()
+    }
+
+    pub fn range(&self) -> RangeId {
+        self.log.records.range()
+    }
+
+    /// Returns the ticket by which this writer recognizes its reset.
+    pub fn ticket(&self) -> u64 {
+        self.writer.id
     }
 
     /// Charges `payer` for the entries since the last call. A tiny join can rewrite a large round.
@@ -91,8 +116,10 @@ impl GroupLog {
         }
         let writer = self.writer;
         let mut first = Vec::from_iter(self.upkeep.forget_deleted(self.state(), &changes));
-        if !is_plain_name(&self.name) && self.state().name().is_none() {
-            let change = KafkaChange::Name(self.name.clone());
+        if let Some(name) = &self.hashed_name
+            && self.state().name().is_none()
+        {
+            let change = KafkaChange::Name(name.clone());
             first.push(GroupEntry::Kafka { writer, change });
         }
         let metadata = &self.session.cluster.metadata;
@@ -122,7 +149,17 @@ impl GroupLog {
     ///
     /// A due snapshot leads the batch, and a batch ends when the next one is due. So the log always
     /// has a snapshot within its retention, at whatever moment the router dies.
-    async fn append(
+    pub async fn append(
+        &mut self,
+        entries: Vec<GroupEntry>,
+    ) -> Result<Vec<FoldOutcome>, GroupLogError> {
+        let outcomes = self.append_unfenced(entries).await?;
+        self.check_fence()?;
+        Ok(outcomes)
+    }
+
+    /// Like [`Self::append`], for entries that apply whoever coordinates the group.
+    pub async fn append_unfenced(
         &mut self,
         entries: Vec<GroupEntry>,
     ) -> Result<Vec<FoldOutcome>, GroupLogError> {
@@ -139,12 +176,13 @@ impl GroupLog {
             }
             let end = self.log.records.append(&values, STEP_LIMIT).await?;
             let note = |entry: GroupEntry, outcome: FoldOutcome| {
-                if matches!(entry, GroupEntry::Kafka { writer, .. } if writer == own) {
+                if matches!(entry, GroupEntry::Kafka { writer, .. } if writer == own)
+                    || matches!(entry, GroupEntry::Reset { ticket, .. } if ticket == own.id)
+                {
                     outcomes.push(outcome);
                 }
             };
             self.log.fold_until(end, note).await?;
-            self.check_fence()?;
         }
         Ok(outcomes)
     }
@@ -207,28 +245,5 @@ impl GroupLog {
     /// Returns how often a group with members must write, so that its log does not expire.
     pub fn alive_interval(&self) -> Duration {
         self.upkeep.alive_interval()
-    }
-
-    /// Deletes the log. Fails as `Superseded` if the log has entries that the caller has not seen,
-    /// because it judged the group without them. The caller has checked that `client` may.
-    pub fn delete(mut self, client: &Session) -> BoxFuture<'_, Result<(), GroupLogError>> {
-        Box::pin(async move {
-            let seen = self.state().next();
-            self.refresh().await?;
-            if self.state().next() != seen {
-                return Err(GroupLogError::Superseded);
-            }
-            let topic = topic_of(&self.name);
-            // metad cannot tell which group a hashed log belongs to, and could refuse the client.
-            let author = if is_plain_name(&self.name) {
-                client
-            } else {
-                &self.session
-            };
-            match author.delete_topic(&topic, STEP_LIMIT).await {
-                Err(error) if error.code != ErrorCode::UnknownTopic => Err(error.into()),
-                Ok(()) | Err(_) => Ok(()),
-            }
-        })
     }
 }

@@ -1,12 +1,16 @@
-//! Keeps the logs of consumer groups for their coordinators (ADR 63).
+//! Keeps the logs of consumer groups, and serves Kafka's members and the SDK's operators (ADR 87).
 //!
-//! `find` opens a log, `fold` reads it into the group's state, `log` writes to it, and `upkeep`
-//! adds what the log itself needs. What a coordinator decides is not here.
+//! `find` opens a log, `fold` reads it into the group's state, `log` writes to it, `upkeep` adds
+//! what the log itself needs, and `deletion` ends it. `kafka` and `admin` serve the clients.
 
-pub mod failure;
+mod admin;
+mod deletion;
+mod failure;
 mod find;
 mod fold;
+mod freshness;
 mod growth;
-pub mod log;
+pub mod kafka;
+mod log;
 mod own_log;
 mod upkeep;

@@ -73,6 +73,14 @@ impl Session {
         }
     }
 
+    /// Returns the router's own session.
+    pub(crate) fn own(&self) -> Session {
+        Session {
+            client: self.client.own(),
+            ..self.clone()
+        }
+    }
+
     /// Returns the id of a range, if the client may do `operation` on its topic.
     pub(crate) fn resolve(
         &self,

@@ -165,6 +165,15 @@ impl Client {
         }
     }
 
+    /// Returns the router itself as a client.
+    pub(crate) fn own(&self) -> Client {
+        Client::new(
+            &self.tenants,
+            Principal::client(&self.tenants.process.name),
+            None,
+        )
+    }
+
     /// Whether this is the router's own session.
     pub(crate) fn is_own(&self) -> bool {
         self.login.is_none()

@@ -19,6 +19,15 @@ async fn a_member_erases_no_hidden_commits_sets_no_expiry_and_ends_with_its_rule
     let topics = |line| array(&cluster.json(line)["topics"]).len();
     assert_eq!(topics("group describe both"), 2);
     assert_eq!(topics("--config orders/client.toml group describe both"), 1);
+    let as_orders = |line| format!("--config orders/client.toml group {line}");
+    cluster.refuses(
+        &as_orders("delete both --yes"),
+        &["may not delete the group"],
+    );
+    cluster.seam("acl add --principal User:CN=orders --operation describe --group seen");
+    cluster.seam("consume orders --group seen");
+    let reset = as_orders("reset seen --topic orders --to 0");
+    cluster.refuses(&reset, &["may not read the group"]);
 
     let config = ClientConfig::load(cluster.scratch().join("orders/client.toml"));
     let client = Client::connect(config.expect("it was issued")).expect("valid settings");

@@ -347,7 +347,12 @@ impl Member {
             }
             (Action::Join { .. }, FoldOutcome::OtherKind) => {
                 let group = self.settings.group.clone();
-                self.stop(Effect::Failed(GroupError::KafkaMembers { group }), out);
+                let error = if self.replay.group().is_some_and(Group::is_deleted) {
+                    GroupError::Deleted { group }
+                } else {
+                    GroupError::KafkaMembers { group }
+                };
+                self.stop(Effect::Failed(error), out);
             }
             (Action::Join { .. }, FoldOutcome::Stale) => self.stop(Effect::TopicDeleted, out),
             (Action::Join { .. }, _) if is_current && self.phase == MemberPhase::Joining => {

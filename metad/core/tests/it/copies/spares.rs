@@ -136,9 +136,10 @@ fn trimmed_and_deleted_segments_leave_every_disk_and_unknown_ones_stay() {
     fleet.rig.restart(1);
     fleet.run(500);
     assert!(fleet.copies(FIRST).is_empty());
-    fleet
-        .rig
-        .call(AdminChange::DeleteTopic { name: "t".into() });
+    fleet.rig.call(AdminChange::DeleteTopic {
+        name: "t".into(),
+        id: None,
+    });
     fleet.run(500);
     assert_eq!(fleet.disk(1).copies, [(unknown, GOOD)].into());
     assert!((2..=4).all(|node| fleet.disk(node).copies.is_empty()));

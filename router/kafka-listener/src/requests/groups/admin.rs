@@ -1,7 +1,6 @@
 //! Answers ListGroups, DescribeGroups and DeleteGroups, for the groups that fall to this router.
 
 use super::convert::{code, hold, text};
-use crate::groups::{Copied, Reply, Request};
 use crate::requests::context::Context;
 use kafka_core::acls::Numbered;
 use kafka_core::group::{Description, Outcome, metadata_for};
@@ -14,6 +13,7 @@ use kafka_protocol::messages::{
     GroupId, ListGroupsRequest, ListGroupsResponse,
 };
 use router_service::Session;
+use router_service::kafka_groups::{Copied, Reply, Request};
 use seam_transport::pool::Held;
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;

@@ -2,7 +2,6 @@
 //! change together.
 
 use super::convert::{code, identity};
-use crate::groups::Request;
 use crate::refusal::{Refusal, require};
 use crate::requests::context::Context;
 use kafka_core::group::Outcome;
@@ -16,6 +15,7 @@ use kafka_protocol::messages::offset_delete_response::{
 use kafka_protocol::messages::{
     OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
 };
+use router_service::kafka_groups::Request;
 use seam_group::entry::Subscription;
 use seam_group::kafka::{MAX_METADATA_BYTES, RangeCommit, TopicCommits};
 use seam_wire::Offset;

@@ -4,7 +4,6 @@
 //! for a huge answer.
 
 use super::convert::{code, hold, text};
-use crate::groups::{Commits, Request};
 use crate::refusal::require;
 use crate::requests::context::Context;
 use kafka_protocol::messages::offset_fetch_response::{
@@ -12,6 +11,7 @@ use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest, OffsetFetchResponse, TopicName};
+use router_service::kafka_groups::{Commits, Request};
 use seam_transport::pool::Held;
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;

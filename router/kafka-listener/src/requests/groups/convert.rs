@@ -1,8 +1,8 @@
 //! The conversions that the handlers for groups share.
 
-use crate::groups::Copied;
 use kafka_core::group::{Identity, Outcome};
 use kafka_protocol::protocol::StrBytes;
+use router_service::kafka_groups::Copied;
 use seam_transport::pool::Held;
 
 pub fn code<T>(outcome: &Outcome<T>) -> i16 {

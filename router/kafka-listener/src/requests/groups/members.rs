@@ -4,7 +4,6 @@
 //! A join and a sync drop their request before they wait, because the budget does not count it.
 
 use super::convert::{code, identity, text};
-use crate::groups::Request;
 use crate::requests::context::Context;
 use bytes::Bytes;
 use kafka_core::group::{Join, JoinAnswer, Joined, SyncRequest, metadata_for};
@@ -15,6 +14,7 @@ use kafka_protocol::messages::{
     HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest,
     LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
 };
+use router_service::kafka_groups::Request;
 use seam_group::kafka::KafkaMember;
 
 /// From this version on, LeaveGroup has a list of members.

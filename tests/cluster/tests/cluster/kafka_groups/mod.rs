@@ -13,6 +13,7 @@ use std::process::Stdio;
 const INCONSISTENT_GROUP_PROTOCOL: i16 = 23;
 const UNKNOWN_MEMBER_ID: i16 = 25;
 const REBALANCE_IN_PROGRESS: i16 = 27;
+const POLICY_VIOLATION: i16 = 44;
 const GROUP_ID_NOT_FOUND: i16 = 69;
 const TWO_ROUTERS: &str = "--metad 1 --segd 3 --router 2";
 
@@ -109,6 +110,8 @@ fn kafka_groups_meet_operators_and_native_members() {
     the_kinds_take_turns(&cluster, router);
     a_group_may_have_a_name_that_no_topic_may_have(&cluster, router);
     a_group_starts_at_the_beginning_of_an_added_range(&cluster, router);
+    a_read_of_an_idle_group_writes_only_without_metad(&cluster, router);
+    a_reached_quota_is_an_error_that_clients_show(&cluster, router);
 }
 
 fn a_group_starts_at_the_beginning_of_an_added_range(cluster: &Cluster, router: SocketAddr) {
@@ -177,4 +180,28 @@ fn a_group_may_have_a_name_that_no_topic_may_have(cluster: &Cluster, router: Soc
     assert_eq!(group["topics"][0]["ranges"][0]["lag"], 7);
     cluster.seam("group delete team/a:1 --yes");
     until("the deletion", || client.committed().0 == -1);
+}
+
+fn a_read_of_an_idle_group_writes_only_without_metad(cluster: &Cluster, router: SocketAddr) {
+    let client = Member::new(router, "watched");
+    assert_eq!(client.commit(3, ""), 0);
+    let log = || cluster.seam("consume seam.group.watched --json");
+    until("a read that lets the group expire", || {
+        let before = log();
+        client.committed().0 == 3 && log() == before
+    });
+    let before = log();
+    cluster.pause("metad");
+    assert_eq!(client.committed().0, 3);
+    cluster.resume("metad");
+    assert_ne!(log(), before);
+}
+
+fn a_reached_quota_is_an_error_that_clients_show(cluster: &Cluster, router: SocketAddr) {
+    cluster.seam("quota set User:ANONYMOUS --ranges 1");
+    let mut member = Member::new(router, "one-too-many");
+    assert_eq!(member.commit(1, ""), POLICY_VIOLATION);
+    assert_eq!(member.join(), POLICY_VIOLATION);
+    cluster.seam("quota set User:ANONYMOUS --ranges 100");
+    assert_eq!(member.commit(1, ""), 0);
 }

@@ -5,19 +5,20 @@
 
 use super::commits::{commit_outcome, commits_of};
 use super::request::{Copied, Reply, Request, answer};
+use super::shared::Shared;
+use crate::groups::failure::GroupLogError;
+use crate::groups::log::GroupLog;
+use crate::session::handle::Session;
 use kafka_core::group::{
-    Coordinator, Description, GroupState, JoinAnswer, Outcome, Output, Synced,
+    Coordinator, Description, GroupState, JoinAnswer, Outcome, Output, ResponseError, Synced,
 };
-use kafka_protocol::error::ResponseError;
-use router_service::{GroupLog, GroupLogError, Session};
 use seam_group::kafka::{CONSUMER_PROTOCOL, KafkaChange, KafkaMember, Round, TopicCommits};
 use seam_group::state::{FoldOutcome, Group};
 use seam_transport::clock::Clock;
 use seam_transport::pool::Held;
-use seam_wire::Tick;
 use seam_wire::policy::Operation;
-use seam_wire::topic::TopicConfig;
 use seam_wire::traps::{self, Trap};
+use seam_wire::{ErrorCode, Tick};
 use std::collections::BTreeSet;
 use tokio::sync::mpsc;
 
@@ -53,8 +54,7 @@ pub enum TaskError {
 pub struct GroupTask<'a> {
     /// The router's own session.
     own: &'a Session,
-    /// A new log gets as many copies as a topic with these settings.
-    model: &'a TopicConfig,
+    shared: &'a Shared,
     name: &'a str,
     clock: Clock,
     /// `None` while the group does not exist. The coordinator is empty then.
@@ -78,14 +78,14 @@ impl<'a> GroupTask<'a> {
     /// Serves the group until it is idle, falls to another router, or its payer is evicted.
     pub async fn run(
         own: &'a Session,
-        model: &'a TopicConfig,
+        shared: &'a Shared,
         name: &'a str,
         inbox: &mut mpsc::Receiver<QueuedRequest>,
     ) -> Result<(), TaskError> {
         let clock = Clock::new();
         let mut task = GroupTask {
             own,
-            model,
+            shared,
             name,
             clock,
             log: None,
@@ -140,22 +140,14 @@ impl<'a> GroupTask<'a> {
 
     async fn step(&mut self, requests: Vec<QueuedRequest>) -> Result<(), TaskError> {
         let received_at = self.clock.now();
-        match &mut self.log {
-            None => {
-                let own = self.own;
-                let client = requests.first().map_or(own, |it| &it.0);
-                let log = own.open_group(client, self.name).await?;
-                self.start_from(log);
-            }
-            Some(log) if requests.iter().any(|(_, it, _)| it.needs_latest()) => {
-                log.refresh().await?;
-                // A replaced primary may have named an old end. A group with members therefore
-                // writes before it answers, which fails if another router has taken it over.
-                if !traps::active(Trap::StaleCommitRead) {
-                    self.written_at = None;
-                }
-            }
-            Some(_) => {}
+        if self.log.is_none() {
+            let own = self.own;
+            let client = requests.first().map_or(own, |it| &it.0);
+            let log = own.open_group(client, self.name).await?;
+            self.start_from(log);
+        }
+        if requests.iter().any(|(_, it, _)| it.needs_latest()) {
+            self.read_latest().await?;
         }
         self.had_members |= self.coordinator.has_members();
         // A list of all groups must not leave all their logs open.
@@ -172,10 +164,12 @@ impl<'a> GroupTask<'a> {
                 taken.extend(self.held.replace(held));
                 self.payer = client.clone();
             }
-            if self.log.is_none() && request.creates_group() {
-                let (own, model) = (self.own, self.model);
-                let log = own.create_group(&client, self.name, model).await?;
-                self.start_from(Some(log));
+            if self.log.is_none()
+                && request.creates_group()
+                && let Err(error) = self.create(&client).await?
+            {
+                request.refuse(error);
+                continue;
             }
             self.take(&client, request).await?;
         }
@@ -189,6 +183,46 @@ impl<'a> GroupTask<'a> {
         }
         drop(taken);
         Ok(())
+    }
+
+    /// Reads all that others have confirmed. A group with members instead writes before it
+    /// answers, which fails if another router has taken it over.
+    async fn read_latest(&mut self) -> Result<(), GroupLogError> {
+        let Some(log) = &mut self.log else {
+            return Ok(());
+        };
+        if log.state().kafka_members().is_empty() {
+            return self.shared.freshness.read_all(log).await;
+        }
+        if !traps::active(Trap::StaleCommitRead) {
+            self.written_at = None;
+        }
+        log.refresh().await
+    }
+
+    /// Creates the group. If metad refuses that for good, returns an error that clients show.
+    async fn create(&mut self, client: &Session) -> Result<Outcome<()>, GroupLogError> {
+        let (own, shared) = (self.own, self.shared);
+        let refusal = match own.create_group(client, self.name, &shared.model).await {
+            Err(GroupLogError::Unavailable(error)) if !error.retryable => error,
+            created => {
+                self.start_from(Some(created?));
+                return Ok(Ok(()));
+            }
+        };
+        let lasting = [
+            (ErrorCode::InvalidArgument, ResponseError::PolicyViolation),
+            (
+                ErrorCode::NotAuthorized,
+                ResponseError::GroupAuthorizationFailed,
+            ),
+        ];
+        let Some((code, error)) = lasting.into_iter().find(|it| it.0 == refusal.code) else {
+            return Err(refusal.into());
+        };
+        client.count_error(code);
+        shared.warn(self.name, &refusal.detail);
+        Ok(Err(error))
     }
 
     fn state_bytes(&self) -> usize {

@@ -1,9 +1,8 @@
 //! Translates what a group's log says about commits into what a Kafka client is told.
 
 use super::request::Commits;
-use kafka_core::group::Outcome;
-use kafka_protocol::error::ResponseError;
-use router_service::Session;
+use crate::session::handle::Session;
+use kafka_core::group::{Outcome, ResponseError};
 use seam_group::state::{FoldOutcome, Group};
 
 /// Returns the commits of `group`, without those in deleted topics.

@@ -1,12 +1,14 @@
 //! What the handlers of Kafka's requests ask of a group's task.
 
 use kafka_core::group::{
-    Description, GroupState, Identity, Join, JoinAnswer, Outcome, SyncRequest, Synced,
+    Description, GroupState, Identity, Join, JoinAnswer, Outcome, ResponseError, SyncRequest,
+    Synced,
 };
 use seam_group::kafka::TopicCommits;
 use seam_transport::pool::Held;
 use seam_wire::Offset;
 use seam_wire::policy::Operation;
+use seam_wire::traps::{self, Trap};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::oneshot;
 
@@ -57,6 +59,31 @@ impl Request {
                 Operation::Describe
             }
             Request::DeleteCommits(..) | Request::Delete(_) => Operation::Delete,
+        }
+    }
+
+    /// Returns the error after which all clients repeat this request. librdkafka gives up a
+    /// partition if OffsetFetch finds no coordinator, and Java stops if a heartbeat finds one that
+    /// loads.
+    pub(super) fn unavailable(&self) -> ResponseError {
+        if matches!(self, Request::FetchCommits(_)) && !traps::active(Trap::ReaderGivesUp) {
+            return ResponseError::CoordinatorLoadInProgress;
+        }
+        ResponseError::CoordinatorNotAvailable
+    }
+
+    pub(super) fn refuse(self, error: ResponseError) {
+        match self {
+            Request::Join(_, reply) => answer(reply, Err(error)),
+            Request::Sync(_, reply) => answer(reply, Err(error)),
+            Request::Heartbeat { reply, .. }
+            | Request::Commit { reply, .. }
+            | Request::Delete(reply) => answer(reply, Err(error)),
+            Request::Leave(_, reply) => answer(reply, Err(error)),
+            Request::FetchCommits(reply) => answer(reply, Err(error)),
+            Request::DeleteCommits(_, reply) => answer(reply, Err(error)),
+            Request::Describe(reply) => answer(reply, Err(error)),
+            Request::List(reply) => answer(reply, Err(error)),
         }
     }
 

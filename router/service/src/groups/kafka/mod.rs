@@ -2,45 +2,40 @@
 
 mod commits;
 mod request;
+mod shared;
 mod task;
 
 pub use request::{Commits, Copied, Reply, Request};
 
-use super::refusal::{forbidden, require};
-use kafka_core::group::Outcome;
-use kafka_protocol::error::ResponseError;
+use crate::session::handle::Session;
+use kafka_core::group::{Outcome, ResponseError};
 use parking_lot::Mutex;
-use router_service::Session;
 use seam_group::kafka::MAX_NAME_BYTES;
-use seam_wire::RangeId;
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;
 use seam_wire::topic::TopicConfig;
 use seam_wire::traps::{self, Trap};
+use seam_wire::{ErrorCode, RangeId, WireError};
+use shared::Shared;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use task::{GroupTask, INBOX_REQUESTS, QueuedRequest, coordinates, task_bytes};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::coop::consume_budget;
-use tokio::time::Instant;
 
 /// The delay between a change of the live routers and the next pass of [`Groups::adopt`].
 const ADOPT_AFTER: Duration = Duration::from_secs(10);
-/// The shortest time between two warnings. Clients repeat a failed request at once.
-const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The groups that this router coordinates.
 pub struct Groups {
     /// The router's own session, because a group outlives each of its clients.
     session: Session,
-    /// A new group's log gets as many copies as a topic with these settings.
-    model: TopicConfig,
+    shared: Shared,
     /// The inbox of each group's task, by the group's name.
     inboxes: Mutex<HashMap<String, mpsc::Sender<QueuedRequest>>>,
     /// Caches the group's name for each log that is named by a hash, so a listing reads it once.
     hashed_names: Mutex<BTreeMap<RangeId, String>>,
-    warned_at: Mutex<Option<Instant>>,
 }
 
 impl Groups {
@@ -48,10 +43,9 @@ impl Groups {
     pub fn start(session: Session, model: TopicConfig) -> Arc<Groups> {
         let groups = Arc::new(Groups {
             session,
-            model,
+            shared: Shared::new(model),
             inboxes: Mutex::default(),
             hashed_names: Mutex::default(),
-            warned_at: Mutex::default(),
         });
         let own = groups.clone();
         seam_work::spawn(async move {
@@ -78,7 +72,14 @@ impl Groups {
             session.wait_for_group_quota(request.memory_bytes()).await;
         }
         let (operation, group) = (request.operation(), Resource::Group(name));
-        require(session, operation, group).map_err(|refusal| refusal.0)?;
+        let unavailable = request.unavailable();
+        let forbidden = |error: WireError| {
+            if error.code == ErrorCode::NotAuthorized {
+                return ResponseError::GroupAuthorizationFailed;
+            }
+            unavailable
+        };
+        session.check(operation, group).map_err(forbidden)?;
         // One Kafka request can name thousands of groups, unless it comes from a member.
         if operation != Operation::Read {
             session.pay_for_call().await;
@@ -88,16 +89,14 @@ impl Groups {
         let answer = tokio::select! {
             biased;
             error = session.until_refused(operation, group), if waits => {
-                return Err(forbidden(error, group).0);
+                return Err(forbidden(error));
             }
             answer = answer => answer,
             () = session.until_group_withdrawn(name) => return Err(ResponseError::NotCoordinator),
         };
         match answer {
             Ok(outcome) => outcome,
-            Err(_) if coordinates(&self.session, name) => {
-                Err(ResponseError::CoordinatorNotAvailable)
-            }
+            Err(_) if coordinates(&self.session, name) => Err(unavailable),
             Err(_) => Err(ResponseError::NotCoordinator),
         }
     }
@@ -148,9 +147,9 @@ impl Groups {
     /// Runs the group's task. If it ends while requests wait, restarts it from the group's log.
     async fn serve(self: Arc<Self>, name: String, mut inbox: mpsc::Receiver<QueuedRequest>) {
         loop {
-            if let Err(error) = GroupTask::run(&self.session, &self.model, &name, &mut inbox).await
+            if let Err(error) = GroupTask::run(&self.session, &self.shared, &name, &mut inbox).await
             {
-                self.warn(&name, &error.to_string());
+                self.shared.warn(&name, &error.to_string());
             }
             if traps::active(Trap::GroupTaskStaysDown) {
                 return;
@@ -178,14 +177,6 @@ impl Groups {
             if brokers.changed().await.is_err() {
                 return;
             }
-        }
-    }
-
-    fn warn(&self, group: &str, why: &str) {
-        let mut warned_at = self.warned_at.lock();
-        if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
-            *warned_at = Some(Instant::now());
-            tracing::warn!(group, why, "cannot serve a Kafka group");
         }
     }
 }

@@ -1,0 +1,147 @@
+//! Describes, resets and deletes a group for the SDK.
+//!
+//! Any router can do that, because the group's log orders these changes with those of the members
+//! and of their coordinator. A client needs the rights with which it could use that log itself.
+
+use super::failure::{GroupLogError, STEP_LIMIT};
+use super::log::GroupLog;
+use crate::process::error::unavailable;
+use crate::session::handle::Session;
+use crate::tenants::charges::Paid;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use seam_group::admin::{GroupAction, GroupAnswer, GroupRequest, LogId, Reset, Silence};
+use seam_group::state::FoldOutcome;
+use seam_group::view::GroupView;
+use seam_wire::access::Resource;
+use seam_wire::policy::Operation;
+use seam_wire::{ErrorCode, WireError};
+use tokio::time::Instant;
+
+/// A decoded request takes at most this many times its bytes.
+const DECODED_EXPANSION: usize = 8;
+
+impl Session {
+    /// Takes an encoded [`GroupRequest`], and returns the encoded [`GroupAnswer`]. A change that
+    /// fails with a retryable error may have applied.
+    pub fn manage_group(&self, _: Paid, request: Bytes) -> BoxFuture<'_, Result<Bytes, WireError>> {
+        Box::pin(async move {
+            let sent_bytes = request.len();
+            let _held = self.keep_open(DECODED_EXPANSION * sent_bytes)?;
+            let GroupRequest { log, action } = GroupRequest::decode(&request)?;
+            let operation = match action {
+                GroupAction::Describe => Operation::Read,
+                GroupAction::Reset { .. } => Operation::Write,
+                GroupAction::Delete { .. } => Operation::Delete,
+            };
+            self.check(operation, Resource::Topic(&log.topic))?;
+            if operation != Operation::Read {
+                self.wait_for_group_quota(sent_bytes).await;
+            }
+            let answer = match self.act(&log, action).await {
+                Ok(answer) => answer.encode(),
+                Err(GroupLogError::Unavailable(mut error)) => {
+                    // No other router has a copy either.
+                    error.retryable &= !matches!(error.code, ErrorCode::NoCopy { .. });
+                    return Err(error);
+                }
+                Err(GroupLogError::Superseded) => {
+                    let why = "a client has just changed the group; stop its consumers first";
+                    return Err(unavailable(why));
+                }
+            };
+            self.requests().charge(answer.len());
+            Ok(self.keep_open(answer.len())?.attach_to(answer.into()))
+        })
+    }
+
+    async fn act(&self, id: &LogId, action: GroupAction) -> Result<GroupAnswer, GroupLogError> {
+        let Some(mut log) = self.open_by_id(id).await? else {
+            return Ok(GroupAnswer::Gone);
+        };
+        let _held = self.keep_open(log.state().memory_bytes())?;
+        match action {
+            GroupAction::Describe => {
+                let sees = |topic: &str| self.may(Operation::Describe, Resource::Topic(topic));
+                Ok(GroupAnswer::Described(GroupView::of(log.state(), &sees)))
+            }
+            GroupAction::Reset { reset, silence } => {
+                let answer = apply_reset(&mut log, reset, silence).await;
+                log.charge(self);
+                answer
+            }
+            GroupAction::Delete { silence } => {
+                if let Some(answer) = evict_silent(&mut log, None, silence).await? {
+                    return Ok(answer);
+                }
+                log.delete(self).await?;
+                Ok(GroupAnswer::Gone)
+            }
+        }
+    }
+
+    /// Returns `None` if the group is deleted.
+    async fn open_by_id(&self, log: &LogId) -> Result<Option<GroupLog>, GroupLogError> {
+        let own = self.own().paid_by(self);
+        let range = || {
+            let chains = self.cluster.metadata.read();
+            chains.resolve(&log.topic, Some(log.id), 0)
+        };
+        if range().is_err_and(|error| error.code == ErrorCode::UnknownTopic) {
+            if own.describe_log(log, STEP_LIMIT).await?.is_none() {
+                return Ok(None);
+            }
+            let by = Instant::now() + STEP_LIMIT;
+            self.until_shown(by, |chains| chains.topic_by_id(log.id).is_some())
+                .await?;
+        }
+        match range() {
+            Err(error) if error.code == ErrorCode::TopicDeleted => Ok(None),
+            range => {
+                GroupLog::open(&own, self, None, range?)
+                    .await?
+                    .unless_deleted()
+                    .await
+            }
+        }
+    }
+}
+
+/// Evicts the members that have timed out. Returns the answer if others use `topic`, or any topic.
+async fn evict_silent(
+    log: &mut GroupLog,
+    topic: Option<&str>,
+    silence: Option<Silence>,
+) -> Result<Option<GroupAnswer>, GroupLogError> {
+    if let Some(silence) = silence {
+        let evictions = silence.evictions(log.state());
+        log.append(evictions).await?;
+    }
+    Ok(GroupAnswer::unless_idle(log.state(), topic, silence))
+}
+
+async fn apply_reset(
+    log: &mut GroupLog,
+    reset: Reset,
+    silence: Option<Silence>,
+) -> Result<GroupAnswer, GroupLogError> {
+    if !reset.force
+        && let Some(answer) = evict_silent(log, Some(&reset.topic.topic), silence).await?
+    {
+        return Ok(answer);
+    }
+    let outcome = match reset.entries(log.state(), log.ticket()) {
+        Ok(entries) => log.append_unfenced(entries).await?.pop(),
+        Err(what) => Some(FoldOutcome::Full(what)),
+    };
+    let why = match outcome.ok_or(GroupLogError::Superseded)? {
+        FoldOutcome::Applied => return Ok(GroupAnswer::Reset),
+        FoldOutcome::Full(what) => format!("it has too many {what}; use another group"),
+        FoldOutcome::Stale => "somebody has created the topic anew; repeat the reset".to_owned(),
+        FoldOutcome::InUse(_)
+        | FoldOutcome::NotAMember
+        | FoldOutcome::Fenced(_)
+        | FoldOutcome::OtherKind => return Err(GroupLogError::Superseded),
+    };
+    Ok(GroupAnswer::Refused { why })
+}

@@ -1,0 +1,102 @@
+//! Deletes a group: first in its log, and then in metad (ADR 87).
+//!
+//! The entry in the log decides. Whoever finds it there has metad delete that very log.
+
+use super::failure::{GroupLogError, STEP_LIMIT};
+use super::log::GroupLog;
+use crate::session::handle::Session;
+use seam_group::admin::LogId;
+use seam_group::kafka::{KafkaChange, Round};
+use seam_group::log::is_hashed;
+use seam_group::state::FoldOutcome;
+use seam_wire::admin::TopicInfo;
+use seam_wire::admin::request::{DeleteGroupLog, DescribeHeads};
+use seam_wire::traps::{self, Trap};
+use seam_wire::{ErrorCode, WireError};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+impl GroupLog {
+    /// Deletes a group that has no members. Fails as `Superseded` if somebody has used it since the
+    /// caller looked. The caller has checked that `client` may.
+    pub async fn delete(mut self, client: &Session) -> Result<(), GroupLogError> {
+        // Nobody can use the name from the entry until metad has acted, so metad must be up.
+        if self
+            .session
+            .describe_log(&self.id, STEP_LIMIT)
+            .await?
+            .is_none()
+        {
+            return Err(GroupLogError::Superseded);
+        }
+        let seen = self.state().next();
+        self.refresh().await?;
+        if self.state().next() != seen {
+            return Err(GroupLogError::Superseded);
+        }
+        let fence = if traps::active(Trap::DeletionUnfenced) {
+            KafkaChange::Alive
+        } else {
+            KafkaChange::Round(Round::of_deleted_group())
+        };
+        if self.write(vec![fence]).await? != [FoldOutcome::Applied] {
+            return Err(GroupLogError::Superseded);
+        }
+        let GroupLog { session, id, .. } = self;
+        // metad cannot tell which group a hashed log belongs to, and could refuse the client.
+        let author = if is_hashed(&id.topic) {
+            &session
+        } else {
+            client
+        };
+        let removed = author.remove_log(&id).await;
+        if removed.is_err() {
+            seam_work::spawn(async move {
+                while !session.stop().is_cancelled() && session.remove_log(&id).await.is_err() {
+                    sleep(RETRY_PAUSE).await;
+                }
+            });
+        }
+        Ok(removed?)
+    }
+
+    /// Returns the log, or finishes its deletion and returns `None`.
+    pub async fn unless_deleted(self) -> Result<Option<Self>, GroupLogError> {
+        if !self.state().is_deleted() {
+            return Ok(Some(self));
+        }
+        self.session.remove_log(&self.id).await?;
+        Ok(None)
+    }
+}
+
+impl Session {
+    /// Asks metad for the log's head. Returns `None` if metad has deleted the log.
+    pub(super) async fn describe_log(
+        &self,
+        log: &LogId,
+        limit: Duration,
+    ) -> Result<Option<TopicInfo>, WireError> {
+        let name = log.topic.clone();
+        match self.call_metad(DescribeHeads { name }, limit).await {
+            Err(error) if error.code == ErrorCode::UnknownTopic => Ok(None),
+            found => Ok(Some(found?).filter(|topic| topic.id == log.id.0)),
+        }
+    }
+
+    /// Has metad delete the log, and waits until this router's metadata shows that.
+    async fn remove_log(&self, log: &LogId) -> Result<(), WireError> {
+        let (name, id, by) = (log.topic.clone(), log.id, Instant::now() + STEP_LIMIT);
+        if let Err(error) = self
+            .call_metad(DeleteGroupLog { name, id }, STEP_LIMIT)
+            .await
+            && error.code != ErrorCode::UnknownTopic
+        {
+            return Err(error);
+        }
+        self.until_shown(by, |chains| chains.topic_by_id(id).is_none())
+            .await
+    }
+}
