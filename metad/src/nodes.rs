@@ -19,7 +19,7 @@ use seam_wire::health::CheckAnswer;
 use seam_wire::identity::{Admission, DiskClaim, MAX_EARLIER_INCARNATIONS};
 use seam_wire::message::Body;
 use seam_wire::report::Report;
-use seam_wire::{Incarnation, NodeId};
+use seam_wire::{Incarnation, NodeId, RangeId};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
@@ -175,13 +175,15 @@ impl Metadata for NodesService {
         if !*self.engine.leads.borrow() {
             return Err(not_leader(&self.engine));
         }
-        let nodes = request
-            .into_inner()
-            .node_ids
-            .into_iter()
-            .map(NodeId)
-            .collect();
-        self.engine.handle(Input::Unreachable { nodes });
+        let report = request.into_inner();
+        if !report.node_ids.is_empty() {
+            let nodes = report.node_ids.into_iter().map(NodeId).collect();
+            self.engine.handle(Input::Unreachable { nodes });
+        }
+        if !report.awaited_range_ids.is_empty() {
+            let ranges = report.awaited_range_ids.into_iter().map(RangeId).collect();
+            self.engine.handle(Input::Awaited { ranges });
+        }
         Ok(Response::new(Default::default()))
     }
 

@@ -181,7 +181,7 @@ async fn clients_routers_and_members_of_another_cluster_are_refused() {
             .unwrap_err()
             .to_string(),
         router
-            .unreachable(&[NodeId(1)])
+            .unreachable(&[NodeId(1)], &[])
             .await
             .unwrap_err()
             .to_string(),

@@ -169,6 +169,9 @@ pub struct ReportResponse {
 pub struct UnreachableRequest {
     #[prost(uint32, repeated, tag = "1")]
     pub node_ids: ::prost::alloc::vec::Vec<u32>,
+    /// The logs of groups that clients of the router wait for.
+    #[prost(uint64, repeated, tag = "2")]
+    pub awaited_range_ids: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnreachableResponse {}

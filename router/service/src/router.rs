@@ -57,6 +57,7 @@ impl Router {
             identity: setup.dialer.cluster.clone(),
             metadata: Default::default(),
             ends: Default::default(),
+            awaited: Default::default(),
             metad: Default::default(),
             brokers: setup.registration.map(list),
             nodes: connections(setup.dialer),
@@ -117,6 +118,9 @@ impl Router {
             metad.clone(),
         )));
         tasks.spawn(seam_work::task(tenants.clone().evict()));
+        tasks.spawn(seam_work::task(
+            cluster.awaited.clone().report(metad.clone()),
+        ));
         if let Some(list) = self.brokers() {
             tasks.spawn(seam_work::task(list.keep_registered(metad.clone())));
         }

@@ -7,7 +7,7 @@ use seam_wire::error::WireError;
 use seam_wire::health::NodeCheck;
 use seam_wire::identity::Admission;
 use seam_wire::report::Report;
-use seam_wire::{Epoch, Incarnation, NodeId, SegmentId, Tick, TopicId, TraceContext};
+use seam_wire::{Epoch, Incarnation, NodeId, RangeId, SegmentId, Tick, TopicId, TraceContext};
 
 /// Identifies a caller that waits for an answer. The shell chooses it, unique among all waiting
 /// callers.
@@ -71,6 +71,8 @@ pub enum Input {
     SessionBroken { session: SessionId },
     /// A router gets no answer from these nodes.
     Unreachable { nodes: Vec<NodeId> },
+    /// Clients of a router wait for these logs of groups.
+    Awaited { ranges: Vec<RangeId> },
     /// This incarnation of `node` reports on one segment.
     Report {
         node: NodeId,

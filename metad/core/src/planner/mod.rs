@@ -102,6 +102,7 @@ impl Machine for Planner {
             }
             _ if !self.leads => {}
             Input::Unreachable { nodes } => self.nodes.on_unreachable(cx, &mut self.out, &nodes),
+            Input::Awaited { ranges } => self.recoveries.on_awaited(cx, &ranges),
             Input::Refused(node, why) => self.nodes.on_refused(cx, node, why),
             Input::SessionBroken { session } => self.nodes.on_session_broken(cx, session),
             Input::Register(registration, reply) => {

@@ -101,6 +101,11 @@ impl Meta {
         self.names.get(name).and_then(|id| self.topic(*id))
     }
 
+    /// Returns the name of the topic of a range that exists.
+    pub(crate) fn topic_name_of(&self, range: RangeId) -> &str {
+        &self.topics[&self.ranges[&range].topic].name
+    }
+
     /// Returns a range, even one of a deleted topic.
     pub fn range(&self, id: RangeId) -> Option<RangeView> {
         self.ranges.get(&id).map(|r| RangeView {

@@ -247,6 +247,51 @@ fn the_number_of_concurrent_recoveries_is_limited() {
     }
 }
 
+#[test]
+fn idle_groups_delay_neither_a_topic_nor_a_group_that_a_client_waits_for() {
+    let timing = PlannerTiming {
+        recoveries: 4,
+        ..PlannerTiming::default()
+    };
+    let mut rig = Rig::with_timing(3, timing);
+    let groups = (0..30).map(|n| format!("seam.group.{n}"));
+    for name in groups.chain(["a", "b", "c"].map(String::from)) {
+        rig.create(&name, config_with(|_| ()));
+    }
+    rig.run_until(1000, |rig| rig.meta.counters().used == 33);
+    let heads = rig.segments();
+    let (logs, topic) = (&heads[..30], &heads[32].spec);
+    let hit = logs
+        .iter()
+        .filter(|it| it.spec.primary() == topic.primary());
+    let hit = Vec::from_iter(hit.map(|it| &it.spec));
+    rig.restart(topic.primary().0);
+    rig.settle();
+    let has_agent = |rig: &Rig, id: SegmentId| rig.view(id.0).recovery.is_some();
+    assert!(has_agent(&rig, topic.id));
+    assert_eq!(hit.iter().filter(|it| has_agent(&rig, it.id)).count(), 2);
+
+    let last = hit[hit.len() - 1];
+    assert!(!has_agent(&rig, last.id));
+    rig.input(metad_core::Input::Awaited {
+        ranges: vec![last.range],
+    });
+    rig.settle();
+    assert!(has_agent(&rig, last.id));
+
+    while !hit.iter().all(|it| has_agent(&rig, it.id)) {
+        let mut open = rig
+            .segments()
+            .into_iter()
+            .filter(|it| it.state.is_unsealed());
+        let (id, recovery) = open
+            .find_map(|it| Some((it.spec.id, it.recovery?)))
+            .unwrap();
+        rig.advance(50);
+        assert!(rig.is_handled(recovery.agent.0, recovered_report(id.0, &recovery, 0)));
+    }
+}
+
 /// Lets the primary of segment 1 `fail`, and returns the record of the recovery. Each commit takes
 /// 3 ms.
 fn record_after(fail: fn(&mut Rig, u32)) -> RollRecord {

@@ -42,7 +42,7 @@ use seam_wire::identity::Admission;
 use seam_wire::message::Body;
 use seam_wire::report::Report;
 use seam_wire::topic::TopicConfig;
-use seam_wire::{Incarnation, NodeId, TraceContext};
+use seam_wire::{Incarnation, NodeId, RangeId, TraceContext};
 use std::sync::Arc;
 use tonic::{Code, Request, Status};
 
@@ -180,11 +180,18 @@ impl MetaClient {
         })
     }
 
-    /// Tells the leader that `nodes` do not answer this router.
-    pub fn unreachable<'a>(&'a self, nodes: &'a [NodeId]) -> BoxFuture<'a, Result<(), MetaError>> {
+    /// Tells the leader that `nodes` do not answer this router, and which logs are `awaited`.
+    pub fn unreachable<'a>(
+        &'a self,
+        nodes: &'a [NodeId],
+        awaited: &'a [RangeId],
+    ) -> BoxFuture<'a, Result<(), MetaError>> {
         Box::pin(async move {
             let node_ids = nodes.iter().map(|node| node.0).collect();
-            let request = rpc::UnreachableRequest { node_ids };
+            let request = rpc::UnreachableRequest {
+                node_ids,
+                awaited_range_ids: awaited.iter().map(|range| range.0).collect(),
+            };
             let attempt = |channel, request: rpc::UnreachableRequest| async move {
                 metadata(channel)
                     .unreachable(self.cluster().request(request))

@@ -8,6 +8,7 @@ use super::spans::AppendSpans;
 use super::stamped::with_stamp;
 use super::times::AppendTimes;
 use super::upstream::{UpstreamOwner, UpstreamSender};
+use crate::cluster::awaited::Wait;
 use crate::cluster::ends::KnownEnd;
 use crate::cluster::replica::ReplicaAddress;
 use crate::cluster::state::Cluster;
@@ -61,6 +62,9 @@ struct RangeState {
     spans: AppendSpans,
     acks: RecentAcks,
     times: AppendTimes,
+    is_group_log: bool,
+    /// Set while a group's log has unanswered appends.
+    wait: Option<Wait>,
 }
 
 /// The outcome of one append.
@@ -129,6 +133,8 @@ impl ActiveRange {
             spans: AppendSpans::default(),
             acks: RecentAcks::default(),
             times: AppendTimes::default(),
+            is_group_log: cluster.is_group_log(id),
+            wait: None,
         };
         let metrics = cluster
             .process
@@ -199,6 +205,10 @@ impl ActiveRange {
             .add_forwarder(&before, &core.counters());
         if core.inflight_batches() < inflight || (had_quorum && core.lacks_quorum()) {
             self.room.notify_waiters();
+            state.wait = None;
+        }
+        if state.is_group_log && state.wait.is_none() && core.inflight_batches() > 0 {
+            state.wait = Some(self.cluster.awaited.begin(self.id));
         }
     }
 

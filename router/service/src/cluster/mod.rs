@@ -1,5 +1,6 @@
 //! The rest of the cluster as this router sees it: the metadata, the nodes and the other routers.
 
+pub mod awaited;
 pub mod away;
 pub mod brokers;
 pub mod check_in;

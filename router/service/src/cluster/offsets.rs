@@ -29,6 +29,9 @@ fn no_segment(range: RangeId) -> WireError {
 /// end. Retries for `limits.query_ms`, then fails with an error that names the head and its nodes.
 pub async fn latest(cluster: &Cluster, range: RangeId) -> Result<Offset, WireError> {
     let deadline = Instant::now() + cluster.process.limits.query();
+    let _wait = cluster
+        .is_group_log(range)
+        .then(|| cluster.awaited.begin(range));
     let mut error = no_segment(range);
     while let Ok(result) = timeout_at(deadline, ask_current_head(cluster, range)).await {
         match result {

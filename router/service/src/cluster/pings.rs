@@ -49,7 +49,7 @@ pub async fn run(cluster: Arc<Cluster>, metad: MetaClient) {
         }
         if reports.is_empty() && !silent.is_empty() {
             let metad = metad.clone();
-            reports.spawn(async move { metad.unreachable(&silent).await });
+            reports.spawn(async move { metad.unreachable(&silent, &[]).await });
         }
     }
 }

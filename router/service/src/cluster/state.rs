@@ -1,5 +1,6 @@
 //! What a router knows of its cluster, and how it reaches the other processes.
 
+use super::awaited::AwaitedLogs;
 use super::brokers::BrokerList;
 use super::ends::KnownEnds;
 use super::metadata::MetadataCache;
@@ -7,7 +8,9 @@ use super::nodes::NodeConnections;
 use crate::process::state::Process;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
+use seam_wire::RangeId;
 use seam_wire::meta::MetaUpdate;
+use seam_wire::topic::is_group_log;
 use std::sync::{Arc, OnceLock};
 
 pub struct Cluster {
@@ -16,6 +19,7 @@ pub struct Cluster {
     pub identity: KnownCluster,
     pub metadata: MetadataCache,
     pub ends: KnownEnds,
+    pub awaited: Arc<AwaitedLogs>,
     /// Empty if the updates do not come from metad.
     pub metad: OnceLock<MetaClient>,
     /// `None` if this router has no Kafka listener.
@@ -27,6 +31,13 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    pub fn is_group_log(&self, range: RangeId) -> bool {
+        self.metadata
+            .read()
+            .topic_name(range)
+            .is_some_and(is_group_log)
+    }
+
     /// Applies an update from metad, dials new nodes, and wakes the tasks that it concerns.
     pub fn follow(&self, update: MetaUpdate) {
         let apply = |update| self.metadata.apply(update, &self.process.metrics);

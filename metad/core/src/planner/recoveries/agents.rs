@@ -1,8 +1,7 @@
 //! Decides when a head needs a recovery, appoints the agent, and replaces an agent that fails.
 //!
 //! Each appointment has a new epoch and its own candidate, so appointing too often is slow but
-//! safe. The number of concurrent recoveries is limited, because after a power loss every range
-//! needs one.
+//! safe.
 
 use super::Recoveries;
 use crate::planner::outbox::{Provision, Subject};
@@ -32,7 +31,7 @@ pub(super) struct AgentTimes {
     /// The epoch in which this agent was appointed.
     epoch: Epoch,
     /// When the leader replaces the agent.
-    deadline: Tick,
+    pub deadline: Tick,
     /// Number of earlier agents that this leader has seen for the segment. It lengthens the time
     /// that the agent gets.
     retries: u32,
@@ -92,8 +91,7 @@ impl Recoveries {
                 return Provision::Exists;
             }
         }
-        if !self.may_start_recovery(cx, out, Some(id)) {
-            self.paced.insert(segment.range);
+        if !self.take_turn(cx, out, id) {
             return Provision::Blocked("too many other recoveries are running".to_owned());
         }
         let inherited = cx.meta.is_inherited(id);
@@ -310,20 +308,5 @@ impl Recoveries {
             result.work_us = reported_at.since(times.appointed_at);
         }
         result
-    }
-
-    /// Returns whether few enough recoveries are proposed or within their deadline. That of
-    /// `except` does not count.
-    pub(super) fn may_start_recovery(
-        &self,
-        cx: Context<'_>,
-        out: &Outbox,
-        except: Option<SegmentId>,
-    ) -> bool {
-        let others = self.agents.iter().filter(|(id, _)| Some(**id) != except);
-        let is_appointment = |command: &&Command| matches!(command, Command::Recover(_));
-        others.filter(|(_, times)| cx.now < times.deadline).count()
-            + out.proposed_commands().filter(is_appointment).count()
-            < cx.timing.recoveries as usize
     }
 }

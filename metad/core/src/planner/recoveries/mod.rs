@@ -3,6 +3,7 @@
 
 mod agents;
 mod loss;
+mod turns;
 
 use super::{Context, Outbox};
 use crate::{Command, RollDecision};
@@ -27,25 +28,16 @@ pub(super) struct Recoveries {
     deferred_commits: BTreeMap<SegmentId, Command>,
     /// Ranges whose recovery waits because too many other recoveries are running.
     paced: BTreeSet<RangeId>,
+    /// Like `paced`, for the logs of groups that no client waits for.
+    paced_idle: BTreeSet<RangeId>,
+    /// The heads of groups' logs whose recovery a client waits for.
+    awaited: BTreeSet<SegmentId>,
 }
 
 impl Recoveries {
     /// Counts the recoveries that have an agent and are not finished.
     pub fn running(&self) -> usize {
         self.agents.len()
-    }
-
-    /// Counts the ranges whose recovery waits because too many others are running.
-    pub fn paced(&self) -> usize {
-        self.paced.len()
-    }
-
-    /// Removes and returns a range whose recovery has waited, and may start now.
-    pub fn next_paced(&mut self, cx: Context<'_>, out: &Outbox) -> Option<RangeId> {
-        if self.paced.is_empty() || !self.may_start_recovery(cx, out, None) {
-            return None;
-        }
-        self.paced.pop_first()
     }
 
     /// Records a `Stalled` report for head `id`, which has no recovery agent yet.
@@ -98,6 +90,7 @@ impl Recoveries {
         self.detections.remove(&id);
         self.damaged_replicas.remove(&id);
         self.agents.remove(&id);
+        self.awaited.remove(&id);
     }
 
     /// Forgets the recoveries of the segments that are not `active`.
@@ -107,6 +100,7 @@ impl Recoveries {
         self.deferred_commits.retain(|id, _| active(id));
         self.damaged_replicas.retain(|id, _| active(id));
         self.agents.retain(|id, _| active(id));
+        self.awaited.retain(active);
     }
 }
 
