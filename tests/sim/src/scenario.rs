@@ -23,6 +23,8 @@ const NAMED_RULES: &[&str] = &[
     "leaders",
     "superseded",
     "generation",
+    "deletion",
+    "priority",
     "protocol",
 ];
 

@@ -147,6 +147,9 @@ situations! {
     KafkaRebalance WithFaults "the Kafka group rebalances",
     KafkaMemberDropped WithFaults "a coordinator no longer knows a Kafka member",
     GroupLogRolled Always "the Kafka group's log rolls as planned",
+    GroupCreatedAgain Never "a member meets a deletion, and gets a new group",
+    OldCoordinatorAsked Never "a cut-off router is asked for commits that it lacks",
+    IdleGroupsWait Never "a topic is recovered while idle groups wait",
     GroupLogRecovered WithFaults "the Kafka group's log is recovered",
     GroupLogLost Never "an operator accepts a loss in the Kafka group's log",
 }

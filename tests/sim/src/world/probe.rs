@@ -40,6 +40,7 @@ impl World {
             );
         }
         match (who, seen) {
+            (_, seen) if self.stage == Stage::Drill => self.see_in_drill(seen),
             (Proc::Segd(n), seen) => {
                 let node: &Node = core.downcast_ref().expect("segd has one core");
                 match seen {
@@ -362,6 +363,9 @@ impl World {
             LogEvent::Committed(command, applied, meta) => {
                 trace!(self, "metad commits {command:?}: {:?}", applied.outcome);
                 let before = std::mem::replace(&mut self.meta, meta.clone());
+                if self.stage == Stage::Drill {
+                    return;
+                }
                 let created = || meta.topic_named(GROUP_LOG).map(|log| log.ranges[0]);
                 self.group.log = self.group.log.or_else(created);
                 self.check_command(&before, command, applied);

@@ -227,7 +227,7 @@ async fn run_metad(n: u8) {
     });
     if plan.has_rules {
         let mut rules = vec!["allow User:* write topic:*", "allow User:* read topic:*"];
-        rules.extend(plan.kafka.map(|_| "allow User:* read group:*"));
+        rules.extend(plan.kafka.map(|_| "allow User:* all group:*"));
         settings["access"] = json!({
             "admins": [format!("{:?}", Proc::Client(0))],
             "first_rules": rules,

@@ -32,6 +32,8 @@ pub enum Stage {
     FinalRead,
     /// An operator deletes the topic during a repair. Only some plans have this stage.
     Deleting,
+    /// A drill runs in place of that. The oracle, which knows only two topics, does not follow it.
+    Drill,
 }
 
 /// Ends the faults, runs the remaining stages and makes the final checks.
@@ -62,6 +64,9 @@ pub async fn settle() {
         host::sleep_us(delay_us).await;
         maintenance::start(maintenance::delete_topic);
         wait_for(World::undeleted).await;
+    } else if let Some(drill) = plan().kafka.and_then(|it| it.drill) {
+        world(|world| world.stage = Stage::Drill);
+        drill.run().await;
     }
     log().check_replay();
 }

@@ -4,7 +4,7 @@
 //! that connection, and the request may still take effect.
 
 use super::fetch::FetchSession;
-use super::{GROUP, addr, settings};
+use super::{addr, settings};
 use crate::host;
 use crate::world::process::Proc;
 use crate::world::servers::draw;
@@ -165,12 +165,12 @@ impl KafkaClient {
         read.is_ok_and(|read| self.close_if_failed(router, read).is_none())
     }
 
-    pub async fn find_coordinator(&mut self) -> Option<Proc> {
-        self.coordinator_named_by(self.any_router()).await
+    pub async fn find_coordinator(&mut self, group: &str) -> Option<Proc> {
+        self.coordinator_named_by(self.any_router(), group).await
     }
 
-    pub async fn coordinator_named_by(&mut self, router: Proc) -> Option<Proc> {
-        let request = FindCoordinatorRequest::default().with_key(GROUP.into());
+    pub async fn coordinator_named_by(&mut self, router: Proc, group: &str) -> Option<Proc> {
+        let request = FindCoordinatorRequest::default().with_key(group.to_owned().into());
         let answer = self.call(router, 3, &request).await?;
         (answer.error_code == 0).then(|| router_at(&answer.host, answer.port))
     }

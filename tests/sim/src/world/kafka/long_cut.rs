@@ -3,6 +3,7 @@
 //! The other faults end before a router would withdraw. The idempotent producer runs this one,
 //! while the members and the SDK's consumers go on.
 
+use super::GROUP;
 use super::client::{KafkaClient, leaders_in};
 use super::producer::Producer;
 use crate::host;
@@ -183,7 +184,7 @@ async fn views(asker: &mut KafkaClient) -> Option<Vec<View>> {
         views.push(View {
             brokers: answer.brokers.len(),
             leaders: leaders_in(&answer),
-            coordinator: asker.coordinator_named_by(router).await?,
+            coordinator: asker.coordinator_named_by(router, GROUP).await?,
         });
     }
     Some(views)

@@ -3,6 +3,7 @@
 
 use super::client::{KafkaClient, back_off, topic_name};
 use super::fetch::Positions;
+use super::visitor::assert_reader_goes_on;
 use super::{GROUP, settings};
 use crate::host;
 use crate::world::coverage::Situation;
@@ -54,7 +55,7 @@ pub async fn run(n: u8) {
         positions: None,
     };
     loop {
-        if let Some(router) = member.client.find_coordinator().await
+        if let Some(router) = member.client.find_coordinator(GROUP).await
             && member.work_with(router).await.is_ok()
         {
             return world(|world| world.group.finished += 1);
@@ -202,6 +203,7 @@ impl Member {
         let (asked_at, mut positions) = (host::now_us(), Positions::new());
         let answer = self.client.call(router, 7, &request).await;
         let answer = answer.ok_or(Setback::Coordinator)?;
+        assert_reader_goes_on(answer.error_code);
         self.check(answer.error_code)?;
         for found in &answer.topics[0].partitions {
             self.check(found.error_code)?;

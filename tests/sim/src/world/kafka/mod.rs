@@ -6,12 +6,14 @@
 //! Some runs end with a `long_cut`, which checks who leads.
 
 mod client;
+pub mod drills;
 mod fetch;
 mod long_cut;
 mod member;
 pub mod plan;
 mod producer;
 pub mod progress;
+mod visitor;
 
 use super::clients::wait_until;
 use super::process::Proc;

@@ -1,5 +1,6 @@
 //! Adds Kafka clients to a finished plan, with the faults that aim at them and their coordinator.
 
+use super::drills::Drill;
 use super::long_cut::LongCut;
 use crate::world::MS;
 use crate::world::draw_faults::draw_losses;
@@ -34,6 +35,8 @@ pub struct KafkaPlan {
     /// The cut that follows the probes.
     #[serde(default)]
     pub long_cut: Option<LongCut>,
+    #[serde(default)]
+    pub drill: Option<Drill>,
 }
 
 pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
@@ -46,6 +49,7 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
         searches: plan.upgrade_at_us.is_none() && plan.seed.is_multiple_of(3),
         loses_first_batch: mode != FaultMode::None && plan.seed % 3 == 1,
         long_cut: None,
+        drill: Drill::draw(plan, mode),
     });
     let sizes = &mut plan.sizes;
     sizes.kafka_producers = 2;

@@ -10,7 +10,7 @@ use crate::world::process::Proc;
 use crate::world::settle::Stage;
 use crate::world::{World, world};
 use seam_group::entry::GroupEntry;
-use seam_wire::{Offset, RangeId};
+use seam_wire::{Offset, RangeId, SegmentId};
 use seamlog::{Client, ConsumeError, ReadFrom};
 use std::collections::BTreeMap;
 
@@ -25,6 +25,8 @@ pub struct GroupProgress {
     /// The router that confirmed the last commit.
     coordinator: Option<Proc>,
     is_audited: bool,
+    /// The segment to which a router has last sent an append in the drill.
+    pub(super) last_append: Option<SegmentId>,
 }
 
 impl World {
