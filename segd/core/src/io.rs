@@ -241,6 +241,7 @@ pub enum Effect {
         state: CopyState,
     },
     /// Send a report to metad's leader, and pass the answer back as [`Input::ReportAnswered`].
+    /// A call that fails needs that input too.
     Report {
         id: ReportId,
         report: Report,

@@ -75,3 +75,16 @@ fn sweeps_reach_an_idle_range_behind_more_ranges_than_one_sweep_covers() {
     }
     rig.run_until(8000, |rig| last(rig).start.0 > 0);
 }
+
+/// The leader planned all late ranges again at once, and its log had no room for their reports.
+#[test]
+fn the_late_ranges_of_a_large_topic_are_planned_again_a_few_at_a_time() {
+    let mut rig = Rig::with_timing(3, PlannerTiming::default());
+    rig.opens_hang = true;
+    rig.create("t", config_with(|config| config.ranges = 100));
+    rig.run_until(2500, |rig| rig.segments().len() > 100);
+    assert_eq!(rig.segments().len(), 100 + 16);
+    rig.run_until(1000, |rig| rig.segments().len() == 100 + 32);
+    rig.opens_hang = false;
+    rig.run_until(100, |rig| rig.meta.counters().used == 100);
+}

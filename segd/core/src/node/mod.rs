@@ -299,8 +299,8 @@ impl Node {
                 out.extend(streams.map(|&stream| Effect::CloseStream { stream }));
             }
             Input::ReportAnswered { id, done } => {
-                if let Some(report) = self.queues.reports.unanswered.get(&id) {
-                    self.visit(report.segment(), out, |_, cx| cx.report_answered(id, done));
+                if let Some(&segment) = self.queues.reports.traveling.get(&id) {
+                    self.visit(segment, out, |_, cx| cx.report_answered(id, done));
                 }
             }
             Input::CopyChanged { segment, copy } => {

@@ -2,7 +2,7 @@
 //! done. A newer report of the same kind about the same segment replaces an older one.
 //!
 //! Only a few reports travel at once. Thousands would break the connection that the heartbeats
-//! need.
+//! need. The shell retries a call until its deadline, so a report travels until the shell answers.
 
 use super::context::Context;
 use super::timers::Timer;
@@ -59,15 +59,15 @@ pub(super) struct Reports {
     /// The number of the next [`ReportId`].
     next_id: u64,
     /// The reports that the leader has not confirmed as done. Each has a running timer, or is in
-    /// `due`.
+    /// `due` or `traveling`.
     pub unanswered: BTreeMap<ReportId, Report>,
     /// The ids of the unanswered reports, by their segment and kind.
     ids: BTreeMap<(SegmentId, ReportKind), ReportId>,
     /// The reports to send, in order, each with the time since which it waits. The flag is set if
     /// no roll or recovery needs the report. Withdrawn reports stay for a while.
     due: BTreeSet<(bool, Tick, ReportId)>,
-    /// The reports that were sent, and are neither answered nor due again.
-    traveling: BTreeSet<ReportId>,
+    /// The reports whose call has not ended, even if they are withdrawn, and their segments.
+    pub traveling: BTreeMap<ReportId, SegmentId>,
 }
 
 impl Context<'_> {
@@ -101,7 +101,6 @@ impl Context<'_> {
         self.queues
             .timers
             .cancel(report.segment(), Timer::Report(id));
-        reports.traveling.remove(&id);
         reports.due.insert((can_wait, self.now, id));
         if reports.due.len() > 2 * reports.unanswered.len() {
             reports
@@ -111,7 +110,7 @@ impl Context<'_> {
         self.send_due_reports();
     }
 
-    /// Sends queued reports of any segment while few enough travel, and schedules their repetition.
+    /// Sends queued reports of any segment while few enough travel.
     fn send_due_reports(&mut self) {
         let reports = &mut self.queues.reports;
         while reports.traveling.len() < self.settings.reports_at_once
@@ -120,11 +119,9 @@ impl Context<'_> {
             let Some(report) = reports.unanswered.get(&id).cloned() else {
                 continue;
             };
-            reports.traveling.insert(id);
-            let (segment, trace) = (report.segment(), self.metadata.report_trace(&report));
+            reports.traveling.insert(id, report.segment());
+            let trace = self.metadata.report_trace(&report);
             self.out.push(Effect::Report { id, report, trace });
-            let retry_at = self.now.after_us(self.settings.report_retry_us);
-            self.queues.timers.set(segment, Timer::Report(id), retry_at);
         }
     }
 
@@ -133,18 +130,20 @@ impl Context<'_> {
         if let Some(id) = self.queues.reports.ids.remove(&(segment, kind)) {
             self.queues.reports.unanswered.remove(&id);
             self.queues.timers.cancel(segment, Timer::Report(id));
-            self.queues.reports.traveling.remove(&id);
-            self.send_due_reports();
         }
     }
 
-    /// Drops the unanswered report `id` about this segment if `done`, or else repeats it soon.
+    /// Ends the call of report `id` about this segment. Repeats the report soon, unless it is
+    /// `done` or withdrawn.
     pub(super) fn report_answered(&mut self, id: ReportId, done: bool) {
+        self.queues.reports.traveling.remove(&id);
+        self.send_due_reports();
+        let Some(kind) = self.queues.reports.unanswered.get(&id).map(ReportKind::of) else {
+            return;
+        };
         if done {
-            let kind = ReportKind::of(&self.queues.reports.unanswered[&id]);
             self.withdraw_report(self.segment, kind);
-        } else if self.queues.reports.traveling.remove(&id) {
-            self.send_due_reports();
+        } else {
             let waiting = self.queues.reports.unanswered.len();
             let later_us = shared_interval_us(self.settings.report_later_us, waiting);
             self.set_timer(

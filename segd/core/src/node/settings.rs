@@ -3,11 +3,11 @@
 /// Times are in microseconds, sizes in bytes.
 #[derive(Clone, Debug)]
 pub struct NodeSettings {
-    /// The interval at which an unanswered report is repeated.
+    /// The most to which `report_later_us` grows while many reports wait.
     pub report_retry_us: u64,
     /// The delay before a report is repeated that metad answered with "not done yet".
     pub report_later_us: u64,
-    /// The most reports that wait for their answer at once, each for up to `report_retry_us`.
+    /// The most reports that wait for their answer at once.
     pub reports_at_once: usize,
     /// The interval at which a roll is announced again while there is no usable candidate.
     pub announce_retry_us: u64,

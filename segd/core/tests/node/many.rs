@@ -151,22 +151,34 @@ fn segments_share_the_cache_for_a_follower_and_read_the_rest_in_turns() {
     assert_eq!(rig.input(done).pick(read).len(), 1);
 }
 
-/// Thousands of reports at once broke the node's session with metad.
+/// Thousands of reports at once broke the node's session with metad. So did the repetitions of a
+/// few, when metad was slow to answer.
 #[test]
 fn only_a_few_reports_travel_at_once_and_all_get_their_turn() {
-    let mut rig = heads(100, 0, NodeSettings::default());
+    let mut rig = Rig::new(Vec::new());
     let report_id = |effect: &Effect| match effect {
         Effect::Report { id, .. } => Some(*id),
         _ => None,
     };
-    let (mut traveling, mut answered) = (rig.wait_seconds(1).pick(report_id), 0);
+    let (mut traveling, mut answered) = (Vec::new(), 0);
+    for id in 1..=100 {
+        let mut view = old(AS_PRIMARY, SegmentState::Planned);
+        (view.spec.id, view.spec.range) = (SegmentId(id), RangeId(id));
+        rig.see([view]);
+        // The second follower's answer replaces the report that the first has caused.
+        for follower in [1, 3] {
+            let effects = rig.receive(follower, SegmentId(id), Peer::Opened);
+            traveling.extend(effects.pick(report_id));
+        }
+    }
+    traveling.extend(rig.wait_seconds(15).pick(report_id));
     assert_eq!(traveling.len(), 32);
     while let Some(id) = traveling.pop() {
         answered += 1;
-        traveling.extend(
-            rig.input(Input::ReportAnswered { id, done: true })
-                .pick(report_id),
-        );
+        let done = answered > 1;
+        let effects = rig.input(Input::ReportAnswered { id, done });
+        traveling.extend(effects.pick(report_id));
     }
-    assert_eq!(answered, 100);
+    assert_eq!(answered, 100 + 16, "16 reports were replaced on their way");
+    assert_eq!(rig.wait_seconds(2).reports().len(), 1, "one was not done");
 }

@@ -9,6 +9,9 @@ use seam_wire::meta::BeginRight;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{RangeId, SegmentId, Tick, TraceContext};
 
+/// While the log works on this many openings, a first segment that is only late gets no rival.
+const OPENINGS_AT_ONCE: usize = 16;
+
 /// A primary's request for a successor, from its `SoftMark` report.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::planner) struct SuccessorRequest {
@@ -110,7 +113,7 @@ impl Rolls {
     }
 
     /// Proposes another first segment for a range without a head, unless a viable one is within its
-    /// ready timeout.
+    /// ready timeout, or may only be queued behind the other ranges of a large topic.
     pub fn ensure_first_segment(
         &mut self,
         cx: Context<'_>,
@@ -124,10 +127,17 @@ impl Rolls {
         let newest_viable = waiting
             .iter()
             .rfind(|c| self.is_viable(cx, nodes, out, **c));
-        if !out.is_proposed(&Subject::PrepareRoot(range))
-            && !newest_viable.is_some_and(|c| self.wait_for(cx, out, *c, waiting.len()))
-            && let Ok(replicas) = nodes.place_candidate(cx, out, config, &[], &waiting)
+        if out.is_proposed(&Subject::PrepareRoot(range))
+            || newest_viable.is_some_and(|c| self.wait_for(cx, out, *c, waiting.len()))
         {
+            return;
+        }
+        let opens =
+            |it: &&Command| matches!(it, Command::PrepareRoot { .. } | Command::MarkReady { .. });
+        let openings = out.proposed_commands().filter(opens).count();
+        if newest_viable.is_some() && openings >= OPENINGS_AT_ONCE {
+            out.schedule.note_changed([range]);
+        } else if let Ok(replicas) = nodes.place_candidate(cx, out, config, &[], &waiting) {
             let command = Command::PrepareRoot {
                 range,
                 attempt: record.root_attempts + 1,
