@@ -103,7 +103,7 @@ fn a_named_message_may_have_a_field_that_the_reader_does_not_know() {
         skips_unknown::<msg::ToRouter>("topic"),
         skips_unknown::<msg::FromRouter>("range"),
         skips_unknown::<msg::ToSegd>("from"),
-        skips_unknown::<msg::FromSegd>("start"),
+        skips_unknown::<msg::FromSegd>("stretch"),
         skips_unknown::<msg::Peer>("id"),
         skips_unknown::<fetch::Fetched>("entries"),
         skips_unknown::<report::Report>("segment"),
