@@ -205,7 +205,12 @@ fn cut(from: &[Proc], to: &[Proc], for_us: u64) {
     for &a in from {
         for &b in to.iter().filter(|b| **b != a) {
             host::cut(a, b);
-            after(for_us, move || host::uncut(a, b));
+            // [`heal`] may end this cut first, and the route may have a newer one by now.
+            after(for_us, move || {
+                if world(|world| world.stage == Stage::Faults) {
+                    host::uncut(a, b);
+                }
+            });
         }
     }
 }
