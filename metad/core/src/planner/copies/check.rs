@@ -185,7 +185,15 @@ impl Copies {
             ));
         }
         let needs = |id: &SegmentId| self.unsealed_needs(cx, rolls, *id, going, purpose);
-        let open = unsealed_segments(cx.meta).filter(needs).count();
+        // The report that makes a range's first segment its head may be on its way.
+        let unopened = cx.meta.ranges.values().filter(|range| range.head.is_none());
+        let firsts = unopened.flat_map(|range| range.roots.iter().copied());
+        let firsts = firsts
+            .filter(|id| purpose != CheckFor::Stop && cx.meta.record(*id).state.is_unsealed());
+        let open = unsealed_segments(cx.meta)
+            .chain(firsts)
+            .filter(needs)
+            .count();
         if open > 0 {
             reasons.push(format!(
                 "{open} of the open segments would keep too few replicas: bring their other nodes \
@@ -225,9 +233,12 @@ impl Copies {
         }
         let own = || replicas.iter().filter(|(node, _)| going.contains(node));
         // A ready candidate may already take records. A planned candidate has none yet, so the
-        // check ignores its failed replicas and counts only reserved nodes as absent.
+        // check ignores its failed replicas and counts only reserved nodes as absent. But a
+        // missing replica may have been wiped, and after a second wipe no recovery could end it.
         let stays = |(other, condition): &&(NodeId, CopyCondition)| {
-            let is_good = condition.is_good() || segment.state == SegmentState::Planned;
+            let may_be_wiped = purpose != CheckFor::Stop && *condition == Missing;
+            let is_good =
+                condition.is_good() || (segment.state == SegmentState::Planned && !may_be_wiped);
             !going.contains(other) && is_good && !self.standing(*other).reserved
         };
         let left = replicas.iter().filter(stays).count();
