@@ -152,6 +152,8 @@ pub struct RangePage {
     pub degraded: Vec<DegradedRange>,
     /// The first id after the span, or `None` if the span includes all later ranges.
     pub next: Option<RangeId>,
+    /// metad's leader hears no node. It then declares none dead, although all may be.
+    pub hears_no_node: bool,
 }
 
 /// A range that lacks a copy or is stuck.

@@ -148,6 +148,7 @@ impl Planner {
         RangePage {
             degraded: degraded.collect(),
             next: ranges.next().map(|(id, _)| *id),
+            hears_no_node: self.nodes.isolated,
         }
     }
 

@@ -36,7 +36,7 @@ impl Chains {
         }
         self.degraded
             .extend(page.degraded.iter().map(|it| (it.range, *it)));
-        self.next_page = page.next;
+        (self.next_page, self.hears_no_node) = (page.next, page.hears_no_node);
         let stuck = old
             .iter()
             .chain(&page.degraded)
@@ -85,6 +85,6 @@ impl Chains {
     }
 
     fn is_offline(&self, node: NodeId) -> bool {
-        !self.is_alive(node) && self.away.contains(&node)
+        !self.is_heard(node) && self.away.contains(&node)
     }
 }

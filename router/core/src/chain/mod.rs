@@ -43,6 +43,8 @@ pub struct Chains {
     degraded: BTreeMap<RangeId, DegradedRange>,
     /// Where the next page of them starts. `None` stands for the first range.
     next_page: Option<RangeId>,
+    /// metad's leader heard no node when it wrote the latest page.
+    hears_no_node: bool,
     /// All topics, deleted ones included.
     topics: BTreeMap<TopicId, TopicView>,
     /// The ids of the topics that are not deleted.

@@ -16,7 +16,7 @@ impl Chains {
         if self.is_stuck(&view.spec) {
             return true;
         }
-        let is_there = |id: &&NodeId| self.is_alive(**id) || is_connected(**id);
+        let is_there = |id: &&NodeId| self.is_heard(**id) || is_connected(**id);
         let quorum = view.spec.quorum();
         let replicas = view.spec.replicas.iter().filter(is_there).count();
         if replicas >= quorum.ack && is_there(&&view.spec.primary()) {
@@ -25,8 +25,12 @@ impl Chains {
         replicas < quorum.recovery() || self.nodes.keys().filter(is_there).count() < quorum.open()
     }
 
-    /// Returns the nodes that metad calls dead.
+    /// Returns the nodes that metad calls dead, or all of them if it hears none.
     pub fn dead_nodes(&self) -> Vec<NodeId> {
-        Vec::from_iter(self.nodes.keys().copied().filter(|id| !self.is_alive(*id)))
+        Vec::from_iter(self.nodes.keys().copied().filter(|id| !self.is_heard(*id)))
+    }
+
+    pub(super) fn is_heard(&self, node: NodeId) -> bool {
+        self.is_alive(node) && !self.hears_no_node
     }
 }

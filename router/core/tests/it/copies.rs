@@ -13,7 +13,7 @@ fn page(good_copies: u8, stuck: Option<u64>) -> RangePage {
     }];
     RangePage {
         degraded,
-        next: None,
+        ..RangePage::default()
     }
 }
 
@@ -54,8 +54,8 @@ fn a_page_replaces_only_its_own_span() {
     chains.take_page(page(2, None));
     for (next, lacking) in [(Some(RANGE), 1), (None, 0)] {
         chains.take_page(RangePage {
-            degraded: Vec::new(),
             next,
+            ..RangePage::default()
         });
         assert_eq!(chains.copies_of(RANGE).lacking, lacking);
         assert_eq!(chains.next_page(), next.unwrap_or(RangeId(0)));

@@ -24,7 +24,7 @@ pub(super) struct Nodes {
     observed: BTreeMap<NodeId, NodeLiveness>,
     /// No node was responsive at the last check, so the leader declares none dead. All timeouts
     /// restart when that ends.
-    isolated: bool,
+    pub isolated: bool,
     /// The suspect nodes, in id order.
     suspects: Vec<NodeId>,
     /// No node is suspect before this time, because most nodes were unwell a moment ago.
