@@ -4,8 +4,8 @@
 //! page, and adds what the watch says about the head's nodes, because the watch is quicker.
 
 use super::{Chains, Changes};
-use seam_wire::meta::SegmentSpec;
-use seam_wire::routers::RangePage;
+use seam_wire::meta::{SegmentSpec, TopicView};
+use seam_wire::routers::{DegradedRange, RangePage};
 use seam_wire::traps::{self, Trap};
 use seam_wire::{NodeId, RangeId};
 
@@ -36,7 +36,8 @@ impl Chains {
         }
         self.degraded
             .extend(page.degraded.iter().map(|it| (it.range, *it)));
-        (self.next_page, self.hears_no_node) = (page.next, page.hears_no_node);
+        self.next_page = Some(page.next.unwrap_or(RangeId(0)));
+        self.hears_no_node = page.hears_no_node;
         let stuck = old
             .iter()
             .chain(&page.degraded)
@@ -45,6 +46,39 @@ impl Chains {
             ranges: stuck.map(|it| it.range).collect(),
             ..Changes::default()
         }
+    }
+
+    /// If `topic` has gained replicas, counts them as missing until a page tells of its ranges.
+    pub(super) fn expect_new_copies(&mut self, topic: &TopicView) {
+        let Some(old) = self.topics.get(&topic.id) else {
+            return;
+        };
+        if old.config.replicas < topic.config.replicas && self.next_page.is_some() {
+            for &range in &old.ranges {
+                self.degraded.entry(range).or_insert(DegradedRange {
+                    range,
+                    good_copies: old.config.replicas,
+                    stuck: None,
+                });
+            }
+        }
+    }
+
+    /// Counts the copies that `range` lacks and that its topic has gained since a segment began.
+    pub fn copies_to_add(&self, range: RangeId) -> u8 {
+        let lacking = self.copies_of(range).lacking;
+        let Some(topic) = self.topic_of(range).filter(|_| lacking > 0) else {
+            return 0;
+        };
+        let head = self.head(range).and_then(|id| self.segment(id));
+        let segments = self.sealed_segments(range).chain(head);
+        let gained = segments.map(|it| {
+            topic
+                .config
+                .replicas
+                .saturating_sub(it.spec.config.replicas)
+        });
+        lacking.min(gained.max().unwrap_or(0))
     }
 
     /// Describes the copies of `range`.

@@ -41,7 +41,7 @@ pub struct Chains {
     pub away: BTreeSet<NodeId>,
     /// The ranges that lack a copy or are stuck, as metad's leader has last told this router.
     degraded: BTreeMap<RangeId, DegradedRange>,
-    /// Where the next page of them starts. `None` stands for the first range.
+    /// Where the next page of them starts. `None` before the first page.
     next_page: Option<RangeId>,
     /// metad's leader heard no node when it wrote the latest page.
     hears_no_node: bool,
@@ -112,6 +112,7 @@ impl Chains {
     }
 
     fn upsert_topic(&mut self, topic: TopicView, changes: &mut Changes) {
+        self.expect_new_copies(&topic);
         for range in &topic.ranges {
             self.ranges.entry(*range).or_default().topic = Some(topic.id);
             changes.ranges.insert(*range);

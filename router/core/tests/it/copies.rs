@@ -1,7 +1,7 @@
 //! Tests what a router says about the copies of a range.
 
 use crate::support::*;
-use seam_wire::meta::NodeState;
+use seam_wire::meta::{MetaItem, NodeState};
 use seam_wire::routers::{DegradedRange, RangePage};
 use seam_wire::{NodeId, RangeId, SegmentId};
 
@@ -59,5 +59,24 @@ fn a_page_replaces_only_its_own_span() {
         });
         assert_eq!(chains.copies_of(RANGE).lacking, lacking);
         assert_eq!(chains.next_page(), next.unwrap_or(RangeId(0)));
+    }
+}
+
+#[test]
+fn new_replicas_are_being_added_until_metad_has_counted_them() {
+    let mut chains = chains([segment(1, None, open(0))]);
+    chains.take_page(page(2, None));
+    assert_eq!(chains.copies_to_add(RANGE), 0);
+    chains.take_page(RangePage::default());
+    let [mut topic, mut head] = [topic(), segment(1, None, open(0))];
+    if let (MetaItem::Topic(topic), MetaItem::Segment(head)) = (&mut topic, &mut head) {
+        topic.config.replicas = 5;
+        head.spec.replicas.extend([NodeId(20), NodeId(21)]);
+    }
+    apply(&mut chains, [topic, head]);
+    assert_eq!(chains.copies_to_add(RANGE), 2);
+    for (told, adding) in [(page(4, None), 1), (RangePage::default(), 0)] {
+        chains.take_page(told);
+        assert_eq!(chains.copies_to_add(RANGE), adding);
     }
 }

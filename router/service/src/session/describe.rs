@@ -65,6 +65,11 @@ impl Session {
         brokers.partition(range, topic.config.replicas, copies)
     }
 
+    /// Counts the copies that `range` still lacks after its topic has gained replicas.
+    pub fn copies_to_add(&self, range: RangeId) -> u8 {
+        self.cluster.metadata.read().copies_to_add(range)
+    }
+
     /// Returns the cluster's id. The router learns it with its first metadata; before, it is 0.
     pub fn cluster_id(&self) -> ClusterId {
         self.cluster.identity.id().unwrap_or_default()

@@ -1,7 +1,7 @@
 //! Answers `AlterPartitionReassignments` and `ListPartitionReassignments` (ADR 88).
 //!
-//! A reassignment sets its topic's number of replicas at once, so none is ever in progress. The
-//! replicas in sync show when the new copies are made.
+//! A reassignment sets its topic's number of replicas at once. It is in progress until the nodes
+//! have made the new copies.
 
 use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, find, require, status};
 use crate::requests::context::Context;
@@ -12,14 +12,20 @@ use kafka_protocol::messages::alter_partition_reassignments_request::Reassignabl
 use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
-use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
-    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+use kafka_protocol::messages::list_partition_reassignments_response::{
+    OngoingPartitionReassignment, OngoingTopicReassignment,
 };
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, BrokerId,
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, TopicName,
+};
+use kafka_protocol::protocol::StrBytes;
 use router_service::Session;
 use seam_wire::access::Resource;
+use seam_wire::meta::TopicView;
 use seam_wire::policy::Operation;
 use seam_wire::topic::{AlterTopic, MAX_RANGES};
+use std::collections::BTreeSet;
 use tokio::task::coop::consume_budget;
 
 pub async fn alter(
@@ -92,7 +98,46 @@ pub fn list(
             .try_for_each(|it| describe(Resource::Topic(it.name.as_str()))),
         None => describe(Resource::Cluster),
     });
+    let named = request.topics.iter().flatten().flat_map(|topic| {
+        let indexes = topic.partition_indexes.iter();
+        indexes.map(|index| (topic.name.as_str(), *index))
+    });
+    let (named, mut topics) = (BTreeSet::from_iter(named), Vec::new());
+    for topic in session.visible_topics().into_iter().filter(|_| code == 0) {
+        let is_asked = |index| request.topics.is_none() || named.contains(&(&topic.name, index));
+        let partitions = in_progress(session, &topic, &is_asked);
+        if !partitions.is_empty() {
+            let name = TopicName(StrBytes::from_string(topic.name));
+            topics.push(
+                OngoingTopicReassignment::default()
+                    .with_name(name)
+                    .with_partitions(partitions),
+            );
+        }
+    }
     ListPartitionReassignmentsResponse::default()
         .with_error_code(code)
         .with_error_message(message)
+        .with_topics(topics)
+}
+
+/// Lists the partitions that wait for new copies. Their last replicas stand for those.
+fn in_progress(
+    session: &Session,
+    topic: &TopicView,
+    is_asked: &dyn Fn(i32) -> bool,
+) -> Vec<OngoingPartitionReassignment> {
+    let (brokers, mut found) = (session.brokers(), Vec::new());
+    for (index, range) in (0..).zip(&topic.ranges).filter(|it| is_asked(it.0)) {
+        let adding = usize::from(session.copies_to_add(*range));
+        if adding > 0 {
+            let ids = brokers.replicas(*range, topic.config.replicas).into_iter();
+            let replicas = Vec::from_iter(ids.map(|id| BrokerId(id as i32)));
+            let partition = OngoingPartitionReassignment::default()
+                .with_partition_index(index)
+                .with_adding_replicas(replicas[replicas.len().saturating_sub(adding)..].to_vec());
+            found.push(partition.with_replicas(replicas));
+        }
+    }
+    found
 }
