@@ -87,3 +87,10 @@ def mistakes():
             time.sleep(0.2)
         for line in [unresolved, "TLS at a plain port", "claims 2130706432 bytes"]:
             check(f"the router logs once: {line}", log.count(line) == 1)
+    with Cluster("--router 1") as cluster:
+        cluster.seam("quota set User:ANONYMOUS --ranges 1")
+        errors, producer = [], Producer({"bootstrap.servers": cluster.bootstrap})
+        producer.produce("one-too-many", b"", on_delivery=lambda error, _: errors.append(error))
+        producer.flush(60)
+        check("a producer hears that a quota forbids its new topic",
+              [it and it.name() for it in errors] == ["TOPIC_AUTHORIZATION_FAILED"])

@@ -175,10 +175,15 @@ async fn create(cx: &Context, name: &str, by: Instant) -> Result<TopicView, Resp
     // The topic may exist even so, because another client was first.
     let topic = session.topic_view(Operation::Describe, name);
     topic.map_err(|_| match created {
-        Ok(Err(error)) if error.code == ErrorCode::NotAuthorized => {
+        // A reached quota gets this error too: at any other, clients wait without a word.
+        Ok(Err(error))
+            if matches!(
+                error.code,
+                ErrorCode::NotAuthorized | ErrorCode::InvalidArgument
+            ) =>
+        {
             ResponseError::TopicAuthorizationFailed
         }
-        // metad logs why it has refused a topic.
         Ok(_) | Err(_) => ResponseError::LeaderNotAvailable,
     })
 }
