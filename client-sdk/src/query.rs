@@ -97,7 +97,11 @@ impl RangeQuery {
                 Ok(Err(error)) => error,
                 Err(_) => {
                     avoid = used.or(avoid);
-                    routers.timeout_error(limit, used)
+                    let mut error = routers.timeout_error(started.elapsed(), used);
+                    if used.is_some() {
+                        error.detail += "; it may be waiting for the nodes of a range";
+                    }
+                    error
                 }
             };
             let is_early = started.elapsed() < self.unknown_patience;

@@ -8,6 +8,7 @@ use crate::output::Out;
 use crate::session;
 use anyhow::Result;
 use clap::Subcommand;
+use seam_ops::activity;
 use seamlog::{AlterTopic, Offset, TopicConfig};
 use serde_json::json;
 
@@ -94,7 +95,9 @@ impl TopicCommand {
             TopicCommand::Create { topic, settings } => {
                 let config = settings.config()?;
                 seam_wire::topic::validate_user_name(&topic)?;
-                topic_view::settings(&admin().await?.create_topic(&topic, config).await?, out)
+                let admin = admin().await?;
+                activity::set("waiting for metad's leader, and for nodes to open the ranges");
+                topic_view::settings(&admin.create_topic(&topic, config).await?, out)
             }
             TopicCommand::List { all } => {
                 let mut topics = admin().await?.list_topics().await?;
@@ -139,6 +142,7 @@ impl TopicCommand {
                 let place = format!("range {range} of {topic}");
                 consent.ask(&format!("delete the records below {before} from {place}"))?;
                 let admin = admin().await?;
+                activity::set("waiting for the range's primary and for metad's leader");
                 let start = admin.delete_records(&topic, range, Offset(before)).await?;
                 let json = json!({ "topic": topic, "range": range, "start": start });
                 out.json_or_line(&json, format!("{place} starts at offset {start}"))

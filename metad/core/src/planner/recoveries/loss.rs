@@ -7,6 +7,7 @@ use crate::planner::outbox::Waiter;
 use crate::planner::requests::{invalid, unavailable};
 use crate::planner::{Answer, Context, Nodes, Outbox, ReplyId};
 use seam_wire::error::WireError;
+use seam_wire::topic::AckMode;
 use seam_wire::{NodeId, RangeId, SegmentId};
 
 impl Recoveries {
@@ -41,6 +42,9 @@ impl Recoveries {
             };
             let remedy = if head.replicas.iter().any(|node| nodes.is_lost(cx, *node)) {
                 "bring them back"
+            } else if config.ack == AckMode::Replicated {
+                "if a disk was replaced, bring it back. With `--ack replicated`, a crash during \
+                 writes also leaves a replica unsure of its end, and no wait mends that"
             } else {
                 "if a disk was replaced or is not mounted, bring it back"
             };
