@@ -21,7 +21,7 @@ async fn a_node_that_was_down_gets_what_it_missed_and_serves_it_alone() {
         .await_health("absent copies", |now| now.copies.away >= 6)
         .await;
     let lacking = [
-        "bring back segd-3",
+        "remedy: start it",
         " away)",
         "events range 0",
         "segd-3 is dead",
