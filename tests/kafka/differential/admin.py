@@ -127,7 +127,9 @@ def reassign(run):
                   for it in sorted(run.kafka.topics.get(topic, [0]))]
     if run.both("AlterPartitionReassignments", topics=[dict(name=topic, partitions=partitions)]):
         for it in run.servers:
-            soon("the new replicas", lambda: not it.ask("ListPartitionReassignments", 0)["topics"])
+            for address in it.addresses:
+                soon("the new replicas",
+                     lambda: not it.ask("ListPartitionReassignments", 0, address)["topics"])
     change(run, "ListPartitionReassignments", topic)
 
 
