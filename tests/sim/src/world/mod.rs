@@ -85,6 +85,8 @@ struct World {
     group: kafka::progress::GroupProgress,
     /// The number of producers that have not finished the batches of the current stage.
     busy_producers: u8,
+    /// Until this time, a router may store a batch without idempotence that its client gave up on.
+    abandoned_until_us: u64,
     /// The `Fault::At` faults that wait for their trigger, each with its delay in microseconds.
     armed: Vec<(Moment, u64, Triggered)>,
     /// The number of faults of the current episode that have begun and not ended.
@@ -126,6 +128,7 @@ pub async fn run(plan: Plan, mode: TraceMode) -> Outcome {
         consumers: vec![ConsumerProgress::default(); sizes.consumers.into()],
         group: Default::default(),
         busy_producers: sizes.producers + sizes.kafka_producers,
+        abandoned_until_us: 0,
         armed: Vec::new(),
         running_faults: 0,
         operator: None,

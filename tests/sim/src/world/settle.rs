@@ -46,6 +46,11 @@ pub async fn settle() {
         world.busy_producers = world.plan.sizes.producers + world.plan.sizes.kafka_producers;
     });
     wait_for(World::unsettled).await;
+    // The final read must see the whole log, so no record may come after it has begun.
+    if let Some(left_us) = world(|world| world.abandoned_until_us).checked_sub(host::now_us()) {
+        host::sleep_us(left_us).await;
+        wait_for(World::unsettled).await;
+    }
     world(|world| {
         world.stage = Stage::FinalRead;
         world.see_readers();

@@ -263,6 +263,9 @@ impl Producer {
             if self.id.is_some() {
                 return world.reached(Situation::KafkaIdempotentResend, why != Resend::Refused);
             }
+            if why == Resend::Unanswered {
+                world.abandoned_until_us = host::now_us() + world.plan.load.append_patience_us;
+            }
             world.reached(Situation::KafkaPlainResend, true);
             world.reached(Situation::KafkaPlainInDoubt, why == Resend::InDoubt);
             for id in &batch.records {
