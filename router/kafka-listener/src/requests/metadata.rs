@@ -175,7 +175,7 @@ async fn create(cx: &Context, name: &str, by: Instant) -> Result<TopicView, Resp
     // The topic may exist even so, because another client was first.
     let topic = session.topic_view(Operation::Describe, name);
     topic.map_err(|_| match created {
-        // A reached quota gets this error too: at any other, clients wait without a word.
+        // The router reports a reached quota with this error too, because clients show it at once.
         Ok(Err(error))
             if matches!(
                 error.code,

@@ -32,7 +32,7 @@ pub enum Stage {
     FinalRead,
     /// An operator deletes the topic during a repair. Only some plans have this stage.
     Deleting,
-    /// A drill runs in place of that. The oracle, which knows only two topics, does not follow it.
+    /// A drill aims scripted faults at groups. It has its own checks, and the oracle ignores it.
     Drill,
 }
 
