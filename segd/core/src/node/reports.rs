@@ -133,8 +133,8 @@ impl Context<'_> {
         }
     }
 
-    /// Ends the call of report `id` about this segment. Repeats the report soon, unless it is
-    /// `done` or withdrawn.
+    /// Notes that the call to metad with report `id` has ended. The node sends the report again
+    /// soon, unless metad is `done` with it or the node has withdrawn it.
     pub(super) fn report_answered(&mut self, id: ReportId, done: bool) {
         self.queues.reports.traveling.remove(&id);
         self.send_due_reports();
