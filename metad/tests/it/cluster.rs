@@ -51,6 +51,8 @@ pub struct Cluster {
 impl Cluster {
     /// Creates the certificates and addresses, and starts no member.
     pub fn new() -> Cluster {
+        // The program does this too. Sixteen tests at once open more than 1,024 files.
+        seam_service::descriptors::raise_limit();
         let dir = tempfile::tempdir().unwrap();
         let ca = DevCa::create(dir.path().join("pki")).unwrap();
         let addrs = (1..=3).map(|id| {

@@ -41,6 +41,7 @@ impl World {
 
     /// Like `start`, for any of the settings.
     pub async fn start_with(tune: impl FnOnce(&mut RouterConfig)) -> World {
+        seam_service::descriptors::raise_limit();
         let dir = tempfile::tempdir().unwrap();
         let ca = DevCa::create(dir.path()).unwrap();
         let node = FakeNode::default();
