@@ -53,6 +53,7 @@ impl Cluster {
     pub fn new() -> Cluster {
         // The program does this too. Sixteen tests at once open more than 1,024 files.
         seam_service::descriptors::raise_limit();
+        crate::turns::wait_for_turn();
         let dir = tempfile::tempdir().unwrap();
         let ca = DevCa::create(dir.path().join("pki")).unwrap();
         let addrs = (1..=3).map(|id| {

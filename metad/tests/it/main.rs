@@ -14,5 +14,6 @@ mod roles;
 mod rolls;
 mod sessions;
 mod speed;
+mod turns;
 mod upgrade;
 mod watching;
