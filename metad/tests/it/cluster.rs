@@ -51,7 +51,7 @@ pub struct Cluster {
 impl Cluster {
     /// Creates the certificates and addresses, and starts no member.
     pub fn new() -> Cluster {
-        // The program does this too. Sixteen tests at once open more than 1,024 files.
+        // metad raises this limit at its start, which members inside a test do not run.
         seam_service::descriptors::raise_limit();
         crate::turns::wait_for_turn();
         let dir = tempfile::tempdir().unwrap();
