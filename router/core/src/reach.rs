@@ -1,6 +1,7 @@
 //! Decides from rounds of pings which nodes this router cannot reach, and which readers avoid.
 //!
-//! It counts rounds and not time, so a router that is held up itself blames no node.
+//! It counts rounds and not time, so a router that is held up itself blames no node. A ping to an
+//! overloaded node waits behind the appends, so a node that confirms packets is not silent (ADR 92).
 
 use seam_wire::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,11 +19,22 @@ struct Pings {
     took: u32,
     /// The last answer said that the node does not keep up.
     lags: bool,
+    /// The last ping has failed.
+    has_failed: bool,
+    /// The number of QUIC acks that had come from the node at the last round.
+    acks: u64,
+    /// The rounds since that number last changed.
+    without_ack: u32,
 }
 
 impl Pings {
     fn has_waited(&self, rounds: u32) -> bool {
         self.waited >= Some(rounds + self.took)
+    }
+
+    /// Like [`Self::has_waited`], but false while the ping may only be queued behind appends.
+    fn is_silent(&self, rounds: u32) -> bool {
+        self.has_waited(rounds) && (self.has_failed || self.without_ack >= rounds)
     }
 }
 
@@ -31,13 +43,20 @@ impl Pings {
 pub struct Reach(BTreeMap<NodeId, Pings>);
 
 impl Reach {
-    /// Starts a round among `nodes` and forgets all others. Returns those without a ping in flight.
-    /// The caller must ping each of them and then call [`Self::end_ping`].
-    pub fn begin_round(&mut self, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
-        self.0.retain(|id, _| nodes.contains(id));
+    /// Starts a round among `nodes` and forgets all others. Each comes with the number of QUIC acks
+    /// that it has sent. Returns those without a ping in flight. The caller must ping each of them
+    /// and then call [`Self::end_ping`].
+    pub fn begin_round(&mut self, nodes: &BTreeMap<NodeId, u64>) -> Vec<NodeId> {
+        self.0.retain(|id, _| nodes.contains_key(id));
         let mut due = Vec::new();
-        for &id in nodes {
+        for (&id, &acks) in nodes {
             let pings = self.0.entry(id).or_default();
+            let is_new = std::mem::replace(&mut pings.acks, acks) != acks;
+            pings.without_ack = if is_new {
+                0
+            } else {
+                pings.without_ack.saturating_add(1)
+            };
             pings.waited = Some(pings.waited.map_or(0, |rounds| rounds.saturating_add(1)));
             if !std::mem::replace(&mut pings.in_flight, true) {
                 due.push(id);
@@ -52,7 +71,7 @@ impl Reach {
         let Some(pings) = self.0.get_mut(&node) else {
             return;
         };
-        pings.in_flight = false;
+        (pings.in_flight, pings.has_failed) = (false, keeps_up.is_none());
         if let Some(keeps_up) = keeps_up {
             pings.took = pings.waited.take().unwrap_or(0).min(SILENT_ROUNDS);
             pings.lags = !keeps_up;
@@ -72,8 +91,7 @@ impl Reach {
         if prompt.count() * 2 <= self.0.len() {
             return Vec::new();
         }
-        self.nodes(|pings| pings.has_waited(SILENT_ROUNDS))
-            .collect()
+        self.nodes(|pings| pings.is_silent(SILENT_ROUNDS)).collect()
     }
 
     fn nodes(&self, test: fn(&Pings) -> bool) -> impl Iterator<Item = NodeId> {
@@ -90,10 +108,27 @@ mod tests {
     /// Runs rounds among three nodes, in which the pings of nodes above `answering` fail.
     fn run(reach: &mut Reach, rounds: u32, answering: u32) {
         for _ in 0..rounds {
-            for node in reach.begin_round(&[1, 2, 3].map(NodeId).into()) {
+            for node in reach.begin_round(&[1, 2, 3].map(|id| (NodeId(id), 0)).into()) {
                 reach.end_ping(node, (node.0 <= answering).then_some(true));
             }
         }
+    }
+
+    /// The heads once left a node that was only busy.
+    #[test]
+    fn a_node_whose_ping_waits_behind_appends_is_silent_only_once_its_acks_stop() {
+        let mut reach = Reach::default();
+        let mut round = |acks| {
+            for node in reach.begin_round(&[1, 2, 3].map(|id| (NodeId(id), acks)).into()) {
+                if node != NodeId(3) {
+                    reach.end_ping(node, Some(true));
+                }
+            }
+            reach.unreachable()
+        };
+        assert!((1..=20).all(|acks| round(acks).is_empty()));
+        assert!((1..SILENT_ROUNDS).all(|_| round(20).is_empty()));
+        assert_eq!(round(20), [NodeId(3)]);
     }
 
     #[test]

@@ -132,6 +132,15 @@ impl NodeConnections {
         self.links.lock().get(&node).is_some_and(answers)
     }
 
+    /// Counts the QUIC acks that `node` has sent on its connection. 0 without one.
+    pub fn acks(&self, node: NodeId) -> u64 {
+        let links = self.links.lock();
+        let connection = links
+            .get(&node)
+            .and_then(|it| it.connection.borrow().clone());
+        connection.map_or(0, |it| it.stats().frame_rx.acks)
+    }
+
     /// Ends a round for [`Self::answers`], and returns the nodes that the caller must ping.
     pub fn end_round(&self) -> Vec<NodeId> {
         let mut quiet = Vec::new();

@@ -8,7 +8,7 @@ use seam_transport::meta_client::MetaClient;
 use seam_wire::NodeId;
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromSegd, ToSegd};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -23,9 +23,10 @@ pub async fn run(cluster: Arc<Cluster>, metad: MetaClient) {
         while let Some(Ok((node, answer))) = pings.try_join_next() {
             reach.end_ping(node, answer);
         }
-        let mut nodes = BTreeSet::new();
+        let mut nodes = BTreeMap::new();
         if !cluster.process.streams.is_empty() {
-            nodes.extend(cluster.metadata.read().live_nodes().map(|node| node.id));
+            let live = Vec::from_iter(cluster.metadata.read().live_nodes().map(|node| node.id));
+            nodes.extend(live.into_iter().map(|id| (id, cluster.nodes.acks(id))));
         }
         for node in reach.begin_round(&nodes) {
             let cluster = cluster.clone();
