@@ -262,7 +262,8 @@ impl AdminService {
             }
             AdminRequest::RollHistory { name, last } => {
                 let guard = self.lock_for(caller).await?;
-                let rolls = traced_rolls(&guard, &find_topic(&guard, &name)?, last as usize);
+                let rolls =
+                    traced_rolls(&guard, caller, &find_topic(&guard, &name)?, last as usize);
                 answer_to::<request::RollHistory>(&rolls)
             }
             AdminRequest::SummarizeTopics => {
@@ -273,9 +274,9 @@ impl AdminService {
             }
             AdminRequest::DescribeRecent(span) => {
                 let guard = self.lock_for(caller).await?;
-                let mut recent = recent_segments(&guard, find_topic(&guard, &span.topic)?, &span);
+                let recent =
+                    recent_segments(&guard, caller, find_topic(&guard, &span.topic)?, &span);
                 drop(guard);
-                recent.topic = caller.readable(recent.topic);
                 answer_to::<request::DescribeRecent>(&recent)
             }
         })

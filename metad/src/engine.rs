@@ -22,6 +22,7 @@ use seam_transport::clock::{Clock, unix_ms};
 use seam_transport::cluster::KnownCluster;
 use seam_transport::runner::Runner;
 use seam_wire::Tick;
+use seam_wire::meta::RollReason;
 use seam_wire::policy::Mode;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -236,7 +237,10 @@ impl Engine {
         runner.step(input, &core.meta);
         for node in runner.machine.suspects() {
             if !suspects_before.contains(node) {
-                tracing::warn!(%node, "a node is suspect: check its disk, its load and its links");
+                let why = runner
+                    .machine
+                    .suspicion(self.clock.now(), &core.meta, *node);
+                tracing::warn!(%node, why, "a node is suspect: check its disk, its load and its links");
             }
         }
         while let Some(effect) = runner.next_effect() {
@@ -309,7 +313,7 @@ impl StateMachine for Applier {
         let form = engine.releases.form();
         engine.hub.publish(form, core.meta.version(), applied.items);
         if core.runner.machine.leads() {
-            log_event(&entry.command, &applied.outcome);
+            log_event(&entry.command, &applied.outcome, &engine.metrics);
         }
         if let (Command::CommitRoll(roll), Outcome::Done) = (&entry.command, &applied.outcome) {
             core.traces.end(roll.segment);
@@ -351,8 +355,9 @@ impl StateMachine for Applier {
     }
 }
 
-/// Logs the applied commands that interest an operator: changes of nodes, and recoveries.
-fn log_event(command: &Command, outcome: &Outcome) {
+/// Logs the applied commands that interest an operator: changes of nodes, recoveries, and moves
+/// for load, which it also counts.
+fn log_event(command: &Command, outcome: &Outcome, metrics: &MetadMetrics) {
     match command {
         _ if outcome.refusal().is_some() => {}
         Command::RegisterNode(node) => {
@@ -370,6 +375,14 @@ fn log_event(command: &Command, outcome: &Outcome) {
         }
         Command::Depart { node, departure } => {
             tracing::info!(%node, ?departure, "a node's availability changed");
+        }
+        Command::RequestRoll {
+            segment,
+            reason: RollReason::Load,
+            ..
+        } => {
+            metrics.load_moves.inc();
+            tracing::info!(%segment, "a head moves to nodes with less load");
         }
         Command::Recover(appointment) => {
             let (segment, agent) = (appointment.segment, appointment.agent);

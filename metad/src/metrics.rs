@@ -21,6 +21,10 @@ seam_service::metric_struct! {
         pub repair_copies: Counter,
         /// Fills that this member ordered and that failed
         pub repair_failures: Counter,
+        /// Heads that this member, as the leader, moved to nodes with less load
+        pub load_moves: Counter,
+        /// Moves for load that the leader may still make; 0 on other members
+        pub balance_credits: Gauge,
         /// Open watch streams
         pub watchers: Gauge,
         /// Watch streams closed because the watcher fell too far behind
@@ -104,6 +108,7 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
         let (meta, counts) = (guard.meta(), guard.meta().counters());
         set(&metrics.leader, has_majority && guard.planner().leads());
         set(&metrics.version, meta.version());
+        set(&metrics.balance_credits, guard.planner().balance_credits());
         set(&metrics.rolls, counts.used);
         let values = [counts.made, counts.used, counts.reclaimed, counts.open];
         for (gauge, value) in candidates.iter().zip(values) {

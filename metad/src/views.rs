@@ -49,25 +49,33 @@ pub fn topic_summaries(view: &EngineGuard<'_>, caller: &Caller) -> Vec<TopicSumm
 /// Describes the newest segments and rolls of those ranges of `topic` that lie in `span`.
 pub fn recent_segments(
     view: &EngineGuard<'_>,
+    caller: &Caller,
     mut topic: TopicView,
     span: &RangeSpan,
 ) -> RecentSegments {
     topic.ranges = span.pick(&topic.ranges);
     RecentSegments {
-        rolls: traced_rolls(view, &topic, RecentSegments::ROLLS),
-        topic: describe(view, topic, RecentSegments::ROLLS + 1),
+        rolls: traced_rolls(view, caller, &topic, RecentSegments::ROLLS),
+        topic: caller.readable(describe(view, topic, RecentSegments::ROLLS + 1)),
     }
 }
 
 /// Returns the `last` newest rolls of each range, or all that metad keeps for 0.
-pub fn traced_rolls(view: &EngineGuard<'_>, topic: &TopicView, last: usize) -> Vec<TracedRoll> {
+pub fn traced_rolls(
+    view: &EngineGuard<'_>,
+    caller: &Caller,
+    topic: &TopicView,
+    last: usize,
+) -> Vec<TracedRoll> {
     let meta = view.meta();
     let rolls = topic
         .ranges
         .iter()
         .flat_map(|range| meta.history(*range, last));
     let trace = |segment| meta.segment(segment)?.trace;
-    rolls.map(|roll| (*roll, trace(roll.segment))).collect()
+    rolls
+        .map(|roll| (caller.readable_roll(*roll), trace(roll.segment)))
+        .collect()
 }
 
 /// Returns how many segments of each chain an answer about `topics` may list.
@@ -189,6 +197,7 @@ fn node_info(guard: &EngineGuard<'_>, copies: NodeCopies, report: NodeReport) ->
         space: report.space.disk,
         largest_topics: guard.planner().largest_topics(guard.now, meta, id),
         write_bytes_per_s: report.write_bytes_per_s,
+        load: report.load,
         primaries: report.primaries,
         replicas: report.replicas,
         heartbeat_age_ms: report.heartbeat_age_ms.unwrap_or(0),

@@ -4,7 +4,7 @@
 use parking_lot::Mutex;
 use seam_transport::clock::Clock;
 use segd_core::io::{Token, Write};
-use segd_core::pace::{Lane, Pace};
+use segd_core::pace::{JournalUse, Lane, Pace};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,6 +59,11 @@ impl Background {
     /// Answers [`Pace::limit_bytes_per_s`].
     pub fn limit_bytes_per_s(&self) -> Option<u64> {
         self.pace.lock().limit_bytes_per_s(self.clock.now())
+    }
+
+    /// Answers [`Pace::take_journal_use`].
+    pub fn take_journal_use(&self) -> JournalUse {
+        self.pace.lock().take_journal_use()
     }
 
     /// Answers [`Pace::peak_bytes_per_s`].

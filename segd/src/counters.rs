@@ -19,6 +19,10 @@ seam_service::metric_struct! {
         pub old_read_pauses: Counter,
         /// Bytes a second that appends leave to background work; 0 for no limit
         pub background_limit_bytes: Gauge,
+        /// Share of the last second in which the node's threads or disk were busy
+        pub busy_percent: Gauge,
+        /// Bytes of records journaled, as a primary or as a follower
+        pub stored_bytes: Counter,
         /// Tails ended with an error
         pub tail_errors: Counter,
         /// Tails ended because retention deleted their records

@@ -31,6 +31,8 @@ enum Joining {
 pub struct NodeHealth {
     /// The write rate and open segments, as the node loop last published them.
     pub load: Mutex<Load>,
+    /// The newest load report, until a heartbeat takes it.
+    pub load_report: Mutex<Option<seam_wire::load::LoadReport>>,
     /// The state of each copy. The node loop writes it, and heartbeats list it.
     pub copies: Mutex<segd_core::inventory::CopyList>,
     /// The lagging followers of this node's heads, as the node loop last published them.

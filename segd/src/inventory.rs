@@ -42,6 +42,7 @@ impl MetadLink {
             silent_peers: self.health.silent_peers.lock().look(patience),
             lagging: self.health.lagging.lock().clone(),
             disk_bytes: self.home.total_bytes().unwrap_or(0),
+            load: self.health.load_report.lock().take(),
             ..Inventory::default()
         };
         inventory.lagging.truncate(MAX_INVENTORY_COPIES);

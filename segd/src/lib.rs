@@ -20,6 +20,7 @@ pub mod identity;
 pub mod inventory;
 pub mod links;
 pub mod listen;
+mod load;
 pub mod meta;
 pub mod meta_backup;
 pub mod node_loop;

@@ -8,6 +8,7 @@ use crate::fill::FillFacts;
 use crate::health::NodeHealth;
 use crate::inventory::SentAt;
 use crate::links::PeerLinks;
+use crate::load::LoadMeter;
 use crate::meta::MetadLink;
 use crate::store::Store;
 use crate::traces::NodeTraces;
@@ -142,7 +143,7 @@ impl NodeLoop {
     /// acknowledged records, for [`Store::shutdown`].
     pub async fn run(mut self, stop: CancellationToken) -> BTreeSet<SegmentId> {
         let mut upkeep_due = Tick(0);
-        let mut was_behind = false;
+        let (mut was_behind, mut meter) = (false, LoadMeter::default());
         self.health.writes.get_or_init(|| self.completions.clone());
         loop {
             let now = self.clock.now();
@@ -152,7 +153,15 @@ impl NodeLoop {
                 *self.health.load.lock() = self.runner.machine.load(now);
                 let limit = self.background.limit_bytes_per_s().unwrap_or(0);
                 self.counters.background_limit_bytes.set(limit as i64);
+                let report = meter.report(now, &mut self.runner.machine, &self.background);
+                if let Some(report) = &report {
+                    self.counters.busy_percent.set(report.busy_percent.into());
+                    self.counters.stored_bytes.inc_by(report.stored_bytes);
+                }
                 if *self.metad.marked.borrow() >= seam_wire::codec::LEVEL_OF_0_3 {
+                    if report.is_some() {
+                        *self.health.load_report.lock() = report;
+                    }
                     self.take(NodeEvent::Input(Input::CheckIdle));
                     self.settle();
                 }
@@ -160,7 +169,9 @@ impl NodeLoop {
             // While the disk is behind, peers and routers wait. This bounds the node's memory.
             let behind = self.store.is_behind();
             if std::mem::replace(&mut was_behind, behind) != behind {
-                *self.health.behind_since.lock() = behind.then(tokio::time::Instant::now);
+                let since = behind.then(tokio::time::Instant::now);
+                let ended = std::mem::replace(&mut *self.health.behind_since.lock(), since);
+                meter.count_behind(ended.map(|since| since.elapsed()).unwrap_or_default());
             }
             let poll_us = if behind { BEHIND_POLL_US } else { IDLE_POLL_US };
             self.runner.alarm.ring_by(Some(Tick(now.0 + poll_us)));

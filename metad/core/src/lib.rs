@@ -14,6 +14,7 @@ mod planner;
 mod refusal;
 mod state;
 mod tally;
+mod topic_placement;
 mod zone_loss;
 
 pub use command::{Appointment, Command, Outcome, Registration, RollBy, RollDecision};

@@ -62,6 +62,8 @@ pub struct PlannerTiming {
     pub recoveries: u32,
     /// Maximum number of rolls that the leader prepares at once for one node's primaries.
     pub rolls_per_node: usize,
+    /// Whether the leader moves heads from busy nodes to calm ones.
+    pub balance: bool,
     pub repair: RepairSettings,
     /// The interval at which the leader rechecks ranges and applies their retention.
     pub sweep_ms: u64,
@@ -84,6 +86,7 @@ impl Default for PlannerTiming {
             recovery_patience_ms: 3000,
             recoveries: 16,
             rolls_per_node: 16,
+            balance: true,
             repair: RepairSettings::default(),
             sweep_ms: 1000,
             uptime_commit_ms: 60_000,

@@ -1,5 +1,5 @@
 //! Chooses the nodes for a segment's replicas. The choice is deterministic, and ties go to the
-//! smaller node id.
+//! smaller node id. Among healthy nodes the zone counts most, and then the load (ADR 91).
 //!
 //! Normally only usable nodes get replicas. A roll must also succeed with fewer usable nodes than
 //! replicas, so a request may allow other nodes as followers. They catch up when they return.
@@ -28,7 +28,43 @@ pub enum Fitness {
     DiskFailed,
 }
 
-/// What placement knows about a node.
+/// A range with less work a second than this is *idle*, and goes by the number of segments.
+pub const IDLE_RATE: u64 = 4 << 10;
+
+/// Returns how many times a range's rate counts on its replica at `position`. The primary also
+/// receives the appends, and sends them on.
+pub fn shares(position: usize) -> u64 {
+    if position == 0 { 2 } else { 1 }
+}
+
+/// The ranges that count on a node. Each range counts on one set of nodes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Booked {
+    /// Number of ranges whose primary is the node.
+    pub primaries: u32,
+    /// Number of ranges with a replica on the node, in any role.
+    pub replicas: u32,
+    /// The sum of their rates, each times its [`shares`].
+    pub load: u64,
+}
+
+impl Booked {
+    /// Counts the replica at `position` of a range with this rate.
+    pub fn add(&mut self, position: usize, rate: u64) {
+        self.primaries += u32::from(position == 0);
+        self.replicas += 1;
+        self.load += shares(position) * rate;
+    }
+
+    /// Takes back an [`Self::add`].
+    pub fn remove(&mut self, position: usize, rate: u64) {
+        self.primaries = self.primaries.saturating_sub((position == 0).into());
+        self.replicas = self.replicas.saturating_sub(1);
+        self.load = self.load.saturating_sub(shares(position) * rate);
+    }
+}
+
+/// What placement knows about a node. Lists of these are in id order.
 #[derive(Clone, Debug, Default)]
 pub struct NodeLoad {
     pub id: NodeId,
@@ -44,18 +80,45 @@ pub struct NodeLoad {
     /// The node's recent write rate, or 0 without a heartbeat. It decides between nodes with
     /// equally many segments.
     pub write_bytes_per_s: u64,
-    /// Number of proposed, planned, ready or open segments whose primary is this node.
-    pub primaries: u32,
-    /// Number of such segments with a replica on this node, in any role.
-    pub replicas: u32,
+    pub booked: Booked,
+    /// The node's share of the load, in percent of that of a node that was never saturated.
+    pub weight_percent: u64,
 }
 
-/// Counts one more segment on `replicas`, of which the first is the primary.
-pub fn add_load(nodes: &mut [NodeLoad], replicas: &[NodeId]) {
-    for node in nodes {
-        node.replicas += u32::from(replicas.contains(&node.id));
-        node.primaries += u32::from(replicas.first() == Some(&node.id));
+impl NodeLoad {
+    /// Returns the node's load, scaled up by its weight.
+    pub fn load(&self) -> u64 {
+        self.load_with(0)
     }
+
+    /// Like [`Self::load`], with `more` work a second on the node.
+    pub fn load_with(&self, more: u64) -> u64 {
+        (self.booked.load + more).saturating_mul(100) / self.weight_percent.max(1)
+    }
+}
+
+/// Returns the node `id` of a list.
+pub fn find(nodes: &[NodeLoad], id: NodeId) -> Option<&NodeLoad> {
+    Some(&nodes[nodes.binary_search_by_key(&id, |it| it.id).ok()?])
+}
+
+/// Calls `change` for each of `replicas`, with its position.
+fn rebook(nodes: &mut [NodeLoad], replicas: &[NodeId], change: impl Fn(&mut Booked, usize)) {
+    for (position, id) in replicas.iter().enumerate() {
+        if let Ok(index) = nodes.binary_search_by_key(id, |it| it.id) {
+            change(&mut nodes[index].booked, position);
+        }
+    }
+}
+
+/// Counts a range with this rate on `replicas`, of which the first is the primary.
+pub fn add_load(nodes: &mut [NodeLoad], replicas: &[NodeId], rate: u64) {
+    rebook(nodes, replicas, |it, position| it.add(position, rate));
+}
+
+/// Takes back an [`add_load`].
+pub fn remove_load(nodes: &mut [NodeLoad], replicas: &[NodeId], rate: u64) {
+    rebook(nodes, replicas, |it, position| it.remove(position, rate));
 }
 
 /// A segment to place.
@@ -72,8 +135,10 @@ pub struct PlacementRequest<'a> {
     /// The number of nodes that round-robin placement skips for a range's first segment. Leave it 0
     /// unless `prior` is empty.
     pub rotation: usize,
+    /// The range's work a second. The nodes' loads must not include it.
+    pub rate: u64,
     /// Nodes to choose last, because they have just failed to open a candidate. They still come
-    /// before any unusable node.
+    /// before any unusable node. The list is in id order.
     pub avoid: Vec<NodeId>,
     /// Nodes to choose even after those in `avoid`.
     pub suspects: &'a [NodeId],
@@ -88,6 +153,7 @@ impl<'a> PlacementRequest<'a> {
             min_usable: config.replicas.into(),
             takes_stand_ins: false,
             rotation: 0,
+            rate: 0,
             avoid: Vec::new(),
             suspects: &[],
         }
@@ -199,7 +265,7 @@ fn pools<'a>(
     let can_ack = |n: &NodeLoad| n.space != SpaceLevel::Full && !request.suspects.contains(&n.id);
     let (mut usable, mut others): (Vec<&NodeLoad>, _) =
         nodes.iter().partition(|n| n.fitness == Fitness::Usable);
-    others.sort_by_key(|n| (n.fitness, !can_ack(n), n.may_be_wiped, n.replicas));
+    others.sort_by_key(|n| (n.fitness, !can_ack(n), n.may_be_wiped, n.booked.replicas));
     let (mut spare, mut wipes) = (Vec::new(), 0);
     for node in others {
         wipes += usize::from(node.may_be_wiped);
@@ -228,9 +294,29 @@ fn in_zone_of(node: &NodeLoad, chosen: &[&NodeLoad]) -> usize {
     chosen.iter().filter(|c| c.zone == node.zone).count()
 }
 
-/// Returns the best node of `pool` that is not `chosen` yet. Nodes without room for two segments
-/// come last. Among healthy nodes, an unused failure domain counts most, then load, then free
-/// space.
+/// Counts the pairs of `replicas` that share a zone.
+pub fn crowding(nodes: &[NodeLoad], replicas: &[NodeId]) -> usize {
+    let all = Vec::from_iter(replicas.iter().filter_map(|id| find(nodes, *id)));
+    (0..all.len())
+        .map(|at| in_zone_of(all[at], &all[..at]))
+        .sum()
+}
+
+/// Returns what speaks against a node, the worst first. Less is better.
+pub fn drawbacks(node: &NodeLoad, request: &PlacementRequest<'_>) -> impl Ord + use<> {
+    (
+        node.fitness == Fitness::DiskFailed,
+        node.space == SpaceLevel::Full,
+        request.suspects.contains(&node.id),
+        request.avoid.binary_search(&node.id).is_ok(),
+        node.space,
+        is_tight(node.free_bytes, request.config),
+        node.fitness,
+    )
+}
+
+/// Returns the best node of `pool` that is not `chosen` yet. Among nodes with the same drawbacks,
+/// an unused failure domain counts most, then load, the number of ranges, and free space.
 fn best_node<'a>(
     pool: &[&'a NodeLoad],
     request: &PlacementRequest<'_>,
@@ -238,27 +324,32 @@ fn best_node<'a>(
 ) -> Option<&'a NodeLoad> {
     let unchosen = pool.iter().filter(|n| chosen.iter().all(|c| c.id != n.id));
     unchosen.copied().min_by_key(|node| {
-        let tight = is_tight(node.free_bytes, request.config);
-        let failed = node.fitness == Fitness::DiskFailed;
-        let suspect = request.suspects.contains(&node.id);
-        let drawbacks = (
-            failed,
-            node.space == SpaceLevel::Full,
-            suspect,
-            request.avoid.contains(&node.id),
-            node.space,
-            tight,
-            node.fitness,
-        );
         let same_zone = in_zone_of(node, chosen);
+        // Small differences do not count, so that a busy range spreads its segments over the disks.
+        let load = (request.rate >= IDLE_RATE).then(|| {
+            node.load_with(shares(chosen.len()) * request.rate / 2) / (request.rate / 4 + 1)
+        });
+        let Booked {
+            primaries,
+            replicas,
+            ..
+        } = node.booked;
         let segments = match chosen {
-            [] => (node.primaries, node.replicas),
-            _ => (node.replicas, node.primaries),
+            [] => (primaries, replicas),
+            _ => (replicas, primaries),
         };
         // Only powers of two count, because smaller differences are noise.
         let write_rate = node.write_bytes_per_s.checked_ilog2();
         let free = Reverse(node.free_bytes.and_then(u64::checked_ilog2));
-        (drawbacks, same_zone, segments, write_rate, free, node.id)
+        (
+            drawbacks(node, request),
+            same_zone,
+            load,
+            segments,
+            write_rate,
+            free,
+            node.id,
+        )
     })
 }
 
@@ -273,6 +364,7 @@ mod tests {
             id: NodeId(id),
             zone: zone.into(),
             free_bytes: Some(1 << 40),
+            weight_percent: 100,
             ..NodeLoad::default()
         };
         (1..).zip(zones.chars()).map(node).collect()
@@ -295,18 +387,33 @@ mod tests {
     #[test]
     fn zones_come_before_load() {
         let mut nodes = nodes_in("aaabc");
-        nodes[3].replicas = 9;
-        nodes[4].replicas = 9;
+        nodes[3].booked.replicas = 9;
+        nodes[4].booked.replicas = 9;
         assert_eq!(placed(&nodes, Balanced, &[]), [1, 4, 5]);
     }
 
     #[test]
     fn load_comes_before_free_space_and_ties_go_by_id() {
         let mut nodes = nodes_in("abcde");
-        add_load(&mut nodes, &[NodeId(1)]);
+        add_load(&mut nodes, &[NodeId(1)], 0);
         assert_eq!(placed(&nodes, Balanced, &[]), [2, 3, 4]);
         nodes[1].free_bytes = Some(1 << 30);
         assert_eq!(placed(&nodes, Balanced, &[]), [3, 4, 5]);
+    }
+
+    #[test]
+    fn a_busy_range_goes_by_load_and_weight_and_an_idle_one_by_count() {
+        let (config, mut nodes) = (config(Balanced), nodes_in("abcde"));
+        add_load(&mut nodes, &[NodeId(1)], 8 << 20);
+        for _ in 0..5 {
+            add_load(&mut nodes, &[4, 5].map(NodeId), 0);
+        }
+        assert_eq!(placed(&nodes, Balanced, &[]), [2, 3, 1]);
+        nodes[1].weight_percent = 10;
+        let mut request = PlacementRequest::new(&config, &[]);
+        request.rate = 1 << 20;
+        let replicas = place(&nodes, &request).expect("enough nodes");
+        assert_eq!(replicas, [3, 5, 4].map(NodeId));
     }
 
     #[test]
@@ -331,8 +438,8 @@ mod tests {
     #[test]
     fn sticky_keeps_the_primary_while_it_is_usable() {
         let mut nodes = nodes_in("abcde");
-        nodes[3].primaries = 7;
-        nodes[3].replicas = 7;
+        nodes[3].booked.primaries = 7;
+        nodes[3].booked.replicas = 7;
         assert_eq!(placed(&nodes, Sticky, &[4, 1, 2])[0], 4);
         nodes[3].fitness = Fitness::Unresponsive;
         assert_ne!(placed(&nodes, Sticky, &[4, 1, 2])[0], 4);

@@ -18,6 +18,7 @@ use seam_wire::access::{Action, Principal, Resource, Role, permit};
 use seam_wire::admin::TopicInfo;
 use seam_wire::codec::{CLIENT_TOO_OLD, OLDEST_LEVEL};
 use seam_wire::policy::{Mode, Operation, Policy};
+use seam_wire::roll::RollRecord;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::{Mutex, Notify};
@@ -138,6 +139,11 @@ impl Caller {
     pub fn readable(&self, mut topic: TopicInfo) -> TopicInfo {
         topic.config = topic.config.at_level(self.level);
         topic
+    }
+
+    /// Leaves out the causes that the caller's release cannot decode.
+    pub fn readable_roll(&self, roll: RollRecord) -> RollRecord {
+        roll.at_level(self.level)
     }
 
     /// Describes the caller for the audit.

@@ -50,6 +50,10 @@ pub struct MetadConfig {
     /// The admins, and the first rules.
     #[serde(default)]
     pub access: AccessConfig,
+    /// Whether the leader moves heads from busy nodes to calm ones. Without it, a range follows
+    /// the load only when it rolls for another reason. Give all members the same value.
+    #[serde(default = "default_balance")]
+    pub balance: bool,
     /// Timeouts and intervals.
     #[serde(default)]
     pub timing: TimingConfig,
@@ -62,6 +66,10 @@ pub struct MetadConfig {
     /// Tuning of gRPC connections.
     #[serde(default)]
     pub grpc: GrpcConfig,
+}
+
+fn default_balance() -> bool {
+    PlannerTiming::default().balance
 }
 
 fn default_listen() -> SocketAddr {
@@ -225,6 +233,7 @@ impl MetadConfig {
             ready_timeout_ms: timing.ready_timeout_ms,
             recovery_patience_ms: timing.recovery_patience_ms,
             sweep_ms: timing.sweep_ms,
+            balance: self.balance,
             repair: self.repair,
             rolls_per_node: self.limits.rolls_per_node,
             uptime_commit_ms: timing.uptime_commit_ms,

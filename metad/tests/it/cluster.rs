@@ -138,6 +138,7 @@ impl Cluster {
             members: members.collect(),
             etcd: None,
             access: self.access.clone(),
+            balance: true,
             repair: self.repair,
             timing: if slow {
                 clocks

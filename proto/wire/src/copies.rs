@@ -76,6 +76,9 @@ pub struct Inventory {
     pub repair_bytes_per_s: u64,
     /// The size of the node's data disk; 0 if unknown.
     pub disk_bytes: u64,
+    /// The node's load. About one heartbeat in a second has it, from format level 4 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load: Option<crate::load::LoadReport>,
 }
 
 /// A [`Fill`] that ended without a closed copy.

@@ -24,6 +24,7 @@ pub mod gauges;
 pub mod health;
 pub mod identity;
 pub mod ids;
+pub mod load;
 pub mod loss;
 mod machine;
 pub mod members;

@@ -265,6 +265,8 @@ pub enum RollReason {
     Expiry,
     /// Other nodes have more room than those of the segment.
     DiskSpace,
+    /// Other nodes have less load than those of the segment. It needs format level 4.
+    Load,
 }
 
 /// Whether a segd node is alive and takes new segments.

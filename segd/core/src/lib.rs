@@ -18,6 +18,7 @@ pub mod identity;
 mod idle;
 pub mod inventory;
 pub mod io;
+mod load;
 mod marks;
 pub mod node;
 pub mod pace;

@@ -1,18 +1,25 @@
 //! Explains in a sentence why a roll or recovery started, and why the head switched.
 
 use seam_wire::meta::RollReason::{
-    DiskSpace, Drain, Expiry, Operator, ReplicaCount, ReplicaLost, Retention,
+    DiskSpace, Drain, Expiry, Load, Operator, ReplicaCount, ReplicaLost, Retention,
 };
 use seam_wire::roll::MarkBasis::{AtOpen, Floor, Lead, Off, Unmeasured};
 use seam_wire::roll::RollCause::{Age, Asked, Bytes, Records};
 use seam_wire::roll::{Announcement, RecoveryCause, RecoveryStats, RollRecord, RollStats};
 use seam_wire::units;
 
+const MOVED: &str = "moved for load: its nodes were busier than others";
+
 /// Says what caused the recovery, or else why the primary asked for a successor when it did, or
 /// that it never asked.
 pub fn started(roll: &RollRecord) -> String {
+    let is_move = roll.stats.switched_by == Some(Asked(Load));
     match (&roll.recovery, &roll.stats.announced) {
         (Some(recovery), _) => recovered(recovery),
+        // The successor of a move may stand by already, or be ready before the primary asks.
+        (None, asked) if is_move && asked.is_none_or(|it| it.cause != Asked(Load)) => {
+            MOVED.to_owned()
+        }
         (None, Some(announcement)) => announced(announcement),
         (None, None) => "not announced: the primary did not ask for a successor".to_owned(),
     }
@@ -32,6 +39,7 @@ fn announced(figures: &Announcement) -> String {
         Asked(ReplicaLost) => return format!("a replica was lost: asked for {size}"),
         Asked(DiskSpace) => return format!("a disk has little room: asked for {size}"),
         Asked(ReplicaCount) => return format!("the replica count changed: asked for {size}"),
+        Asked(Load) => return format!("{MOVED}, {size}"),
         Asked(Expiry) => return format!("metad checked whether the topic is in use, {size}"),
         Age => String::new(),
         Bytes | Records => format!("{}/s x ", amount(figures.rate_per_s)),
@@ -130,6 +138,7 @@ mod tests {
             (Asked(Operator), Floor, "by hand"),
             (Asked(Drain), Floor, "drained"),
             (Asked(ReplicaLost), Floor, "a replica was lost"),
+            (Asked(Load), Floor, "moved for load"),
         ] {
             let text = announced(&Announcement {
                 cause,
@@ -137,6 +146,16 @@ mod tests {
                 ..FIGURES
             });
             assert!(text.contains(part), "{cause:?} {basis:?}: {text}");
+        }
+    }
+
+    #[test]
+    fn a_move_is_named_whenever_its_successor_was_prepared() {
+        for announced in [None, Some(FIGURES)] {
+            let mut roll = RollRecord::default();
+            (roll.stats.announced, roll.stats.switched_by) = (announced, Some(Asked(Load)));
+            assert_eq!(started(&roll), MOVED);
+            assert_eq!(roll.at_level(3).stats.switched_by, None);
         }
     }
 

@@ -28,7 +28,7 @@ impl Planner {
                 .topic(*topic)
                 .map_or(Vec::new(), |topic| topic.ranges),
             Command::RegisterNode(_) | Command::SetNodeState { .. } | Command::Depart { .. } => {
-                return self.out.schedule.mark_all(cx.meta);
+                return self.out.schedule.mark_all();
             }
             _ => Vec::from_iter(command.range(cx.meta)),
         };

@@ -7,13 +7,14 @@
 //! that the range should have, and proposes the next missing step. Periodic sweeps go round all
 //! ranges, so a lost event delays a roll but never blocks it.
 //!
-//! Five parts make the decisions: `nodes`, `rolls`, `recoveries`, `copies` and `retention`. A part
-//! keeps its fields private. It gets a `Context` to read, the `Outbox` to act, and shared
-//! references to the parts that it reads. Only this file, `admin`, `applied`, `reports`,
+//! Six parts make the decisions: `nodes`, `rolls`, `recoveries`, `copies`, `balance` and
+//! `retention`. A part keeps its fields private. It gets a `Context` to read, the `Outbox` to act,
+//! and shared references to the parts that it reads. Only this file, `admin`, `applied`, `reports`,
 //! `queries` and `waits` have the whole planner, and they pass each event to the parts.
 
 mod admin;
 mod applied;
+mod balance;
 mod clock;
 mod context;
 mod copies;
@@ -35,6 +36,7 @@ pub use nodes::NodeReport;
 pub use queries::Backlog;
 
 use crate::{Command, Meta, PlannerTiming};
+use balance::Balance;
 use clock::Clock;
 use context::Context;
 use copies::Copies;
@@ -58,8 +60,11 @@ pub struct Planner {
     rolls: Rolls,
     recoveries: Recoveries,
     copies: Copies,
+    balance: Balance,
     /// When the planner sweeps next.
     next_sweep: Tick,
+    /// When the planner goes on with the ranges that its last step has left, if any.
+    next_step: Option<Tick>,
 }
 
 impl Machine for Planner {
@@ -80,6 +85,12 @@ impl Machine for Planner {
             timing: &timing,
             clock: &clock,
         };
+        let routine_of = match &input {
+            Input::Heartbeat(beat, _) => Some(beat.node),
+            Input::Inventory(page, _) => Some(page.node),
+            _ => None,
+        };
+        self.copies.note_input(routine_of);
         match input {
             Input::BecameLeader => {
                 self.stop_leading();
@@ -132,6 +143,10 @@ impl Machine for Planner {
                 segments,
             } => {
                 self.copies.note_copy_changes(cx, &command, &segments);
+                let changed = segments.iter().filter_map(|id| meta.segments.get(id));
+                for range in BTreeSet::from_iter(changed.map(|it| it.range)) {
+                    self.nodes.rebook(cx, range);
+                }
                 self.on_applied(cx, token, &command, &outcome);
             }
             Input::Lost { token } => self.abandon(token),
@@ -155,15 +170,15 @@ impl Machine for Planner {
         {
             self.abandon(token);
         }
-        self.nodes.check_if_due(cx, &mut self.out);
+        if self.nodes.check_if_due(cx, &mut self.out) {
+            self.copies.note_input(None);
+        }
         self.count_copies(cx);
         if now >= self.next_sweep {
             self.sweep(cx);
         }
         self.out.schedule.wake_due(now);
-        while let Some(range) = self.next_to_reconcile(cx) {
-            self.reconcile(cx, range);
-        }
+        self.reconcile_step(cx);
         self.rolls.propose_timings_if_due(cx, &mut self.out);
         self.out.drain_into(out);
     }
@@ -175,7 +190,7 @@ impl Machine for Planner {
             .next_proposal_timeout(&self.timing)
             .map(|(at, _)| at);
         let wakeup = self.out.schedule.next_wakeup();
-        let timers = [timeout, wakeup, self.copies.next_step()];
+        let timers = [timeout, wakeup, self.next_step, self.copies.next_step()];
         let earliest = timers.into_iter().flatten().fold(periodic, Tick::min);
         self.leads.then_some(earliest)
     }
@@ -219,8 +234,8 @@ impl Planner {
         };
     }
 
-    /// Does the periodic work: marks ranges as dirty, trims them, and proposes waiting
-    /// measurements.
+    /// Does the periodic work: marks ranges as dirty, trims them, moves heads for load, and
+    /// proposes waiting measurements.
     fn sweep(&mut self, cx: Context<'_>) {
         self.next_sweep = cx.now.after_ms(cx.timing.sweep_ms);
         self.commit_uptime(cx);
@@ -235,7 +250,16 @@ impl Planner {
         for range in &ranges {
             retention::sweep(cx, &mut self.out, *range);
         }
-        self.copies.sweep(cx, &self.nodes, &mut self.out);
+        if self.balance.starts_round(cx) {
+            let movable = self.nodes.refresh_loads(cx);
+            let (nodes, rolls, out) = (&self.nodes, &mut self.rolls, &mut self.out);
+            for step in self.balance.choose(cx, nodes, rolls, out, &movable) {
+                rolls.start_move(cx, out, step);
+            }
+        }
+        let heads_move = self.balance.is_moving(cx, &self.nodes);
+        self.copies
+            .sweep(cx, &self.nodes, &mut self.out, heads_move);
         self.rolls.propose_timings(cx, &mut self.out);
     }
 
@@ -253,6 +277,19 @@ impl Planner {
         if uptime_ms.saturating_sub(cx.meta.uptime_ms()) >= cx.timing.uptime_commit_ms {
             self.out.propose(cx, Command::AdvanceUptime { uptime_ms });
         }
+    }
+
+    /// Reconciles as many ranges as fit into a step, and schedules another step for the rest.
+    fn reconcile_step(&mut self, cx: Context<'_>) {
+        self.out.schedule.continue_pass(cx.meta);
+        let mut left = schedule::RANGES_PER_STEP;
+        while left > 0
+            && let Some(range) = self.next_to_reconcile(cx)
+        {
+            self.reconcile(cx, range);
+            left -= 1;
+        }
+        self.next_step = (left == 0 || self.out.schedule.has_work()).then(|| cx.now.after_ms(1));
     }
 
     /// Removes and returns a dirty range, or else one whose recovery or roll has its turn.
@@ -299,6 +336,10 @@ impl Planner {
         let (node, mut inventory) = (page.node, page.inventory);
         let filling = BTreeSet::from_iter(std::mem::take(&mut inventory.filling));
         let silent = std::mem::take(&mut inventory.silent_peers);
+        if let Some(report) = inventory.load.take() {
+            let lagging = inventory.lagging.iter().map(|(_, follower)| *follower);
+            self.nodes.on_load(cx, node, &report, lagging);
+        }
         self.copies.note_inventory(cx, node, inventory);
         self.nodes
             .note_silent_peers(cx, &mut self.out, node, page.number == 0, silent);

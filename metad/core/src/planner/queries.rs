@@ -61,9 +61,19 @@ impl Planner {
         self.write_wait(cx, range).map(|wait| wait.why)
     }
 
+    /// Returns how many more heads the leader may move for load now. 0 on other members.
+    pub fn balance_credits(&self) -> usize {
+        self.balance.credits()
+    }
+
     /// Returns the suspect nodes, in id order.
     pub fn suspects(&self) -> &[NodeId] {
         self.nodes.suspects()
+    }
+
+    /// Says for operators why a suspect node is suspect.
+    pub fn suspicion(&self, now: Tick, meta: &Meta, id: NodeId) -> &'static str {
+        self.nodes.suspicion(self.context(now, meta), id)
     }
 
     /// Returns the largest topics that the node has reported, with their names.

@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 
 /// A sweep looks at this many ranges in turn, beside those that have changed since the last one.
 const RANGES_PER_SWEEP: usize = 512;
+/// A step of the planner reconciles at most this many ranges, so that it holds no heartbeat up.
+pub(super) const RANGES_PER_STEP: usize = 1024;
 
 /// The ranges that wait to be reconciled: now, at a timer, or in a sweep.
 #[derive(Debug, Default)]
@@ -16,6 +18,10 @@ pub(super) struct Schedule {
     sweep_from: RangeId,
     /// Ranges that the next `settle` reconciles.
     dirty: BTreeSet<RangeId>,
+    /// The range at which the running pass over all ranges continues.
+    pass_from: Option<RangeId>,
+    /// A pass must start, after the running one if there is one.
+    pass_due: bool,
     /// Timers that each mark a range as dirty at the given time.
     wakeups: BTreeSet<(Tick, RangeId)>,
 }
@@ -26,9 +32,28 @@ impl Schedule {
         self.dirty.insert(range);
     }
 
-    /// Has the next `settle` reconcile all ranges.
-    pub fn mark_all(&mut self, meta: &Meta) {
-        self.dirty.extend(meta.ranges.keys());
+    /// Has the next steps reconcile all ranges.
+    pub fn mark_all(&mut self) {
+        self.pass_due = true;
+    }
+
+    /// Marks the next ranges of a pass as dirty. They fill only half of a step, so that the rolls
+    /// and recoveries which wait for a turn have the other half.
+    pub fn continue_pass(&mut self, meta: &Meta) {
+        if self.pass_from.is_none() && std::mem::take(&mut self.pass_due) {
+            self.pass_from = Some(RangeId::default());
+        }
+        if let Some(from) = self.pass_from {
+            let mut ranges = meta.ranges.range(from..).map(|(id, _)| *id);
+            let room = (RANGES_PER_STEP / 2).saturating_sub(self.dirty.len());
+            self.dirty.extend(ranges.by_ref().take(room));
+            self.pass_from = ranges.next();
+        }
+    }
+
+    /// Returns whether ranges wait to be reconciled.
+    pub fn has_work(&self) -> bool {
+        self.pass_due || self.pass_from.is_some() || !self.dirty.is_empty()
     }
 
     /// Sets a timer that marks the range as dirty.

@@ -138,9 +138,7 @@ impl Planner {
         let config = cx.meta.live_config(range).ok()?;
         // Whether too few nodes are left for good is for `replica_wait` to say.
         let no_place = || {
-            let error = nodes
-                .place_candidate(cx, &self.out, config, &[], &[])
-                .err()?;
+            let error = nodes.place_first(cx, &self.out, config, &[]).err()?;
             let why = format!("the next segment has no place: {error}");
             Some(passing(NoPlacement, Vec::new(), why))
         };

@@ -91,6 +91,7 @@ fn an_agent_that_takes_too_long_or_restarts_is_replaced_in_a_new_epoch() {
     rig.restart(second.agent.0);
     let third = rig.await_recovery(600, 3);
     assert_eq!(third.epoch, Epoch(3));
+    rig.run_until(600, |rig| rig.is_ready(third.candidate.0));
     rig.restart(rig.primary(third.candidate.0));
     assert_eq!(rig.await_recovery(600, 4).epoch, Epoch(4));
 }

@@ -302,8 +302,11 @@ pub struct NodeInfo {
     pub space: crate::space::DiskSpace,
     /// Up to three topics with the most bytes on the node. Empty unless `space` needs attention.
     pub largest_topics: Vec<crate::space::TopicBytes>,
-    /// The node's recent write rate, from its heartbeats.
+    /// The recent write rate of the node's primaries, from its heartbeats.
     pub write_bytes_per_s: u64,
+    /// `None` while the node reports no load: it is away, or the format level is below 4.
+    #[serde(default)]
+    pub load: Option<crate::load::LoadInfo>,
     /// Number of unsealed segments whose primary is on this node.
     pub primaries: u32,
     /// Number of unsealed segments with a replica on this node.

@@ -38,6 +38,7 @@ pub(super) struct SharedQueues {
     pub usage: super::usage::Usage,
     /// The bytes that this node's primaries have appended.
     pub written: crate::rate::Rate,
+    pub range_work: crate::load::RangeWork,
     /// Messages from this node to itself, oldest first. `settle` delivers them.
     pub loopback: VecDeque<PeerFrame>,
     /// The segments whose primary has to check for commits, rolls and unsent records in `settle`.

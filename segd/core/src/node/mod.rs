@@ -31,7 +31,7 @@ use metadata::Metadata;
 use seam_wire::gauges::HeadGauge;
 use seam_wire::identity::Verdict;
 use seam_wire::msg::Peer;
-use seam_wire::{Incarnation, Machine, NodeId, SegmentId, Tick};
+use seam_wire::{Incarnation, Machine, NodeId, RangeId, SegmentId, Tick};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use usage::Usage;
@@ -354,6 +354,11 @@ impl Node {
             write_bytes_per_s: self.queues.written.per_s_at(now),
             open_segments: u32::try_from(self.queues.usage.undecided).unwrap_or(u32::MAX),
         }
+    }
+
+    /// Returns the work that this node's primaries have done for each range since the last call.
+    pub fn take_range_work(&mut self) -> Vec<(RangeId, u64)> {
+        self.queues.range_work.take()
     }
 
     /// Returns the segments whose replica may have lost acknowledged records in a crash, and

@@ -6,6 +6,7 @@
 //! Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998).
 
 use super::context::Context;
+use seam_wire::RangeId;
 
 /// Up to this many filling segments or pending rolls need neither spreading nor slower retries.
 const FEW: usize = 32;
@@ -89,8 +90,9 @@ impl Context<'_> {
         shared_interval_us(interval_us, self.queues.usage.rolling)
     }
 
-    /// Adds a new batch to the node's write rate.
-    pub fn count_written(&mut self, bytes: u64) {
+    /// Adds a new batch of `range` to the node's write rate and load.
+    pub fn count_written(&mut self, range: RangeId, bytes: u64) {
+        self.queues.range_work.add(range, bytes);
         self.queues.written.add(self.now, bytes);
     }
 }

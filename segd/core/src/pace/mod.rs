@@ -14,6 +14,17 @@ use std::collections::VecDeque;
 pub const MAX_PAUSE_US: u64 = 200_000;
 /// How far work may run ahead of its rate. Timers fire late, and a disk takes uneven times.
 const SLACK_US: u64 = 8_000;
+/// The journal holds an append up once it has waited this long. A sound disk syncs sooner.
+const LATE_US: u64 = 50_000;
+
+/// What the journal has done for appends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct JournalUse {
+    /// The size of the records that it has written.
+    pub bytes: u64,
+    /// The time during which it held at least one append up.
+    pub late_us: u64,
+}
 
 /// A kind of background work. While both wait, each gets half the rate, however many tasks it has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +41,9 @@ pub struct Pace {
     limit: Limit,
     /// The appends that wait for the journal, oldest first, each with its start and its size.
     appends: VecDeque<(Token, Tick, u64)>,
+    journal_use: JournalUse,
+    /// When the journal last finished a write.
+    persisted_at: Tick,
     reads: Schedule,
     copies: Schedule,
     /// The operator's ceiling for reads in bytes a second, if there is one.
@@ -42,6 +56,8 @@ impl Pace {
         Pace {
             limit: Limit::new(),
             appends: VecDeque::new(),
+            journal_use: JournalUse::default(),
+            persisted_at: Tick::default(),
             reads: Schedule::default(),
             copies: Schedule::default(),
             read_ceiling: (read_bytes_per_s > 0).then(|| (read_bytes_per_s, Schedule::default())),
@@ -56,12 +72,22 @@ impl Pace {
     /// Ends the wait of all appends up to and including `through`.
     pub fn on_persisted(&mut self, now: Tick, through: Token) {
         self.advance(now);
+        let counted_until = std::mem::replace(&mut self.persisted_at, now);
+        if let Some((_, began, _)) = self.appends.front() {
+            self.journal_use.late_us += now.since(began.after_us(LATE_US).max(counted_until));
+        }
         while let Some(&(token, began, bytes)) = self.appends.front()
             && token <= through
         {
             self.appends.pop_front();
             self.limit.count_append(bytes, now.since(began));
+            self.journal_use.bytes += bytes;
         }
+    }
+
+    /// Returns what the journal has done since the last call.
+    pub fn take_journal_use(&mut self) -> JournalUse {
+        std::mem::take(&mut self.journal_use)
     }
 
     /// Counts `bytes` of work, and returns how long its task must pause: [`MAX_PAUSE_US`] at most.

@@ -25,7 +25,7 @@ const STABLE: &[(&str, &str)] = &[
     (
         "Resources and waits",
         "limits.memory_bytes limits.threads limits.repair_bytes_per_s limits.old_read_bytes_per_s \
-         repair.away_ms quic.max_mtu request_timeout_ms",
+         repair.away_ms balance quic.max_mtu request_timeout_ms",
     ),
     (
         "The Kafka listener",

@@ -6,7 +6,7 @@ mod orphans;
 mod remove;
 
 use crate::global::Global;
-use crate::output::Out;
+use crate::output::{Out, or_dash};
 use crate::{session, units};
 use anyhow::Result;
 use clap::{Args, Subcommand};
@@ -25,6 +25,12 @@ States:
   leaving   all its copies move away, and then metad forgets it
   silent    its heartbeats are overdue
   dead      metad has declared it dead; if it stays away, other nodes get its copies
+
+Load:
+  WRITES    the appends that the node takes as a primary
+  LOAD      the records that it stores, as a primary or as a follower
+  BUSY      how much of the time its threads or its disk were at work. Heads move off a saturated
+            node; if all are saturated, add one
 
 Examples:
   seam nodes
@@ -94,6 +100,8 @@ impl Nodes {
             "SEALED",
             "HOLDS",
             "WRITES",
+            "LOAD",
+            "BUSY",
             "FREE",
             "HEARTBEAT",
         ];
@@ -129,7 +137,21 @@ fn notes(node: &NodeInfo) -> Vec<&'static str> {
     parts
 }
 
+/// Returns the cells `LOAD` and `BUSY`.
+pub(super) fn load_cells(node: &NodeInfo) -> [String; 2] {
+    let saturated = node.load.is_some_and(|it| it.saturated);
+    let note = if saturated { ", saturated" } else { "" };
+    [
+        or_dash(
+            node.load
+                .map(|it| units::bytes_rough(it.bytes_per_s) + "/s"),
+        ),
+        or_dash(node.load.map(|it| format!("{}%{note}", it.busy_percent))),
+    ]
+}
+
 fn row(node: &NodeInfo) -> Vec<String> {
+    let [load, busy] = load_cells(node);
     let heartbeat_age = Duration::from_millis(node.heartbeat_age_ms);
     vec![
         node.name.clone(),
@@ -141,6 +163,8 @@ fn row(node: &NodeInfo) -> Vec<String> {
         node.copies.held.to_string(),
         units::bytes_rough(node.copies.held_bytes),
         format!("{}/s", units::bytes_rough(node.write_bytes_per_s)),
+        load,
+        busy,
         units::bytes_rough(node.free_bytes),
         format!("{} ago", units::span(heartbeat_age)),
     ]

@@ -1,6 +1,6 @@
 //! Lays a sample out as the lines of `seam top`.
 
-use crate::cmd::nodes::{is_plainly_live, state_text};
+use crate::cmd::nodes::{is_plainly_live, load_cells, state_text};
 use crate::output::{columns, or_dash};
 use crate::units::{bytes_rough, span};
 use seam_ops::copies_view;
@@ -26,7 +26,10 @@ pub fn lines(sample: &Sample, height: usize) -> Vec<String> {
         ))
     });
     let mut nodes = Vec::from_iter(&sample.health.nodes);
-    nodes.sort_by_key(|node| (is_plainly_live(node), Reverse(used_percent(node))));
+    nodes.sort_by_key(|node| {
+        let has_room = node.load.is_none_or(|it| !it.saturated);
+        (is_plainly_live(node), has_room, Reverse(used_percent(node)))
+    });
 
     let all = [topics.len(), sample.groups.len(), nodes.len()];
     let (mut shown, room) = (
@@ -63,7 +66,8 @@ pub fn lines(sample: &Sample, height: usize) -> Vec<String> {
             &[
                 "NODE",
                 "STATE",
-                "WRITES",
+                "LOAD",
+                "BUSY",
                 "DISK USED",
                 "FREE",
                 "FULL IN",
@@ -121,7 +125,8 @@ fn used_percent(node: &NodeInfo) -> Option<u64> {
     Some(100 - free.min(100))
 }
 
-fn node_row(node: &NodeInfo) -> [String; 7] {
+fn node_row(node: &NodeInfo) -> [String; 8] {
+    let [load, busy] = load_cells(node);
     let used =
         used_percent(node).filter(|_| !matches!(node.state, NodeStatus::Dead | NodeStatus::Silent));
     let bar = |percent| format!("{:.<10} {percent}%", "#".repeat(percent as usize / 10));
@@ -132,7 +137,8 @@ fn node_row(node: &NodeInfo) -> [String; 7] {
     [
         node.name.clone(),
         state_text(node),
-        or_dash(used.map(|_| bytes_rough(node.write_bytes_per_s) + "/s")),
+        load,
+        busy,
         or_dash(used.map(bar)),
         or_dash(used.map(|_| bytes_rough(node.free_bytes))),
         or_dash(node.space.full_in_s.map(seconds)),

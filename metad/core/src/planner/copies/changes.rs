@@ -174,6 +174,7 @@ impl Copies {
         cx: Context<'_>,
         nodes: &Nodes,
         out: &mut Outbox,
+        heads_move: bool,
     ) {
         if self.awaits_inventory() || out.is_proposed(&Subject::ChangeCopies) {
             return;
@@ -184,7 +185,9 @@ impl Copies {
             .filter_map(|id| self.survey(cx, id))
             .filter_map(|survey| Some(survey.change(survey.next_step(&mut spread)?)))
             .collect();
-        changes.extend(self.rebalance(cx, &mut spread, MAX_CHANGES - changes.len()));
+        if !heads_move || self.standings.values().any(|node| node.lacks_room) {
+            changes.extend(self.rebalance(cx, &mut spread, MAX_CHANGES - changes.len()));
+        }
         if !changes.is_empty() {
             out.propose(cx, Command::ChangeCopies(changes));
         }

@@ -196,7 +196,10 @@ impl Copies {
     /// Updates the indexes of spares, orphans, discarded copies and failures after a segment has
     /// changed.
     pub(super) fn index_copies(&mut self, cx: Context<'_>, id: SegmentId) {
-        for &node in cx.meta.nodes.keys() {
+        // A node without a copy is in no index: it left them when it listed the copy as absent.
+        let all = self.inventories.iter();
+        let having = all.filter(|(_, listed)| listed.copies.get(id) != CopyState::Absent);
+        for node in Vec::from_iter(having.map(|(node, _)| *node)) {
             self.index_copy(cx, node, id);
         }
         let holders = cx

@@ -50,6 +50,8 @@ use std::ops::RangeInclusive;
 
 /// The planner assesses at most this many segments before it lets rolls and recoveries run.
 const SEGMENTS_PER_STEP: usize = 1024;
+/// In a large cluster it assesses fewer: this number divided by that of the nodes.
+const LOOKUPS_PER_STEP: usize = 128 << 10;
 /// The time from the start of one such step to the next.
 const STEP_INTERVAL_MS: u64 = 2;
 
@@ -60,6 +62,10 @@ pub(super) struct Copies {
     inventories: BTreeMap<NodeId, NodeInventory>,
     /// Whether the leader can count on each node, as of the last `update_standings`.
     standings: BTreeMap<NodeId, Standing>,
+    /// When all standings were last computed. `None` if an input may have changed any of them.
+    standings_at: Option<Tick>,
+    /// The nodes that have sent a heartbeat since the last `update_standings`.
+    heard: BTreeSet<NodeId>,
     /// The copies on nodes that are no holders, and when this leader first saw each as a spare.
     spares: BTreeMap<(SegmentId, NodeId), Tick>,
     /// When each segment was sealed. An entry goes after `catch_up_ms`, or once a copy is gone.
@@ -147,7 +153,9 @@ impl Copies {
         if self.next_step.is_some_and(|at| cx.now < at) {
             return;
         }
-        for _ in 0..SEGMENTS_PER_STEP {
+        // A changed segment is looked up in the inventory of each node.
+        let most = SEGMENTS_PER_STEP.min(LOOKUPS_PER_STEP / self.inventories.len().max(1));
+        for _ in 0..most.max(1) {
             let due = self.dirty.pop_first();
             if let Some(id) = due.or_else(|| self.ledger.due_review(cx.now)) {
                 self.index_copies(cx, id);
@@ -184,11 +192,12 @@ impl Copies {
     }
 
     /// Does the periodic work: proposes digests, changes of holders, and departures of nodes.
-    pub fn sweep(&mut self, cx: Context<'_>, nodes: &Nodes, out: &mut Outbox) {
+    /// While `heads_move` for load, no copy moves only to even out the disks.
+    pub fn sweep(&mut self, cx: Context<'_>, nodes: &Nodes, out: &mut Outbox, heads_move: bool) {
         let catch_up_ms = cx.timing.repair.catch_up_ms;
         self.sealed_at
             .retain(|_, at| cx.now < at.after_ms(catch_up_ms));
         self.propose_departures(cx, out);
-        self.propose_copy_changes(cx, nodes, out);
+        self.propose_copy_changes(cx, nodes, out, heads_move);
     }
 }

@@ -10,6 +10,10 @@ use seam_wire::NodeId;
 use seam_wire::space::SpaceLevel;
 use std::collections::BTreeMap;
 
+/// While only heartbeats arrive and change nothing, all standings are computed again after this
+/// time for each node. Otherwise the leader's work would grow with the square of their number.
+const RECOMPUTE_US_PER_NODE: u64 = 50;
+
 /// Whether the leader can count on a node's copies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Presence {
@@ -85,10 +89,35 @@ impl Copies {
         inventory.filter(|_| self.standing(node).is_present())
     }
 
+    /// Notes an input, which is a heartbeat of this node or, with `None`, anything else.
+    pub fn note_input(&mut self, heartbeat_of: Option<NodeId>) {
+        match heartbeat_of {
+            Some(node) => _ = self.heard.insert(node),
+            None => self.standings_at = None,
+        }
+    }
+
+    /// Returns whether the standings are recent, and no heartbeat has changed its sender's.
+    fn standings_hold(&mut self, cx: Context<'_>, nodes: &Nodes) -> bool {
+        let heard = std::mem::take(&mut self.heard);
+        let lasts_us = RECOMPUTE_US_PER_NODE * self.standings.len() as u64;
+        let is_same = |id: NodeId| {
+            let old = self.standings.get(&id);
+            old.is_some_and(|old| *old == self.observe(cx, nodes, id, old.zone))
+        };
+        self.standings_at
+            .is_some_and(|at| cx.now < at.after_us(lasts_us))
+            && heard.into_iter().all(is_same)
+    }
+
     /// Recomputes all standings, and asks for a scan of all segments if one has changed. Lets all
     /// failed repairs retry at once if a node has become present. Forgets the nodes that the
     /// cluster has removed, and returns them.
     pub fn update_standings(&mut self, cx: Context<'_>, nodes: &Nodes) -> Vec<NodeId> {
+        if self.standings_hold(cx, nodes) {
+            return Vec::new();
+        }
+        self.standings_at = Some(cx.now);
         let ids = zones_of_nodes(cx.meta).into_iter();
         let mut standings: BTreeMap<_, _> = ids
             .map(|(id, zone)| (id, self.observe(cx, nodes, id, zone)))

@@ -2,14 +2,18 @@
 //! places segments on them.
 
 use super::Nodes;
-use crate::Command;
-use crate::placement::{Fitness, NodeLoad, PlacementRequest, TooFewNodes, add_load, place};
+use crate::placement::{
+    Fitness, NodeLoad, PlacementRequest, TooFewNodes, add_load, place, remove_load,
+};
 use crate::planner::{Context, Outbox};
 use crate::state::records::{NodeRecord, SegmentRecord};
+use crate::topic_placement::place_ranges;
 use seam_wire::health::CheckFor;
+use seam_wire::load::LoadInfo;
 use seam_wire::meta::{NodeState, NodeView};
 use seam_wire::topic::TopicConfig;
 use seam_wire::{NodeId, RangeId, SegmentId};
+use std::collections::BTreeMap;
 
 /// A node as operators see it: its committed view and its latest heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +29,8 @@ pub struct NodeReport {
     pub space: seam_wire::space::SpaceReport,
     /// The node's write rate, or 0 without a heartbeat.
     pub write_bytes_per_s: u64,
+    /// `None` without a recent report of the node's load.
+    pub load: Option<LoadInfo>,
     /// The latest heartbeat reported a failed disk. False without a heartbeat.
     pub disk_failed: bool,
     /// Time since the latest heartbeat, or since the leader restarted the node's timeout. `None` if
@@ -40,6 +46,7 @@ pub struct NodeReport {
 impl Nodes {
     /// Describes every registered node, in id order.
     pub fn describe(&self, cx: Context<'_>) -> Vec<NodeReport> {
+        let busiest = self.busiest_per_s(cx);
         let report = |(&id, node): (&NodeId, &NodeRecord)| {
             let health = self.health(cx, id);
             NodeReport {
@@ -48,6 +55,7 @@ impl Nodes {
                 replicas: node.replicas,
                 free_bytes: health.heartbeat.map(|beat| beat.free_bytes),
                 write_bytes_per_s: health.heartbeat.map_or(0, |beat| beat.write_bytes_per_s),
+                load: self.load_info(cx, id, busiest),
                 disk_failed: health.disk_failed(),
                 space: health.heartbeat.map(|beat| beat.space).unwrap_or_default(),
                 heartbeat_age_ms: health
@@ -84,6 +92,11 @@ impl Nodes {
         self.is_responsive(cx, id) && !self.is_lost(cx, id)
     }
 
+    /// Returns whether the node works, and is neither drained, reserved nor about to stop.
+    pub fn is_usable(&self, cx: Context<'_>, id: NodeId) -> bool {
+        self.fitness(cx, id) == Fitness::Usable
+    }
+
     /// Returns whether the node is unknown, is dead or has a failed disk. It counts as dead as soon
     /// as this leader declares it so, even before the log records that.
     pub fn is_lost(&self, cx: Context<'_>, id: NodeId) -> bool {
@@ -113,8 +126,7 @@ impl Nodes {
     /// Returns whether the segment's primary is about to stop, and a successor would get a usable
     /// one. That spares a recovery even if the stopping node must stay a follower.
     fn can_hand_over(&self, cx: Context<'_>, out: &Outbox, segment: &SegmentRecord) -> bool {
-        let place =
-            || self.place_candidate(cx, out, cx.meta.config_of(segment), &segment.replicas, &[]);
+        let place = || self.place_successor(cx, out, segment, &[]);
         self.health(cx, segment.primary()).is_stopping()
             && place().is_ok_and(|replicas| self.fitness(cx, replicas[0]) == Fitness::Usable)
     }
@@ -148,28 +160,51 @@ impl Nodes {
         let is_whole = config.quorum() == segment.quorum() && working == segment.replicas.len();
         let needs_no_stand_in = || {
             let is_usable = |id: &NodeId| self.fitness(cx, *id) == Fitness::Usable;
-            let placed = self.place_candidate(cx, out, config, &segment.replicas, &[]);
+            let placed = self.place_successor(cx, out, segment, &[]);
             placed.is_ok_and(|replicas| replicas.iter().all(is_usable))
         };
-        place(&self.node_loads(cx, out), &request).is_ok() && (!is_whole || needs_no_stand_in())
+        place(&self.node_loads(cx, out, None), &request).is_ok()
+            && (!is_whole || needs_no_stand_in())
     }
 
-    /// Chooses the replicas of a candidate, primary first. Only the quorum that opens the candidate
-    /// must be healthy. `prior` holds the old segment's replicas. The primaries of the `earlier`
-    /// candidates are chosen last.
-    pub fn place_candidate(
+    /// Chooses the replicas of a candidate to follow `prior`, primary first. Only the quorum that
+    /// opens the candidate must be healthy. The primaries of the `earlier` candidates come last.
+    pub fn place_successor(
+        &self,
+        cx: Context<'_>,
+        out: &Outbox,
+        prior: &SegmentRecord,
+        earlier: &[SegmentId],
+    ) -> Result<Vec<NodeId>, TooFewNodes> {
+        let mut request = self.request(cx, cx.meta.config_of(prior), &prior.replicas, earlier);
+        request.rate = self.booking(prior.range).1;
+        place(&self.node_loads(cx, out, Some(prior.range)), &request)
+    }
+
+    /// Like [`Self::place_successor`], for the first segment of a range.
+    pub fn place_first(
         &self,
         cx: Context<'_>,
         out: &Outbox,
         config: &TopicConfig,
-        prior: &[NodeId],
         earlier: &[SegmentId],
     ) -> Result<Vec<NodeId>, TooFewNodes> {
-        let primary = |id: &SegmentId| cx.meta.record(*id).primary();
+        let request = self.request(cx, config, &[], earlier);
+        place(&self.node_loads(cx, out, None), &request)
+    }
+
+    fn request<'a>(
+        &'a self,
+        cx: Context<'_>,
+        config: &'a TopicConfig,
+        prior: &'a [NodeId],
+        earlier: &[SegmentId],
+    ) -> PlacementRequest<'a> {
         let mut request = PlacementRequest::for_quorum(config, prior);
-        request.avoid = earlier.iter().map(primary).collect();
+        request.avoid = Vec::from_iter(earlier.iter().map(|id| cx.meta.record(*id).primary()));
+        request.avoid.sort_unstable();
         request.suspects = self.suspects();
-        place(&self.node_loads(cx, out), &request)
+        request
     }
 
     /// Chooses the replicas for the first segment of each range of a new topic, in range order.
@@ -180,14 +215,11 @@ impl Nodes {
         out: &Outbox,
         config: &TopicConfig,
     ) -> Result<Vec<Vec<NodeId>>, TooFewNodes> {
-        let mut nodes = self.node_loads(cx, out);
-        let mut request = PlacementRequest::for_quorum(config, &[]);
-        request.suspects = self.suspects();
-        let place_range = |index| {
-            request.rotation = index;
-            place(&nodes, &request).inspect(|replicas| add_load(&mut nodes, replicas))
-        };
-        (0..config.ranges as usize).map(place_range).collect()
+        let (nodes, request) = (
+            self.node_loads(cx, out, None),
+            self.request(cx, config, &[], &[]),
+        );
+        place_ranges(nodes, request, config.ranges as usize)
     }
 
     pub(super) fn fitness(&self, cx: Context<'_>, id: NodeId) -> Fitness {
@@ -203,25 +235,50 @@ impl Nodes {
         }
     }
 
-    /// Returns the load of every node, including the segments of proposals in flight.
-    fn node_loads(&self, cx: Context<'_>, out: &Outbox) -> Vec<NodeLoad> {
-        let load = |node: NodeReport| NodeLoad {
-            id: node.view.id,
-            zone: node.view.zone,
-            fitness: self.fitness(cx, node.view.id),
-            may_be_wiped: cx
-                .meta
-                .reservation(node.view.id)
-                .is_some_and(|it| it.purpose != CheckFor::Stop),
-            free_bytes: node.free_bytes,
-            space: node.space.disk.level,
-            write_bytes_per_s: node.write_bytes_per_s,
-            primaries: node.primaries,
-            replicas: node.replicas,
+    /// Returns the load of every node, as it will be after the proposals in flight. The `lifted`
+    /// range counts without its rate, so that its successor prefers other nodes only among equals.
+    pub fn node_loads(
+        &self,
+        cx: Context<'_>,
+        out: &Outbox,
+        lifted: Option<RangeId>,
+    ) -> Vec<NodeLoad> {
+        let busiest = self.busiest_per_s(cx);
+        let load = |(&id, node): (&NodeId, &NodeRecord)| {
+            let health = self.health(cx, id);
+            NodeLoad {
+                id,
+                zone: node.view.zone.clone(),
+                fitness: self.fitness(cx, id),
+                may_be_wiped: cx
+                    .meta
+                    .reservation(id)
+                    .is_some_and(|it| it.purpose != CheckFor::Stop),
+                free_bytes: health.heartbeat.map(|beat| beat.free_bytes),
+                space: self.space_level(cx, id),
+                write_bytes_per_s: health.heartbeat.map_or(0, |beat| beat.write_bytes_per_s),
+                booked: self.bookings.on_node(id),
+                weight_percent: health.load.weight_percent(busiest),
+            }
         };
-        let mut nodes: Vec<_> = self.describe(cx).into_iter().map(load).collect();
-        for replicas in out.proposed_commands().flat_map(Command::placements) {
-            add_load(&mut nodes, replicas);
+        let mut nodes = Vec::from_iter(cx.meta.nodes.iter().map(load));
+        let mut next_nodes = BTreeMap::from_iter(lifted.map(|it| (it, self.booking(it).0)));
+        for command in out.proposed_commands() {
+            for replicas in command.placements() {
+                match command.range(cx.meta) {
+                    Some(range) => _ = next_nodes.insert(range, replicas),
+                    None => add_load(&mut nodes, replicas, 0),
+                }
+            }
+        }
+        for (range, replicas) in next_nodes {
+            let (booked, rate) = self.booking(range);
+            remove_load(&mut nodes, booked, rate);
+            add_load(
+                &mut nodes,
+                replicas,
+                if Some(range) == lifted { 0 } else { rate },
+            );
         }
         nodes
     }

@@ -9,6 +9,7 @@
 //! isolated itself, and declares no node dead.
 
 use super::Nodes;
+use super::capacity::LoadHistory;
 use super::stutter::StutterScore;
 use crate::Command;
 use crate::planner::{Answer, Context, Heartbeat, Outbox, ReplyId, SessionId};
@@ -49,6 +50,7 @@ pub(in crate::planner) struct NodeLiveness {
     /// The node registered with an earlier leader, and has not called this one yet.
     pub(super) is_awaited: bool,
     pub(super) stutter: StutterScore,
+    pub(super) load: LoadHistory,
     /// Until this time, a router's report that it cannot reach the node counts.
     pub unreachable_until: Tick,
     /// The incarnation of another process that tries to register with this node's id, and the time
@@ -146,7 +148,7 @@ impl Nodes {
         let begins_to_stop = beat.stopping && !self.health(cx, beat.node).is_stopping();
         if has_changed || begins_to_stop || beat.space.disk.level != self.space_level(cx, beat.node)
         {
-            out.schedule.mark_all(cx.meta);
+            out.schedule.mark_all();
         }
         let health = self.observed.entry(beat.node).or_default();
         if health.heartbeat.is_some() {
@@ -221,7 +223,7 @@ impl Nodes {
             if timed_out && !isolated && node.state != NodeState::Dead {
                 // Recoveries need not wait for the log: they are safe even if the node is alive.
                 if !std::mem::replace(&mut health.declared_dead, true) {
-                    out.schedule.mark_all(cx.meta);
+                    out.schedule.mark_all();
                 }
                 let command = Command::SetNodeState {
                     id: node.id,

@@ -1,6 +1,8 @@
-//! This part knows the nodes: which are registered, alive, suspect or full, and where a new
-//! segment should go. It reads no other part.
+//! This part knows the nodes: which are registered, alive, suspect or full, what they carry,
+//! and where a new segment should go. It reads no other part.
 
+mod bookings;
+mod capacity;
 mod fitness;
 mod journals;
 mod liveness;
@@ -15,7 +17,7 @@ pub use fitness::NodeReport;
 use super::{Context, Outbox};
 use crate::Meta;
 use liveness::NodeLiveness;
-use seam_wire::{Incarnation, NodeId, Tick};
+use seam_wire::{Incarnation, NodeId, RangeId, Tick};
 use std::collections::BTreeMap;
 
 /// What this leader has observed of the nodes.
@@ -39,6 +41,8 @@ pub(super) struct Nodes {
     refusals: BTreeMap<NodeId, refusals::RefusedNode>,
     /// How far the nodes' journals reach, where the log has not committed that yet.
     journals: journals::Journals,
+    /// Where each range counts, and how fast it is written.
+    bookings: bookings::Bookings,
 }
 
 impl Nodes {
@@ -66,12 +70,36 @@ impl Nodes {
         self.next_check
     }
 
-    /// Looks for dead and suspect nodes, if that is due.
-    pub fn check_if_due(&mut self, cx: Context<'_>, out: &mut Outbox) {
-        if cx.now >= self.next_check {
+    /// Looks for dead and suspect nodes if that is due, and returns whether it was.
+    pub fn check_if_due(&mut self, cx: Context<'_>, out: &mut Outbox) -> bool {
+        let is_due = cx.now >= self.next_check;
+        if is_due {
             self.detect_dead_nodes(cx, out);
             self.update_suspects(cx, out);
         }
+        is_due
+    }
+
+    /// Books the range where the metadata has it now.
+    pub fn rebook(&mut self, cx: Context<'_>, range: RangeId) {
+        self.bookings.update(cx, range, 0);
+    }
+
+    /// Lets old peaks and capacities fade, for the next ranges in turn. Returns those of them that
+    /// may move for load. Call this once a second.
+    pub fn refresh_loads(&mut self, cx: Context<'_>) -> Vec<RangeId> {
+        self.age_capacities(cx);
+        self.bookings.refresh(cx)
+    }
+
+    /// Returns the nodes on which the range counts, and its peak work a second.
+    pub fn booking(&self, range: RangeId) -> (&[NodeId], u64) {
+        self.bookings.of_range(range)
+    }
+
+    /// Counts the ranges that are not idle.
+    pub fn busy_ranges(&self) -> usize {
+        self.bookings.busy()
     }
 
     /// Forgets a node that the cluster has removed.

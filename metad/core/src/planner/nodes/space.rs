@@ -104,7 +104,7 @@ impl Nodes {
                 at(SpaceLevel::Low, nodes),
             )
         };
-        let placed = self.place_candidate(cx, out, cx.meta.config_of(head), &head.replicas, &[]);
+        let placed = self.place_successor(cx, out, head, &[]);
         placed.is_ok_and(|replicas| lack(&replicas) < lack(&head.replicas))
     }
 }

@@ -47,6 +47,23 @@ impl Nodes {
         &self.suspects
     }
 
+    /// Says for operators why a suspect node is suspect.
+    pub fn suspicion(&self, cx: Context<'_>, id: NodeId) -> &'static str {
+        let health = self.health(cx, id);
+        let disk_wait_ms = health.heartbeat.map_or(0, |beat| beat.disk_wait_ms);
+        if cx.now < health.unreachable_until {
+            "a router gets no answer from it"
+        } else if self.is_cut_off(cx, id) {
+            "other nodes do not answer it"
+        } else if Condition::of(disk_wait_ms, cx.timing.node_disk_wait_ms) == Condition::Bad {
+            "its disk finishes no write"
+        } else if self.condition(cx, &health) == Condition::Bad {
+            "its heartbeats are late"
+        } else {
+            "it or its disk stalls again and again"
+        }
+    }
+
     /// Notes that a router cannot reach `nodes`, which counts for `node_suspect_ms`, and updates
     /// the suspects at once. Ignores unknown nodes.
     pub fn on_unreachable(&mut self, cx: Context<'_>, out: &mut Outbox, nodes: &[NodeId]) {
@@ -85,7 +102,7 @@ impl Nodes {
         }
         if suspects != self.suspects {
             self.suspects = suspects;
-            out.schedule.mark_all(cx.meta);
+            out.schedule.mark_all();
         }
     }
 
@@ -156,8 +173,7 @@ impl Nodes {
         out: &Outbox,
         segment: &SegmentRecord,
     ) -> bool {
-        let place =
-            || self.place_candidate(cx, out, cx.meta.config_of(segment), &segment.replicas, &[]);
+        let place = || self.place_successor(cx, out, segment, &[]);
         self.suspects().contains(&segment.primary())
             && place().is_ok_and(|replicas| !self.suspects().contains(&replicas[0]))
     }

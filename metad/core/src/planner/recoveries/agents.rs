@@ -134,7 +134,7 @@ impl Recoveries {
                 "recovery of {id} needs {needed} of {all:?}, but only {reachable:?} are reachable"
             ));
         }
-        let placed = nodes.place_candidate(cx, out, cx.meta.config_of(segment), all, &[]);
+        let placed = nodes.place_successor(cx, out, segment, &[]);
         let replicas = placed.map_err(|error| error.to_string())?;
         // Without any reachable replica, any node can report that no records are left.
         let agent = self

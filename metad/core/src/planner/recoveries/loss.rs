@@ -36,7 +36,7 @@ impl Recoveries {
             let range = &cx.meta.ranges[&range];
             let topic = cx.meta.topic(range.topic).map(|topic| topic.name);
             let config = cx.meta.config_of(head);
-            let first = match nodes.place_candidate(cx, out, config, &head.replicas, &[]) {
+            let first = match nodes.place_successor(cx, out, head, &[]) {
                 Ok(_) => String::new(),
                 Err(_) => format!("add nodes until {} work and then ", config.quorum().open()),
             };

@@ -87,13 +87,7 @@ impl Rolls {
             return Provision::Queued;
         }
         // After a failure, the next sweep or change of a node tries again.
-        let replicas = match nodes.place_candidate(
-            cx,
-            out,
-            meta.config_of(prior),
-            &prior.replicas,
-            &waiting,
-        ) {
+        let replicas = match nodes.place_successor(cx, out, prior, &waiting) {
             Ok(replicas) => replicas,
             Err(error) => return Provision::Blocked(error.to_string()),
         };
@@ -137,7 +131,7 @@ impl Rolls {
         let openings = out.proposed_commands().filter(opens).count();
         if newest_viable.is_some() && openings >= OPENINGS_AT_ONCE {
             out.schedule.note_changed([range]);
-        } else if let Ok(replicas) = nodes.place_candidate(cx, out, config, &[], &waiting) {
+        } else if let Ok(replicas) = nodes.place_first(cx, out, config, &waiting) {
             let command = Command::PrepareRoot {
                 range,
                 attempt: record.root_attempts + 1,

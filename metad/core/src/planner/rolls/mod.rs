@@ -11,6 +11,7 @@ mod turns;
 pub(super) use candidates::SuccessorRequest;
 pub(super) use renewal::could_use_more_zones;
 
+use super::balance::Move;
 use super::{Context, Copies, Nodes, Outbox};
 use crate::{Command, Meta};
 use progress::CandidateTimes;
@@ -80,6 +81,26 @@ impl Rolls {
             if cx.meta.record(candidate).is_ready() {
                 self.ensure_successor_if_requested(cx, nodes, out, candidate);
             }
+        }
+    }
+
+    /// Proposes a step that moves a head for load. Its primary must have a free turn. From here
+    /// on, the move is a roll like any other.
+    pub fn start_move(&mut self, cx: Context<'_>, out: &mut Outbox, step: Move) {
+        let (id, replicas) = match step {
+            Move::Release(segment) => return out.propose(cx, Command::AskRelease { segment }),
+            Move::Roll(id, replicas) => (id, replicas),
+        };
+        out.propose(cx, roll_request(cx.meta, id, RollReason::Load));
+        if let Some(replicas) = replicas.filter(|_| self.take_turn(cx, id)) {
+            let head = cx.meta.record(id);
+            let command = Command::Prepare {
+                prior: id,
+                attempt: head.attempts + 1,
+                replicas,
+                trace: head.trace,
+            };
+            out.propose(cx, command);
         }
     }
 

@@ -64,7 +64,7 @@ impl Rolls {
 fn serves_the_cluster(reason: RollReason) -> bool {
     use RollReason::*;
     match reason {
-        Drain | ReplicaLost | DiskSpace => true,
+        Drain | ReplicaLost | DiskSpace | Load => true,
         Operator | ReplicaCount | Retention | Expiry => false,
     }
 }

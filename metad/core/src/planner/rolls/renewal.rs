@@ -124,8 +124,7 @@ pub(in crate::planner) fn could_use_more_zones(
     let zones =
         |ids: &[NodeId]| BTreeSet::from_iter(ids.iter().map(|id| &cx.meta.nodes[id].view.zone));
     let used = zones(&segment.replicas);
-    let place =
-        || nodes.place_candidate(cx, out, cx.meta.config_of(segment), &segment.replicas, &[]);
+    let place = || nodes.place_successor(cx, out, segment, &[]);
     used.len() < segment.replicas.len()
         && cx.meta.nodes().any(|node| !used.contains(&node.zone))
         && place().is_ok_and(|replicas| zones(&replicas).len() > used.len())

@@ -34,6 +34,15 @@ impl Rolls {
         false
     }
 
+    /// Counts the turns on `node` that no roll has or waits for.
+    pub fn free_turns(&self, cx: Context<'_>, node: NodeId) -> usize {
+        let wanted = self
+            .turns
+            .get(&node)
+            .map_or(0, |it| it.running.len() + it.waiting.len());
+        cx.timing.rolls_per_node.saturating_sub(wanted)
+    }
+
     /// Ends the turn of segment `id`, if it has one.
     pub(super) fn end_turn(&mut self, id: SegmentId) {
         for turns in self.turns.values_mut() {

@@ -120,7 +120,7 @@ impl Writer {
         let batch = batch::stamped(append.batch, base).expect("the shell parsed this header");
         self.timings.first_append.get_or_insert(cx.now);
         self.marks.appended(cx.now, batch.len() as u64, records);
-        cx.count_written(batch.len() as u64);
+        cx.count_written(self.spec.range, batch.len() as u64);
         self.window.push_unacked(ack, batch.len());
         self.write(Chunk::new(base..ack.end, batch), append.trace, cx);
     }

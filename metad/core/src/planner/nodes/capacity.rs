@@ -1,0 +1,145 @@
+//! Learns how much load each node can carry (ADR 91).
+//!
+//! A saturated node slows its writers, so its ranges look lighter than they are, and it would get
+//! even more of them. The leader therefore remembers what the node carried while it was saturated:
+//! its *capacity*. A node's *weight* falls as soon as the busiest node comes near that capacity.
+
+use super::Nodes;
+use crate::planner::Context;
+use seam_wire::load::{LoadInfo, LoadReport, MAX_REPORTED_RANGES, SATURATED_PERCENT};
+use seam_wire::{NodeId, Tick};
+
+/// A report counts for this long. A silent node is not an idle one.
+const FRESH_MS: u64 = 4000;
+/// A node counts as saturated for this long after the last sign of it.
+const SATURATED_MS: u64 = 3000;
+/// A node is meant to carry this share of its capacity, while others have room.
+const HEADROOM_PERCENT: u64 = 75;
+/// A node that is less busy than this may be able to carry more than its capacity.
+const CALM_PERCENT: u8 = 70;
+/// No weight falls below this.
+const LEAST_WEIGHT_PERCENT: u64 = 5;
+/// A node that is saturated by less than this has another trouble than its load.
+const LEAST_CAPACITY: u64 = 256 << 10;
+/// The leader forgets a capacity after this time without saturation.
+const CAPACITY_MS: u64 = 3_600_000;
+/// No node does more in a second. It bounds an absurd report.
+const MAX_PER_S: u64 = 1 << 40;
+
+/// What one process of a node has reported. The figures are averages over a few reports.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct LoadHistory {
+    reported_at: Option<Tick>,
+    stored_per_s: u64,
+    /// The stored bytes, and the work of the node's primaries once more.
+    carried_per_s: u64,
+    busy_percent: u8,
+    saturated_until: Tick,
+    /// What the node carried when it was last saturated, or has carried since without that.
+    capacity: Option<u64>,
+}
+
+impl LoadHistory {
+    fn is_fresh(&self, now: Tick) -> bool {
+        self.reported_at
+            .is_some_and(|at| now < at.after_ms(FRESH_MS))
+    }
+
+    fn is_saturated(&self, now: Tick) -> bool {
+        now < self.saturated_until
+    }
+
+    /// Returns the node's weight in percent, while the busiest node carries `busiest_per_s`.
+    pub fn weight_percent(&self, busiest_per_s: u64) -> u64 {
+        let share = |capacity| capacity * HEADROOM_PERCENT / busiest_per_s.max(1);
+        self.capacity
+            .map_or(100, share)
+            .clamp(LEAST_WEIGHT_PERCENT, 100)
+    }
+}
+
+impl Nodes {
+    /// Records a node's report. `lagging` are the nodes that lag behind its primaries.
+    pub fn on_load(
+        &mut self,
+        cx: Context<'_>,
+        node: NodeId,
+        report: &LoadReport,
+        lagging: impl Iterator<Item = NodeId>,
+    ) {
+        let mut work = 0u64;
+        for &(range, amount) in report.ranges.iter().take(MAX_REPORTED_RANGES) {
+            self.bookings.update(cx, range, amount);
+            work = work.saturating_add(amount);
+        }
+        // A follower whose network is the limit has idle threads and an idle disk.
+        for follower in lagging {
+            if let Some(health) = self.observed.get_mut(&follower) {
+                health.load.saturated_until = cx.now.after_ms(SATURATED_MS);
+            }
+        }
+        let Some(known) = self.observed.get_mut(&node).map(|it| &mut it.load) else {
+            return;
+        };
+        let per_s = |sum: u64| (sum.saturating_mul(1000) / report.over_ms.max(1)).min(MAX_PER_S);
+        let carried = per_s(report.stored_bytes.saturating_add(work));
+        known.reported_at = Some(cx.now);
+        known.stored_per_s = known.stored_per_s.midpoint(per_s(report.stored_bytes));
+        known.carried_per_s = known.carried_per_s.midpoint(carried);
+        known.busy_percent = known.busy_percent.midpoint(report.busy_percent.min(100));
+        let is_busy = known.busy_percent >= SATURATED_PERCENT;
+        if is_busy {
+            known.saturated_until = cx.now.after_ms(SATURATED_MS);
+        }
+        // The rate of a node that has just been relieved says nothing about its limit.
+        let is_at_limit = is_busy || (known.is_saturated(cx.now) && known.capacity.is_none());
+        if is_at_limit && known.carried_per_s >= LEAST_CAPACITY {
+            known.capacity = Some(known.carried_per_s);
+        } else {
+            known.capacity = known.capacity.map(|it| it.max(known.carried_per_s));
+        }
+    }
+
+    /// Raises the capacities of the calm nodes by a hundredth if another node is saturated, because
+    /// a passing trouble may have set them. Forgets old capacities. Call this once a second.
+    pub(super) fn age_capacities(&mut self, cx: Context<'_>) {
+        let mut all = self.observed.values();
+        let is_needed = all.any(|it| it.load.is_saturated(cx.now));
+        for known in self.observed.values_mut().map(|it| &mut it.load) {
+            if cx.now >= known.saturated_until.after_ms(CAPACITY_MS) {
+                known.capacity = None;
+            } else if is_needed && known.busy_percent < CALM_PERCENT {
+                known.capacity = known.capacity.map(|it| (it + it / 100).min(MAX_PER_S));
+            }
+        }
+    }
+
+    /// Returns what the busiest node carries.
+    pub(super) fn busiest_per_s(&self, cx: Context<'_>) -> u64 {
+        let all = self.observed.values().map(|it| &it.load);
+        let fresh = all.filter(|it| it.is_fresh(cx.now));
+        fresh.map(|it| it.carried_per_s).max().unwrap_or(0)
+    }
+
+    /// Returns whether the node has lately reported its load, and is not saturated.
+    pub fn can_take_load(&self, cx: Context<'_>, node: NodeId) -> bool {
+        let known = self.observed.get(&node).map(|it| &it.load);
+        known.is_some_and(|it| it.is_fresh(cx.now) && !it.is_saturated(cx.now))
+    }
+
+    /// Describes the node's load. `None` without a recent report.
+    pub(super) fn load_info(
+        &self,
+        cx: Context<'_>,
+        node: NodeId,
+        busiest: u64,
+    ) -> Option<LoadInfo> {
+        let known = &self.observed.get(&node)?.load;
+        known.is_fresh(cx.now).then(|| LoadInfo {
+            bytes_per_s: known.stored_per_s,
+            busy_percent: known.busy_percent,
+            saturated: known.is_saturated(cx.now),
+            weight_percent: known.weight_percent(busiest) as u8,
+        })
+    }
+}

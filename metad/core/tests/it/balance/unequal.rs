@@ -1,0 +1,67 @@
+//! Machines of unequal power, of which nobody has told the leader.
+
+use super::*;
+
+/// Returns the share of the demand that was served in each second, without and with the balancer.
+fn served(scenario: impl Fn(&mut World)) -> [Vec<f64>; 2] {
+    [false, true].map(|balance| {
+        let mut world = World::new(balance);
+        scenario(&mut world);
+        assert_eq!(world.run(300), 0, "heads still move");
+        world.served
+    })
+}
+
+fn mean(shares: &[f64]) -> f64 {
+    shares.iter().sum::<f64>() / shares.len() as f64
+}
+
+#[test]
+fn unequal_machines_serve_no_less_in_any_ten_seconds_than_without_the_balancer() {
+    // The nodes can serve 78, 61 and 32 ranges, and the last case is an overload.
+    for (weak_nodes, weak_power, count) in [(2, 16.0, 60), (4, 10.0, 40), (8, 11.0, 45)] {
+        let [without, with] = served(|world| {
+            world.add_nodes(9 - weak_nodes, 40.0 * MIB);
+            world.add_nodes(weak_nodes, weak_power * MIB);
+            world.create(ranges(count), MIB);
+            world.run(300);
+        });
+        let [without, with] = [without, with].map(|it| Vec::from_iter(it.chunks(10).map(mean)));
+        println!(
+            "{weak_nodes} weak nodes: {:?} {:?}",
+            without.last(),
+            with.last()
+        );
+        assert!(
+            with.iter().zip(&without).all(|(a, b)| a >= b),
+            "{with:?} {without:?}"
+        );
+        assert!(with.last() > without.last());
+    }
+}
+
+/// No report can show the limit of a node that has never met it.
+#[test]
+fn weak_nodes_that_join_shed_what_they_cannot_carry_within_twenty_seconds() {
+    let [_, with] = served(|world| {
+        world.add_nodes(3, 100.0 * MIB);
+        world.create(ranges(48), MIB);
+        world.run(20);
+        world.add_nodes(3, 16.0 * MIB);
+        world.run(120);
+    });
+    println!("{:.2?}", &with[20..60]);
+    assert!(with[40..].iter().all(|share| *share == 1.0), "{with:?}");
+}
+
+#[test]
+fn a_node_that_was_slow_for_a_moment_gets_load_back_when_the_others_need_it() {
+    let (mut world, all) = running(4, 40.0 * MIB, 24);
+    world.nodes.get_mut(&1).unwrap().power = 8.0 * MIB;
+    world.run(30);
+    assert!(world.loads()[0] <= 8.0 * MIB, "{:?}", world.loads());
+    world.nodes.get_mut(&1).unwrap().power = 40.0 * MIB;
+    world.demand.extend(all.iter().map(|it| (*it, 1.25 * MIB)));
+    world.run(300);
+    assert_eq!(world.served.last(), Some(&1.0), "{:?}", world.loads());
+}
