@@ -14,7 +14,7 @@
 
 pub mod alloc;
 pub mod audit;
-mod cgroup;
+pub mod cgroup;
 pub mod descriptors;
 pub mod memory_limit;
 pub mod metrics;

@@ -21,8 +21,9 @@ pub struct LoadReport {
     pub ranges: Vec<(RangeId, u64)>,
     /// The size of the records that the node journaled, as a primary or as a follower.
     pub stored_bytes: u64,
-    /// The share of the time in which the node's busiest network thread had work, or in which
-    /// its disk held appends up, whichever is larger. From 0 to 100.
+    /// The largest of three shares, from 0 to 100: the time in which the node's busiest network
+    /// thread had work, the time in which its disk held appends up, and its use of its cgroup's
+    /// limit on processor time.
     pub busy_percent: u8,
 }
 

@@ -1,9 +1,11 @@
 //! Tests the leader's decisions in a cluster of three with one broken node, disk or link.
 
 use crate::rig::Rig;
-use metad_core::{Answer, Input};
-use seam_wire::NodeId;
+use metad_core::{Answer, Input, InventoryPage};
+use seam_wire::copies::Inventory;
+use seam_wire::load::LoadReport;
 use seam_wire::topic::TopicConfig;
+use seam_wire::{Incarnation, NodeId};
 
 /// Ways to break a node.
 const FAULTS: [fn(&mut Rig, u32); 5] = [
@@ -107,6 +109,68 @@ fn a_primary_that_stutters_is_left_and_later_trusted_again() {
     assert_eq!(rig.planner.suspects(), [NodeId(primary)]);
     rig.advance(5000);
     assert!(rig.planner.suspects().is_empty());
+}
+
+/// Has `node` report that it is fully busy.
+fn report_overload(rig: &mut Rig, node: u32, number: u64) {
+    let load = Some(LoadReport {
+        over_ms: 1000,
+        busy_percent: 100,
+        ..LoadReport::default()
+    });
+    let page = InventoryPage {
+        node: NodeId(node),
+        incarnation: Incarnation(1),
+        session: rig.sessions[&node],
+        number,
+        inventory: Inventory {
+            load,
+            ..Inventory::default()
+        },
+    };
+    let reply = rig.reply();
+    rig.input(Input::Inventory(page, reply));
+}
+
+/// Under a low limit of processor time, heads once left nodes that were only busy.
+#[test]
+fn an_overloaded_primary_is_left_only_after_a_longer_stall() {
+    let unreachable = |rig: &mut Rig, node| {
+        let nodes = vec![NodeId(node)];
+        rig.input(Input::Unreachable { nodes })
+    };
+    let keep_hanging = |rig: &mut Rig, node| _ = rig.hanging_disks.entry(node).or_insert(rig.now);
+    for fault in [Rig::stop as fn(&mut Rig, u32), keep_hanging, unreachable] {
+        let mut rig = cluster(TopicConfig::default());
+        report_overload(&mut rig, 1, 0);
+        let mut stall = |rounds| {
+            for _ in 0..rounds {
+                fault(&mut rig, 1);
+                rig.advance(150);
+            }
+            rig.view(1).recovery.is_some()
+        };
+        assert!(!stall(7));
+        assert!(stall(7));
+    }
+}
+
+#[test]
+fn an_overloaded_primary_that_alone_stutters_is_left_as_soon_as_a_calm_one() {
+    let stutters_until_left = |is_overloaded| {
+        let mut rig = cluster(TopicConfig::default());
+        (0..20).find(|number| {
+            if is_overloaded {
+                report_overload(&mut rig, 1, *number);
+            }
+            stutter(&mut rig, &[1], 1);
+            rig.view(1).recovery.is_some()
+        })
+    };
+    assert_eq!(
+        stutters_until_left(true).unwrap(),
+        stutters_until_left(false).unwrap()
+    );
 }
 
 #[test]

@@ -13,6 +13,8 @@ use seam_wire::{NodeId, Tick};
 const FRESH_MS: u64 = 4000;
 /// A node counts as saturated for this long after the last sign of it.
 const SATURATED_MS: u64 = 3000;
+/// A node counts as overloaded for this long after a busy report, which outlasts a stall.
+const OVERLOADED_MS: u64 = 5000;
 /// A node is meant to carry this share of its capacity, while others have room.
 const HEADROOM_PERCENT: u64 = 75;
 /// A node that is less busy than this may be able to carry more than its capacity.
@@ -35,6 +37,8 @@ pub(super) struct LoadHistory {
     carried_per_s: u64,
     busy_percent: u8,
     saturated_until: Tick,
+    /// Until when the node counts as overloaded, because a single report said that it was busy.
+    overloaded_until: Tick,
     /// What the node carried when it was last saturated, or has carried since without that.
     capacity: Option<u64>,
 }
@@ -47,6 +51,11 @@ impl LoadHistory {
 
     fn is_saturated(&self, now: Tick) -> bool {
         now < self.saturated_until
+    }
+
+    /// Returns whether the node has lately been too busy, by its own account.
+    pub fn is_overloaded(&self, now: Tick) -> bool {
+        now < self.overloaded_until
     }
 
     /// Returns the node's weight in percent, while the busiest node carries `busiest_per_s`.
@@ -87,6 +96,9 @@ impl Nodes {
         known.stored_per_s = known.stored_per_s.midpoint(per_s(report.stored_bytes));
         known.carried_per_s = known.carried_per_s.midpoint(carried);
         known.busy_percent = known.busy_percent.midpoint(report.busy_percent.min(100));
+        if report.busy_percent >= SATURATED_PERCENT {
+            known.overloaded_until = cx.now.after_ms(OVERLOADED_MS);
+        }
         let is_busy = known.busy_percent >= SATURATED_PERCENT;
         if is_busy {
             known.saturated_until = cx.now.after_ms(SATURATED_MS);

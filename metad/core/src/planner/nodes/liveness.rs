@@ -53,6 +53,8 @@ pub(in crate::planner) struct NodeLiveness {
     pub(super) load: LoadHistory,
     /// Until this time, a router's report that it cannot reach the node counts.
     pub unreachable_until: Tick,
+    /// The first and the latest of the newest series of such reports.
+    pub(super) unreachable_reports: Option<(Tick, Tick)>,
     /// The incarnation of another process that tries to register with this node's id, and the time
     /// of its first try.
     pub rival: Option<(Incarnation, Tick)>,

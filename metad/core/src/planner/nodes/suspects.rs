@@ -7,13 +7,17 @@
 //!
 //! Suspicion is relative. Unless most live nodes are clearly well, the cause is likely this leader,
 //! the network or an overload, where recoveries would only add work. No node is suspect then.
+//! An overloaded node also stalls now and then by itself, so it gets more patience (ADR 92).
 
 use super::Nodes;
 use super::liveness::NodeLiveness;
 use crate::planner::{Context, Outbox};
 use crate::state::records::SegmentRecord;
-use seam_wire::{Incarnation, NodeId, SegmentId};
+use seam_wire::{Incarnation, NodeId, SegmentId, Tick};
 use std::collections::BTreeMap;
+
+/// A node that reports an overload may stall this many times as long as others.
+const OVERLOAD_PATIENCE: u64 = 3;
 
 /// How a node looks by itself, from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,6 +45,15 @@ impl Condition {
     }
 }
 
+/// Returns the factor by which the node's limits for a single stall grow.
+fn patience(cx: Context<'_>, health: &NodeLiveness) -> u64 {
+    if health.load.is_overloaded(cx.now) {
+        OVERLOAD_PATIENCE
+    } else {
+        1
+    }
+}
+
 impl Nodes {
     /// Returns the suspect nodes, in id order.
     pub fn suspects(&self) -> &[NodeId] {
@@ -55,7 +68,11 @@ impl Nodes {
             "a router gets no answer from it"
         } else if self.is_cut_off(cx, id) {
             "other nodes do not answer it"
-        } else if Condition::of(disk_wait_ms, cx.timing.node_disk_wait_ms) == Condition::Bad {
+        } else if Condition::of(
+            disk_wait_ms,
+            patience(cx, &health) * cx.timing.node_disk_wait_ms,
+        ) == Condition::Bad
+        {
             "its disk finishes no write"
         } else if self.condition(cx, &health) == Condition::Bad {
             "its heartbeats are late"
@@ -65,10 +82,23 @@ impl Nodes {
     }
 
     /// Notes that a router cannot reach `nodes`, which counts for `node_suspect_ms`, and updates
-    /// the suspects at once. Ignores unknown nodes.
+    /// the suspects at once. An overloaded node must be reported for a while. Ignores unknown nodes.
     pub fn on_unreachable(&mut self, cx: Context<'_>, out: &mut Outbox, nodes: &[NodeId]) {
         for id in nodes {
             if let Some(health) = self.observed.get_mut(id) {
+                // A router repeats its report more often than this, while the silence lasts.
+                let pause_ms = 2 * cx.timing.node_heartbeat_ms;
+                let goes_on = |(_, latest): &(Tick, Tick)| cx.now <= latest.after_ms(pause_ms);
+                let since = health
+                    .unreachable_reports
+                    .filter(goes_on)
+                    .map_or(cx.now, |it| it.0);
+                health.unreachable_reports = Some((since, cx.now));
+                let late_ms = cx.timing.node_late_heartbeats * cx.timing.node_heartbeat_ms;
+                let wait_ms = (patience(cx, health) - 1) * late_ms;
+                if cx.now < since.after_ms(wait_ms) {
+                    continue;
+                }
                 health.unreachable_until = cx.now.after_ms(cx.timing.node_suspect_ms);
             }
         }
@@ -162,8 +192,14 @@ impl Nodes {
         // A node waits for each answer, so a distant one sends fewer heartbeats.
         let two_round_trips = beat.round_trip_us / 500 / timing.node_heartbeat_ms.max(1);
         let missed = health.missed_checks.saturating_sub(two_round_trips);
-        Condition::of(missed, timing.node_late_heartbeats)
-            .max(Condition::of(beat.disk_wait_ms, timing.node_disk_wait_ms))
+        let judge = |factor| {
+            Condition::of(missed, factor * timing.node_late_heartbeats).max(Condition::of(
+                beat.disk_wait_ms,
+                factor * timing.node_disk_wait_ms,
+            ))
+        };
+        // The patience spares the node, but it does not count among those that are well.
+        judge(patience(cx, health)).max(judge(1).min(Condition::Doubtful))
     }
 
     /// Returns whether the segment's primary is suspect, and a new segment would get a better one.
