@@ -15,6 +15,9 @@ use seam_wire::routers::RouterRegistration;
 use serde::Deserialize;
 use std::net::{Ipv4Addr, SocketAddr};
 
+/// The longest name of a router's zone.
+const MAX_ZONE_BYTES: usize = 255;
+
 /// Settings of one router.
 #[derive(Clone, Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -30,6 +33,10 @@ pub struct RouterConfig {
     /// host or IP, which gets the port of `listen`. If unset, they dial `listen`, or the host of
     /// the Kafka address if `listen` is 0.0.0.0.
     pub advertise: Option<String>,
+    /// The zone in which the router runs, named as the nodes there name it. Clients can prefer the
+    /// routers of their zone, and a router reads sealed segments from nodes in its own.
+    #[cfg_attr(feature = "schema", schemars(extend("derived" = "the host name")))]
+    pub zone: String,
     /// The TCP address that serves `/metrics`, `/healthz` and `/status` over plain HTTP.
     pub metrics_listen: SocketAddr,
     /// The router's certificate files.
@@ -85,6 +92,7 @@ fn default_listen() -> SocketAddr {
 impl Settings for RouterConfig {
     const PLACEHOLDERS: &'static str = r#"
         name = "router-1"
+        zone = "rack-1"
         listen = "0.0.0.0:7000"
         metrics_listen = "10.0.0.1:7200"
         metad = [{ name = "metad-1", addr = "10.0.0.1:7100" }]
@@ -104,6 +112,11 @@ impl Settings for RouterConfig {
     }
 
     fn check(&self, mistakes: &mut Mistakes) {
+        mistakes.require(
+            "zone",
+            (1..=MAX_ZONE_BYTES).contains(&self.zone.len()),
+            "it must have 1 to 255 bytes; name the router's zone as the nodes there do",
+        );
         mistakes.listen("listen", self.listen);
         mistakes.listen("metrics_listen", self.metrics_listen);
         if let Some(host) = self.advertise.as_deref() {

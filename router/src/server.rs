@@ -109,6 +109,7 @@ impl Server {
         let tail_quic = quic.with_independent_streams(limits.tail_window_bytes);
         let setup = Setup {
             name: config.name.clone(),
+            zone: config.zone.clone(),
             limits: limits.clone(),
             registration: config.registration(),
             dialer: dialer(Role::Segd, quic)?,

@@ -21,7 +21,7 @@ struct ServiceFile {
     id: Option<u32>,
     name: String,
     listen: SocketAddr,
-    /// segd's failure domain.
+    /// For segd and routers: the failure domain.
     zone: Option<String>,
     data_dir: Option<PathBuf>,
     metrics_listen: SocketAddr,

@@ -128,7 +128,7 @@ fn the_files_hold_what_the_services_ask_for() -> Result<()> {
     for (name, keys) in [
         ("segd-2", "id zone data_dir metad quic"),
         ("metad-1", "id data_dir members access"),
-        ("router-1", "metad quic kafka"),
+        ("router-1", "zone metad quic kafka"),
     ] {
         let file: Table = read_toml(&lab.config_file(name))?;
         let keys = format!("name listen metrics_listen tls {keys}");

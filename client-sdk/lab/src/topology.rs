@@ -41,7 +41,7 @@ pub struct Service {
     /// metad only: the address that peers dial, which the relay forwards to `listen`. Equal to
     /// `listen` in a cluster without a relay.
     pub relay: Option<SocketAddr>,
-    /// segd only: the failure domain.
+    /// segd and routers only: the failure domain.
     pub zone: Option<String>,
     /// The gRPC address of metad, or the QUIC address of segd and routers.
     pub listen: SocketAddr,
@@ -81,7 +81,7 @@ pub struct ClusterOptions {
     /// Number of routers [default: 2].
     #[arg(long, value_name = "N")]
     pub router: Option<u32>,
-    /// Number of failure domains that the segd nodes are spread over [default: 3].
+    /// Number of failure domains that nodes and routers are spread over [default: 3].
     #[arg(long, value_name = "N")]
     pub zones: Option<u32>,
     /// Let a new cluster serve Kafka clients on any free port, and leave port 9092 to others.
@@ -223,7 +223,7 @@ impl Topology {
                 id,
                 role,
                 relay: relay.transpose()?,
-                zone: (role == LabRole::Segd)
+                zone: matches!(role, LabRole::Segd | LabRole::Router)
                     .then(|| format!("rack-{}", (id - 1) % self.zones + 1)),
                 listen: address(netns::LISTEN_PORT)?,
                 metrics: address(netns::METRICS_PORT)?,

@@ -29,6 +29,8 @@ use tokio::task::JoinSet;
 pub struct Setup {
     /// The name in this router's certificate.
     pub name: String,
+    /// The zone in which this router runs.
+    pub zone: String,
     pub limits: RouterLimits,
     /// `None` if this router has no Kafka listener.
     pub registration: Option<RouterRegistration>,
@@ -49,7 +51,7 @@ pub struct Router {
 impl Router {
     /// Creates a router that has no metadata yet, and shows its metrics in `registry`.
     pub fn new(setup: Setup, registry: &Registry) -> Arc<Router> {
-        let process = Arc::new(Process::new(setup.name, setup.limits, registry));
+        let process = Arc::new(Process::new(setup.name, setup.zone, setup.limits, registry));
         let tenants = Arc::new(Tenants::new(process.clone(), registry));
         let list = |own| Arc::new(BrokerList::new(own, process.stop.clone()));
         let connections = |dialer| NodeConnections::new(dialer, setup.open_timeout);

@@ -56,6 +56,7 @@ impl World {
         };
         let mut config = RouterConfig {
             name: "router-1".to_owned(),
+            zone: "d".to_owned(),
             listen: "127.0.0.1:0".parse().unwrap(),
             advertise: None,
             metrics_listen: "127.0.0.1:0".parse().unwrap(),

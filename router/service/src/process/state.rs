@@ -12,6 +12,8 @@ use tokio_util::task::TaskTracker;
 pub struct Process {
     /// The name in this router's certificate.
     pub name: String,
+    /// The zone in which this router runs.
+    pub zone: String,
     pub limits: RouterLimits,
     pub clock: Clock,
     pub memory: MemoryLimit,
@@ -25,10 +27,11 @@ pub struct Process {
 }
 
 impl Process {
-    pub fn new(name: String, limits: RouterLimits, registry: &Registry) -> Self {
+    pub fn new(name: String, zone: String, limits: RouterLimits, registry: &Registry) -> Self {
         let reaction = "this router reads nothing ahead for slow readers";
         Process {
             name,
+            zone,
             clock: Clock::new(),
             memory: MemoryLimit::start(limits.memory_bytes, reaction, registry),
             metrics: RouterMetrics::new(registry),

@@ -54,6 +54,11 @@ impl Service {
         self.audit_login(&Principal::user(name), addr, mechanism, Some(why));
     }
 
+    /// Returns the zone in which this router runs.
+    pub fn zone(&self) -> &str {
+        &self.cluster.process.zone
+    }
+
     /// Calls `read` with the policy. Updates wait for it, so it must be quick.
     pub fn with_policy<T>(&self, read: impl FnOnce(&Policy) -> T) -> T {
         read(&self.tenants.access.policy())
