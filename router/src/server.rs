@@ -3,7 +3,7 @@
 use crate::config::RouterConfig;
 use crate::native::{accept_loop, dial_peers};
 use futures::stream::{BoxStream, Stream};
-use router_kafka_listener::Listener;
+use router_kafka_listener::{Connections, Listener};
 use router_service::{Router, Setup};
 use seam_service::metrics::{MetricsServer, Registry, serve_health};
 use seam_service::ready::Readiness;
@@ -28,6 +28,7 @@ pub struct Server {
     /// Serves `/metrics`, `/healthz` and `/status` until it is dropped.
     metrics: MetricsServer,
     kafka_addr: Option<SocketAddr>,
+    kafka_connections: Option<Connections>,
 }
 
 impl Server {
@@ -135,6 +136,7 @@ impl Server {
                 dialer(Role::Router, quic)?,
             )));
         }
+        let kafka_connections = kafka_listener.as_ref().map(Listener::connections);
         if let Some(listener) = kafka_listener {
             tasks.spawn(seam_work::task(listener.run(router.service())));
         }
@@ -151,6 +153,7 @@ impl Server {
             tasks,
             metrics,
             kafka_addr: config.kafka.as_ref().map(|section| section.listen),
+            kafka_connections,
         })
     }
 
@@ -176,9 +179,12 @@ impl Server {
     }
 
     /// Stops taking clients and appends, waits up to `limits.drain_ms` for the outstanding answers,
-    /// and closes all connections.
+    /// and closes all connections. Those of Kafka consumers go last.
     pub async fn shutdown(mut self) {
         self.router.shutdown(&mut self.tasks).await;
         self.endpoint.close(quic::code::SHUTDOWN, b"router stops");
+        if let Some(connections) = &self.kafka_connections {
+            connections.hand_over().await;
+        }
     }
 }

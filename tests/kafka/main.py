@@ -18,6 +18,7 @@ import groups
 import listener
 import own_tests
 import speed
+import spread
 import upgrade
 from cluster import Cluster, rolling
 from rig import check, installed, tally
@@ -56,6 +57,9 @@ for variant in ["", "-rolling", "-killed"]:
     TESTS |= {name + variant: partial(judged, *it, variant) for name, it in JUDGES.items()}
 for client in ["librdkafka", "java"]:
     TESTS |= {f"{name}-{client}": partial(it, client) for name, it in faults.TESTS.items()}
+    TESTS[f"routers-join-{client}"] = partial(spread.routers_join, client)
+TESTS |= {"topics-spread": spread.topics_spread, "inversions": spread.inversions}
+TESTS["kcat-restarts"] = spread.kcat_outlives_restarts
 TESTS |= {"differential": differential.sequences, "differences-page": differential.page}
 TESTS["coordinator-dies"] = groups.coordinator_dies
 TESTS |= {"upgrade": upgrade.both_ways, "speed": speed.throughput, "idle": speed.idle}

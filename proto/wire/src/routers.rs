@@ -71,6 +71,9 @@ pub enum RouterHeartbeat {
         /// `None` below format level 4.
         #[serde(default)]
         contacts: Option<Contacts>,
+        /// `None` below format level 4.
+        #[serde(default)]
+        zone: Option<String>,
     },
 }
 

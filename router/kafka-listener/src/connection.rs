@@ -19,8 +19,9 @@ use seam_transport::tls::Lease;
 use seam_wire::ErrorCode;
 use std::collections::VecDeque;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 /// The most Produce requests of one connection that wait for their acks.
 const MAX_UNANSWERED: usize = 64;
@@ -28,14 +29,19 @@ const MAX_UNANSWERED: usize = 64;
 const IDLE_LIMIT: Duration = Duration::from_secs(600);
 /// How long a router that sends a client away still waits for the acks of its batches.
 const LAST_ACKS: Duration = Duration::from_millis(500);
+/// How long a stopping router keeps a consumer's connection, so that the consumer can reach its new
+/// leader first. librdkafka reports that all brokers are down when it loses its last connection.
+pub const HANDOVER: Duration = Duration::from_millis(1_500);
 
-/// Serves requests until the connection must end, and returns why.
+/// Serves requests until the connection must end, and returns why. A stopping router keeps its
+/// other connections open until `drain` is taken or dropped.
 pub async fn serve(
     cx: Context,
     lease: Option<Lease>,
     reader: &mut Reader,
     writer: &Writer,
     metrics: &KafkaMetrics,
+    drain: &mut Option<TaskTrackerToken>,
 ) -> End {
     let session = cx.session.clone();
     let _held = match cx.session.keep_connection(SMALL_BYTES) {
@@ -46,7 +52,7 @@ pub async fn serve(
     let mut connection = Connection {
         // A child token has a lock of its own, so connections do not contend for one.
         stop: cx.session.stop().child_token(),
-        handlers: Handlers::new(cx),
+        handlers: Handlers::new(cx, metrics),
         session: &session,
         requests: session.requests(),
         unanswered: Unanswered(VecDeque::new()),
@@ -54,6 +60,7 @@ pub async fn serve(
         writer,
         budget,
         metrics,
+        drain,
     };
     let end = tokio::select! {
         biased;
@@ -83,6 +90,7 @@ struct Connection<'c> {
     writer: &'c Writer,
     budget: &'c Budget,
     metrics: &'c KafkaMetrics,
+    drain: &'c mut Option<TaskTrackerToken>,
 }
 
 impl Connection<'_> {
@@ -154,9 +162,15 @@ impl Connection<'_> {
     /// Sends answers until the next request arrives. Fails if the router stops and owes none.
     async fn until_request(&mut self) -> Result<(), End> {
         let (unanswered, stop) = (&mut self.unanswered, &self.stop);
+        let (session, drain) = (self.session, &mut *self.drain);
+        let is_consumer = self.handlers.has_fetched();
         let ending = async move {
             unanswered.shrink_to(0).await?;
-            let _ = timeout(IDLE_LIMIT, stop.cancelled()).await;
+            let stops = timeout(IDLE_LIMIT, stop.cancelled()).await.is_ok();
+            if stops && is_consumer && session.brokers().has_others() {
+                *drain = None;
+                sleep(HANDOVER).await;
+            }
             Err::<(), End>(End::Quiet)
         };
         tokio::select! {

@@ -19,4 +19,4 @@ mod refusal;
 mod requests;
 
 pub use config::{KafkaAuth, KafkaConfig, KafkaTls};
-pub use listen::Listener;
+pub use listen::{Connections, Listener};

@@ -23,8 +23,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
+use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 const BACKLOG: u32 = 4096;
 /// The pause after the kernel has refused to listen or to accept.
@@ -40,6 +42,19 @@ pub struct Listener {
     acceptor: Option<TlsAcceptor>,
     tls: TlsMaterial,
     registry: Registry,
+    connections: Connections,
+}
+
+/// The open connections of a listener.
+#[derive(Clone, Default)]
+pub struct Connections(TaskTracker);
+
+impl Connections {
+    /// Gives the consumers of a router that has stopped the time to reach their new leaders.
+    pub async fn hand_over(&self) {
+        self.0.close();
+        let _ = timeout(connection::HANDOVER, self.0.wait()).await;
+    }
 }
 
 /// What all connections share.
@@ -54,6 +69,7 @@ struct Shared {
     slots: HandshakeSlots,
     groups: Arc<Groups>,
     metrics: KafkaMetrics,
+    connections: Connections,
 }
 
 impl Listener {
@@ -76,7 +92,12 @@ impl Listener {
             acceptor: auth::acceptor(config, tls, tls_files, registry)?,
             tls: tls.clone(),
             registry: registry.clone(),
+            connections: Connections::default(),
         })
+    }
+
+    pub fn connections(&self) -> Connections {
+        self.connections.clone()
     }
 
     /// Serves clients until it is dropped. The open connections go on until the router stops.
@@ -100,6 +121,7 @@ impl Listener {
             config: Arc::new(self.config),
             acceptor: self.acceptor,
             tls: self.tls,
+            connections: self.connections,
             slots: HandshakeSlots::for_sockets(slots),
             service,
             own,
@@ -145,9 +167,9 @@ impl Shared {
     fn spawn(self: &Arc<Self>, tcp: ByteStream, peer: SocketAddr) {
         let slot = self.slots.enter(peer.ip());
         self.metrics.connections.inc();
-        let shared = self.clone();
-        self.own.tasks().spawn(seam_work::task(async move {
-            if let Err(end) = shared.serve(tcp, peer, slot).await {
+        let (shared, drain) = (self.clone(), Some(self.own.tasks().token()));
+        self.connections.0.spawn(seam_work::task(async move {
+            if let Err(end) = shared.serve(tcp, peer, slot, drain).await {
                 shared.metrics.note_end(peer.ip(), end);
             }
             shared.metrics.connections.dec();
@@ -183,6 +205,7 @@ impl Shared {
         tcp: ByteStream,
         peer: SocketAddr,
         slot: HandshakeSlot,
+        mut drain: Option<TaskTrackerToken>,
     ) -> Result<(), End> {
         let queue = slot.queue.clone();
         let entering = slot.hold(Box::pin(self.enter(tcp, peer, &queue)));
@@ -202,7 +225,8 @@ impl Shared {
             version: 0,
             client_id: String::new(),
         };
-        let end = connection::serve(cx, lease, &mut reader, &writer, &self.metrics).await;
+        let end =
+            connection::serve(cx, lease, &mut reader, &writer, &self.metrics, &mut drain).await;
         self.metrics.note_end(peer.ip(), end);
         // A closing connection has left its principal's share, so a slot bounds it.
         let slot = self.slots.enter(peer.ip());

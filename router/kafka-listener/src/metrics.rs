@@ -12,8 +12,17 @@ use std::net::IpAddr;
 const MAX_LOGGED: usize = 1024;
 const MAX_LOGGED_PER_ADDRESS: usize = 16;
 
+/// Counts what the router does to move clients between routers.
+#[derive(Clone)]
+pub struct SteeringMetrics {
+    pub refused: Counter,
+    pub redirected: Counter,
+    pub held: Counter,
+}
+
 pub struct KafkaMetrics {
     pub connections: Gauge,
+    pub steering: SteeringMetrics,
     requests: Vec<(ApiKey, Counter)>,
     registry: Registry,
     /// The address of each logged cut, and the words of its text without the numbers.
@@ -27,7 +36,14 @@ impl KafkaMetrics {
             let counter = registry.counter_with("kafka_requests", help, &[("api", api.name)]);
             (api.key, counter)
         });
+        let help = "Fetches and batches that the router sent to another router or held back";
+        let steered = |action| registry.counter_with("kafka_steered", help, &[("action", action)]);
         KafkaMetrics {
+            steering: SteeringMetrics {
+                refused: steered("refused"),
+                redirected: steered("redirected"),
+                held: steered("held"),
+            },
             connections: registry.gauge("kafka_connections", "Open connections of Kafka clients"),
             requests: requests.collect(),
             registry: registry.clone(),

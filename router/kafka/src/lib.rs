@@ -6,6 +6,7 @@
 //! | `sasl` | what the messages of a login say |
 //! | `acls` | which rules Kafka's ACLs stand for |
 //! | `leaders` | which router leads a partition or coordinates a group |
+//! | `history`, `steering` | when a client is sent to another router |
 //! | `produce` | which error a failed batch gets |
 //! | `resume` | where a forgotten producer may go on |
 //! | `fetch` | what a fetch reads, and how long it waits |
@@ -22,9 +23,11 @@ pub mod configs;
 pub mod fetch;
 pub mod group;
 pub mod guard;
+pub mod history;
 pub mod leaders;
 pub mod produce;
 pub mod quotas;
 pub mod reassign;
 pub mod resume;
 pub mod sasl;
+pub mod steering;

@@ -3,6 +3,7 @@
 use crate::append::ranges::ActiveRanges;
 use crate::cluster::away;
 use crate::cluster::brokers::BrokerList;
+use crate::cluster::metadata::MetadataCache;
 use crate::cluster::nodes::NodeConnections;
 use crate::cluster::state::Cluster;
 use crate::cluster::{check_in, pings};
@@ -53,11 +54,21 @@ impl Router {
     pub fn new(setup: Setup, registry: &Registry) -> Arc<Router> {
         let process = Arc::new(Process::new(setup.name, setup.zone, setup.limits, registry));
         let tenants = Arc::new(Tenants::new(process.clone(), registry));
-        let list = |own| Arc::new(BrokerList::new(own, process.stop.clone()));
+        let identity = setup.dialer.cluster.clone();
+        let list = |own| {
+            let (zone, stop) = (process.zone.clone(), process.stop.clone());
+            Arc::new(BrokerList::new(
+                own,
+                zone,
+                identity.clone(),
+                process.clock,
+                stop,
+            ))
+        };
         let connections = |dialer| NodeConnections::new(dialer, setup.open_timeout);
         let cluster = Arc::new(Cluster {
-            identity: setup.dialer.cluster.clone(),
-            metadata: Default::default(),
+            identity: identity.clone(),
+            metadata: MetadataCache::new(process.zone.clone()),
             ends: Default::default(),
             awaited: Default::default(),
             metad: Default::default(),

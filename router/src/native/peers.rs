@@ -102,13 +102,14 @@ async fn send(
             } else {
                 0
             };
-            let contacts = list.contacts();
+            let (contacts, zone) = (list.contacts(), list.own_zone());
             writer
                 .write(
                     &Frame::new(RouterHeartbeat::Serving {
                         name,
                         version,
                         contacts,
+                        zone,
                     })
                     .form(form),
                 )
@@ -135,11 +136,12 @@ async fn receive(
             name,
             version,
             contacts,
+            zone,
         } = frame.msg;
         peer.note(version);
         silent_rounds.store(0, Ordering::Relaxed);
-        link.get_or_insert_with(|| list.link(name))
-            .note_heartbeat(contacts);
+        link.get_or_insert_with(|| list.link(name, zone.clone()))
+            .note_heartbeat(contacts, zone);
     }
     Ok(())
 }

@@ -128,7 +128,10 @@ impl Process {
                  [limits]\njournal_file_bytes = {JOURNAL_FILE_BYTES}\n{FREQUENT_SYNCS}",
                 metad("metad")
             ),
-            Process::Router(_) => format!("{common}[tls]\n{tls}{}", metad("metad")),
+            Process::Router(id) => format!(
+                "zone = \"rack-{id}\"\n{common}[tls]\n{tls}{}",
+                metad("metad")
+            ),
         }
     }
 

@@ -100,6 +100,11 @@ impl Chains {
         view.is_some_and(|view| view.state != NodeState::Dead)
     }
 
+    /// Returns true if `node` is in this router's zone.
+    pub fn is_near(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|it| it.zone == self.zone)
+    }
+
     /// Returns true if the segment's primary has died or restarted, so it sends no more answers.
     /// False if the segment or its node is unknown.
     pub fn primary_is_lost(&self, segment: SegmentId) -> bool {

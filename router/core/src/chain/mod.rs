@@ -35,6 +35,8 @@ pub struct Chains {
     /// The version of metad's state that the newest update carried. 0 before the first.
     version: u64,
     nodes: BTreeMap<NodeId, NodeView>,
+    /// The zone of this router. Tails read sealed segments from the nodes there first.
+    pub zone: String,
     /// The nodes from which tails read sealed segments last. The router's own pings name them.
     pub avoided: BTreeSet<NodeId>,
     /// The dead nodes that do not answer this router either.
@@ -79,6 +81,7 @@ impl Chains {
             changes.ranges.extend(self.ranges.keys());
             changes.nodes = true;
             *self = Chains {
+                zone: std::mem::take(&mut self.zone),
                 away: std::mem::take(&mut self.away),
                 ..Chains::default()
             };

@@ -117,7 +117,14 @@ impl TailRelay {
             let better = preferred(chains, segment);
             let untried = !better.is_empty() && self.failures as usize <= better.len();
             let nodes = if untried { better } else { nodes };
-            let node = nodes[(self.rotation % nodes.len() as u64) as usize];
+            let node_at = |turn: u64| nodes[(turn % nodes.len() as u64) as usize];
+            // A node in this zone goes first. After a failure the others follow it in turn.
+            if self.failures == 0 {
+                let mut turns = (0..nodes.len() as u64).map(|it| self.rotation.wrapping_add(it));
+                let near = turns.find(|turn| chains.is_near(node_at(*turn)));
+                self.rotation = near.unwrap_or(self.rotation);
+            }
+            let node = node_at(self.rotation);
             let source = self.open(cx, segment, node, Some(from));
             self.state = RelayState::Reading(source);
             self.notice_seal(cx);

@@ -13,3 +13,4 @@ mod tail;
 mod tail_model;
 mod tail_stuck;
 mod withdrawals;
+mod zones;

@@ -1,6 +1,7 @@
 //! `Fetch`: the shell around a connection's [`Fetcher`]. It opens the cursors, and waits on them.
 
 use super::offsets_topic::check_fetch;
+use super::steer::Steer;
 use crate::budget::RequestMemory;
 use bytes::Bytes;
 use kafka_core::fetch::{self, Delay, Fetch, Fetcher, Progress, Topic};
@@ -57,6 +58,7 @@ impl Fetches {
     pub async fn serve(
         &mut self,
         session: &Session,
+        steer: &mut Steer,
         version: i16,
         request: FetchRequest,
         part: &mut RequestMemory<'_>,
@@ -69,6 +71,9 @@ impl Fetches {
             let cursor = cursor.map_err(|error| partition_error(&error, version))?;
             Ok(KafkaCursor { cursor, version })
         });
+        if begun.is_ok() {
+            fetcher.steer(|it| steer.place_fetch(session, it.cursor.range(), &request.rack_id));
+        }
         drop(request);
         let fetch = match begun {
             Ok(fetch) => fetch,

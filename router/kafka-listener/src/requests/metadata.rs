@@ -10,6 +10,7 @@ use crate::config::default_topic;
 use crate::refusal::require;
 use futures::future::join_all;
 use kafka_core::leaders::Brokers;
+use kafka_core::steering::zone_in;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -43,7 +44,7 @@ const CONTROLLER_ENDPOINTS: i8 = 2;
 
 pub async fn metadata(cx: &Context, request: MetadataRequest) -> MetadataResponse {
     let (session, brokers) = (&cx.session, cx.session.brokers());
-    let mut topics = Vec::new();
+    let (zone, mut topics) = (zone_in(&cx.client_id), Vec::new());
     // Version 0 has no null, so there an empty list asks for all topics.
     if let Some(mut wanted) = request
         .topics
@@ -61,19 +62,20 @@ pub async fn metadata(cx: &Context, request: MetadataRequest) -> MetadataRespons
             let searches = Vec::from_iter(some.iter().map(|topic| find(cx, topic, may_create, by)));
             let found = join_all(searches).await;
             topics.extend(some.iter().zip(found).map(|(asked, found)| match found {
-                Ok(topic) => describe(session, &brokers, topic),
+                Ok(topic) => describe(session, &brokers, topic, zone),
                 Err(error) => refuse(asked, error, cx.version),
             }));
         }
     } else {
         let all = session.visible_topics().into_iter();
-        topics.extend(all.map(|topic| describe(session, &brokers, topic)));
+        topics.extend(all.map(|topic| describe(session, &brokers, topic, zone)));
     }
     let listed = brokers.all().iter().map(|router| {
         MetadataResponseBroker::default()
             .with_node_id(BrokerId(router.id as i32))
             .with_host(StrBytes::from_string(router.kafka_host.clone()))
             .with_port(router.kafka_port.into())
+            .with_rack(rack(&brokers, router.id))
     });
     let mut response = MetadataResponse::default();
     if request.include_cluster_authorized_operations {
@@ -112,6 +114,7 @@ pub async fn describe_cluster(
             .with_broker_id(BrokerId(router.id as i32))
             .with_host(StrBytes::from_string(router.kafka_host.clone()))
             .with_port(router.kafka_port.into())
+            .with_rack(rack(&brokers, router.id))
     });
     let mut response = DescribeClusterResponse::default();
     if request.include_cluster_authorized_operations {
@@ -122,6 +125,10 @@ pub async fn describe_cluster(
         .with_brokers(listed.collect())
         .with_cluster_id(cluster_id(&cx.session))
         .with_controller_id(BrokerId(brokers.controller().id as i32))
+}
+
+fn rack(brokers: &Brokers, id: u32) -> Option<StrBytes> {
+    brokers.zone(id).map(|zone| zone.to_owned().into())
 }
 
 fn cluster_id(session: &Session) -> StrBytes {
@@ -188,9 +195,14 @@ async fn create(cx: &Context, name: &str, by: Instant) -> Result<TopicView, Resp
     })
 }
 
-fn describe(session: &Session, brokers: &Brokers, topic: TopicView) -> MetadataResponseTopic {
+fn describe(
+    session: &Session,
+    brokers: &Brokers,
+    topic: TopicView,
+    zone: Option<&str>,
+) -> MetadataResponseTopic {
     let partitions = topic.ranges.iter().zip(0..).map(|(range, index)| {
-        let view = session.partition_view(brokers, &topic, *range);
+        let view = session.partition_view(brokers, &topic, *range, zone);
         let list = |ids: Vec<u32>| Vec::from_iter(ids.into_iter().map(|id| BrokerId(id as i32)));
         let (error, leader) = match view.leader {
             Some(id) => (0, id as i32),

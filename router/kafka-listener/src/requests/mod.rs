@@ -12,6 +12,7 @@ mod policy;
 mod produce;
 mod rights;
 mod sasl;
+mod steer;
 mod topics;
 
 pub use context::Context;
@@ -19,6 +20,7 @@ pub use produce::Produced;
 
 use crate::budget::RequestMemory;
 use crate::frames::Response;
+use crate::metrics::KafkaMetrics;
 use fetch::Fetches;
 use futures::future::BoxFuture;
 use kafka_core::apis::{self, Request};
@@ -26,6 +28,7 @@ use kafka_protocol::messages::RequestHeader;
 use policy::{acls, quotas, users};
 use produce::Producing;
 use std::future::ready;
+use steer::Steer;
 
 /// When a request gets its answer.
 pub enum Reply {
@@ -38,18 +41,24 @@ pub enum Reply {
 /// What the handlers keep for one connection.
 pub struct Handlers {
     cx: Context,
+    steer: Steer,
     producing: Producing,
     /// `None` before the first fetch.
     fetches: Option<Fetches>,
 }
 
 impl Handlers {
-    pub fn new(cx: Context) -> Self {
+    pub fn new(cx: Context, metrics: &KafkaMetrics) -> Self {
         Handlers {
+            steer: Steer::new(&cx.session, metrics.steering.clone()),
             cx,
             producing: Producing::default(),
             fetches: None,
         }
+    }
+
+    pub fn has_fetched(&self) -> bool {
+        self.fetches.is_some()
     }
 
     /// Sets the context for the next request. Copies the client id, which would keep its frame.
@@ -71,8 +80,9 @@ impl Handlers {
         match request {
             Request::Produce(it) => {
                 let (acks, producing) = (it.acks, &mut self.producing);
+                let steer = self.steer.begin(cx);
                 Box::pin(async move {
-                    let produced = producing.send(session, it).await;
+                    let produced = producing.send(session, steer, it).await;
                     match acks {
                         0 => Reply::Never(produced),
                         _ => Reply::AfterAcks(produced),
@@ -84,7 +94,8 @@ impl Handlers {
             }
             Request::Fetch(it) => {
                 let fetches = self.fetches.get_or_insert_with(|| Fetches::new(session));
-                reply(fetches.serve(session, cx.version, it, part))
+                let steer = self.steer.begin(cx);
+                reply(fetches.serve(session, steer, cx.version, it, part))
             }
             Request::ListOffsets(it) => reply(list_offsets::serve(session, it)),
 

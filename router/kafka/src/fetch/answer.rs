@@ -7,8 +7,8 @@ use super::wait::READING_US;
 use super::{Cursor, Fetch, Fetcher, Partition};
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::FetchResponse;
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
+use kafka_protocol::messages::{BrokerId, FetchResponse};
 use seam_wire::Tick;
 use seam_wire::traps::{self, Trap};
 
@@ -75,7 +75,7 @@ impl<C: Cursor> Fetcher<C> {
             }
             Delay::Node(_) | Delay::Quota if fetch.is_incremental => {}
             // Kafka answers so too, and its clients then start a new session.
-            Delay::Quota if is_in_vain && news.iter().all(|(_, it)| it.error_code == 0) => {
+            Delay::Quota if is_in_vain && news.iter().all(|(_, it)| is_plain(it)) => {
                 news.clear();
                 self.session = None;
             }
@@ -110,6 +110,11 @@ impl<C: Cursor> Fetcher<C> {
     }
 }
 
+/// Returns whether the client loses nothing if it gets `data` only with a later fetch.
+fn is_plain(data: &PartitionData) -> bool {
+    data.error_code == 0 && data.preferred_read_replica.0 < 0
+}
+
 impl<C: Cursor> Partition<C> {
     /// Returns the partition's news, with at most `room` bytes of records. If they are the
     /// answer's first, one batch may exceed every limit.
@@ -122,8 +127,11 @@ impl<C: Cursor> Partition<C> {
             Ok(progress) => progress,
             Err(error) => {
                 (self.cursor, self.told) = (None, None);
-                let data = PartitionData::default().with_error_code(error.code());
-                return Outcome::Changed(data.with_high_watermark(UNKNOWN));
+                let data = PartitionData::default().with_high_watermark(UNKNOWN);
+                return Outcome::Changed(match self.preferred_replica.take() {
+                    Some(id) => data.with_preferred_read_replica(BrokerId(id as i32)),
+                    None => data.with_error_code(error.code()),
+                });
             }
         };
         // Records that arrive from now on may lie above `progress.end`, so they stay. librdkafka

@@ -12,6 +12,7 @@ mod wait;
 
 pub use answer::Delay;
 
+use crate::steering::Elsewhere;
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{FetchRequest, TopicName};
@@ -77,6 +78,8 @@ struct Partition<C> {
     wanted: Option<Wanted>,
     /// The cursor, or why the running fetch could not open one.
     cursor: Option<Result<C, ResponseError>>,
+    /// The router that the running fetch names in place of the error in `cursor`.
+    preferred_replica: Option<u32>,
     /// The log start and the end that the session has told the client.
     told: Option<(Offset, Option<Offset>)>,
     /// The first end that the running fetch has seen. It covers all acks from before the fetch.
@@ -169,6 +172,22 @@ impl<C: Cursor> Fetcher<C> {
         Ok(fetch)
     }
 
+    /// Asks `place` about the cursor of each wanted partition, and drops those that the client
+    /// should read at another router. The running fetch tells it so at once.
+    pub fn steer(&mut self, mut place: impl FnMut(&C) -> Option<Elsewhere>) {
+        for partition in self.partitions.values_mut() {
+            if let (Some(_), Some(Ok(cursor))) = (partition.wanted, &partition.cursor)
+                && let Some(elsewhere) = place(cursor)
+            {
+                partition.cursor = Some(Err(ResponseError::NotLeaderOrFollower));
+                partition.preferred_replica = match elsewhere {
+                    Elsewhere::NotLeader => None,
+                    Elsewhere::PreferredReplica(id) => Some(id),
+                };
+            }
+        }
+    }
+
     /// Estimates the memory of the partitions that it knows, without their cursors.
     pub fn memory_bytes(&self) -> usize {
         self.partitions.len() * PARTITION_BYTES
@@ -191,6 +210,7 @@ impl<C: Cursor> Partition<C> {
         Partition {
             wanted: None,
             cursor: None,
+            preferred_replica: None,
             told: None,
             first_end: None,
             was_late: false,

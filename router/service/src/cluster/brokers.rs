@@ -5,11 +5,16 @@
 //! check-ins.
 
 use super::peers::Peer;
+use kafka_core::history::BrokerHistory;
 use kafka_core::leaders::Brokers;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use router_core::withdrawals::Withdrawals;
+use seam_transport::clock::Clock;
+use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
+use seam_wire::RangeId;
 use seam_wire::admin::request::RegisterRouter;
+use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::routers::{Contacts, RelayedRouter, RouterRegistration, RouterView};
 use seam_wire::traps::{self, Trap};
 use std::collections::BTreeMap;
@@ -29,11 +34,16 @@ const REGISTER_PAUSE: Duration = Duration::from_secs(1);
 pub struct BrokerList {
     pub versions: super::versions::Versions,
     own: RouterRegistration,
+    zone: String,
+    cluster: KnownCluster,
+    clock: Clock,
     /// metad's registry, or `None` before the first update.
     registry: watch::Sender<Option<Vec<RouterView>>>,
     known: Mutex<Known>,
     /// This router has the id 0 in it until it is registered.
     live: watch::Sender<Arc<Brokers>>,
+    /// Ends with the list in `live`.
+    history: RwLock<Arc<BrokerHistory>>,
     stop: CancellationToken,
     /// Set once this router's Kafka listener accepts clients.
     pub(crate) listens: AtomicBool,
@@ -46,6 +56,8 @@ struct Known {
     /// This router's own. `None` below format level 4.
     contacts: Option<Contacts>,
     withdrawals: Arc<Withdrawals>,
+    /// The highest id of a range so far.
+    newest_range: RangeId,
 }
 
 impl Known {
@@ -61,11 +73,14 @@ pub struct Link<'a> {
 }
 
 impl Link<'_> {
-    pub fn note_heartbeat(&self, contacts: Option<Contacts>) {
+    pub fn note_heartbeat(&self, contacts: Option<Contacts>, zone: Option<String>) {
         let mut known = self.list.known.lock();
-        known
-            .peer(&self.name)
-            .note_heartbeat(Instant::now(), contacts);
+        let peer = known.peer(&self.name);
+        peer.note_heartbeat(Instant::now(), contacts);
+        if peer.zone != zone {
+            peer.zone = zone;
+            self.list.publish(&known);
+        }
     }
 }
 
@@ -79,11 +94,22 @@ impl Drop for Link<'_> {
 
 impl BrokerList {
     /// Creates the list of the router `own`, whose shutdown cancels `stop`.
-    pub(crate) fn new(own: RouterRegistration, stop: CancellationToken) -> Self {
+    pub(crate) fn new(
+        own: RouterRegistration,
+        zone: String,
+        cluster: KnownCluster,
+        clock: Clock,
+        stop: CancellationToken,
+    ) -> Self {
+        let alone = Arc::new(Brokers::new(own.with_id(0), []));
         BrokerList {
             versions: Default::default(),
-            live: watch::Sender::new(Arc::new(Brokers::new(own.with_id(0), []))),
+            history: RwLock::new(Arc::new(BrokerHistory::new(alone.clone()))),
+            live: watch::Sender::new(alone),
             own,
+            zone,
+            cluster,
+            clock,
             registry: watch::Sender::new(None),
             known: Mutex::default(),
             stop,
@@ -93,6 +119,21 @@ impl BrokerList {
 
     pub fn own_name(&self) -> &str {
         &self.own.name
+    }
+
+    /// Returns `None` below format level 4, at which routers cannot tell each other their zones.
+    pub fn own_zone(&self) -> Option<String> {
+        (self.cluster.level() >= LEVEL_OF_0_3).then(|| self.zone.clone())
+    }
+
+    pub(crate) fn history(&self) -> Arc<BrokerHistory> {
+        self.history.read().clone()
+    }
+
+    /// Notes that a range with this id exists.
+    pub(super) fn note_range(&self, range: RangeId) {
+        let newest = &mut self.known.lock().newest_range;
+        *newest = range.max(*newest);
     }
 
     /// Returns the token that a shutdown cancels. All links must then close.
@@ -125,10 +166,12 @@ impl BrokerList {
         self.set_registry(vec![self.own.with_id(1)]);
     }
 
-    /// Notes that the router `name` sends heartbeats.
-    pub fn link(&self, name: String) -> Link<'_> {
+    /// Notes that the router `name` sends heartbeats from `zone`.
+    pub fn link(&self, name: String, zone: Option<String>) -> Link<'_> {
         let mut known = self.known.lock();
-        known.peer(&name).links += 1;
+        let peer = known.peer(&name);
+        peer.links += 1;
+        peer.zone = zone;
         self.publish(&known);
         Link { list: self, name }
     }
@@ -184,14 +227,25 @@ impl BrokerList {
                 router.name != self.own.name
                     && (is_live || known.withdrawals.presumed.contains(&router.id))
             });
-            Brokers::new(self.own.with_id(id), others).with(known.withdrawals.clone())
+            let zone_of = |router: &RouterView| {
+                if router.name == self.own.name {
+                    return self.own_zone();
+                }
+                known.peers.get(&router.name)?.zone.clone()
+            };
+            Brokers::new(self.own.with_id(id), others)
+                .in_zones(zone_of)
+                .with(known.withdrawals.clone())
         };
         if new.all() != old.all() {
             let routers = Vec::from_iter(new.all().iter().map(|router| &router.name));
             tracing::info!(?routers, "these routers serve Kafka clients now");
         }
         if new != *old {
-            self.live.send_replace(Arc::new(new));
+            let new = Arc::new(new);
+            self.live.send_replace(new.clone());
+            let history = &mut *self.history.write();
+            Arc::make_mut(history).change(self.clock.now(), new, known.newest_range);
         }
     }
 
@@ -264,7 +318,13 @@ mod tests {
     }
 
     fn first_of_three() -> BrokerList {
-        let list = BrokerList::new(router(1), CancellationToken::new());
+        let list = BrokerList::new(
+            router(1),
+            "a".to_owned(),
+            KnownCluster::default(),
+            Clock::new(),
+            CancellationToken::new(),
+        );
         list.set_registry(Vec::from_iter((1..=3).map(|id| router(id).with_id(id))));
         list
     }
@@ -276,7 +336,8 @@ mod tests {
     #[test]
     fn a_registered_router_is_live_until_its_last_link_ends() {
         let list = first_of_three();
-        let [dialed, accepted, _unregistered] = [2, 2, 4].map(|id| list.link(router(id).name));
+        let [dialed, accepted, _unregistered] =
+            [2, 2, 4].map(|id| list.link(router(id).name, None));
         drop(dialed);
         assert_eq!(live_ids(&list), [1, 2]);
         drop(accepted);
@@ -284,9 +345,20 @@ mod tests {
     }
 
     #[test]
+    fn routers_have_zones_once_all_can_tell_theirs() {
+        let list = first_of_three();
+        let zones = || [1, 2].map(|id| list.live.borrow().zone(id).map(str::to_owned));
+        let link = list.link(router(2).name, None);
+        assert_eq!(zones(), [None, None]);
+        list.cluster.note_level(LEVEL_OF_0_3);
+        link.note_heartbeat(None, Some("b".to_owned()));
+        assert_eq!(zones(), ["a", "b"].map(|zone| Some(zone.to_owned())));
+    }
+
+    #[test]
     fn a_stopping_router_sends_its_clients_to_the_others() {
         let list = first_of_three();
-        let links = [2, 3].map(|id| list.link(router(id).name));
+        let links = [2, 3].map(|id| list.link(router(id).name, None));
         list.stop().cancel();
         drop(links);
         assert_eq!(live_ids(&list), [2, 3]);

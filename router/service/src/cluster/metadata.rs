@@ -10,7 +10,6 @@ use seam_wire::{NodeId, RangeId};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::watch;
 
-#[derive(Default)]
 pub struct MetadataCache {
     chains: RwLock<Chains>,
     /// Wakes the tasks that have subscribed to a range.
@@ -18,6 +17,16 @@ pub struct MetadataCache {
 }
 
 impl MetadataCache {
+    /// Creates the empty copy of a router in `zone`.
+    pub fn new(zone: String) -> Self {
+        let mut chains = Chains::default();
+        chains.zone = zone;
+        MetadataCache {
+            chains: RwLock::new(chains),
+            subscribers: Mutex::default(),
+        }
+    }
+
     /// Locks the copy for reading. Updates wait for the guard, so hold it briefly.
     pub fn read(&self) -> RwLockReadGuard<'_, Chains> {
         self.chains.read()

@@ -16,6 +16,8 @@ pub struct Peer {
     pub links: usize,
     /// `None` below format level 4.
     pub contacts: Option<Contacts>,
+    /// The zone in the last heartbeat. `None` below format level 4.
+    pub zone: Option<String>,
     heartbeat_at: Option<Instant>,
     /// When the peer has last checked in, if that was while its heartbeats were overdue.
     checked_in_at: Option<Instant>,

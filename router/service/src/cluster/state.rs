@@ -50,6 +50,9 @@ impl Cluster {
             self.tail_nodes.update(&self.metadata, &self.process);
         }
         self.metadata.notify(&changes);
+        if let (Some(list), Some(range)) = (&self.brokers, changes.ranges.last()) {
+            list.note_range(*range);
+        }
         if let (Some(list), Some(routers)) = (&self.brokers, changes.routers) {
             list.set_registry(routers);
         }

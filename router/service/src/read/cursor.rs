@@ -54,6 +54,7 @@ impl News {
 ///
 /// It repeats a few fields of `shared`, so that an idle client's fetch touches little memory.
 pub struct Cursor {
+    range: RangeId,
     next: Offset,
     limit_bytes: usize,
     /// The last progress if it had no records, and the count of `news` before it was read.
@@ -96,6 +97,7 @@ impl Cursor {
                 .run(reads.clone(), client.clone(), name, from),
         );
         Ok(Cursor {
+            range,
             next: from,
             limit_bytes: 0,
             idle: Mutex::default(),
@@ -105,6 +107,10 @@ impl Cursor {
             _held,
             _task: AbortOnDropHandle::new(task),
         })
+    }
+
+    pub fn range(&self) -> RangeId {
+        self.range
     }
 
     /// Returns the first offset that the client has not taken.

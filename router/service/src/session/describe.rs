@@ -6,7 +6,9 @@ use super::handle::Session;
 use super::service::Service;
 use crate::cluster::brokers::BrokerList;
 use crate::cluster::state::Cluster;
+use kafka_core::history::BrokerHistory;
 use kafka_core::leaders::{Brokers, PartitionView};
+use kafka_core::steering::RangeFacts;
 use seam_wire::access::{Action, Principal, Resource, permit};
 use seam_wire::identity::ClusterId;
 use seam_wire::meta::TopicView;
@@ -54,15 +56,31 @@ impl Session {
         broker_list(&self.cluster).live()
     }
 
-    /// Describes a partition of a topic that the client has looked up.
+    /// Returns the live routers with the lists before them.
+    pub fn broker_history(&self) -> Arc<BrokerHistory> {
+        broker_list(&self.cluster).history()
+    }
+
+    /// Describes a range that the client has opened, unless its topic is deleted.
+    pub fn range_facts(&self, range: RangeId) -> Option<RangeFacts> {
+        let chains = self.cluster.metadata.read();
+        chains.topic_of(range).map(|topic| RangeFacts {
+            topic: topic.id,
+            replicas: topic.config.replicas,
+            copies: chains.copies_of(range),
+        })
+    }
+
+    /// Describes a partition of a topic that a client in `zone` has looked up.
     pub fn partition_view(
         &self,
         brokers: &Brokers,
         topic: &TopicView,
         range: RangeId,
+        zone: Option<&str>,
     ) -> PartitionView {
         let copies = self.cluster.metadata.read().copies_of(range);
-        brokers.partition(range, topic.config.replicas, copies)
+        brokers.partition(range, topic.config.replicas, copies, zone)
     }
 
     /// Counts the copies that `range` still lacks after its topic has gained replicas.

@@ -18,6 +18,8 @@ trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 pub struct KafkaClient {
+    /// The client id in each request.
+    pub id: &'static str,
     stream: Box<dyn Stream>,
     /// The correlation id of the last request, from 1.
     sent: i32,
@@ -92,6 +94,7 @@ impl World {
 impl KafkaClient {
     fn new(stream: Box<dyn Stream>) -> Self {
         KafkaClient {
+            id: "",
             stream,
             sent: 0,
             answered: 0,
@@ -110,6 +113,7 @@ impl KafkaClient {
         let header = RequestHeader::default()
             .with_request_api_key(R::KEY)
             .with_request_api_version(version)
+            .with_client_id(Some(self.id.into()))
             .with_correlation_id(self.sent);
         let mut frame = vec![0u8; 4];
         header

@@ -9,4 +9,5 @@ mod fetch;
 mod login;
 mod permissions;
 mod produce;
+mod steering;
 mod trouble;

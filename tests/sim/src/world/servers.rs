@@ -88,7 +88,7 @@ pub fn start(who: Proc) {
     match who {
         Proc::Metad(n) => host::start(who, run_metad(n)),
         Proc::Segd(n) => host::start(who, run_segd(n)),
-        Proc::Router(_) => host::start(who, run_router(who)),
+        Proc::Router(n) => host::start(who, run_router(n)),
         Proc::Client(n) if n >= plan().sizes.sdk_clients() => host::start(who, kafka::run(n)),
         Proc::Client(n) => host::start(who, clients::run(n)),
     }
@@ -240,9 +240,10 @@ async fn run_metad(n: u8) {
     panic!("{who:?} stopped: {:?}", stopped.await);
 }
 
-async fn run_router(who: Proc) {
-    let plan = plan();
+async fn run_router(n: u8) {
+    let (who, plan) = (Proc::Router(n), plan());
     let mut settings = json!({
+        "zone": format!("rack-{}", n % 2 + 1),
         "metad": peers(Proc::Metad, plan.sizes.metads),
         "limits": {
             "append_deadline_ms": plan.load.append_patience_us / MS,

@@ -134,6 +134,6 @@ enums! {
     }
     Hello { 0 Cluster(it) }
     RouterHeartbeat {
-        0 Serving { name; version, contacts },
+        0 Serving { name; version, contacts, zone },
     }
 }

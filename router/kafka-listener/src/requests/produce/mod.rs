@@ -3,6 +3,7 @@
 
 mod partition;
 
+use super::steer::Steer;
 use crate::charges::Written;
 use kafka_core::produce::Failure;
 use kafka_protocol::ResponseError;
@@ -62,7 +63,12 @@ impl SentBatch {
 
 impl Producing {
     /// Verifies and forwards every batch. Waits for room in the ranges, but for no ack.
-    pub async fn send(&mut self, session: &Session, request: ProduceRequest) -> Produced {
+    pub async fn send(
+        &mut self,
+        session: &Session,
+        steer: &mut Steer,
+        request: ProduceRequest,
+    ) -> Produced {
         let acks = admit(session, &request);
         let (mut pause_ms, mut written) = (0, Written::default());
         let mut record_errors_left = MAX_RECORD_ERRORS;
@@ -73,7 +79,7 @@ impl Producing {
                 let bytes = data.records.as_ref().map_or(0, |batch| batch.len());
                 let mut sent = match &acks {
                     Ok(acks) => {
-                        self.send_batch(session, topic.name.as_str(), data, *acks)
+                        self.send_batch(session, steer, topic.name.as_str(), data, *acks)
                             .await
                     }
                     Err(failure) => SentBatch::refused(data.index, failure.clone()),
@@ -109,6 +115,7 @@ impl Producing {
     async fn send_batch(
         &mut self,
         session: &Session,
+        steer: &mut Steer,
         topic: &str,
         data: PartitionProduceData,
         acks: Acks,
@@ -117,7 +124,16 @@ impl Producing {
         match self.partition(session, topic, index) {
             Ok(partition) => {
                 let producer = partition.arrived(&batch);
-                let ack = partition.send(batch, producer, acks).await;
+                let range = partition.appender.range();
+                let ack = async {
+                    match (producer, acks) {
+                        (Some(_), Acks::Quorum { .. }) => steer.check_leader(session, range)?,
+                        (Some(_), Acks::None) => {}
+                        (None, _) => steer.await_earlier_leader(range).await,
+                    }
+                    partition.send(batch, producer, acks).await
+                };
+                let ack = ack.await;
                 SentBatch {
                     index,
                     partition: Some(partition),

@@ -55,7 +55,7 @@ fn select(session: &Session, asked: Option<Vec<DescribableLogDirTopic>>) -> Want
         let own = topic.ranges.iter().zip(0..).filter(|(range, index)| {
             only.is_none_or(|only| only.contains(index))
                 && brokers
-                    .replicas(**range, topic.config.replicas)
+                    .replicas(**range, topic.config.replicas, None)
                     .contains(&brokers.own().id)
         });
         let own = BTreeSet::from_iter(own.map(|(_, index)| index as u32));

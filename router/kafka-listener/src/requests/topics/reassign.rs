@@ -131,7 +131,9 @@ fn in_progress(
     for (index, range) in (0..).zip(&topic.ranges).filter(|it| is_asked(it.0)) {
         let adding = usize::from(session.copies_to_add(*range));
         if adding > 0 {
-            let ids = brokers.replicas(*range, topic.config.replicas).into_iter();
+            let ids = brokers
+                .replicas(*range, topic.config.replicas, None)
+                .into_iter();
             let replicas = Vec::from_iter(ids.map(|id| BrokerId(id as i32)));
             let partition = OngoingPartitionReassignment::default()
                 .with_partition_index(index)

@@ -3,7 +3,11 @@
 //! Each choice goes to the live router with the highest hash (rendezvous hashing). Routers that
 //! see the same live routers therefore agree, and one that leaves moves only its own share. Two
 //! releases run together during an upgrade, so the hash must not change. A router that has
-//! withdrawn from a range or a group comes after all others there (ADR 86).
+//! withdrawn from a range or a group comes after all others there (ADR 86). A client that names
+//! a zone gets its leaders from the routers there (ADR 93).
+
+#[cfg(test)]
+pub(crate) mod tests;
 
 use router_core::chain::RangeCopies;
 use router_core::withdrawals::Withdrawals;
@@ -12,6 +16,7 @@ use seam_wire::RangeId;
 use seam_wire::mix::{Fnv, SplitMix64};
 use seam_wire::routers::RouterView;
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The ids from here on fill a list of replicas for which too few routers run. They name no broker.
@@ -33,6 +38,8 @@ pub struct Brokers {
     own: RouterView,
     /// Ordered by id.
     live: Vec<RouterView>,
+    /// By id. A router tells its zone from format level 4 on.
+    zones: BTreeMap<u32, String>,
     withdrawals: Arc<Withdrawals>,
     has_withdrawn: bool,
 }
@@ -46,9 +53,23 @@ impl Brokers {
         Brokers {
             own,
             live,
+            zones: BTreeMap::new(),
             withdrawals: Arc::default(),
             has_withdrawn: false,
         }
+    }
+
+    /// Gives each router the zone that `zone_of` knows for it.
+    #[must_use]
+    pub fn in_zones(mut self, zone_of: impl Fn(&RouterView) -> Option<String>) -> Self {
+        let known = |router: &RouterView| Some((router.id, zone_of(router)?));
+        self.zones = self.live.iter().filter_map(known).collect();
+        self
+    }
+
+    /// Returns the zone of the router `id`, which clients see as its rack.
+    pub fn zone(&self, id: u32) -> Option<&str> {
+        self.zones.get(&id).map(String::as_str)
     }
 
     /// Applies `withdrawals`. They may be older than the live routers, so they never remove all.
@@ -90,6 +111,11 @@ impl Brokers {
         left
     }
 
+    /// Returns whether another router is live.
+    pub fn has_others(&self) -> bool {
+        self.live.iter().any(|router| router.id != self.own.id)
+    }
+
     /// Returns this router.
     pub fn own(&self) -> &RouterView {
         &self.own
@@ -106,20 +132,49 @@ impl Brokers {
         self.live.iter().find(is_current).unwrap_or(&self.live[0])
     }
 
-    /// Returns the `count` ids that clients see as the replicas of `range`, and at least one. The
-    /// first is its leader, and the next router takes over from it. Placeholders come last.
-    pub fn replicas(&self, range: RangeId, count: u8) -> Vec<u32> {
+    /// Returns the router that leads `range` for the clients that name `zone`.
+    pub fn leader(&self, range: RangeId, zone: Option<&str>) -> u32 {
+        let ids = self.live.iter().map(|router| router.id);
+        let highest = ids.max_by_key(|id| self.rank_for(range, zone, *id));
+        highest.expect("at least one router is live")
+    }
+
+    /// Like [`Self::leader`], but returns `None` if no router in `zone` serves `range`.
+    pub fn leader_within(&self, range: RangeId, zone: &str) -> Option<u32> {
+        let leader = (!zone.is_empty()).then(|| self.leader(range, Some(zone)))?;
+        (self.zone(leader) == Some(zone)).then_some(leader)
+    }
+
+    fn rank_for(&self, range: RangeId, zone: Option<&str>, id: u32) -> (bool, bool, u64) {
+        let (serves, weight) = rank(range.0, id, self.withdrawals.of_range(range));
+        (serves, zone.is_some() && self.zone(id) == zone, weight)
+    }
+
+    /// Returns the `count` ids that the clients of `zone` see as the replicas of `range`, and at
+    /// least one. The leader is first, and the leaders for the other zones follow, so that a
+    /// consumer finds its preferred replica there. Placeholders come last.
+    pub fn replicas(&self, range: RangeId, count: u8, zone: Option<&str>) -> Vec<u32> {
         let withdrawn = self.withdrawals.of_range(range);
         let mut ids = Vec::from_iter(self.live.iter().map(|router| router.id));
-        ids.sort_by_key(|id| Reverse(rank(range.0, *id, withdrawn)));
+        ids.sort_by_key(|id| Reverse(self.rank_for(range, zone, *id)));
+        let mut seen = BTreeSet::new();
+        let repeats_zone = |id: &u32| self.zone(*id).is_some_and(|zone| !seen.insert(zone));
+        let repeats = Vec::from_iter(ids.iter().copied().filter(repeats_zone));
+        ids.sort_by_cached_key(|id| (withdrawn.contains(id), repeats.contains(id)));
         let placeholders = (FIRST_PLACEHOLDER..).filter(|id| !ids.contains(id));
         let all = ids.iter().copied().chain(placeholders);
         all.take(count.max(1).into()).collect()
     }
 
     /// Describes a partition whose topic has `count` replicas. As in Kafka, a leader is in sync.
-    pub fn partition(&self, range: RangeId, count: u8, copies: RangeCopies) -> PartitionView {
-        let replicas = self.replicas(range, count);
+    pub fn partition(
+        &self,
+        range: RangeId,
+        count: u8,
+        copies: RangeCopies,
+        zone: Option<&str>,
+    ) -> PartitionView {
+        let replicas = self.replicas(range, count, zone);
         let without = |some: u8| replicas.len().saturating_sub(some.into());
         let in_sync = if copies.is_dead {
             0
@@ -158,95 +213,4 @@ fn rank(key: u64, router: u32, withdrawn: &[u32]) -> (bool, u64) {
 /// No two routers have the same weight for one key, because SplitMix64 is a permutation.
 fn weight(key: u64, router: u32) -> u64 {
     SplitMix64(SplitMix64(key).next_u64() ^ u64::from(router)).next_u64()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn seen_by(own: u32, others: &[u32]) -> Brokers {
-        let router = |id: u32| RouterView {
-            id,
-            name: format!("router-{id}"),
-            addr: format!("host-{id}:7000"),
-            kafka_host: format!("host-{id}"),
-            kafka_port: 9092,
-        };
-        Brokers::new(router(own), others.iter().copied().map(router))
-    }
-
-    #[test]
-    fn all_routers_agree_and_each_gets_its_share() {
-        let views = [
-            seen_by(1, &[2, 3]),
-            seen_by(2, &[3, 1]),
-            seen_by(3, &[1, 2]),
-        ];
-        for view in &views {
-            let (mut ranges, mut groups) = (0, 0);
-            for number in 0..900 {
-                let (range, group) = (RangeId(number), format!("group-{number}"));
-                assert_eq!(view.replicas(range, 2), views[0].replicas(range, 2));
-                assert_eq!(view.coordinator(&group), views[0].coordinator(&group));
-                ranges += u32::from(view.replicas(range, 1) == [view.own().id]);
-                groups += u32::from(view.coordinates(&group));
-            }
-            assert!(ranges > 240 && groups > 240, "{ranges}, {groups}");
-            assert_eq!(view.controller().id, 1);
-        }
-    }
-
-    #[test]
-    fn a_router_that_leaves_moves_only_its_own_ranges() {
-        let (before, after) = (seen_by(2, &[1, 3]), seen_by(1, &[3]));
-        assert_eq!(before.leaving().all(), after.all());
-        for range in (0..100).map(RangeId) {
-            let mut expected = before.replicas(range, 3);
-            expected.retain(|id| *id != 2);
-            assert_eq!(after.replicas(range, 2), expected);
-        }
-    }
-
-    #[test]
-    fn one_router_shows_all_replicas_and_the_real_counts() {
-        let all = [2, 1_000_001, 1_000_002];
-        for (lacking, offline, is_dead, in_sync, online) in [
-            (0, 0, false, 3, 3),
-            (2, 1, false, 1, 2),
-            (3, 3, false, 1, 1),
-            (2, 2, true, 0, 1),
-        ] {
-            let copies = RangeCopies {
-                lacking,
-                offline,
-                is_dead,
-            };
-            let expected = PartitionView {
-                leader: (!is_dead).then_some(2),
-                replicas: all.to_vec(),
-                in_sync: all[..in_sync].to_vec(),
-                offline: all[online..].to_vec(),
-            };
-            assert_eq!(seen_by(2, &[]).partition(RangeId(1), 3, copies), expected);
-        }
-    }
-
-    #[test]
-    fn a_router_without_metad_leads_only_when_it_is_the_last() {
-        let lost = [
-            (1, vec![seam_wire::routers::Upstream::Metad]),
-            (2, Vec::new()),
-        ];
-        let withdrawals = Arc::new(Withdrawals::among(&Default::default(), &lost));
-        for (others, leader) in [(&[2][..], 2), (&[], 1)] {
-            let view = seen_by(1, others).with(withdrawals.clone());
-            assert_eq!((view.all().len(), view.controller().id), (1, leader));
-            assert_eq!(view.sends_away(&[RangeId(1)]), leader == 2);
-        }
-    }
-
-    #[test]
-    fn the_last_router_names_itself_while_it_stops() {
-        assert!(seen_by(2, &[]).leaving().coordinates("billing"));
-    }
 }

@@ -1,0 +1,158 @@
+//! Tests what router 1 tells a connection while the list of routers changes.
+
+use super::*;
+use crate::leaders::Brokers;
+use crate::leaders::tests::{in_zones, seen_by};
+
+const NEWEST: RangeId = RangeId(999);
+
+fn at(seconds: u64) -> Tick {
+    Tick(seconds * 1_000_000)
+}
+
+/// Returns the history in which each list begins at its second.
+fn history(lists: &[(u64, &Brokers)]) -> Arc<BrokerHistory> {
+    let mut history = BrokerHistory::new(Arc::new(lists[0].1.clone()));
+    for (second, list) in &lists[1..] {
+        history.change(at(*second), Arc::new((*list).clone()), NEWEST);
+    }
+    Arc::new(history)
+}
+
+/// Returns a connection that was opened at the second `opened`, and has a request at `now`.
+fn connection(opened: u64, now: u64, history: &Arc<BrokerHistory>) -> Steering {
+    let mut steering = Steering::new(at(opened), history.clone());
+    steering.begin(at(now), history.clone(), "app");
+    steering
+}
+
+fn facts(topic: u64, replicas: u8, offline: u8) -> impl Fn() -> Option<RangeFacts> {
+    move || {
+        let copies = RangeCopies {
+            lacking: offline,
+            offline,
+            is_dead: false,
+        };
+        Some(RangeFacts {
+            topic: TopicId(topic),
+            replicas,
+            copies,
+        })
+    }
+}
+
+fn led_by(list: &Brokers, id: u32) -> impl Iterator<Item = RangeId> {
+    let ranges = (1..).map(RangeId);
+    ranges.filter(move |range| list.leader(*range, None) == id)
+}
+
+fn first_led_by(list: &Brokers, id: u32) -> RangeId {
+    led_by(list, id).next().unwrap()
+}
+
+#[test]
+fn a_client_id_names_a_zone_as_a_word_of_its_own() {
+    for (id, zone) in [
+        ("zone=a", Some("a")),
+        ("billing,zone=eu-1b,-consumer-2", Some("eu-1b")),
+        ("billing zone=a", Some("a")),
+        ("timezone=utc", None),
+        ("", None),
+    ] {
+        assert_eq!(zone_in(id), zone);
+    }
+}
+
+#[test]
+fn each_topic_is_refused_once_when_a_change_has_settled() {
+    let (one, two, three) = (seen_by(1, &[]), seen_by(1, &[2]), seen_by(1, &[2, 3]));
+    let (kept, moved) = (first_led_by(&two, 1), first_led_by(&two, 2));
+    let grown = history(&[(0, &one), (10, &two)]);
+    let mut steering = connection(5, 12, &grown);
+    assert!(!steering.refuses(moved, facts(1, 3, 0)));
+    steering.begin(at(13), grown.clone(), "app");
+    assert!(!steering.refuses(kept, facts(1, 3, 0)));
+    let refusals = [1, 1, 2, 2].map(|topic| steering.refuses(moved, facts(topic, 3, 0)));
+    assert_eq!(refusals, [true, false, true, false]);
+    steering.begin(at(100), grown, "app");
+    assert!(!steering.refuses(moved, facts(1, 3, 0)));
+
+    let again = history(&[(0, &one), (10, &two), (101, &three)]);
+    steering.begin(at(104), again, "app");
+    let answers = [(); 2].map(|()| steering.place_fetch(moved, "", facts(1, 3, 0)));
+    assert_eq!(answers, [Some(Elsewhere::NotLeader), None]);
+}
+
+#[test]
+fn a_client_that_reconnects_after_a_refusal_is_served() {
+    let two = seen_by(1, &[2]);
+    let grown = history(&[(0, &seen_by(1, &[])), (10, &two)]);
+    let refuses =
+        |opened| connection(opened, 14, &grown).refuses(first_led_by(&two, 2), facts(1, 3, 0));
+    assert_eq!([12, 13].map(refuses), [true, false]);
+}
+
+#[test]
+fn a_client_with_a_zone_is_refused_by_its_own_leaders() {
+    let (one, two) = (in_zones(&["a"]), in_zones(&["a", "b"]));
+    let grown = history(&[(0, &one), (10, &two)]);
+    for (id, leader, is_refused) in [("zone=a", 2, false), ("zone=b", 1, true)] {
+        let mut steering = connection(5, 13, &grown);
+        steering.begin(at(13), grown.clone(), id);
+        let range = first_led_by(&two, leader);
+        assert_eq!(steering.refuses(range, facts(1, 3, 0)), is_refused);
+    }
+}
+
+#[test]
+fn one_batch_waits_for_all_partitions_that_a_router_has_gained() {
+    let (three, two) = (seen_by(1, &[2, 3]), seen_by(1, &[2]));
+    let is_gained = |range: &RangeId| three.leader(*range, None) == 3;
+    let gained = Vec::from_iter(led_by(&two, 1).filter(is_gained).take(2));
+    let shrunk = history(&[(0, &three), (10, &two)]);
+    let mut steering = connection(5, 300, &shrunk);
+    assert!(!steering.holds(first_led_by(&three, 1)));
+    assert!(!steering.holds(first_led_by(&two, 2)));
+    let newer = led_by(&two, 1).find(|it| *it > NEWEST && is_gained(it));
+    assert!(!steering.holds(newer.unwrap()));
+    let waits = [gained[0], gained[0], gained[1]].map(|range| steering.holds(range));
+    assert_eq!(waits, [true, false, false]);
+    assert!(!connection(5, 400, &shrunk).holds(gained[0]));
+}
+
+#[test]
+fn a_router_that_has_started_has_gained_all_its_partitions() {
+    let mut lists = vec![seen_by(0, &[])];
+    lists.extend((1..40).map(|last| seen_by(1, &Vec::from_iter(2..=last))));
+    let mut starts = Vec::from_iter(lists.iter().map(|list| (1, list)));
+    let later = seen_by(1, &[2]);
+    starts.push((60, &later));
+    let range = first_led_by(&lists[39], 1);
+    assert!(connection(70, 70, &history(&starts)).holds(range));
+    assert!(!connection(70, 70, &history(&starts[..2])).holds(range));
+}
+
+#[test]
+fn a_fetch_goes_to_an_online_replica_in_its_rack_but_not_again_at_once() {
+    let list = in_zones(&["a", "b", "c"]);
+    let (range, steady) = (first_led_by(&list, 1), history(&[(0, &list)]));
+    let last = list.replicas(range, 3, None)[2];
+    let (rack, redirect) = (list.zone(last).unwrap(), Elsewhere::PreferredReplica(last));
+    let mut steering = connection(5, 5, &steady);
+    for (rack, replicas, offline) in [("a", 3, 0), ("x", 3, 0), (rack, 2, 0), (rack, 3, 1)] {
+        let facts = facts(1, replicas, offline);
+        assert_eq!(steering.place_fetch(range, rack, facts), None);
+    }
+    for (second, answer) in [(5, Some(redirect)), (14, None), (15, Some(redirect))] {
+        steering.begin(at(second), steady.clone(), "app");
+        assert_eq!(steering.place_fetch(range, rack, facts(1, 3, 0)), answer);
+    }
+}
+
+#[test]
+fn the_preferred_replica_refuses_no_fetch_of_its_rack() {
+    let list = in_zones(&["a", "b"]);
+    let grown = history(&[(0, &in_zones(&["a"])), (10, &list)]);
+    let (mut steering, range) = (connection(5, 13, &grown), first_led_by(&list, 2));
+    assert_eq!(steering.place_fetch(range, "a", facts(1, 3, 0)), None);
+}
