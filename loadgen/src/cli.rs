@@ -1,7 +1,7 @@
 //! The command line, and the arguments that several commands share. Each command's own arguments
 //! are in its module. The doc comments of the arguments are the help texts.
 
-use crate::commands::{bench, demo, reads, repair, replay, roll, soak, tenants, verify};
+use crate::commands::{bench, demo, reads, repair, replay, roll, soak, tenants, verify, write};
 use crate::drive::topic::OpenLoop;
 use crate::{clock::RunClock, cluster::ProducerArgs, report::contract::RunConfig};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -41,6 +41,8 @@ pub enum Cli {
     Verify(verify::VerifyArgs),
     /// Repeat `verify` for minutes or hours, with random faults.
     Soak(soak::SoakArgs),
+    /// Keep existing topics busy, and print each ack for another program to judge.
+    Write(write::WriteArgs),
     /// Render the HTML page of an earlier `roll` or `demo` report.
     Page {
         /// A report written by `loadgen roll --json`.

@@ -58,7 +58,7 @@ fn run(cli: Cli) -> Result<u8> {
     activity::enable();
     let runtime = match cli {
         // On two cores, further threads would take processor time from the cluster under test.
-        Cli::Bench(_) => seam_service::runtime(0),
+        Cli::Bench(_) | Cli::Write(_) => seam_service::runtime(0),
         // The other commands make calls that block.
         _ => tokio::runtime::Runtime::new(),
     };
@@ -168,6 +168,7 @@ async fn dispatch(cli: Cli) -> Result<u8> {
             let report = cluster.run(work, |_| String::new()).await?;
             (&args.verify.cluster, report)
         }
+        Cli::Write(args) => return crate::commands::write::run(args).await.map(|()| 0),
         Cli::Page { report, html } => {
             let json = fs::read_to_string(report).context(format!("cannot read {report:?}"))?;
             let invalid = format!("{report:?} is not a report of this version of loadgen");

@@ -30,7 +30,7 @@ def enter_folder():
     if Path(".seam").exists():
         sys.exit(f"Another run has a cluster here. If that run has ended, type\n"
                  f"seam dev down --wipe --dir {folder}/.seam")
-    for name in ["table.md", "turns.json", "compare.svg"]:
+    for name in ["table.md", "turns.json", "compare.svg", "scale.svg"]:
         Path(name).unlink(missing_ok=True)
     for ending in [signal.SIGTERM, signal.SIGHUP]:
         signal.signal(ending, signal.default_int_handler)

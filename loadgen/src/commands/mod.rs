@@ -9,6 +9,7 @@ pub mod roll;
 pub mod soak;
 pub mod tenants;
 pub mod verify;
+pub mod write;
 
 use crate::{rtt::RttError, target::TargetError};
 use std::path::{Path, PathBuf};
