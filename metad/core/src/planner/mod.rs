@@ -142,11 +142,12 @@ impl Machine for Planner {
                 outcome,
                 segments,
             } => {
-                self.copies.note_copy_changes(cx, &command, &segments);
                 let changed = segments.iter().filter_map(|id| meta.segments.get(id));
                 for range in BTreeSet::from_iter(changed.map(|it| it.range)) {
                     self.nodes.rebook(cx, range);
                 }
+                self.copies
+                    .note_copy_changes(cx, &self.rolls, &command, &segments);
                 self.on_applied(cx, token, &command, &outcome);
             }
             Input::Lost { token } => self.abandon(token),

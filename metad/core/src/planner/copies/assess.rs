@@ -64,9 +64,7 @@ impl Survey<'_> {
                 Some(_) => found.findings.push(Finding::Due(Task::Change)),
                 None => {}
             }
-            if self.count(CatchingUp) > 0 {
-                found.review(self.cx.now, self.known.catch_up_deadline(self.cx, self.id));
-            }
+            found.review(self.cx.now, self.known.catch_up_deadline(self.cx, self.id));
         }
         self.plan_deletions(&mut found);
         found

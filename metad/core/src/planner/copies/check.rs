@@ -32,6 +32,23 @@ impl Survey<'_> {
         (good, survives)
     }
 
+    /// Returns whether the segment would lack at most one copy if `node` were wiped. A replica that
+    /// was behind at the seal counts only once it is closed: the seal gave it no records.
+    fn bears_wipe_of(&self, node: NodeId) -> bool {
+        let is_behind = |copy: &NodeCopy<'_>| {
+            copy.condition != Confirmed && self.known.behind_at_seal.contains(&(self.id, copy.node))
+        };
+        let (good, survives) = self.left_on(|other| other.node != node && !is_behind(other));
+        survives && good + 1 >= self.wanted
+    }
+
+    /// Returns whether the node may have a replica that it has not listed yet. A node that returns
+    /// can open one after its first list, and just before the seal.
+    fn may_have_unlisted(&self, copy: &NodeCopy<'_>) -> bool {
+        let deadline = self.known.catch_up_deadline(self.cx, self.id);
+        deadline.is_some_and(|at| self.cx.now < at) && self.segment.replicas.contains(&copy.node)
+    }
+
     /// Adds a finding for each node and zone that the segment cannot do without. A segment without
     /// records forbids nothing, and one of a single-copy topic forbids no stop.
     pub(super) fn find_needed_nodes(&self, findings: &mut Vec<Finding>) {
@@ -42,12 +59,12 @@ impl Survey<'_> {
             if copy.is_source() && !survives && self.wanted > 1 && !findings.contains(&finding) {
                 findings.push(finding);
             }
-            let (good, survives) = self.left_on(|other| other.node != copy.node);
+            let (_, survives) = self.left_on(|other| other.node != copy.node);
             if copy.is_source() && !survives && self.wanted > 1 {
                 findings.push(Finding::ForbidsStop(copy.node));
             }
             let may_have_data = copy.is_source() || !copy.standing.is_present();
-            if may_have_data && (!survives || good + 1 < self.wanted) {
+            if (may_have_data || self.may_have_unlisted(copy)) && !self.bears_wipe_of(copy.node) {
                 findings.push(Finding::ForbidsWipe(copy.node));
             }
             // A digest does not help: it may come from a lost copy, while this one is not closed.

@@ -37,8 +37,8 @@ pub(super) use departures::{departure_answer, reservation_request};
 pub use inventory::InventoryPage;
 pub use settings::RepairSettings;
 
-use super::{Context, Nodes, Outbox};
-use crate::Command;
+use super::{Context, Nodes, Outbox, Rolls};
+use crate::{Command, RollBy};
 use inventory::NodeInventory;
 use ledger::Ledger;
 use orders::FillFailure;
@@ -70,6 +70,8 @@ pub(super) struct Copies {
     spares: BTreeMap<(SegmentId, NodeId), Tick>,
     /// When each segment was sealed. An entry goes after `catch_up_ms`, or once a copy is gone.
     sealed_at: BTreeMap<SegmentId, Tick>,
+    /// The replicas that may have lacked records at a seal in `sealed_at`.
+    behind_at_seal: BTreeSet<(SegmentId, NodeId)>,
     /// The holders whose latest fill failed.
     failures: BTreeMap<(SegmentId, NodeId), FillFailure>,
     /// The readings of the segments that wait for a drop or a deletion.
@@ -117,10 +119,12 @@ impl Copies {
     }
 
     /// Marks for assessment what an applied command affects: `segments`, whose views it changed, or
-    /// all segments if it changed a replica count. Notes the time of a seal.
+    /// all segments if it changed a replica count. Notes the time of a seal, and which replicas
+    /// were behind.
     pub fn note_copy_changes(
         &mut self,
         cx: Context<'_>,
+        rolls: &Rolls,
         command: &Command,
         segments: &[SegmentId],
     ) {
@@ -128,6 +132,12 @@ impl Copies {
         match command {
             Command::CommitRoll(roll) if segments.contains(&roll.segment) => {
                 self.sealed_at.insert(roll.segment, cx.now);
+                // A recovery brings only some of the replicas up to the end.
+                for (node, condition) in self.replicas(cx, rolls, roll.segment) {
+                    if !condition.is_good() || roll.by != RollBy::Planned {
+                        self.behind_at_seal.insert((roll.segment, node));
+                    }
+                }
             }
             Command::AlterTopic {
                 expected, config, ..
@@ -197,6 +207,8 @@ impl Copies {
         let catch_up_ms = cx.timing.repair.catch_up_ms;
         self.sealed_at
             .retain(|_, at| cx.now < at.after_ms(catch_up_ms));
+        self.behind_at_seal
+            .retain(|(id, _)| self.sealed_at.contains_key(id));
         self.propose_departures(cx, out);
         self.propose_copy_changes(cx, nodes, out, heads_move);
     }

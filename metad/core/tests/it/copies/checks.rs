@@ -1,6 +1,7 @@
 //! Tests of the question whether a node may be stopped or wiped.
 
 use super::fleet::*;
+use crate::rig::recovered_report;
 use metad_core::Answer;
 use seam_wire::admin::AdminChange;
 use seam_wire::copies::CopyState;
@@ -179,6 +180,80 @@ fn a_lagging_replica_does_not_count() {
         [2, 3].map(|node| answers(&fleet, node)),
         [[No, No], [Yes, Yes]]
     );
+}
+
+/// Has the nodes list closed copies of the first segment.
+fn close_first(fleet: &mut Fleet, nodes: &[u32]) {
+    for &node in nodes {
+        fleet.disk(node).copies.insert(FIRST, GOOD);
+        fleet.exchange(node);
+    }
+}
+
+#[test]
+fn a_seal_does_not_make_a_lagging_replica_count() {
+    let mut fleet = Fleet::new(3, 3, 0);
+    fleet.rig.prepare_successor(1);
+    fleet.disk(1).links.lagging = vec![(FIRST, NodeId(3))];
+    fleet.step();
+    assert_eq!(answers(&fleet, 2)[1], No);
+    assert!(fleet.rig.seal(1, 0..3, 2));
+    close_first(&mut fleet, &[1, 2]);
+    assert_eq!([2, 3].map(|node| answers(&fleet, node)[1]), [No, Yes]);
+    close_first(&mut fleet, &[3]);
+    assert_eq!(answers(&fleet, 2), [Yes, Yes]);
+}
+
+#[test]
+fn a_seal_does_not_make_a_lost_replica_count() {
+    let mut fleet = Fleet::new(3, 3, 0);
+    fleet.run(10_000);
+    fleet.rig.prepare_successor(1);
+    fleet.step();
+    fleet.disk(3).copies.remove(&FIRST);
+    fleet.exchange(3);
+    assert_eq!(answers(&fleet, 2)[1], No);
+    assert!(fleet.rig.seal(1, 0..3, 2));
+    close_first(&mut fleet, &[1, 2]);
+    assert_eq!(answers(&fleet, 2)[1], No);
+}
+
+#[test]
+fn after_a_recovery_only_closed_copies_allow_a_wipe() {
+    let mut fleet = Fleet::new(3, 3, 0);
+    fleet.rig.restart(1);
+    let recovery = fleet.rig.await_recovery(2000, 1);
+    fleet.rig.run_until(1000, |rig| rig.is_ready(2));
+    for node in 1..=3 {
+        fleet
+            .disk(node)
+            .copies
+            .insert(SegmentId(2), CopyState::Open);
+        fleet.exchange(node);
+    }
+    fleet.rig.advance(50);
+    let report = recovered_report(1, &recovery, 3);
+    assert!(fleet.rig.is_handled(recovery.agent.0, report));
+    close_first(&mut fleet, &[2, 3]);
+    assert_eq!(answers(&fleet, 2)[1], No);
+    close_first(&mut fleet, &[1]);
+    assert_eq!(answers(&fleet, 2), [Yes, Yes]);
+}
+
+#[test]
+fn a_replica_that_is_not_listed_yet_at_the_seal_may_be_needed() {
+    let mut fleet = Fleet::new(3, 3, 0);
+    fleet.rig.prepare_successor(1);
+    fleet.step();
+    // Node 2 opens its replica only after the first list of its new session.
+    fleet.rig.break_session(2);
+    fleet.disk(2).copies.remove(&FIRST);
+    fleet.disk(3).copies.insert(FIRST, CopyState::Damaged);
+    [2, 3].into_iter().for_each(|node| fleet.exchange(node));
+    fleet.rig.advance(50);
+    assert!(fleet.rig.seal(1, 0..3, 2));
+    close_first(&mut fleet, &[1]);
+    assert_eq!(answers(&fleet, 2)[1], No);
 }
 
 #[test]
