@@ -246,6 +246,14 @@ impl AdminService {
                     &check.map_err(|why| rejection(&self.engine, Answer::Failed(why)))?,
                 )
             }
+            AdminRequest::CheckHost(host) => {
+                let guard = self.lock_for(caller).await?;
+                let check = guard.planner().check_host(guard.now, guard.meta(), &host);
+                drop(guard);
+                answer_to::<request::CheckHost>(
+                    &check.map_err(|why| rejection(&self.engine, Answer::Failed(why)))?,
+                )
+            }
             AdminRequest::ListOrphans => {
                 let guard = self.lock_for(caller).await?;
                 answer_to::<request::ListOrphans>(&guard.planner().orphans(guard.meta()))

@@ -24,7 +24,7 @@ seam_service::metric_struct! {
         pub losses_unacknowledged: Gauge,
         /// Sealed segments with a copy that is moving to another node
         pub segments_moving: Gauge,
-        /// Sealed and open segments whose copies lie in too few zones
+        /// Sealed and open segments whose copies lie in too few zones or hosts
         pub segments_crowded: Gauge,
         /// Size of the copies that are still to be made
         pub repair_bytes_left: Gauge,

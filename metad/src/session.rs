@@ -9,7 +9,7 @@ use metad_core::{Answer, Heartbeat, Input, SessionId};
 use seam_grpc::{FullDisk, HeartbeatRequest, HeartbeatResponse};
 use seam_wire::access::Principal;
 use seam_wire::message::Body;
-use seam_wire::meta::NodeState;
+use seam_wire::meta::{MAX_HOST_BYTES, NodeState};
 use seam_wire::{Incarnation, NodeId};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -65,6 +65,14 @@ async fn answer_heartbeat(
     beat: HeartbeatRequest,
 ) -> Result<HeartbeatResponse, Status> {
     check_node(engine, principal, NodeId(beat.node_id))?;
+    if number == 0 {
+        if beat.host.len() > MAX_HOST_BYTES {
+            let why = format!("the name of a host may have at most {MAX_HOST_BYTES} bytes");
+            return Err(bad_request(engine, why));
+        }
+        let (node, process) = (NodeId(beat.node_id), Incarnation(beat.incarnation));
+        engine.handle(Input::Host(node, process, beat.host.clone()));
+    }
     let space = match &beat.space[..] {
         [] => Default::default(),
         bytes => Body::decode(bytes)

@@ -191,6 +191,7 @@ fn node_info(guard: &EngineGuard<'_>, copies: NodeCopies, report: NodeReport) ->
         name: report.view.name,
         addr: report.view.addr,
         zone: report.view.zone,
+        host: guard.planner().host_name(id).map(str::to_owned),
         state,
         incarnation: report.view.incarnation.0,
         free_bytes: report.free_bytes.unwrap_or(0),

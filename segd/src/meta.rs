@@ -114,6 +114,7 @@ impl MetadLink {
             starting: self.health.is_starting(),
             stopping: self.health.handover.on_heartbeat(),
             node_id: self.config.id,
+            host: self.config.host.clone(),
             incarnation: self.incarnation.0,
             free_bytes: self.home.free_bytes().unwrap_or(0),
             space: space.encode(form).into(),

@@ -99,7 +99,10 @@ fn a_short_file_takes_the_rest_from_the_certificate_and_the_machine() {
     let config = host.load(&[]).unwrap();
     assert_eq!((config.name.as_str(), config.id), ("segd-7", 7));
     let host_name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
-    assert_eq!(config.zone, host_name.trim());
+    assert_eq!([&config.zone, &config.host], [host_name.trim(); 2]);
+    assert_eq!(host.load(&["host=7"]).unwrap().zone, "7");
+    let too_long = host.load(&[&format!("host={}", "x".repeat(256))]);
+    assert!(too_long.unwrap_err().contains("at most 255 bytes"));
     assert_eq!(config.listen.to_string(), "0.0.0.0:7001");
     assert_eq!(config.data_dir, host.path("etc/data"));
     for (flag, dialed) in [

@@ -127,7 +127,9 @@ function Node({ node }) {
   const free = `${bytes(node.free_bytes)} free${level === 'ok' ? '' : ` (${level})`}`;
   return html`
     <div class="process node">
-      <span><b>${node.name}</b> <span class="muted address">${node.addr}</span></span>
+      <span title=${node.host && `Host ${node.host}`}>
+        <b>${node.name}</b> <span class="muted address">${node.addr}</span>
+      </span>
       <${State} tone=${toneOf(state)}>${state}<//>
       <${Meter} share=${1 - node.free_bytes / total_bytes}
         tone=${{ low: 'warn', full: 'bad' }[level]} />

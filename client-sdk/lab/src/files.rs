@@ -49,7 +49,7 @@ impl Lab {
     }
 
     /// The settings file of the process `name`.
-    pub(crate) fn config_file(&self, name: &str) -> PathBuf {
+    pub fn config_file(&self, name: &str) -> PathBuf {
         self.root.join(format!("conf/{name}.toml"))
     }
 

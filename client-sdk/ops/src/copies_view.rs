@@ -46,7 +46,7 @@ pub fn summary(copies: &CopyHealth) -> String {
         parts.push(count(open, "open segment") + " under-replicated");
     }
     if copies.crowded > 0 {
-        parts.push(count(copies.crowded, "segment") + " crowded into too few zones");
+        parts.push(count(copies.crowded, "segment") + " crowded into too few zones or hosts");
     }
     if copies.moving > 0 {
         parts.push(format!("{} moving to other nodes", copies.moving));
@@ -100,7 +100,7 @@ pub(crate) fn obstacles(copies: &CopyHealth) -> impl Iterator<Item = Finding> {
         (
             copies.crowded_without_room,
             FindingCode::ZoneFull,
-            "without room in another zone",
+            "without room in another zone or host",
             "free space on the nodes there, or add one",
         ),
         (

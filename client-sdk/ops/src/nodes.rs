@@ -1,4 +1,4 @@
-//! Finds a segd node by its name, and asks metad whether a node or a zone may go down now.
+//! Finds a segd node by its name, and asks metad whether a node, host or zone may go down now.
 
 use crate::error::{OpsError, Result};
 use crate::progress::Progress;
@@ -17,7 +17,7 @@ pub async fn find(admin: &Admin, name: &str) -> Result<NodeInfo> {
     node.ok_or_else(|| OpsError::UnknownNode(name.to_owned()))
 }
 
-/// What a [`Check`] asks about the node or zone that it names.
+/// What a [`Check`] asks about the node, host or zone that it names.
 #[derive(Clone, Copy, Debug)]
 pub enum Question {
     /// May the node be stopped or wiped? With `reserve`, metad records a yes, so that later checks
@@ -25,6 +25,8 @@ pub enum Question {
     Node { purpose: CheckFor, reserve: bool },
     /// May all nodes of the zone be stopped at once?
     Zone,
+    /// May all nodes of the host be stopped at once?
+    Host,
 }
 
 /// A question, and how long to repeat it.
@@ -36,8 +38,8 @@ pub struct Check {
 }
 
 impl Check {
-    /// Asks about the node or zone `name`, and returns the last answer. If metad does not answer in
-    /// time, the answer is "unknown".
+    /// Asks about the node, host or zone `name`, and returns the last answer. If metad does not
+    /// answer in time, the answer is "unknown".
     pub async fn run(self, admin: &Admin, name: &str, progress: &Progress) -> Result<NodeCheck> {
         let (began, mut limit) = (Instant::now(), self.wait.unwrap_or_default());
         loop {
@@ -56,8 +58,10 @@ impl Check {
     }
 
     async fn ask(self, admin: &Admin, name: &str) -> Result<NodeCheck> {
-        let Question::Node { purpose, reserve } = self.question else {
-            return Ok(admin.check_zone(name).await?);
+        let (purpose, reserve) = match self.question {
+            Question::Node { purpose, reserve } => (purpose, reserve),
+            Question::Zone => return Ok(admin.check_zone(name).await?),
+            Question::Host => return Ok(admin.check_host(name).await?),
         };
         let id = find(admin, name).await?.id;
         Ok(match reserve {

@@ -67,8 +67,7 @@ impl Admin {
     }
 
     /// Asks whether writes and reads go on while all segd nodes of `zone` are stopped. The answer
-    /// does not cover metad's members and the routers, which have no zone. Fails if the zone has no
-    /// node.
+    /// does not cover metad's members and the routers. Fails if the zone has no node.
     ///
     /// ```
     /// # seamlog::example::run(async |client, _| {
@@ -80,6 +79,13 @@ impl Admin {
     pub async fn check_zone(&self, zone: &str) -> Result<NodeCheck, Error> {
         let check = request::CheckZone { zone: zone.into() };
         self.read(&format!("check zone {zone:?}"), check).await
+    }
+
+    /// Like [`Self::check_zone`], but for all segd nodes of one host. Also fails if nodes of
+    /// several zones name that host, or if metad's leader is of release 0.2.
+    pub async fn check_host(&self, host: &str) -> Result<NodeCheck, Error> {
+        let check = request::CheckHost { host: host.into() };
+        self.read(&format!("check host {host:?}"), check).await
     }
 
     /// Clears [`ClusterHealth::losses`]. Deletes nothing, and brings no record back.

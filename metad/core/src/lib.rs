@@ -9,6 +9,7 @@
 
 mod command;
 mod limits;
+mod location;
 mod placement;
 mod planner;
 mod refusal;

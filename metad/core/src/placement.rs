@@ -5,6 +5,7 @@
 //! replicas, so a request may allow other nodes as followers. They catch up when they return.
 //! If usable nodes cannot even form the quorum, draining ones stand in (ADR 47).
 
+use crate::location::{HostId, Location, Neighbours};
 use seam_wire::NodeId;
 use seam_wire::space::SpaceLevel;
 use seam_wire::topic::{Placement, TopicConfig};
@@ -70,6 +71,8 @@ pub struct NodeLoad {
     pub id: NodeId,
     /// The node's failure domain, such as its rack.
     pub zone: String,
+    /// The node's machine, if the node has named it.
+    pub host: Option<HostId>,
     pub fitness: Fitness,
     /// metad has promised that the node may lose its disk at any moment.
     pub may_be_wiped: bool,
@@ -237,7 +240,7 @@ pub fn place(
                         is_avoided(n),
                         n.space,
                         n.fitness,
-                        in_zone_of(n, &chosen),
+                        neighbours_of(n, &chosen),
                     )
                 });
                 chosen.extend(next);
@@ -289,17 +292,23 @@ pub(crate) fn is_tight(free_bytes: Option<u64>, config: &TopicConfig) -> bool {
     free_bytes.is_some_and(|free| free < config.segment_bytes.saturating_mul(2))
 }
 
-/// Counts the `chosen` nodes that share a zone with `node`.
-fn in_zone_of(node: &NodeLoad, chosen: &[&NodeLoad]) -> usize {
-    chosen.iter().filter(|c| c.zone == node.zone).count()
+/// Counts the `chosen` nodes that share a zone with `node`, and those that share its host.
+fn neighbours_of<'a>(node: &'a NodeLoad, chosen: &[&'a NodeLoad]) -> Neighbours {
+    let location = |node: &'a NodeLoad| Location {
+        zone: &node.zone,
+        host: node.host,
+    };
+    location(node).neighbours(chosen.iter().copied().map(location))
 }
 
-/// Counts the pairs of `replicas` that share a zone.
-pub fn crowding(nodes: &[NodeLoad], replicas: &[NodeId]) -> usize {
+/// Counts the pairs of `replicas` that share a zone, and those that share a host.
+pub fn crowding(nodes: &[NodeLoad], replicas: &[NodeId]) -> Neighbours {
     let all = Vec::from_iter(replicas.iter().filter_map(|id| find(nodes, *id)));
-    (0..all.len())
-        .map(|at| in_zone_of(all[at], &all[..at]))
-        .sum()
+    let each = (0..all.len()).map(|at| neighbours_of(all[at], &all[..at]));
+    each.fold(Neighbours::default(), |sum, it| Neighbours {
+        in_zone: sum.in_zone + it.in_zone,
+        on_host: sum.on_host + it.on_host,
+    })
 }
 
 /// Returns what speaks against a node, the worst first. Less is better.
@@ -324,7 +333,7 @@ fn best_node<'a>(
 ) -> Option<&'a NodeLoad> {
     let unchosen = pool.iter().filter(|n| chosen.iter().all(|c| c.id != n.id));
     unchosen.copied().min_by_key(|node| {
-        let same_zone = in_zone_of(node, chosen);
+        let neighbours = neighbours_of(node, chosen);
         // Small differences do not count, so that a busy range spreads its segments over the disks.
         let load = (request.rate >= IDLE_RATE).then(|| {
             node.load_with(shares(chosen.len()) * request.rate / 2) / (request.rate / 4 + 1)
@@ -343,7 +352,7 @@ fn best_node<'a>(
         let free = Reverse(node.free_bytes.and_then(u64::checked_ilog2));
         (
             drawbacks(node, request),
-            same_zone,
+            neighbours,
             load,
             segments,
             write_rate,

@@ -49,6 +49,7 @@ pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
         | AdminRequest::ListRouters
         | AdminRequest::ListOrphans
         | AdminRequest::CheckZone(_)
+        | AdminRequest::CheckHost(_)
         | AdminRequest::Health => Need::rule(Describe, Cluster),
         AdminRequest::DescribeHeads(name) if role != Role::Client => {
             Need::Role(Action::DescribeHeads, Topic(name))

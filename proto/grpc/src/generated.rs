@@ -83,6 +83,9 @@ pub struct HeartbeatRequest {
     pub open_segments: u32,
     #[prost(bool, tag = "6")]
     pub disk_failed: bool,
+    /// The node's machine; empty if the node names none.
+    #[prost(string, tag = "95")]
+    pub host: ::prost::alloc::string::String,
     /// No other node can connect to the advertised address.
     #[prost(bool, tag = "30")]
     pub unreached: bool,

@@ -114,10 +114,10 @@ pub struct CopyHealth {
     /// Open segments that lack a replica. A roll replaces them.
     pub open_under_replicated: u64,
     /// Sealed and open segments in too few zones: two copies share a zone, although another zone
-    /// has none and has a node in service. The leader moves a copy there.
+    /// has none and has a node in service. The same holds for hosts. The leader moves a copy there.
     #[serde(default)]
     pub crowded: u64,
-    /// Crowded segments for which too few zones have a node with room. An operator must make room.
+    /// Crowded segments for which the other zones and hosts lack room. An operator must make room.
     #[serde(default)]
     pub crowded_without_room: u64,
     /// The size of all copies that are still to be made, for repairs and moves.
@@ -217,7 +217,7 @@ pub enum CheckAnswer {
     Unknown,
 }
 
-/// The result of checking a node or a zone.
+/// The result of checking a node, a host or a zone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeCheck {
     pub answer: CheckAnswer,

@@ -279,6 +279,9 @@ pub enum NodeState {
     Dead,
 }
 
+/// The longest name of a node's host.
+pub const MAX_HOST_BYTES: usize = 255;
+
 /// A segd node as metad sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct NodeView {

@@ -5,6 +5,7 @@ use seam_service::memory_limit::MIN_MEMORY_BYTES;
 use seam_service::settings::{Mistakes, Settings};
 use seam_transport::Role;
 use seam_wire::copies::MAX_INVENTORY_COPIES;
+use seam_wire::meta::MAX_HOST_BYTES;
 
 /// A node cannot read metad's settings. With their defaults, a node that is silent for much longer
 /// gets no segments, and then counts as dead.
@@ -15,6 +16,7 @@ impl Settings for SegdConfig {
         name = "segd-1"
         id = 1
         zone = "rack-1"
+        host = "m1"
         listen = "10.0.0.1:7001"
         metrics_listen = "10.0.0.1:7201"
         data_dir = "/var/lib/segd"
@@ -45,6 +47,11 @@ impl Settings for SegdConfig {
             "zone",
             !self.zone.is_empty(),
             "it is empty; name the node's rack",
+        );
+        mistakes.require(
+            "host",
+            self.host.len() <= MAX_HOST_BYTES,
+            format!("it is too long; name the machine in at most {MAX_HOST_BYTES} bytes"),
         );
         mistakes.listen("listen", self.listen);
         mistakes.listen("metrics_listen", self.metrics_listen);

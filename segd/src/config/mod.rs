@@ -32,8 +32,13 @@ pub struct SegdConfig {
     pub advertise: Option<String>,
     /// The node's failure domain, such as a rack. metad places a segment's replicas in different
     /// zones when there are enough of them.
-    #[cfg_attr(feature = "schema", schemars(extend("derived" = "the host name")))]
+    #[cfg_attr(feature = "schema", schemars(extend("derived" = "as `host`")))]
     pub zone: String,
+    /// The machine on which the node runs. Within a zone, metad places a segment's replicas on
+    /// different hosts when there are enough of them. Set it if containers share a machine.
+    #[cfg_attr(feature = "schema", schemars(extend("derived" = "the host name")))]
+    #[serde(default)]
+    pub host: String,
     /// The directory for the journal and the segment files. It is created if missing.
     pub data_dir: PathBuf,
     /// The TCP address (`ip:port`) that serves `/metrics`, `/status` and `/healthz` over HTTP.

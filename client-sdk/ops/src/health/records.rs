@@ -42,7 +42,7 @@ impl Survey {
                 found.push(finding.needing(needs.unwrap_or_default()));
             }
             if let moving @ 1.. = copies.crowded.saturating_sub(copies.crowded_without_room) {
-                let summary = count(moving, "segment") + " crowded into too few zones";
+                let summary = count(moving, "segment") + " crowded into too few zones or hosts";
                 found.push(Finding::new(SegmentsCrowded, summary, "wait"));
             }
         }

@@ -67,6 +67,9 @@ pub enum Input {
     /// A node lists copies, right after the heartbeat that carried the list. The planner answers
     /// immediately.
     Inventory(InventoryPage, ReplyId),
+    /// This incarnation of a node names its host, before the first heartbeat of a session. The name
+    /// is empty if the node gives none.
+    Host(NodeId, Incarnation, String),
     /// A node's heartbeat stream ended, and the leader did not close it.
     SessionBroken { session: SessionId },
     /// A router gets no answer from these nodes.

@@ -114,6 +114,19 @@ impl Planner {
         check.ok_or_else(|| invalid("no node is in this zone; `seam nodes` shows the zones"))
     }
 
+    /// Like [`Self::check_zone`], but for the nodes of one host. Fails if no node has named that
+    /// host, or if nodes of several zones have.
+    pub fn check_host(&self, now: Tick, meta: &Meta, host: &str) -> Result<NodeCheck, WireError> {
+        let cx = self.context(now, meta);
+        let check = self.copies.check_host(cx, &self.nodes, &self.rolls, host);
+        check.map_err(invalid)
+    }
+
+    /// Returns the name of the node's host, if the node has named it to this leader.
+    pub fn host_name(&self, node: NodeId) -> Option<&str> {
+        self.nodes.host_name(node)
+    }
+
     /// Sums up the copies of one topic, or of the cluster for `None`. The state is `Unknown`, and
     /// the numbers may be outdated, unless this member leads and has finished counting.
     pub fn copy_health(&self, now: Tick, meta: &Meta, topic: Option<&TopicView>) -> CopyHealth {

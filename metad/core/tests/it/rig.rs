@@ -72,6 +72,8 @@ pub struct Rig {
     incarnations: BTreeMap<u32, u64>,
     /// The open session of each node.
     pub sessions: BTreeMap<u32, SessionId>,
+    /// The host that each of these nodes names when it opens a session.
+    pub hosts: BTreeMap<u32, String>,
     /// The nodes whose heartbeats report a failed disk.
     pub failed_disks: BTreeSet<u32>,
     /// The nodes whose heartbeats say that they are about to stop.
@@ -225,6 +227,12 @@ impl Rig {
     /// Sends a heartbeat, on a new session if the node has none. Returns `false` if the node must
     /// register, as a stopped node must, or if the planner does not lead.
     pub fn heartbeat(&mut self, node: u32) -> bool {
+        if let Some(host) = self.hosts.get(&node).cloned()
+            && let Some(&process) = self.running.get(&node)
+            && !self.sessions.contains_key(&node)
+        {
+            self.input(Input::Host(NodeId(node), Incarnation(process), host));
+        }
         let reply = self.reply();
         let heartbeat = Heartbeat {
             node: NodeId(node),

@@ -1,5 +1,5 @@
-//! Fills in the defaults that depend on the certificate or the machine: `name`, `id`, `zone` and
-//! `limits.memory_bytes`. Constant defaults belong to the types of the settings.
+//! Fills in the defaults that depend on the certificate or the machine: `name`, `id`, `host`,
+//! `zone` and `limits.memory_bytes`. Constant defaults belong to the types of the settings.
 
 use super::{Mistakes, Settings, placeholders};
 use seam_transport::{TlsMaterial, TlsPaths};
@@ -23,7 +23,14 @@ pub(super) fn fill<T: Settings>(given: &mut Table, mistakes: &mut Mistakes) {
     }
     if placeholders.contains_key("zone") {
         let system = rustix::system::uname();
-        let host = system.nodename().to_string_lossy().into_owned();
+        let mut host = system.nodename().to_string_lossy().into_owned();
+        // A host lies within one zone, so containers that share a `host` must share the zone too.
+        if placeholders.contains_key("host")
+            && let Value::String(named) = given.entry("host").or_insert(host.as_str().into())
+            && !named.is_empty()
+        {
+            host.clone_from(named);
+        }
         given.entry("zone").or_insert(Value::String(host));
     }
     if let Value::Table(limits) = given.entry("limits").or_insert(Table::new().into()) {

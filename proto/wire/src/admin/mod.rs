@@ -58,6 +58,8 @@ pub enum AdminRequest {
     DescribeRecent(crate::gauges::RangeSpan),
     /// A router says what it reaches, and asks about other routers and about copies.
     CheckIn(crate::routers::CheckIn),
+    /// Asks whether all nodes of the host with this name may be stopped at once.
+    CheckHost(String),
 }
 
 /// An operator's request that changes the cluster's state. `name` is the name of a topic.
@@ -294,6 +296,9 @@ pub struct NodeInfo {
     pub addr: String,
     /// The failure domain, such as a rack.
     pub zone: String,
+    /// The machine on which the node runs. `None` if the node has not named it to this leader.
+    #[serde(default)]
+    pub host: Option<String>,
     pub state: NodeStatus,
     /// Rises with each start of the node's process.
     pub incarnation: u64,

@@ -85,6 +85,7 @@ requests! {
     CheckNode { node: NodeId, purpose: CheckFor, reserve: bool } -> NodeCheck
         = Self::Change(AdminChange::CheckNode { node, purpose, reserve });
     CheckZone { zone: String } -> NodeCheck = Self::CheckZone(zone);
+    CheckHost { host: String } -> NodeCheck = Self::CheckHost(host);
     EndReservation { node: NodeId } -> () = Self::Change(AdminChange::EndReservation { node });
 
     ListRouters -> Vec<RouterView> = Self::ListRouters;

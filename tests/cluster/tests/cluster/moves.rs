@@ -1,5 +1,5 @@
 //! Copies move when nodes join, leave or stay away, and when a topic asks for more or fewer. They
-//! stay spread over the zones, and no record is lost.
+//! stay spread over zones and hosts, and no record is lost.
 
 use crate::faults::verify;
 use crate::rig::{Cluster, SMALL, Topic, assert_contains, eventually, read_all};
@@ -65,6 +65,36 @@ async fn new_nodes_get_old_data_and_take_over_from_removed_and_dead_ones() {
     }
     cluster.audit().await;
     cluster.lab.lose_disk("segd-3").expect("lost");
+    assert_eq!(read_all(&topic).await, records);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copies_spread_over_the_hosts_that_the_nodes_name() {
+    let cluster = Cluster::up("--metad 1 --segd 5 --router 1 --zones 1");
+    let (topic, records) = cluster.with_sealed(TopicConfig::default(), 6).await;
+    assert!(!cluster.seam("nodes").contains("HOST"));
+    let hosts = ["a", "a", "a", "b", "c"];
+    for (id, host) in (1..).zip(hosts) {
+        let file = cluster.lab.config_file(&format!("segd-{id}"));
+        let old = std::fs::read_to_string(&file).expect("read");
+        std::fs::write(file, format!("host = '{host}'\n{old}")).expect("written");
+    }
+    cluster.restart("segd").await;
+    let is_spread = async || {
+        topic.chain().await.iter().all(|segment| {
+            let holders = segment.copies.holders.iter();
+            let used = Vec::from_iter(holders.map(|holder| hosts[holder.node as usize - 1]));
+            used.len() == 3 && BTreeSet::from_iter(used).len() == 3
+        })
+    };
+    eventually("one copy on each host", is_spread).await;
+    assert_contains(&cluster.seam("nodes"), &["HOST"]);
+    let check = "nodes check --host a --for stop --wait 60s";
+    cluster.answers(check, 0, &["yes: ", "host a"]).await;
+    cluster.refuses("nodes check --host moon --for stop", &["no node has named"]);
+    for id in 1..=3 {
+        cluster.kill(&format!("segd-{id}"));
+    }
     assert_eq!(read_all(&topic).await, records);
 }
 

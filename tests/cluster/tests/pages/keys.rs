@@ -14,8 +14,9 @@ use std::collections::BTreeMap;
 const STABLE: &[(&str, &str)] = &[
     (
         "Names, addresses and folders",
-        "id name zone data_dir listen advertise metrics_listen [[members]] members.id members.name \
-         members.addr [[metad]] metad.name metad.addr [[routers]] routers.name routers.addr",
+        "id name zone host data_dir listen advertise metrics_listen [[members]] members.id \
+         members.name members.addr [[metad]] metad.name metad.addr [[routers]] routers.name \
+         routers.addr",
     ),
     (
         "Certificates and access",

@@ -62,11 +62,11 @@ impl Schemas {
             let kind = match inner {
                 Some(_) if property["type"] == "array" => Kind::ListOfTables,
                 Some(_) => Kind::Table,
-                None if required(table).contains(&name) => match property["derived"].as_str() {
+                None => match property["derived"].as_str() {
                     Some(source) => Kind::Derived(source.to_owned()),
-                    None => Kind::Required,
+                    None if required(table).contains(&name) => Kind::Required,
+                    None => Kind::Optional(property["default"].clone()),
                 },
-                None => Kind::Optional(property["default"].clone()),
             };
             let line = Vec::from_iter(comment.split_whitespace()).join(" ");
             fields.push(Field {

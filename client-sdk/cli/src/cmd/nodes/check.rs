@@ -1,4 +1,4 @@
-//! `seam nodes check` and `release`: asks metad whether a node or a zone may go down now.
+//! `seam nodes check` and `release`: asks metad whether a node, a host or a zone may go down now.
 
 use crate::exit::{self, CheckFailed};
 use crate::global::Global;
@@ -24,14 +24,18 @@ Before a yes to a wipe, the other nodes read their copies. That can take as long
 Examples:
   seam nodes check segd-3 --for stop && systemctl restart segd
   seam nodes check segd-3 --for wipe --reserve --wait 2h
+  seam nodes check --host m2 --for stop
   seam nodes check --zone rack-2 --for stop")]
 pub struct CheckArgs {
-    /// The name of the node, or with --zone that of the zone.
+    /// The name of the node, or with --zone or --host that of the zone or host.
     name: String,
     /// Ask whether all segd nodes of the zone NAME may be stopped at once. The answer does not
     /// cover metad, etcd and the routers.
     #[arg(long, conflicts_with_all = ["reserve", "quick"])]
     zone: bool,
+    /// Ask the same about all segd nodes of the host NAME.
+    #[arg(long, conflicts_with_all = ["zone", "reserve", "quick"])]
+    host: bool,
     /// What you want to do to the node.
     #[arg(long = "for", value_name = "ACTION")]
     action: NodeAction,
@@ -68,22 +72,23 @@ impl CheckArgs {
             NodeAction::Wipe => CheckFor::Wipe,
         };
         let (reserve, wait) = (self.reserve, self.wait);
-        let question = if self.zone {
+        let question = if let Some((question, kind)) = self.group() {
             ensure!(
                 purpose == CheckFor::Stop,
-                "--zone needs --for stop: check and wipe one node at a time"
+                "--{kind} needs --for stop: check and wipe one node at a time"
             );
-            Question::Zone
+            question
         } else {
             Question::Node { purpose, reserve }
         };
         let mut check = Check { question, wait }
             .run(&admin, &self.name, &Progress::on_stderr())
             .await?;
-        if self.zone && check.answer == CheckAnswer::Yes {
-            let limit = "this covers only segd nodes: make sure that a router and a majority of \
-                         metad's members, or of its etcd, run outside the zone";
-            check.reasons.push(limit.to_owned());
+        if let Some((_, kind)) = self.group().filter(|_| check.answer == CheckAnswer::Yes) {
+            check.reasons.push(format!(
+                "this covers only segd nodes: make sure that a router and a majority of metad's \
+                 members, or of its etcd, run outside the {kind}"
+            ));
         }
         let failure = match check.answer {
             CheckAnswer::Yes => None,
@@ -93,9 +98,17 @@ impl CheckArgs {
         exit::finish(out.json_or_line(&check, self.text(&check)), failure, out)
     }
 
+    /// If the name stands for several nodes, returns the question and the word for them.
+    fn group(&self) -> Option<(Question, &'static str)> {
+        let zone = self.zone.then_some((Question::Zone, "zone"));
+        zone.or(self.host.then_some((Question::Host, "host")))
+    }
+
     fn text(&self, check: &NodeCheck) -> String {
-        let kind = if self.zone { "the nodes of zone " } else { "" };
-        let name = format!("{kind}{}", self.name);
+        let name = match self.group() {
+            Some((_, kind)) => format!("the nodes of {kind} {}", self.name),
+            None => self.name.clone(),
+        };
         let (verb, fate) = match self.action {
             NodeAction::Stop => ("stop", "unavailable while it is down"),
             NodeAction::Wipe => ("wipe", "lost with its disk"),

@@ -13,6 +13,7 @@ use clap::{Args, Subcommand};
 use seam_ops::copies_view;
 use seamlog::SpaceLevel;
 use seamlog::{CheckFor, NodeInfo, NodeStatus};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// List the segd nodes with their state, failure domain, load and free space.
@@ -45,7 +46,7 @@ pub struct Nodes {
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum NodesCommand {
-    /// Ask whether a node can be stopped or wiped now without harm, or a whole zone stopped.
+    /// Ask whether a node can be stopped or wiped now without harm, or a host or zone stopped.
     Check(check::CheckArgs),
     /// End the reservation that `check --reserve` made.
     #[command(after_help = "Example:\n  seam nodes release segd-3")]
@@ -105,10 +106,32 @@ impl Nodes {
             "FREE",
             "HEARTBEAT",
         ];
-        out.table(&headings, nodes.iter().map(row))?;
+        let mut headings = Vec::from(headings);
+        let mut rows = Vec::from_iter(nodes.iter().map(row));
+        if hosts_differ_from_zones(&nodes) {
+            headings.insert(HOST_COLUMN, "HOST");
+            for (row, node) in rows.iter_mut().zip(&nodes) {
+                row.insert(HOST_COLUMN, node.host.as_deref().unwrap_or("-").to_owned());
+            }
+        }
+        out.table(&headings, rows)?;
         let mut notes = nodes.iter().filter_map(copies_view::node_activity);
         notes.try_for_each(|note| out.line(note))
     }
+}
+
+/// The place of the column `HOST`, which follows `ZONE`.
+const HOST_COLUMN: usize = 3;
+
+/// Returns whether some nodes share a host, and some zone has several hosts. Otherwise the names of
+/// the nodes or of the zones already tell the hosts apart.
+fn hosts_differ_from_zones(nodes: &[NodeInfo]) -> bool {
+    let places = nodes
+        .iter()
+        .filter_map(|node| Some((&node.zone, node.host.as_ref()?)));
+    let hosts = BTreeSet::from_iter(places.clone());
+    let zones = BTreeSet::from_iter(hosts.iter().map(|(zone, _)| zone));
+    zones.len() < hosts.len() && hosts.len() < places.count()
 }
 
 /// Returns the node's state for a table, with notes on its disk, removal and reservation.
@@ -173,6 +196,22 @@ fn row(node: &NodeInfo) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn hosts_show_only_where_they_differ_from_nodes_and_from_zones() {
+        for (places, shown) in [
+            ("a1 a1 a2", true),
+            ("a1 a2 a3", false),
+            ("a1 a1 b1 b1", false),
+        ] {
+            let nodes = Vec::from_iter(places.split(' ').map(|place| NodeInfo {
+                zone: place[..1].to_owned(),
+                host: Some(place[1..].to_owned()),
+                ..NodeInfo::default()
+            }));
+            assert_eq!(hosts_differ_from_zones(&nodes), shown, "{places}");
+        }
+    }
 
     #[test]
     fn the_state_column_shows_a_failed_disk() {

@@ -31,13 +31,13 @@ pub(super) enum Change {
     SetDigest(Digest),
     /// Make the node with this good spare a holder again.
     TakeBack(NodeId),
-    /// Add the holder that spreads the copies best over zones and disks.
+    /// Add the holder that spreads the copies best over zones, hosts and disks.
     AddBest,
-    /// Add a holder in a zone that the crowded segment does not use.
-    AddInLackingZone,
+    /// Add a holder in a zone or on a host that the crowded segment does not use.
+    AddToSpread,
     /// Drop this holder, which is not among the good ones.
     Drop(NodeId),
-    /// Drop the fullest good holder in the zone with the most good holders.
+    /// Drop the fullest of the good holders that have the most neighbours among them.
     DropLeastUseful,
 }
 
@@ -119,8 +119,8 @@ impl Survey<'_> {
 
     /// Chooses the node for the next change, and books the change in `spread`. Returns `None` for a
     /// drop until all good holders have read their copies.
-    fn next_step(&self, spread: &mut Spread<'_>) -> Option<CopyStep> {
-        let add = |spread: &mut Spread<'_>, node| {
+    fn next_step(&self, spread: &mut Spread) -> Option<CopyStep> {
+        let add = |spread: &mut Spread, node| {
             spread.add(node, self.segment.bytes);
             CopyStep::AddHolder(node)
         };
@@ -137,7 +137,7 @@ impl Survey<'_> {
                 let node = spread.best_addition(&staying, self.possible_holders())?;
                 return Some(add(spread, node));
             }
-            Change::AddInLackingZone => {
+            Change::AddToSpread => {
                 let nodes = self.spreading_receivers().into_iter();
                 let nodes = nodes.filter(|id| spread.has_room(*id));
                 let node = spread.best_addition(self.segment.holders(), nodes)?;

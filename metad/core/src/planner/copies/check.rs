@@ -1,11 +1,12 @@
-//! Answers whether a node may be stopped or wiped, or a whole zone stopped. Reserved nodes count as
-//! absent, so a reserved yes stays true whatever other operators ask (invariant H10).
+//! Answers whether a node may be stopped or wiped, or a whole zone or host stopped. Reserved nodes
+//! count as absent, so a reserved yes stays true whatever other operators ask (invariant H10).
 
 use super::Copies;
 use super::ledger::Finding;
 use super::survey::{NodeCopy, Survey};
 use super::unsealed::unsealed_segments;
 use crate::Meta;
+use crate::location::Location;
 use crate::planner::{Context, Nodes, Rolls};
 use seam_wire::health::CopyCondition::{self, *};
 use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
@@ -49,15 +50,21 @@ impl Survey<'_> {
         deadline.is_some_and(|at| self.cx.now < at) && self.segment.replicas.contains(&copy.node)
     }
 
-    /// Adds a finding for each node and zone that the segment cannot do without. A segment without
-    /// records forbids nothing, and one of a single-copy topic forbids no stop.
+    /// Adds a finding for each node, host and zone that the segment cannot do without. A segment
+    /// without records forbids nothing, and one of a single-copy topic forbids no stop.
     pub(super) fn find_needed_nodes(&self, findings: &mut Vec<Finding>) {
         for copy in self.copies().filter(|_| self.has_records()) {
-            let zone = copy.standing.zone;
-            let (_, survives) = self.left_on(|other| other.standing.zone != zone);
-            let finding = Finding::ForbidsZoneStop(zone);
-            if copy.is_source() && !survives && self.wanted > 1 && !findings.contains(&finding) {
-                findings.push(finding);
+            let Location { zone, host } = copy.standing.location;
+            let mut forbid_if_needed = |finding, stays: &dyn Fn(Location) -> bool| {
+                let (_, survives) = self.left_on(|other| stays(other.standing.location));
+                let is_needed = copy.is_source() && !survives && self.wanted > 1;
+                if is_needed && !findings.contains(&finding) {
+                    findings.push(finding);
+                }
+            };
+            forbid_if_needed(Finding::ForbidsZoneStop(zone), &|other| other.zone != zone);
+            if let Some(id) = host {
+                forbid_if_needed(Finding::ForbidsHostStop(id), &|other| other.host != host);
             }
             let (_, survives) = self.left_on(|other| other.node != copy.node);
             if copy.is_source() && !survives && self.wanted > 1 {
@@ -115,17 +122,62 @@ impl Copies {
     ) -> Option<NodeCheck> {
         let inside = cx.meta.nodes().filter(|node| node.zone == name);
         let going = Vec::from_iter(inside.map(|node| node.id));
-        let zone = self.standing(*going.first()?).zone;
-        let finding = Finding::ForbidsZoneStop(zone);
-        let mut check = self.check_absence(cx, nodes, rolls, &going, CheckFor::Stop, finding);
-        // Without another zone no segment is crowded, so the ledger lacks those that lie only here.
-        let mut others = self.standings.values().filter(|node| node.zone != zone);
-        if check.answer != CheckAnswer::Unknown && !others.any(|node| node.in_service) {
-            let why = "no other zone has a node in service: start, undrain or release one";
-            check.answer = CheckAnswer::No;
-            check.reasons.insert(0, why.to_owned());
+        let finding = Finding::ForbidsZoneStop(self.standing(*going.first()?).location.zone);
+        Some(self.check_joint_stop(cx, nodes, rolls, &going, finding, "zone"))
+    }
+
+    /// Answers [`crate::Planner::check_host`].
+    pub fn check_host(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        rolls: &Rolls,
+        name: &str,
+    ) -> Result<NodeCheck, &'static str> {
+        let ids = cx.meta.nodes.keys().copied();
+        let going = Vec::from_iter(ids.filter(|id| nodes.host_name(*id) == Some(name)));
+        let Some(host) = going.first().and_then(|id| nodes.host_of(*id)) else {
+            // A new leader may not have heard from the host's nodes yet.
+            let doubt = self.doubt(cx, nodes, &[], CheckFor::Stop);
+            let unknown = doubt.map(|doubt| NodeCheck {
+                answer: CheckAnswer::Unknown,
+                reasons: vec![doubt],
+                unprotected: Vec::new(),
+                reserved_ms: None,
+                verifying: false,
+            });
+            return unknown
+                .ok_or("no node has named this host; `seam nodes --json` shows the hosts");
+        };
+        if going.iter().any(|id| nodes.host_of(*id) != Some(host)) {
+            return Err(
+                "nodes of several zones name this host; give them one zone, or ask for each",
+            );
         }
-        Some(check)
+        let finding = Finding::ForbidsHostStop(host);
+        Ok(self.check_joint_stop(cx, nodes, rolls, &going, finding, "host"))
+    }
+
+    /// Checks the stop of `going`, which are all nodes of one zone or host, as `kind` says.
+    fn check_joint_stop(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        rolls: &Rolls,
+        going: &[NodeId],
+        finding: Finding,
+        kind: &str,
+    ) -> NodeCheck {
+        let mut check = self.check_absence(cx, nodes, rolls, going, CheckFor::Stop, finding);
+        // Without a node elsewhere no segment is crowded, so the ledger lacks those that lie here.
+        let mut others = self.standings.iter().filter(|(id, _)| !going.contains(id));
+        if check.answer != CheckAnswer::Unknown && !others.any(|(_, node)| node.in_service) {
+            let why =
+                format!("no other {kind} has a node in service: start, undrain or release one");
+            check.answer = CheckAnswer::No;
+            check.reasons.insert(0, why);
+        }
+        check
     }
 
     /// Checks whether the cluster can do without all the nodes `going`. The sealed segments that

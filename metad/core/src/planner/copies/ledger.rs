@@ -3,7 +3,7 @@
 //! A holder is a node that should have a copy, and it fills that copy by fetching the records. A
 //! node is present if it works and has listed its copies.
 
-use super::zones::ZoneId;
+use crate::location::{HostId, ZoneId};
 use crate::tally::{Amount, Tally};
 use seam_wire::{NodeId, RangeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,11 +29,11 @@ pub(super) enum Finding {
     Failing,
     /// This holder's fill cannot be expected to succeed, so no estimate of its time is true.
     Hopeless(NodeId),
-    /// The segment has all its copies, but in too few zones.
+    /// The segment has all its copies, but in too few zones or on too few hosts.
     Crowded,
-    /// The segment is crowded, and no node in the unused zones has room.
+    /// The segment is crowded, and no node that would spread it has room.
     CrowdedWithoutRoom,
-    /// The segment has all its copies in enough zones, and one holder is to be dropped.
+    /// The segment has all its copies, is not crowded, and one holder is to be dropped.
     Moving,
     /// A drop or a deletion waits until this holder has read its copy.
     ToRead(NodeId),
@@ -47,6 +47,8 @@ pub(super) enum Finding {
     ForbidsStop(NodeId),
     /// The segment would be unreadable while all nodes of this zone are stopped.
     ForbidsZoneStop(ZoneId),
+    /// The segment would be unreadable while all nodes of this host are stopped.
+    ForbidsHostStop(HostId),
     /// The segment would keep too few copies if this node were wiped.
     ForbidsWipe(NodeId),
     /// Some records of this replicated segment may be only in this node's journal.

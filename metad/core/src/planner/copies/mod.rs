@@ -8,7 +8,8 @@
 //!
 //! A segment is assessed again when its record or one of its copies changes, or when a wait ends.
 //! Only a change of a node's `standing` or of a replica count starts a scan of all segments, which
-//! runs in small steps. A segment with all its copies, in enough `zones`, has no findings.
+//! runs in small steps. A segment with all its copies, in enough `zones` and on enough hosts, has
+//! no findings.
 //!
 //! A holder is a node that should have a copy. In a fill, it fetches the records from other nodes.
 
@@ -38,6 +39,7 @@ pub use inventory::InventoryPage;
 pub use settings::RepairSettings;
 
 use super::{Context, Nodes, Outbox, Rolls};
+use crate::location::ZoneId;
 use crate::{Command, RollBy};
 use inventory::NodeInventory;
 use ledger::Ledger;
@@ -66,6 +68,8 @@ pub(super) struct Copies {
     standings_at: Option<Tick>,
     /// The nodes that have sent a heartbeat since the last `update_standings`.
     heard: BTreeSet<NodeId>,
+    /// The zones in which one of `standings` is in service.
+    zones_in_service: BTreeSet<ZoneId>,
     /// The copies on nodes that are no holders, and when this leader first saw each as a spare.
     spares: BTreeMap<(SegmentId, NodeId), Tick>,
     /// When each segment was sealed. An entry goes after `catch_up_ms`, or once a copy is gone.

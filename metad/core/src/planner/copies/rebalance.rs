@@ -52,7 +52,7 @@ impl Copies {
     pub(super) fn rebalance(
         &mut self,
         cx: Context<'_>,
-        spread: &mut Spread<'_>,
+        spread: &mut Spread,
         limit: usize,
     ) -> Vec<CopyChange> {
         let (settings, mut changes) = (cx.timing.repair, Vec::new());

@@ -1,9 +1,11 @@
-//! Chooses among nodes so that a segment's copies lie in different zones and the disks fill evenly.
+//! Chooses among nodes so that a segment's copies lie in different zones and on different hosts,
+//! and the disks fill evenly.
 //!
 //! A disk's fill is the size of the node's sealed segments divided by the size of the disk. Free
 //! space would mislead: it lags behind each move, and nodes may share a file system.
 
 use super::Copies;
+use crate::location::{Location, Neighbours};
 use crate::planner::{Context, Nodes};
 use seam_wire::NodeId;
 use seam_wire::space::SpaceLevel;
@@ -15,13 +17,13 @@ const MARGIN_PERCENT: u128 = 5;
 const SHUN_MS: u64 = 24 * 3_600_000;
 
 /// Returns whether sealed segments of `held_bytes` leave a disk room for copies that only add a
-/// zone. The last fifth is for appends and for lacking copies. `disk_bytes` is 0 if unknown.
+/// zone or host. The last fifth is for appends and lacking copies. `disk_bytes` is 0 if unknown.
 pub(super) fn has_room_to_spread(held_bytes: u64, disk_bytes: u64) -> bool {
     disk_bytes == 0 || held_bytes < disk_bytes - disk_bytes / 5
 }
 
-struct Disk<'a> {
-    zone: &'a str,
+struct Disk {
+    location: Location,
     /// The size of the sealed segments that the node should have.
     held_bytes: u64,
     /// The size of the disk. 0 unless the node works and has listed its copies.
@@ -32,11 +34,11 @@ struct Disk<'a> {
 }
 
 /// The disks of all nodes, as they will be after the changes that are planned so far.
-pub(super) struct Spread<'a>(BTreeMap<NodeId, Disk<'a>>);
+pub(super) struct Spread(BTreeMap<NodeId, Disk>);
 
 impl Copies {
     /// Returns the disks as the committed holders fill them, with no change planned yet.
-    pub(super) fn spread<'a>(&self, cx: Context<'a>, nodes: &Nodes) -> Spread<'a> {
+    pub(super) fn spread(&self, cx: Context<'_>, nodes: &Nodes) -> Spread {
         let disks = cx.meta.nodes.iter().map(|(&id, node)| {
             let disk_bytes = self.present_inventory(id).map_or(0, |i| i.disk_bytes);
 
@@ -44,7 +46,7 @@ impl Copies {
             let fails = failing_at.is_some_and(|at| cx.now < at.after_ms(SHUN_MS));
             let is_low = nodes.space_level(cx, id) != SpaceLevel::Ok;
             let disk = Disk {
-                zone: &node.view.zone,
+                location: self.standing(id).location,
                 held_bytes: cx.meta.holdings.by_node.get(id).bytes,
                 disk_bytes,
                 last_choice: node.draining || fails || is_low,
@@ -55,7 +57,7 @@ impl Copies {
     }
 }
 
-impl Spread<'_> {
+impl Spread {
     /// Books a planned copy of size `bytes` on the node. Ignores an unknown node.
     pub fn add(&mut self, node: NodeId, bytes: u64) {
         if let Some(disk) = self.0.get_mut(&node) {
@@ -83,17 +85,15 @@ impl Spread<'_> {
         (bytes << 56) / u128::from(disk.disk_bytes.max(1))
     }
 
-    /// Counts the other `holders` in the zone of `node`.
-    fn neighbours(&self, node: NodeId, holders: &[NodeId]) -> usize {
-        let zone = self.0[&node].zone;
-        holders
-            .iter()
-            .filter(|id| **id != node && self.0[id].zone == zone)
-            .count()
+    /// Counts the other `holders` in the zone and on the host of `node`.
+    fn neighbours(&self, node: NodeId, holders: &[NodeId]) -> Neighbours {
+        let others = holders.iter().filter(|id| **id != node);
+        let location = |id| self.0[id].location;
+        location(&node).neighbours(others.map(location))
     }
 
-    /// Returns the emptiest of `nodes` in the zone with the fewest `holders`. A `last_choice` node
-    /// comes after all others, whatever its zone.
+    /// Returns the emptiest of the `nodes` with the fewest neighbours among `holders`. A
+    /// `last_choice` node comes after all others, wherever it is.
     pub fn best_addition(
         &self,
         holders: &[NodeId],
@@ -108,14 +108,14 @@ impl Spread<'_> {
         })
     }
 
-    /// Returns the fullest holder in the zone with the most `holders`.
+    /// Returns the fullest of the `holders` with the most neighbours among them.
     pub fn least_useful(&self, holders: &[NodeId]) -> Option<NodeId> {
         let nodes = holders.iter().copied();
         nodes.max_by_key(|&id| (self.neighbours(id, holders), self.fill(id, 0)))
     }
 
     /// Returns the holder from which a copy of size `bytes` should move, and the one of `nodes` to
-    /// which, never a `last_choice`. A move must spread the copies over more zones, or keep their
+    /// which, never a `last_choice`. A move must spread the copies more evenly, or keep their
     /// spread and leave a disk that is over `MARGIN_PERCENT` fuller than the new one gets.
     pub fn best_move(
         &self,

@@ -4,7 +4,8 @@
 use super::Copies;
 use super::inventory::NodeInventory;
 use super::spread::has_room_to_spread;
-use super::zones::{ZoneId, zones_of_nodes};
+use super::zones::zones_of_nodes;
+use crate::location::{Location, ZoneId};
 use crate::planner::{Context, Nodes, SessionId};
 use seam_wire::NodeId;
 use seam_wire::space::SpaceLevel;
@@ -41,7 +42,7 @@ pub(super) struct Standing {
     pub leaving: bool,
     /// metad has promised that the node may be stopped or wiped.
     pub reserved: bool,
-    pub zone: ZoneId,
+    pub location: Location,
     /// The node works, and is not draining, leaving or reserved. Its list may still be on its way.
     pub in_service: bool,
     /// The node's disk is low or full, or its sealed segments leave no room to spread others.
@@ -103,7 +104,7 @@ impl Copies {
         let lasts_us = RECOMPUTE_US_PER_NODE * self.standings.len() as u64;
         let is_same = |id: NodeId| {
             let old = self.standings.get(&id);
-            old.is_some_and(|old| *old == self.observe(cx, nodes, id, old.zone))
+            old.is_some_and(|old| *old == self.observe(cx, nodes, id, old.location.zone))
         };
         self.standings_at
             .is_some_and(|at| cx.now < at.after_us(lasts_us))
@@ -133,6 +134,8 @@ impl Copies {
             self.retry_all_fills();
         }
         self.scan_due = true;
+        let in_service = standings.values().filter(|node| node.in_service);
+        self.zones_in_service = in_service.map(|node| node.location.zone).collect();
         let mut removed = Vec::new();
         for node in std::mem::replace(&mut self.standings, standings).into_keys() {
             if cx.meta.node(node).is_none() {
@@ -149,7 +152,10 @@ impl Copies {
         let mut standing = Standing {
             leaving: cx.meta.is_leaving(id),
             reserved: cx.meta.reservation(id).is_some(),
-            zone,
+            location: Location {
+                zone,
+                host: nodes.host_of(id),
+            },
             in_service: !failed && !cx.meta.nodes[&id].draining && !cx.meta.is_departing(id),
             lacks_room: nodes.space_level(cx, id) != SpaceLevel::Ok
                 || self.inventories.get(&id).is_some_and(|it| {

@@ -1,22 +1,21 @@
-//! Finds the crowded segments: those that have all their copies, but in too few zones.
+//! Finds the crowded segments: those that have all their copies, but in too few zones or on too few
+//! hosts.
 //!
 //! A segment should use one zone for each copy, or else every zone that has a node in service
-//! (invariant H9). The leader repairs a crowded segment: it moves a copy of a sealed one, and it
-//! rolls a head. A zone without a node in service does not count, because no repair could use it.
+//! (invariant H9). The same holds for hosts, as far as the zones stay even. The leader repairs a
+//! crowded segment: it moves a copy of a sealed one, and it rolls a head. A zone or host without a
+//! node in service does not count, because no repair could use it.
 
 use super::Copies;
 use super::changes::Change;
 use super::ledger::Finding;
 use super::survey::{NodeCopy, Survey};
 use crate::Meta;
-use crate::planner::rolls::could_use_more_zones;
+use crate::location::{Layout, Location, ZoneId};
+use crate::planner::rolls::could_spread;
 use crate::planner::{Context, Nodes, Outbox};
 use seam_wire::{NodeId, SegmentId};
 use std::collections::BTreeMap;
-
-/// Stands for a zone: the lowest id among its nodes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ZoneId(NodeId);
 
 /// Returns each registered node with its zone.
 pub(super) fn zones_of_nodes(meta: &Meta) -> Vec<(NodeId, ZoneId)> {
@@ -32,25 +31,32 @@ pub(super) fn zones_of_nodes(meta: &Meta) -> Vec<(NodeId, ZoneId)> {
 pub(super) enum Crowding {
     /// A roll will spread it.
     Repairable,
-    /// Too few zones have a node with room.
+    /// No node that would spread it has room.
     NoRoom,
 }
 
 impl Copies {
-    /// Returns the nodes in service outside the `used` zones. Returns none if these are `wanted`
-    /// different zones already.
-    fn nodes_in_lacking_zones(&self, mut used: Vec<ZoneId>, wanted: usize) -> Vec<NodeId> {
-        used.sort_unstable();
-        used.dedup();
-        if used.len() >= wanted {
-            return Vec::new();
-        }
-        let all = self.standings.iter();
-        let outside = all.filter(|(_, node)| node.in_service && !used.contains(&node.zone));
-        outside.map(|(id, _)| *id).collect()
+    /// Returns where the `nodes` are.
+    pub fn layout(&self, nodes: &[NodeId]) -> Layout {
+        Layout(nodes.iter().map(|id| self.standing(*id).location).collect())
     }
 
-    /// Judges the zones of head `id`. `None` if it is not crowded, or if a replica is on a node
+    /// Iterates over the nodes in service on which a copy would add a zone or a host to `used`,
+    /// where that has fewer than `wanted`.
+    pub fn spreading_nodes(&self, used: &Layout, wanted: usize) -> impl Iterator<Item = NodeId> {
+        let lacks_zone =
+            used.zones() < wanted && self.zones_in_service.iter().any(|zone| !used.uses(*zone));
+        let lacks_host = used.hosts() < wanted;
+        let spreads = move |to: Location| {
+            (lacks_zone && !used.uses(to.zone)) || (lacks_host && used.gains_host_at(to))
+        };
+        // Most segments lack nothing, and must not cost a walk over all nodes.
+        let all = (lacks_zone || lacks_host).then_some(&self.standings);
+        let all = all.into_iter().flatten();
+        all.filter_map(move |(id, node)| (node.in_service && spreads(node.location)).then_some(*id))
+    }
+
+    /// Judges the layout of head `id`. `None` if it is not crowded, or if a replica is on a node
     /// that is suspect or out of service: other rules then decide when the head moves.
     pub(super) fn head_crowding(
         &self,
@@ -62,13 +68,12 @@ impl Copies {
         let head = cx.meta.record(id);
         let config = cx.meta.config_of(head);
         let is_fit = |id: &NodeId| self.standing(*id).in_service && !nodes.suspects().contains(id);
-        let used = head.replicas.iter().map(|id| self.standing(*id).zone);
-        let mut others = self.nodes_in_lacking_zones(used.collect(), head.replicas.len());
+        let used = self.layout(&head.replicas);
+        let mut others = Vec::from_iter(self.spreading_nodes(&used, head.replicas.len()));
         others.retain(is_fit);
         let has_room = |id: &NodeId| nodes.has_room_for(cx, *id, config);
         // A successor avoids a replica that lacks room, and may lose that zone as it gains another.
-        let gains =
-            || head.replicas.iter().all(has_room) || could_use_more_zones(cx, nodes, out, id);
+        let gains = || head.replicas.iter().all(has_room) || could_spread(cx, nodes, self, out, id);
         if others.is_empty() || !head.replicas.iter().all(is_fit) {
             None
         } else if others.iter().any(has_room) && gains() {
@@ -86,8 +91,8 @@ impl Survey<'_> {
             return Vec::new();
         }
         let good = self.holders.iter().filter(|copy| copy.condition.is_good());
-        let used = good.map(|copy| copy.standing.zone).collect();
-        self.known.nodes_in_lacking_zones(used, self.wanted)
+        let used = Layout(good.map(|copy| copy.standing.location).collect());
+        self.known.spreading_nodes(&used, self.wanted).collect()
     }
 
     pub(super) fn is_crowded(&self) -> bool {
@@ -116,7 +121,7 @@ impl Survey<'_> {
         if !self.is_settled() {
             return None;
         }
-        let new = (!self.spreading_receivers().is_empty()).then_some(Change::AddInLackingZone);
+        let new = (!self.spreading_receivers().is_empty()).then_some(Change::AddToSpread);
         self.spreading_spare().map(Change::TakeBack).or(new)
     }
 

@@ -249,6 +249,7 @@ impl Nodes {
             NodeLoad {
                 id,
                 zone: node.view.zone.clone(),
+                host: self.host_of(id),
                 fitness: self.fitness(cx, id),
                 may_be_wiped: cx
                     .meta

@@ -4,6 +4,7 @@
 mod bookings;
 mod capacity;
 mod fitness;
+mod hosts;
 mod journals;
 mod liveness;
 mod refusals;
@@ -37,6 +38,8 @@ pub(super) struct Nodes {
     next_check: Tick,
     /// For each node, the processes that do not answer it, as listed on its newest session.
     silent_peers: BTreeMap<NodeId, BTreeMap<NodeId, Incarnation>>,
+    /// The host of each node that has named one.
+    hosts: hosts::Hosts,
     /// The latest refused registration of each node that knows another cluster or history.
     refusals: BTreeMap<NodeId, refusals::RefusedNode>,
     /// How far the nodes' journals reach, where the log has not committed that yet.
@@ -104,6 +107,7 @@ impl Nodes {
 
     /// Forgets a node that the cluster has removed.
     pub fn forget(&mut self, node: NodeId) {
+        self.hosts.forget(node);
         self.observed.remove(&node);
         self.silent_peers.remove(&node);
     }

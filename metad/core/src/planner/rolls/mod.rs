@@ -9,7 +9,7 @@ mod timings;
 mod turns;
 
 pub(super) use candidates::SuccessorRequest;
-pub(super) use renewal::could_use_more_zones;
+pub(super) use renewal::could_spread;
 
 use super::balance::Move;
 use super::{Context, Copies, Nodes, Outbox};
@@ -35,7 +35,7 @@ pub(super) struct Rolls {
     /// free segment id then, and the time. Meanwhile only segments below that id are replaced for a
     /// loss that may recur.
     rerolled: BTreeMap<RangeId, (SegmentId, Tick)>,
-    /// Since when each head of a range could have lain in more zones.
+    /// Since when each head of a range could have used more zones or hosts.
     crowded_since: BTreeMap<RangeId, Tick>,
 }
 

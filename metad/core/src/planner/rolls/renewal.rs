@@ -6,12 +6,11 @@ use super::{Rolls, roll_request};
 use crate::Command;
 use crate::planner::{Context, Copies, Nodes, Outbox};
 use seam_wire::meta::{BeginRight, RollReason};
-use seam_wire::{NodeId, SegmentId, Tick};
-use std::collections::BTreeSet;
+use seam_wire::{SegmentId, Tick};
 
 impl Rolls {
     /// Proposes to roll head `id` and to release its candidates, each if it has lost a replica, has
-    /// an outdated quorum, uses a leaving or reserved node, or could lie in more zones.
+    /// an outdated quorum, uses a leaving or reserved node, or could use more zones or hosts.
     ///
     /// Does nothing unless usable nodes can take all new replicas, or more than work now. Losses on
     /// a running node renew a range only once in `reroll_ms`.
@@ -24,7 +23,7 @@ impl Rolls {
         id: SegmentId,
     ) {
         let head = cx.meta.record(id);
-        if could_use_more_zones(cx, nodes, out, id) {
+        if could_spread(cx, nodes, copies, out, id) {
             self.crowded_since.entry(head.range).or_insert(cx.now);
         } else {
             self.crowded_since.remove(&head.range);
@@ -69,7 +68,7 @@ impl Rolls {
             .replicas
             .iter()
             .any(|node| cx.meta.is_departing(*node))
-            || (may_spread && could_use_more_zones(cx, nodes, out, id))
+            || (may_spread && could_spread(cx, nodes, copies, out, id))
         {
             (RollReason::Drain, false)
         } else {
@@ -88,7 +87,7 @@ impl Rolls {
         allowed.then_some(reason)
     }
 
-    /// Returns from when segment `id` may be replaced to reach more zones. The wait doubles with
+    /// Returns from when segment `id` may be replaced to spread it. The wait doubles with
     /// each roll that fails to spread the range, up to `reroll_ms`. The candidate of a head that is
     /// not crowded always waits that long.
     fn spreads_at(&mut self, cx: Context<'_>, id: SegmentId) -> Tick {
@@ -113,19 +112,19 @@ impl Rolls {
     }
 }
 
-/// Returns whether a successor of the segment would lie in more zones.
-pub(in crate::planner) fn could_use_more_zones(
+/// Returns whether the segment is crowded, and a successor would be spread better.
+pub(in crate::planner) fn could_spread(
     cx: Context<'_>,
     nodes: &Nodes,
+    copies: &Copies,
     out: &Outbox,
     id: SegmentId,
 ) -> bool {
     let segment = cx.meta.record(id);
-    let zones =
-        |ids: &[NodeId]| BTreeSet::from_iter(ids.iter().map(|id| &cx.meta.nodes[id].view.zone));
-    let used = zones(&segment.replicas);
-    let place = || nodes.place_successor(cx, out, segment, &[]);
-    used.len() < segment.replicas.len()
-        && cx.meta.nodes().any(|node| !used.contains(&node.zone))
-        && place().is_ok_and(|replicas| zones(&replicas).len() > used.len())
+    let used = copies.layout(&segment.replicas);
+    let place =
+        || nodes.place_successor(cx, out, segment, &[]);
+    let mut others = copies.spreading_nodes(&used, segment.replicas.len());
+    others.next().is_some()
+        && place().is_ok_and(|replicas| copies.layout(&replicas).is_wider_than(&used))
 }

@@ -4,6 +4,7 @@ mod checks;
 mod evidence;
 mod fleet;
 mod holes;
+mod hosts;
 mod journals;
 mod moves;
 mod repairs;
