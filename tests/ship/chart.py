@@ -197,13 +197,19 @@ def test_zones():
     refused("no Kubernetes node with the label", f"zoneLabel={ZONE}")
     add("Node", "a.example", {ZONE: "1"})
     apply(f"zoneLabel={ZONE}")
-    assert settings(live, "segd-on-a.example")["zone"] == "1"
-    assert "--config=/etc/seamlog/segd-on-$(HOST).toml" in command(live, "segd")
+    for tier in ["segd", "router"]:
+        assert settings(live, f"{tier}-on-a.example")["zone"] == "1"
+        assert f"--config=/etc/seamlog/{tier}-on-$(HOST).toml" in command(live, tier)
+    assert "--set=host=$(HOST)" in command(live, "segd")
+    refused("belongs to the chart", f"zoneLabel={ZONE}", "segd.settings.host=one")
     add("Node", "b", {ZONE: "2"})
     grown = render(f"zoneLabel={ZONE}")
     assert settings(grown, "segd-on-b")["zone"] == "2" and not restarted(live, grown)
     newer = render(ISSUER, f"zoneLabel={ZONE}", online=False, kube="1.35.0")
-    assert "--set=zone=$(ZONE)" in command(newer, "segd")
+    plain = render(ISSUER, online=False)
+    for tier in ["segd", "router"]:
+        assert "--set=zone=$(ZONE)" in command(newer, tier)
+        assert "--set=zone=$(HOST)" in command(plain, tier)
 
 
 def test_etcd():

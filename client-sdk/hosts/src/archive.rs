@@ -1,7 +1,7 @@
 //! Packs text files as tar, and reads a host's archive. Root reads it from standard input, so it
 //! is bounded and may hold only the expected paths.
 
-use crate::Tier;
+use crate::Slot;
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::time::UNIX_EPOCH;
@@ -58,7 +58,7 @@ fn is_expected(path: &str) -> bool {
     {
         Some((name, "crt" | "key")) => name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-'),
         Some(_) => path == crate::folder::CRL,
-        None => path == HOST || path == WRITTEN || Tier::ALL.iter().any(|tier| tier.file() == path),
+        None => path == HOST || path == WRITTEN || Slot::all().any(|slot| slot.file() == path),
     }
 }
 

@@ -79,10 +79,17 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
 }
 
 /// Gives `host`, which is `HOST` or `HOST=ZONE`, a process of each of the `tiers` that it lacks.
-/// Returns the new plan. All other processes keep their keys.
-pub fn add_host(dir: &Path, host: &str, tiers: &[Tier]) -> Result<Plan> {
+/// With segd among them, it gets at least `nodes` nodes. Returns the new plan. All other processes
+/// keep their keys.
+pub fn add_host(dir: &Path, host: &str, tiers: &[Tier], nodes: u16) -> Result<Plan> {
     let (_lock, mut plan) = open(dir)?;
-    let added = plan.add(host, tiers)?;
+    let mut added = plan.add(host, tiers)?;
+    require(
+        nodes == 1 || tiers.contains(&Tier::Segd),
+        "--per-host counts the nodes of segd; add segd to --tiers",
+    )?;
+    let name = host.split_once('=').map_or(host, |(name, _)| name);
+    added.extend(plan.add_nodes(nodes, |host| host.name == name));
     plan.check()?;
     let derived = derive(dir, &plan, |name| added.iter().any(|new| new == name))?;
     // The plan comes first, so that no archive has a number that another host could get.
@@ -153,9 +160,9 @@ pub(crate) fn derive(dir: &Path, plan: &Plan, renews: impl Fn(&str) -> bool) -> 
     for process in plan.processes() {
         derived.insert(process.name() + ".toml", settings::server(plan, process)?);
         // Kafka clients compare a router's certificate with the host that they dial.
-        let serves_kafka = process.tier == Tier::Router && plan.kafka().is_some();
+        let serves_kafka = process.slot.tier == Tier::Router && plan.kafka().is_some();
         let host = serves_kafka.then_some(process.host.name.as_str());
-        holders.push((process.name(), process.tier.role(), host));
+        holders.push((process.name(), process.slot.tier.role(), host));
     }
     for (name, role, host) in holders {
         let paths = credentials(&name);
@@ -203,7 +210,7 @@ pub(crate) fn write(dir: &Path, plan: &Plan, derived: &Files) -> Result<()> {
         for process in host.processes() {
             let name = process.name();
             own.insert(
-                process.tier.file(),
+                process.slot.file(),
                 derived[&format!("{name}.toml")].clone(),
             );
             own.extend(credentials(&name).map(|path| file(&path)));

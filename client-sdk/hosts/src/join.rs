@@ -6,25 +6,26 @@ use crate::error::{HostsError, Result, require};
 use crate::files::{self, written};
 use crate::settings::CA;
 use crate::unit::{self, call};
-use crate::{Tier, folder};
+use crate::{Slot, Tier, folder};
+use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::io::{ErrorKind, Read};
 use std::net::{ToSocketAddrs, UdpSocket};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// What [`run`] did.
 #[derive(Debug, Default)]
 pub struct Joined {
-    /// These tiers are enabled and have been told to start. They may not be ready yet.
-    pub enabled: Vec<Tier>,
+    /// These units are enabled and have been told to start. They may not be ready yet.
+    pub enabled: Vec<Slot>,
     /// These got other settings, which apply after a restart. `TIER.toml.old` has the former ones.
-    pub changed: Vec<Tier>,
+    pub changed: Vec<Slot>,
     /// These have settings on this machine, but none in the archive. They stay as they are.
-    pub left: Vec<Tier>,
+    pub left: Vec<Slot>,
     /// These got other settings from an earlier join, and have not restarted since.
-    pub pending: Vec<Tier>,
+    pub pending: Vec<Slot>,
     /// What may not be as the operator expects, each with its remedy.
     pub warnings: Vec<String>,
 }
@@ -36,10 +37,10 @@ pub struct Joined {
 /// Without `any_address`, the archive's host must resolve to an address of this machine.
 pub fn run(input: impl Read, dir: &Path, any_address: bool) -> Result<Joined> {
     let mut new = archive::unpack(input).map_err(|why| HostsError::Archive(why.to_string()))?;
-    let has_tier = Tier::ALL.iter().any(|tier| new.contains_key(&tier.file()));
+    let has_slot = Slot::all().any(|slot| new.contains_key(&slot.file()));
     let host = new
         .remove(archive::HOST)
-        .filter(|_| has_tier && new.contains_key(CA));
+        .filter(|_| has_slot && new.contains_key(CA));
     let host = host.ok_or_else(|| HostsError::Archive("it lacks files".to_owned()))?;
     if !any_address {
         require_own_address(&host)?;
@@ -58,7 +59,7 @@ pub fn run(input: impl Read, dir: &Path, any_address: bool) -> Result<Joined> {
     // A new cluster is ready only when all hosts have joined, so this must not wait.
     let mut start = Command::new("systemctl");
     start.args(["enable", "--now", "--no-block"]);
-    start.args(joined.enabled.iter().map(|tier| tier.unit()));
+    start.args(joined.enabled.iter().map(|slot| slot.unit()));
     call(&mut start).map_err(HostsError::Start)?;
     Ok(joined)
 }
@@ -113,17 +114,17 @@ fn compare(dir: &Path, new: &Files) -> Result<Joined> {
                     back, join with the newest one";
         joined.warnings.push(text.to_owned());
     }
-    for tier in Tier::ALL {
-        let old = files::read_if_present(&dir.join(tier.file()))?;
-        let Some(text) = new.get(&tier.file()) else {
-            joined.left.extend(old.map(|_| tier));
+    for slot in Slot::all() {
+        let old = files::read_if_present(&dir.join(slot.file()))?;
+        let Some(text) = new.get(&slot.file()) else {
+            joined.left.extend(old.map(|_| slot));
             continue;
         };
-        joined.enabled.push(tier);
+        joined.enabled.push(slot);
         if let Some(data_dir) = setting(text, "data_dir").map(|path| dir.join(path)) {
-            unit::require_writable(dir, tier, &data_dir)?;
+            unit::require_writable(dir, slot, &data_dir)?;
             if old.is_none() && data_dir.exists() && !folder::is_empty(&data_dir)? {
-                joined.warnings.extend(kept_data(tier, &data_dir));
+                joined.warnings.extend(kept_data(slot, &data_dir));
             }
         }
         if let Some(old) = old.filter(|old| old != text) {
@@ -131,23 +132,47 @@ fn compare(dir: &Path, new: &Files) -> Result<Joined> {
                 let why = format!("this machine runs {ours}, not {theirs}; {remedy}");
                 require(ours == theirs, why)?;
             }
-            joined.changed.push(tier);
-        } else if unit::is_stale(dir, tier)? {
-            joined.pending.push(tier);
+            joined.changed.push(slot);
+        } else if unit::is_stale(dir, slot)? {
+            joined.pending.push(slot);
         }
     }
+    let nodes = joined.enabled.iter().filter(|slot| slot.tier == Tier::Segd);
+    let data_dirs = nodes.filter_map(|slot| setting(&new[&slot.file()], "data_dir"));
+    joined
+        .warnings
+        .extend(shared_disks(data_dirs.map(|path| dir.join(path))));
     Ok(joined)
 }
 
+/// Returns a warning for each data folder that lies on the file system of an earlier one.
+fn shared_disks(data_dirs: impl Iterator<Item = PathBuf>) -> Vec<String> {
+    let (mut first_on, mut warnings) = (BTreeMap::new(), Vec::new());
+    for data_dir in data_dirs {
+        let Some(found) = data_dir.ancestors().find_map(|path| path.metadata().ok()) else {
+            continue;
+        };
+        let shown = data_dir.display().to_string();
+        let first = first_on.entry(found.dev()).or_insert_with(|| shown.clone());
+        if *first != shown {
+            warnings.push(format!(
+                "{shown} shares its file system with {first}, so both nodes count the same free \
+                 space; see \"Several nodes on a host\" in docs/install/machines.md"
+            ));
+        }
+    }
+    warnings
+}
+
 /// Returns the warning for a new process with old data. Only metad knows whether it was removed.
-fn kept_data(tier: Tier, data_dir: &Path) -> Option<String> {
-    let command = match tier {
+fn kept_data(slot: Slot, data_dir: &Path) -> Option<String> {
+    let command = match slot.tier {
         Tier::Metad => "`seam metad add NAME HOST:PORT`",
         Tier::Segd => "`seam cluster scale --segd N`, where N is the highest number of any segd",
         Tier::Router => return None,
     };
     Some(format!(
-        "{tier} starts with the old data in {}; if you had removed it from the cluster, it stays \
+        "{slot} starts with the old data in {}; if you had removed it from the cluster, it stays \
          out until you run {command}",
         data_dir.display()
     ))
@@ -184,10 +209,10 @@ fn share(dir: &Path, path: &Path, mode: u32) -> Result<()> {
     )
 }
 
-fn check(staged: &Path, tiers: &[Tier]) -> Result<()> {
-    for tier in tiers {
-        let mut server = Command::new(tier.role().as_str());
-        server.args(["--check-config", "--config"]).arg(tier.file());
+fn check(staged: &Path, slots: &[Slot]) -> Result<()> {
+    for slot in slots {
+        let mut server = Command::new(slot.tier.role().as_str());
+        server.args(["--check-config", "--config"]).arg(slot.file());
         server.current_dir(staged);
         call(&mut server).map_err(|why| {
             HostsError::Refused(format!(
@@ -198,14 +223,14 @@ fn check(staged: &Path, tiers: &[Tier]) -> Result<()> {
     Ok(())
 }
 
-fn install(dir: &Path, staged: &Path, new: &Files, changed: &[Tier]) -> Result<()> {
+fn install(dir: &Path, staged: &Path, new: &Files, changed: &[Slot]) -> Result<()> {
     let tls = dir.join("tls");
     written(&tls, fs::create_dir_all(&tls))?;
     share(dir, &tls, 0o750)?;
-    for tier in changed {
-        unit::mark_stale(dir, *tier)?;
-        let old = dir.join(tier.file() + ".old");
-        written(&old, fs::copy(dir.join(tier.file()), &old))?;
+    for slot in changed {
+        unit::mark_stale(dir, *slot)?;
+        let old = dir.join(slot.file() + ".old");
+        written(&old, fs::copy(dir.join(slot.file()), &old))?;
     }
     for path in new.keys() {
         let target = dir.join(path);

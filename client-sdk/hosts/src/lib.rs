@@ -12,13 +12,17 @@ mod clients;
 mod error;
 mod files;
 pub mod folder;
+mod host;
 pub mod join;
 mod plan;
 pub mod revoke;
 mod settings;
+mod slot;
 mod tier;
 mod unit;
 
 pub use error::HostsError;
-pub use plan::{Host, Plan, Process};
+pub use host::{Host, Process};
+pub use plan::Plan;
+pub use slot::{MAX_NODES_PER_HOST, Slot};
 pub use tier::Tier;

@@ -1,10 +1,10 @@
 //! Says which host runs which process, and refuses lists that cannot work. It looks up no name.
 
-use crate::Tier;
 use crate::error::{Result, require};
+use crate::host::MoreNode;
+use crate::{Host, Process, Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv6Addr};
 
 /// The content of `hosts.toml`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -14,106 +14,6 @@ pub struct Plan {
     /// The operator's settings for all processes of a tier.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) settings: BTreeMap<Tier, toml::Table>,
-}
-
-/// A machine, with at most one process of each tier.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Host {
-    /// The DNS name or the IP address at which the other machines and the clients reach it.
-    pub name: String,
-    /// The failure domain of its segd. Without one, the host is its own zone.
-    pub zone: Option<String>,
-    /// The number of its process in each tier, from 1.
-    pub runs: BTreeMap<Tier, u16>,
-}
-
-/// One server of a plan.
-#[derive(Clone, Copy, Debug)]
-pub struct Process<'a> {
-    pub host: &'a Host,
-    pub tier: Tier,
-    pub number: u16,
-}
-
-impl Process<'_> {
-    /// Returns the name in its certificate, such as `segd-3`.
-    pub fn name(&self) -> String {
-        format!("{}-{}", self.tier, self.number)
-    }
-
-    /// Returns the `host:port` that others dial.
-    pub fn addr(&self) -> String {
-        self.host.addr(self.tier.port())
-    }
-}
-
-impl Host {
-    pub fn processes(&self) -> impl Iterator<Item = Process<'_>> {
-        self.runs.iter().map(move |(&tier, &number)| Process {
-            host: self,
-            tier,
-            number,
-        })
-    }
-
-    /// Returns the zone in the settings of its segd.
-    pub fn zone_or_name(&self) -> &str {
-        self.zone.as_deref().unwrap_or(&self.name)
-    }
-
-    /// Returns the file name of its archive.
-    pub fn archive(&self) -> String {
-        format!("{}.tar", self.name)
-    }
-
-    pub(crate) fn addr(&self, port: u16) -> String {
-        match self.is_ipv6() {
-            true => format!("[{}]:{port}", self.name),
-            false => format!("{}:{port}", self.name),
-        }
-    }
-
-    pub(crate) fn is_ipv6(&self) -> bool {
-        self.name.parse::<Ipv6Addr>().is_ok()
-    }
-
-    fn check(&self) -> Result<()> {
-        let name = &self.name;
-        require(
-            is_dialable(name),
-            format!(
-                "other machines cannot dial {name:?}; give a DNS name or an IP address, without \
-                 a user or a port"
-            ),
-        )?;
-        require(
-            crate::clients::ALL.iter().all(|client| name != client.stem),
-            format!("{name}.tar is a client's archive; give that host's full name or its address"),
-        )?;
-        require(
-            self.zone.as_deref().is_none_or(is_word),
-            format!("the zone of {name} is invalid; use 1 to 63 letters, digits, '-', '_' or '.'"),
-        )?;
-        require(
-            !self.runs.is_empty(),
-            format!("{name} would run nothing; leave it out, or name it for a tier"),
-        )
-    }
-}
-
-fn is_word(text: &str) -> bool {
-    let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    (1..=63).contains(&text.len()) && text.chars().all(allowed) && !text.starts_with('-')
-}
-
-fn is_dialable(host: &str) -> bool {
-    if let Ok(ip) = host.parse::<IpAddr>() {
-        return !(ip.is_unspecified() || ip.is_loopback() || ip.is_multicast());
-    }
-    let is_mistyped_ip = host.chars().all(|c| c.is_ascii_digit() || c == '.');
-    // The name of the archive must fit into a file name.
-    host.len() <= 240 && host.split('.').all(is_word) && !is_mistyped_ip && host != "localhost"
 }
 
 impl Plan {
@@ -191,6 +91,7 @@ impl Plan {
                 name: name.to_owned(),
                 zone: None,
                 runs: BTreeMap::new(),
+                more_nodes: Vec::new(),
             });
         }
         if let Some(zone) = zone {
@@ -207,13 +108,34 @@ impl Plan {
             if self.hosts[index].runs.contains_key(&tier) {
                 continue;
             }
-            let highest = self.tier(tier).map(|process| process.number).max();
-            let number = highest.unwrap_or(0).saturating_add(1);
+            let number = self.next_number(tier);
             self.hosts[index].runs.insert(tier, number);
-            let host = &self.hosts[index];
-            added.push(Process { host, tier, number }.name());
+            added.push(format!("{tier}-{number}"));
         }
         Ok(added)
+    }
+
+    /// Gives each `chosen` host of segd a node for each of its first `disks` that has none, and
+    /// returns their names. The hosts take turns, so that the highest numbers are spread evenly.
+    pub fn add_nodes(&mut self, disks: u16, chosen: impl Fn(&Host) -> bool) -> Vec<String> {
+        let mut added = Vec::new();
+        for disk in 2..=disks {
+            for index in 0..self.hosts.len() {
+                let host = &self.hosts[index];
+                let has_it = host.more_nodes.iter().any(|node| node.disk == disk);
+                if host.runs.contains_key(&Tier::Segd) && chosen(host) && !has_it {
+                    let segd = self.next_number(Tier::Segd);
+                    self.hosts[index].more_nodes.push(MoreNode { disk, segd });
+                    added.push(format!("segd-{segd}"));
+                }
+            }
+        }
+        added
+    }
+
+    fn next_number(&self, tier: Tier) -> u16 {
+        let highest = self.tier(tier).map(|process| process.number).max();
+        highest.unwrap_or(0).saturating_add(1)
     }
 
     pub fn processes(&self) -> impl Iterator<Item = Process<'_>> {
@@ -222,7 +144,8 @@ impl Plan {
 
     /// Returns the processes of one tier.
     pub fn tier(&self, tier: Tier) -> impl Iterator<Item = Process<'_>> {
-        self.processes().filter(move |process| process.tier == tier)
+        self.processes()
+            .filter(move |process| process.slot.tier == tier)
     }
 
     /// Returns a sentence for each way in which the loss of one zone can stop the cluster.
@@ -241,6 +164,15 @@ impl Plan {
             let text = "one zone gets most copies of a record, and writes can stop if it fails; \
                         spread the hosts of segd over three zones";
             warnings.push(text.to_owned());
+        }
+        if self.tier(Tier::Segd).any(|node| node.host.zone.is_some()) {
+            for Process { host, .. } in self.tier(Tier::Router).filter(|it| it.host.zone.is_none())
+            {
+                let name = &host.name;
+                warnings.push(format!(
+                    "the router on {name} has no zone, so it prefers no nodes; write {name}=ZONE"
+                ));
+            }
         }
         warnings
     }
@@ -343,6 +275,24 @@ mod tests {
                 count,
                 "{common}"
             );
+        }
+    }
+
+    #[test]
+    fn hosts_take_turns_for_more_nodes_and_each_node_keeps_its_disk() {
+        let mut plan = plan("a b c", "").unwrap();
+        plan.add("r", &[Tier::Router]).unwrap();
+        assert_eq!(plan.add_nodes(3, |_| true).len(), 6);
+        plan.hosts[0].more_nodes.remove(0);
+        let mut plan: Plan = toml::from_str(&toml::to_string(&plan).unwrap()).unwrap();
+        plan.check().unwrap();
+        let nodes = plan.tier(Tier::Segd).take(3);
+        let nodes = Vec::from_iter(nodes.map(|one| one.name() + " " + &one.addr()));
+        assert_eq!(nodes, ["segd-1 a:7001", "segd-7 a:7003", "segd-2 b:7001"]);
+        assert_eq!(plan.add_nodes(3, |_| true), ["segd-10"]);
+        for disk in [0, 1, 3, 33] {
+            plan.hosts[1].more_nodes[0].disk = disk;
+            assert!(plan.check().is_err(), "{disk}");
         }
     }
 

@@ -10,6 +10,8 @@ use toml::{Table, Value};
 /// The path of the trusted CAs.
 pub const CA: &str = "tls/ca.crt";
 const KAFKA_PORT: u16 = 9092;
+/// By default each node would start a thread for every core of the host.
+const THREADS_ON_A_SHARED_HOST: i64 = 4;
 const HEADER: &str = "# `seam cluster` writes this file from hosts.toml, and overwrites changes.\n";
 
 /// Returns the paths of the certificate and the key of `name`.
@@ -19,22 +21,26 @@ pub fn credentials(name: &str) -> [String; 2] {
 
 /// Returns a server's settings. Fails if the operator's settings replace what the plan decides.
 pub fn server(plan: &Plan, process: Process<'_>) -> Result<String> {
-    let tier = process.tier;
+    let (slot, tier) = (process.slot, process.slot.tier);
     let has_ipv6 = plan.hosts.iter().any(Host::is_ipv6);
     let any = if has_ipv6 { "[::]" } else { "0.0.0.0" };
     let mut file = Table::new();
-    if has_ipv6 {
-        set(&mut file, "listen", format!("{any}:{}", tier.port()));
+    if has_ipv6 || slot.port() != tier.port() {
+        set(&mut file, "listen", format!("{any}:{}", slot.port()));
     }
     set(
         &mut file,
         "metrics_listen",
-        format!("{any}:{}", tier.metrics_port()),
+        format!("{any}:{}", slot.metrics_port()),
     );
     if tier != Tier::Router {
-        set(&mut file, "data_dir", tier.state_dir());
+        set(&mut file, "data_dir", slot.state_dir());
     }
-    file.extend(plan.settings.get(&tier).cloned().unwrap_or_default());
+    let mut chosen = plan.settings.get(&tier).cloned().unwrap_or_default();
+    if tier == Tier::Segd && !process.host.more_nodes.is_empty() {
+        share_host(&mut chosen, process.host)?;
+    }
+    file.extend(chosen);
     for (key, value) in decided(plan, process) {
         let why = format!("the hosts decide {key}; remove it from [settings.{tier}] in hosts.toml");
         require(file.insert(key, value).is_none(), why)?;
@@ -46,6 +52,26 @@ pub fn server(plan: &Plan, process: Process<'_>) -> Result<String> {
         add_kafka_addrs(kafka, process.host, any)?;
     }
     text(&file)
+}
+
+/// Adapts the operator's `settings` to a node that shares its host with others.
+fn share_host(settings: &mut Table, host: &Host) -> Result<()> {
+    for key in ["data_dir", "listen", "metrics_listen", "host"] {
+        let why = format!(
+            "{} has several nodes, so the hosts decide {key}; remove it from [settings.segd] in \
+             hosts.toml",
+            host.name
+        );
+        require(!settings.contains_key(key), why)?;
+    }
+    set(settings, "host", host.name.as_str());
+    // The node refuses any other value when `join` lets it check the file.
+    if let Value::Table(limits) = settings.entry("limits").or_insert(Table::new().into()) {
+        limits
+            .entry("threads")
+            .or_insert(THREADS_ON_A_SHARED_HOST.into());
+    }
+    Ok(())
 }
 
 /// Lets a Kafka listener advertise its host. It listens on `any`, unless the operator has chosen.
@@ -69,7 +95,7 @@ fn decided(plan: &Plan, process: Process<'_>) -> Table {
     let mut table = Table::new();
     set(&mut table, "name", process.name());
     set(&mut table, "tls", tls(&process.name()));
-    match process.tier {
+    match process.slot.tier {
         Tier::Metad => {
             let members = plan.tier(Tier::Metad).map(|member| {
                 let mut entry = peer(member);
@@ -85,7 +111,10 @@ fn decided(plan: &Plan, process: Process<'_>) -> Table {
             set(&mut table, "zone", process.host.zone_or_name());
             set(&mut table, "metad", peers(plan, Tier::Metad));
         }
-        Tier::Router => set(&mut table, "metad", peers(plan, Tier::Metad)),
+        Tier::Router => {
+            set(&mut table, "zone", process.host.zone_or_name());
+            set(&mut table, "metad", peers(plan, Tier::Metad));
+        }
     }
     table
 }

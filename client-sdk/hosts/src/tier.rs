@@ -17,21 +17,6 @@ pub enum Tier {
 impl Tier {
     pub const ALL: [Tier; 3] = [Tier::Metad, Tier::Segd, Tier::Router];
 
-    /// Returns the name of the tier's systemd unit.
-    pub fn unit(self) -> String {
-        format!("seamlog-{self}")
-    }
-
-    /// Returns the name of the settings file that the unit reads.
-    pub(crate) fn file(self) -> String {
-        format!("{self}.toml")
-    }
-
-    /// Returns the only folder to which the packaged unit may write.
-    pub(crate) fn state_dir(self) -> String {
-        format!("/var/lib/seamlog/{self}")
-    }
-
     pub(crate) fn role(self) -> Role {
         match self {
             Tier::Metad => Role::Metad,

@@ -1,6 +1,6 @@
-//! Asks systemd where a tier's unit may write, and whether it still runs with former settings.
+//! Asks systemd where a unit may write, and whether it still runs with former settings.
 
-use crate::Tier;
+use crate::Slot;
 use crate::error::{HostsError, Result, require};
 use crate::files::{self, written};
 use std::os::unix::fs::MetadataExt;
@@ -8,17 +8,17 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Refuses a `data_dir` that the unit cannot write. The settings folder `dir` has the unit's group.
-pub fn require_writable(dir: &Path, tier: Tier, data_dir: &Path) -> Result<()> {
-    let own = tier.state_dir();
+pub fn require_writable(dir: &Path, slot: Slot, data_dir: &Path) -> Result<()> {
+    let own = slot.state_dir();
     if data_dir.starts_with(&own) {
         return Ok(());
     }
-    let is_allowed = property(tier, "ReadWritePaths")?
+    let is_allowed = property(slot, "ReadWritePaths")?
         .split_whitespace()
         .any(|path| data_dir.starts_with(path.trim_start_matches(['-', '+'])));
     let group = written(dir, dir.metadata())?.gid();
     let is_owned = data_dir.metadata().is_ok_and(|found| found.gid() == group);
-    let (unit, shown) = (tier.unit(), data_dir.display());
+    let (unit, shown) = (slot.unit(), data_dir.display());
     require(
         is_allowed && is_owned,
         format!(
@@ -31,26 +31,26 @@ pub fn require_writable(dir: &Path, tier: Tier, data_dir: &Path) -> Result<()> {
 }
 
 /// Records that the unit's present process has not read the new settings in `dir`.
-pub fn mark_stale(dir: &Path, tier: Tier) -> Result<()> {
-    let id = property(tier, "InvocationID")?;
-    files::replace(&mark(dir, tier), id.as_bytes(), files::PUBLIC)
+pub fn mark_stale(dir: &Path, slot: Slot) -> Result<()> {
+    let id = property(slot, "InvocationID")?;
+    files::replace(&mark(dir, slot), id.as_bytes(), files::PUBLIC)
 }
 
 /// Tells whether the unit has not started again since [`mark_stale`].
-pub fn is_stale(dir: &Path, tier: Tier) -> Result<bool> {
-    match files::read_if_present(&mark(dir, tier))? {
-        Some(id) if !id.is_empty() => Ok(id == property(tier, "InvocationID")?),
+pub fn is_stale(dir: &Path, slot: Slot) -> Result<bool> {
+    match files::read_if_present(&mark(dir, slot))? {
+        Some(id) if !id.is_empty() => Ok(id == property(slot, "InvocationID")?),
         _ => Ok(false),
     }
 }
 
-fn mark(dir: &Path, tier: Tier) -> PathBuf {
-    dir.join(format!(".{tier}.stale"))
+fn mark(dir: &Path, slot: Slot) -> PathBuf {
+    dir.join(format!(".{slot}.stale"))
 }
 
-fn property(tier: Tier, name: &str) -> Result<String> {
+fn property(slot: Slot, name: &str) -> Result<String> {
     let mut show = Command::new("systemctl");
-    show.args(["show", "--value", "-p", name]).arg(tier.unit());
+    show.args(["show", "--value", "-p", name]).arg(slot.unit());
     call(&mut show).map_err(HostsError::Refused)
 }
 

@@ -37,8 +37,9 @@ clients are those that the chart's own pods act as.
 {{- end }}
 
 {{/*
-Tells where segd finds its zone. From 1.35 on, Kubernetes copies the standard label from a node to
-its pods. A pod cannot read any other label of its node, so Helm writes a file for each node.
+Tells where segd and routers find their zone. From 1.35 on, Kubernetes copies the standard label
+from a node to its pods. A pod cannot read any other label of its node, so Helm writes files for
+each node.
 */}}
 {{- define "seamlog.zoneSource" }}
 {{- $copies := semverCompare ">=1.35.0-0" .Capabilities.KubeVersion.Version }}

@@ -27,6 +27,7 @@ tls = { ca = "ca.crt", cert = "{{ $name }}.crt", key = "{{ $name }}.key" }
 {{ end }}
 
 {{- $metad := include "seamlog.metadList" . }}
+{{- $router := print (include "seamlog.serviceFile" "router") "\n" $metad }}
 {{- $segd := print (include "seamlog.serviceFile" "segd") "\n" $metad -}}
 apiVersion: v1
 kind: ConfigMap
@@ -58,8 +59,7 @@ data:
     {{- end }}
     {{- end }}
   router.toml: |
-    {{- include "seamlog.serviceFile" "router" | nindent 4 }}
-    {{- $metad | nindent 4 }}
+    {{- $router | nindent 4 }}
   seam.toml: |
     {{- include "seamlog.clientFile" (list . "admin") | trim | nindent 4 }}
   monitor.toml: |
@@ -76,6 +76,9 @@ data:
   segd-on-{{ $node.metadata.name }}.toml: |
     zone = {{ toJson . }}
     {{- $segd | nindent 4 }}
+  router-on-{{ $node.metadata.name }}.toml: |
+    zone = {{ toJson . }}
+    {{- $router | nindent 4 }}
   {{- end }}
   {{- end }}
   {{- if not $found }}

@@ -2,7 +2,7 @@
 
 {{- define "seamlog.tierPod" }}
 {{- $ := first . }}{{ $tier := last . }}{{ $values := get $.Values $tier }}
-{{- $zone := ternary (include "seamlog.zoneSource" $) "" (eq $tier "segd") }}
+{{- $zone := ternary (include "seamlog.zoneSource" $) "" (ne $tier "metad") }}
 {{- $labels := include "seamlog.labels" $tier | fromYaml | toJson }}
 metadata:
   labels: {{ $labels }}
@@ -34,6 +34,9 @@ spec:
         - {{ $tier }}
         - --config=/etc/seamlog/{{ $tier }}{{ if eq $zone "file" }}-on-$(HOST){{ end }}.toml
         {{- include "seamlog.arguments" (list $ $tier "$(POD)") | nindent 8 }}
+        {{- if eq $tier "segd" }}
+        - --set=host=$(HOST)
+        {{- end }}
         {{- if eq $zone "host" }}
         - --set=zone=$(HOST)
         {{- else if eq $zone "pod" }}

@@ -66,7 +66,8 @@
   {{- include "seamlog.needKeys" (list $ .passwordSecret (list "password")) }}
 {{- end }}
 
-{{- $owned := "^(id|name|zone|advertise|data_dir|(metrics_)?listen|(tls|metad|members)(\\..*)?)$" }}
+{{- $single := "id|name|zone|host|advertise|data_dir|(metrics_)?listen" }}
+{{- $owned := print "^(" $single "|(tls|metad|members)(\\..*)?)$" }}
 {{- range $tier := list "metad" "segd" "router" }}
   {{- $values := get $.Values $tier }}
   {{- $tooMany := gt (int $values.replicas) (int $tls.maxReplicas) }}

@@ -3,7 +3,7 @@
 use crate::output::{Out, warn};
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use seam_hosts::{Host, Plan, Tier, folder, join, revoke};
+use seam_hosts::{Host, MAX_NODES_PER_HOST, Plan, Slot, Tier, folder, join, revoke};
 use serde_json::json;
 use std::io::{IsTerminal, stdin};
 use std::path::{Path, PathBuf};
@@ -17,16 +17,18 @@ Examples:
   seam cluster init m1 m2 m3                          every host runs all three tiers
   seam cluster init m1=east m2=west m3=north          with zones
   seam cluster init m1 m2 m3 --kafka sasl             also for Kafka clients
+  seam cluster init m1 m2 m3 --per-host 4             every host has four disks
   seam cluster init m1 m2 m3 --segd d1,d2,d3,d4       segd runs on hosts of its own")]
     Init(Init),
     /// Install this host's archive from standard input, and start its services. Needs root.
     #[command(after_help = "Example:\n  ssh m1 sudo seam cluster join < cluster/m1.tar")]
     Join(Join),
-    /// Write the archive of one more host, or give a host one more tier.
+    /// Write the archive of one more host, or give a host one more tier or more nodes.
     #[command(after_help = "\
 Examples:
   seam cluster add-host m4
-  seam cluster add-host m4=east --tiers segd,router")]
+  seam cluster add-host m4=east --tiers segd,router
+  seam cluster add-host m1 --per-host 2       m1 has got a second disk")]
     AddHost(AddHost),
     /// Write all archives again, with new certificates and with your changes to hosts.toml.
     #[command(after_help = "Example:\n  seam cluster renew")]
@@ -57,6 +59,19 @@ pub struct Folder {
     dir: PathBuf,
 }
 
+#[derive(Clone, Copy, Debug, Args)]
+pub struct Disks {
+    /// The number of nodes on each host of segd, one for each disk. Mount the disks at
+    /// /var/lib/seamlog/segd, /var/lib/seamlog/segd@2 and so on.
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 1,
+        value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_NODES_PER_HOST))
+    )]
+    per_host: u16,
+}
+
 #[derive(Clone, Debug, Args)]
 pub struct Init {
     /// DNS names or IP addresses. These hosts run each tier that has no flag.
@@ -75,6 +90,8 @@ pub struct Init {
     /// The hosts of the routers.
     #[arg(long, value_name = "HOSTS", value_delimiter = ',', num_args = 1..)]
     router: Vec<String>,
+    #[command(flatten)]
+    disks: Disks,
     /// Let the routers serve Kafka clients on TCP port 9092. `sasl` takes a password or a
     /// certificate, and `mtls` only a certificate. With `none`, all clients act as User:ANONYMOUS,
     /// which has no rules at first.
@@ -96,6 +113,8 @@ pub struct AddHost {
     /// What it runs: metad, segd or router, with commas or spaces between them.
     #[arg(long, value_delimiter = ',', num_args = 1.., default_value = "segd")]
     tiers: Vec<Tier>,
+    #[command(flatten)]
+    disks: Disks,
     #[command(flatten)]
     folder: Folder,
 }
@@ -137,6 +156,7 @@ impl Init {
         let dir = &self.folder.dir;
         let own = [&self.metad, &self.segd, &self.router].map(Vec::as_slice);
         let mut plan = Plan::new(&self.hosts, own)?;
+        plan.add_nodes(self.disks.per_host, |_| true);
         if let Some(auth) = &self.kafka {
             plan.serve_kafka(auth);
         }
@@ -163,7 +183,7 @@ impl Init {
 impl AddHost {
     fn run(self, out: &mut Out) -> Result<()> {
         let dir = &self.folder.dir;
-        let mut plan = folder::add_host(dir, &self.host, &self.tiers)?;
+        let mut plan = folder::add_host(dir, &self.host, &self.tiers, self.disks.per_host)?;
         warn(&plan.warnings());
         plan.hosts
             .retain(|host| self.host.split('=').next() == Some(host.name.as_str()));
@@ -218,7 +238,7 @@ impl Join {
         );
         let joined = join::run(stdin().lock(), &self.into, self.any_address)?;
         warn(&joined.warnings);
-        let units = |tiers: &[Tier]| Vec::from_iter(tiers.iter().map(|tier| tier.unit()));
+        let units = |slots: &[Slot]| Vec::from_iter(slots.iter().map(|slot| slot.unit()));
         let [enabled, changed, pending, left] = [
             units(&joined.enabled),
             units(&joined.changed),

@@ -50,6 +50,7 @@ fn a_host_gets_only_its_own_keys_and_only_a_renewal_replaces_them() {
     run(r#"
         grep -x 'enable --now --no-block seamlog-metad seamlog-segd seamlog-router' etc/calls
         grep -x 'zone = "a"' etc/segd.toml
+        grep -x 'zone = "a"' etc/router.toml
         test "$(cd etc/tls; echo *.key)" = 'metad-1.key router-1.key segd-1.key'
         test "$(stat -c %a etc/tls/*.key | uniq)" = 640
         test "$(stat -c %a cluster/{ca.key,*.tar,tls/*.key} | uniq)" = 600
@@ -138,8 +139,31 @@ fn a_flag_takes_all_words_after_it() {
     run(r#"
         seam cluster init a=x b=x c=y --router r1 r2 r3 --dir next 2>said | grep 'r3 *router-3'
         grep 'zone x fails' said
+        grep 'router on r1 has no zone' said
         seam cluster add-host m4=a --tiers segd router | grep 'segd-4 router-4'
         refused required seam cluster add-host --tiers segd router
+    "#);
+}
+
+#[test]
+fn each_node_of_a_host_has_its_own_unit_key_ports_and_folder() {
+    run(r#"
+        refused 'the hosts decide data_dir' seam cluster add-host m2 --per-host 2
+        refused 'add segd to --tiers' seam cluster add-host r1 --tiers router --per-host 2
+        refused 1..=32 seam cluster init a b c --per-host 33
+        rm -r cluster etc/* etc/.written
+        seam cluster init a=x b=x c=y --per-host 2
+        join cluster/a.tar 2>said | grep 'seamlog-segd, seamlog-segd@2, seamlog-router'
+        grep 'segd@2 shares its file system' said
+        for line in 'name = "segd-4"' 'host = "a"' 'zone = "x"' 'advertise = "a:7002"' \
+            'listen = "0.0.0.0:7002"' 'metrics_listen = "0.0.0.0:7212"' 'threads = 4' \
+            'data_dir = "/var/lib/seamlog/segd@2"'; do grep -x "$line" etc/segd@2.toml; done
+        printf '[settings.segd]\nlimits.threads = 2\n' >>cluster/hosts.toml
+        seam cluster add-host a --per-host 3 | grep 'segd-4 segd-7'
+        cmp {cluster,etc}/tls/segd-4.key
+        join cluster/a.tar | grep 'restart seamlog-segd@2'
+        grep -x 'threads = 2' etc/segd@3.toml
+        test "$(cd etc/tls; echo segd*.key)" = 'segd-1.key segd-4.key segd-7.key'
     "#);
 }
 
