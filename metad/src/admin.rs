@@ -211,7 +211,7 @@ impl AdminService {
                 answer_to::<request::ListRouters>(&guard.meta().routers().to_vec())
             }
             AdminRequest::CheckIn(check_in) => {
-                let from = check_in.ranges_from;
+                let (from, wants_loads) = (check_in.ranges_from, check_in.wants_loads);
                 let routers = self.check_ins.exchange(Instant::now(), check_in);
                 // A leader that is cut off together with the router must not answer.
                 let guard = self.lock_current().await?;
@@ -223,7 +223,12 @@ impl AdminService {
                 };
                 let ranges = from.map(page).unwrap_or_default();
                 drop(guard);
-                answer_to::<request::CheckInRouter>(&CheckedIn { routers, ranges })
+                let loads = wants_loads.then(|| self.check_ins.loads(Instant::now()));
+                answer_to::<request::CheckInRouter>(&CheckedIn {
+                    routers,
+                    ranges,
+                    loads,
+                })
             }
             AdminRequest::ClusterTime => {
                 // Only the leader has the nodes' clocks.
@@ -236,6 +241,7 @@ impl AdminService {
                 let mut health = cluster_health(&guard);
                 drop(guard);
                 health.router_cuts = self.check_ins.cuts(Instant::now(), &health.nodes);
+                health.routers = self.check_ins.loads(Instant::now());
                 answer_to::<request::Health>(&health)
             }
             AdminRequest::CheckZone(zone) => {

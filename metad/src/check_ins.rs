@@ -1,10 +1,10 @@
-//! Keeps each router's last check-in, for other routers and for operators (ADR 86).
+//! Keeps each router's last check-in, for other routers and for operators (ADR 86, 94).
 //!
 //! Only the leader gets them, and it keeps them in memory. It decides nothing from them.
 
 use parking_lot::Mutex;
 use seam_wire::admin::{NodeInfo, NodeStatus};
-use seam_wire::routers::{CheckIn, CutFrom, RelayedRouter, RouterCut};
+use seam_wire::routers::{CheckIn, CutFrom, RelayedRouter, RouterCut, RouterLoad};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -32,7 +32,8 @@ impl CheckIns {
         all.retain(|_, (at, _)| now < *at + VALID_FOR);
         all.insert(check_in.router.clone(), (now, check_in));
         let relay = |name: String| {
-            let (at, theirs) = all.get(&name)?;
+            // A router that has given up its Kafka listener may still be registered as a broker.
+            let (at, theirs) = all.get(&name).filter(|(_, it)| it.ranges_from.is_some())?;
             Some(RelayedRouter {
                 name,
                 contacts: theirs.contacts.clone(),
@@ -40,6 +41,13 @@ impl CheckIns {
             })
         };
         unheard.into_iter().filter_map(relay).collect()
+    }
+
+    /// Returns the loads of the routers that have checked in lately, by name.
+    pub fn loads(&self, now: Instant) -> Vec<RouterLoad> {
+        let all = self.0.lock();
+        let valid = all.values().filter(|(at, _)| now < *at + VALID_FOR);
+        valid.filter_map(|(_, it)| it.load.clone()).collect()
     }
 
     /// Returns the reported cuts. A node that the leader does not hear either is no router's fault.
@@ -74,6 +82,7 @@ fn a_check_in_counts_for_a_while_and_blames_no_router_for_a_dead_node() {
         router: router.into(),
         cuts: cuts.to_vec(),
         unheard: vec!["one".into(), "three".into()],
+        ranges_from: Some(seam_wire::RangeId(0)),
         ..Default::default()
     };
     all.exchange(start, check_in("one", &cuts));
@@ -81,4 +90,18 @@ fn a_check_in_counts_for_a_while_and_blames_no_router_for_a_dead_node() {
         assert_eq!(all.cuts(now, &nodes), cuts[..count]);
         assert_eq!(all.exchange(now, check_in("two", &[])).len(), count);
     }
+}
+
+#[test]
+fn a_router_without_a_kafka_listener_shows_its_load_and_is_no_broker() {
+    let (all, start) = (CheckIns::default(), Instant::now());
+    let check_in = CheckIn {
+        router: "one".into(),
+        unheard: vec!["one".into()],
+        load: Some(RouterLoad::default()),
+        ..Default::default()
+    };
+    assert_eq!(all.exchange(start, check_in), []);
+    assert_eq!(all.loads(start), [RouterLoad::default()]);
+    assert_eq!(all.loads(start + VALID_FOR), []);
 }

@@ -29,9 +29,9 @@ pub struct RouterConfig {
     /// The UDP address on which the router accepts QUIC connections from clients.
     #[serde(default = "default_listen")]
     pub listen: SocketAddr,
-    /// The address that other routers dial if this one serves Kafka clients: `host:port`, or a bare
-    /// host or IP, which gets the port of `listen`. If unset, they dial `listen`, or the host of
-    /// the Kafka address if `listen` is 0.0.0.0.
+    /// The address for clients that do not list this router, and for other routers if this one
+    /// serves Kafka clients: `host:port`, or a bare host or IP, which gets the port of `listen`. If
+    /// unset, they dial `listen`, or the host of the Kafka address if `listen` is 0.0.0.0.
     pub advertise: Option<String>,
     /// The zone in which the router runs, named as the nodes there name it. Clients can prefer the
     /// routers of their zone, and a router reads sealed segments from nodes in its own.
@@ -70,6 +70,14 @@ pub struct RouterAccess {
 }
 
 impl RouterConfig {
+    /// Returns the address of the QUIC listener, or `None` if no setting names a host.
+    pub(crate) fn addr(&self) -> Option<String> {
+        if self.advertise.is_none() && self.listen.ip().is_unspecified() {
+            return self.registration().map(|it| it.addr);
+        }
+        Some(advertised(self.advertise.as_deref(), self.listen))
+    }
+
     /// Returns what the router tells metad, or `None` if it has no Kafka address.
     pub(crate) fn registration(&self) -> Option<RouterRegistration> {
         let kafka = self.kafka.as_ref()?;

@@ -111,6 +111,7 @@ impl Server {
         let setup = Setup {
             name: config.name.clone(),
             zone: config.zone.clone(),
+            addr: config.addr(),
             limits: limits.clone(),
             registration: config.registration(),
             dialer: dialer(Role::Segd, quic)?,

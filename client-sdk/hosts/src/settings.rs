@@ -113,6 +113,7 @@ fn decided(plan: &Plan, process: Process<'_>) -> Table {
         }
         Tier::Router => {
             set(&mut table, "zone", process.host.zone_or_name());
+            set(&mut table, "advertise", process.host.name.as_str());
             set(&mut table, "metad", peers(plan, Tier::Metad));
         }
     }

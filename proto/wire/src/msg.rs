@@ -13,6 +13,7 @@
 use crate::error::WireError;
 use crate::gauges::{AckReport, HeadGauge, RangeSpan};
 use crate::meta::BeginRight;
+use crate::routers::RouterLoad;
 use crate::table::TableSnapshot;
 use crate::{Epoch, Offset, RangeId, SegmentId, TopicId};
 use serde::{Deserialize, Serialize};
@@ -98,6 +99,9 @@ pub enum ToRouter {
         by: TimeKind,
         target_ms: i64,
     },
+    /// The only frame of a query stream. Asks for the zones and loads of the routers. Needs a
+    /// router that knows format level 4.
+    Loads,
 }
 
 /// A message from a router to a client.
@@ -143,6 +147,12 @@ pub enum FromRouter {
     AckLatency { report: AckReport },
     /// Answers `FindTime` with the record's offset, or with the committed end if there is none.
     TimeFound { offset: Offset },
+    /// Answers `Loads`. The figures of the `others` are some seconds old. They come from metad's
+    /// leader, so the list is empty without one, and below format level 4.
+    Loads {
+        own: Box<RouterLoad>,
+        others: Vec<RouterLoad>,
+    },
 }
 
 /// A message from a router to a segd node, about the frame's segment.

@@ -2,6 +2,7 @@
 //!
 //! metad stores their ids and addresses. It judges none of them: the routers learn from each
 //! other's heartbeats and check-ins which of them run, and what each reaches (ADR 86).
+//! Routers without a Kafka listener check in too, so that clients learn all loads (ADR 94).
 
 use crate::frame::{Family, Message};
 use crate::{NodeId, RangeId, SegmentId};
@@ -119,6 +120,31 @@ pub enum CutFrom {
     Router(String),
 }
 
+/// Where a running router is, and what it has carried in the last two seconds, in both protocols.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RouterLoad {
+    /// The name in the router's certificate, such as `router-1`.
+    pub name: String,
+    pub zone: String,
+    /// The router's QUIC address, as `host:port`. `None` if its settings do not tell it.
+    pub addr: Option<String>,
+    /// The rate of the batches that producers send to the router.
+    pub write_bytes_per_s: u64,
+    /// The rate of the batches that the router sends to consumers.
+    pub read_bytes_per_s: u64,
+    /// The number of client connections that carry about 8 KiB a second or more.
+    pub busy_connections: u32,
+    /// False while the router does not reach all live nodes. No client moves to it then.
+    pub takes_clients: bool,
+}
+
+impl RouterLoad {
+    /// Returns the rate of writes and reads together.
+    pub fn bytes_per_s(&self) -> u64 {
+        self.write_bytes_per_s.saturating_add(self.read_bytes_per_s)
+    }
+}
+
 /// What a router tells metad's leader twice a second, from format level 4 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckIn {
@@ -128,8 +154,13 @@ pub struct CheckIn {
     pub cuts: Vec<RouterCut>,
     /// Asks for the check-ins of the routers with these names, whose heartbeats are missing.
     pub unheard: Vec<String>,
-    /// Asks for a page of the ranges from this id on.
+    /// Asks for a page of the ranges from this id on. Only a router with a Kafka listener does.
     pub ranges_from: Option<RangeId>,
+    #[serde(default)]
+    pub load: Option<RouterLoad>,
+    /// Asks for the loads of all routers.
+    #[serde(default)]
+    pub wants_loads: bool,
 }
 
 /// The answer to a [`CheckIn`].
@@ -138,6 +169,9 @@ pub struct CheckedIn {
     /// Those of the unheard routers that have checked in lately.
     pub routers: Vec<RelayedRouter>,
     pub ranges: RangePage,
+    /// The loads of all routers that have checked in lately, if the check-in has asked for them.
+    #[serde(default)]
+    pub loads: Option<Vec<RouterLoad>>,
 }
 
 /// The last check-in of another router.

@@ -4,6 +4,7 @@ use crate::append::ranges::ActiveRanges;
 use crate::cluster::away;
 use crate::cluster::brokers::BrokerList;
 use crate::cluster::metadata::MetadataCache;
+use crate::cluster::loads::Loads;
 use crate::cluster::nodes::NodeConnections;
 use crate::cluster::state::Cluster;
 use crate::cluster::{check_in, pings};
@@ -32,6 +33,8 @@ pub struct Setup {
     pub name: String,
     /// The zone in which this router runs.
     pub zone: String,
+    /// The QUIC address of this router, or `None` if its settings do not tell it.
+    pub addr: Option<String>,
     pub limits: RouterLimits,
     /// `None` if this router has no Kafka listener.
     pub registration: Option<RouterRegistration>,
@@ -70,6 +73,7 @@ impl Router {
             identity: identity.clone(),
             metadata: MetadataCache::new(process.zone.clone()),
             ends: Default::default(),
+            loads: Loads::new(setup.addr),
             awaited: Default::default(),
             metad: Default::default(),
             brokers: setup.registration.map(list),

@@ -221,6 +221,11 @@ async fn serve_stream(
             let found = session.ack_latency(&span);
             found.map(|report| FromRouter::AckLatency { report })
         }
+        Ok(ToRouter::Loads) => {
+            let (own, others) = session.router_loads(paid);
+            let own = Box::new(own);
+            Ok(FromRouter::Loads { own, others })
+        }
         Ok(ToRouter::Admin { timeout_ms }) => match admin::decode(session, payload).await {
             Ok((request, _held)) => {
                 let limit = Duration::from_millis(timeout_ms);

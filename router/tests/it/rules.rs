@@ -109,6 +109,7 @@ fn operation_of(request: &ToRouter) -> &'static str {
         | ToRouter::FindTime { .. }
         | ToRouter::HeadGauges { .. }
         | ToRouter::AckLatency { .. } => "describe",
+        ToRouter::Loads => unreachable!("it needs no rule"),
         ToRouter::Group => unreachable!("its payload names the operation"),
         ToRouter::Admin { .. } | ToRouter::MetadStatus { .. } => unreachable!("metad decides"),
     }

@@ -220,6 +220,7 @@ impl Appender {
         let bytes = payload.len() as u64;
         process.metrics.append_bytes.inc_by(bytes);
         range.metrics.topic_append_bytes.inc_by(bytes);
+        self.grant.note_carried(bytes);
         let most_ms = process.limits.append_deadline_ms;
         let timeout_ms = timeout_ms.map_or(most_ms, |ms| ms.min(most_ms));
         let received = process.clock.now();

@@ -1,7 +1,7 @@
 //! Finds out twice a second what this router reaches, tells metad's leader, and has the router
 //! withdraw from what another serves better (ADR 86).
 //!
-//! A router without a Kafka listener leads nothing, so it checks in only to report a cut.
+//! A check-in also carries the router's load, and its answer those of the others (ADR 94).
 
 use super::brokers::BrokerList;
 use super::nodes::NodeConnections;
@@ -43,11 +43,12 @@ struct Rounds {
 /// Never returns.
 pub async fn run(cluster: Arc<Cluster>, metad: MetaClient) {
     let (mut rounds, mut pings, mut call) = (Rounds::default(), JoinSet::new(), JoinSet::new());
-    let (level, mut had_cuts) = (metad.format_level(), false);
+    let level = metad.format_level();
     loop {
         let began = Instant::now();
         sleep(ROUND).await;
         ping_quiet_nodes(&cluster, &mut pings);
+        cluster.loads.measure(&cluster.process);
         if *level.borrow() < LEVEL_OF_0_3 {
             continue;
         }
@@ -58,9 +59,7 @@ pub async fn run(cluster: Arc<Cluster>, metad: MetaClient) {
             rounds.without_metad = rounds.without_metad.saturating_add(1);
         }
         let check_in = rounds.end_round(&cluster);
-        let has_cuts = !check_in.cuts.is_empty();
-        if call.is_empty() && (cluster.brokers.is_some() || has_cuts || had_cuts) {
-            had_cuts = has_cuts;
+        if call.is_empty() {
             call.spawn(send(cluster.clone(), metad.clone(), check_in));
         }
     }
@@ -85,6 +84,9 @@ async fn send(cluster: Arc<Cluster>, metad: MetaClient, check_in: CheckIn) -> bo
     let asked_at = Instant::now();
     match metad.admin(CheckInRouter { check_in }).await {
         Ok(answer) => {
+            if let Some(all) = answer.loads {
+                cluster.loads.set_others(&cluster.process, all);
+            }
             if let Some(list) = &cluster.brokers {
                 list.note_relayed(asked_at, answer.routers);
                 cluster.metadata.take_page(answer.ranges);
@@ -102,6 +104,7 @@ impl Rounds {
     fn end_round(&mut self, cluster: &Cluster) -> CheckIn {
         let mut check_in = CheckIn {
             router: cluster.process.name.clone(),
+            wants_loads: cluster.loads.needs_others(),
             ..CheckIn::default()
         };
         let mut silent = Vec::from_iter(self.lacks_metad().then_some(Upstream::Metad));
@@ -117,6 +120,7 @@ impl Rounds {
                 );
             }
         }
+        let reaches_nodes = unreached.is_empty() && chains.live_nodes().next().is_some();
         drop(chains);
         if let Some(list) = &cluster.brokers {
             let (peers, now) = (list.peers(), Instant::now());
@@ -138,6 +142,11 @@ impl Rounds {
             }
         }
         check_in.cuts.extend(self.count_cuts(cluster, unreached));
+        let has_withdrawn = cluster.process.metrics.withdrawn.get() != 0;
+        cluster
+            .loads
+            .set_takes_clients(reaches_nodes && !has_withdrawn);
+        check_in.load = Some(cluster.loads.own(&cluster.process));
         check_in
     }
 

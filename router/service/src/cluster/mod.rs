@@ -5,6 +5,7 @@ pub mod away;
 pub mod brokers;
 pub mod check_in;
 pub mod ends;
+pub mod loads;
 pub mod metadata;
 pub mod nodes;
 pub mod offsets;

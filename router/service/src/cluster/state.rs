@@ -3,6 +3,7 @@
 use super::awaited::AwaitedLogs;
 use super::brokers::BrokerList;
 use super::ends::KnownEnds;
+use super::loads::Loads;
 use super::metadata::MetadataCache;
 use super::nodes::NodeConnections;
 use crate::process::state::Process;
@@ -19,6 +20,7 @@ pub struct Cluster {
     pub identity: KnownCluster,
     pub metadata: MetadataCache,
     pub ends: KnownEnds,
+    pub loads: Loads,
     pub awaited: Arc<AwaitedLogs>,
     /// Empty if the updates do not come from metad.
     pub metad: OnceLock<MetaClient>,

@@ -15,6 +15,8 @@ seam_service::metric_struct! {
     pub struct RouterMetrics {
         /// Open produce streams of clients.
         pub produce_streams: Gauge,
+        /// Client connections that carry about 8 KiB a second or more.
+        pub busy_connections: Gauge,
         /// Open tails of clients.
         pub tails: Gauge,
         /// Reads from segd nodes that serve these tails. Tails at the same offset share one.

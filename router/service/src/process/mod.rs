@@ -1,5 +1,6 @@
 //! What belongs to the process as a whole: its limits, its metrics, its clock and its stop.
 
+pub mod busy;
 pub mod error;
 pub mod limits;
 pub mod metrics;

@@ -1,11 +1,13 @@
 //! What every part of a router may use. It knows no client and no node.
 
+use super::busy::BusyConnections;
 use super::limits::RouterLimits;
 use super::metrics::{ErrorMetrics, RouterMetrics};
 use super::topic_metrics::TopicLabels;
 use seam_service::memory_limit::MemoryLimit;
 use seam_service::metrics::Registry;
 use seam_transport::clock::Clock;
+use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -18,6 +20,7 @@ pub struct Process {
     pub clock: Clock,
     pub memory: MemoryLimit,
     pub metrics: RouterMetrics,
+    pub busy: Arc<BusyConnections>,
     pub errors: ErrorMetrics,
     pub topics: TopicLabels,
     /// Cancelled when the router shuts down.
@@ -29,12 +32,14 @@ pub struct Process {
 impl Process {
     pub fn new(name: String, zone: String, limits: RouterLimits, registry: &Registry) -> Self {
         let reaction = "this router reads nothing ahead for slow readers";
+        let metrics = RouterMetrics::new(registry);
         Process {
             name,
             zone,
             clock: Clock::new(),
             memory: MemoryLimit::start(limits.memory_bytes, reaction, registry),
-            metrics: RouterMetrics::new(registry),
+            busy: BusyConnections::new(metrics.busy_connections.clone()),
+            metrics,
             errors: ErrorMetrics {
                 registry: registry.clone(),
                 logged_peers: Default::default(),

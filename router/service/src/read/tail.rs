@@ -128,6 +128,7 @@ impl<'a> Tail<'a> {
                     let bytes = records.payload.len() as u64;
                     self.cluster.process.metrics.tail_bytes.inc_by(bytes);
                     self.metrics.topic_tail_bytes.inc_by(bytes);
+                    self.grant.note_carried(bytes);
                     return FeedItem::Records(records);
                 }
                 Some(FeedItem::End(Ok(sealed_end))) if self.real_end.is_some() => {

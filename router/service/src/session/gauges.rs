@@ -1,4 +1,5 @@
 //! Tells a client that may describe a topic how full its heads are, and how long its acks take.
+//! Tells any client the loads of the routers.
 
 use super::handle::Session;
 use crate::cluster::replica::ReplicaAddress;
@@ -8,6 +9,7 @@ use futures::future::BoxFuture;
 use seam_wire::access::Resource;
 use seam_wire::gauges::{AckReport, HeadGauge, RangeSpan, sum_by_second};
 use seam_wire::policy::Operation;
+use seam_wire::routers::RouterLoad;
 use seam_wire::{RangeId, WireError};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -39,6 +41,13 @@ impl Session {
         let active = ids.filter_map(|id| self.ranges.get(id));
         let seconds = sum_by_second(active.flat_map(|it| it.recent_acks(unix_ms)).collect());
         Ok(AckReport { unix_ms, seconds })
+    }
+
+    /// Returns the load of this router, and those of the others. It needs no rule, because every
+    /// client chooses its router by them.
+    pub fn router_loads(&self, _: Paid) -> (RouterLoad, Vec<RouterLoad>) {
+        let loads = &self.cluster.loads;
+        (loads.own(&self.cluster.process), loads.others())
     }
 
     fn resolve_span(&self, span: &RangeSpan) -> Result<Vec<RangeId>, WireError> {

@@ -9,6 +9,7 @@ use super::quotas::Traffic;
 use super::state::Tenants;
 use crate::cluster::metadata::MetadataCache;
 use crate::cluster::range_name::RangeName;
+use crate::process::busy::Activity;
 use seam_service::audit::Source;
 use seam_transport::pool::Share;
 use seam_wire::access::{Principal, Resource};
@@ -35,6 +36,7 @@ pub struct Client {
     pub(super) principal: Principal,
     pub(super) shares: Arc<Pools<Share>>,
     pub(super) requests: Arc<Meter>,
+    pub(super) activity: Arc<Activity>,
     /// `None` in the router's own session.
     login: Option<Arc<Login>>,
     /// Holds one permit for each further admin call that the client may make.
@@ -50,6 +52,7 @@ impl Client {
             tenants: tenants.clone(),
             shares,
             requests: Arc::new(requests),
+            activity: tenants.process.busy.track(),
             principal,
             login: login.map(Arc::new),
             admin_turns: Arc::new(Semaphore::new(ADMIN_CALLS_PER_SESSION)),

@@ -54,6 +54,11 @@ impl Grant {
         self.client.shares()
     }
 
+    /// Notes that the client's connection has carried this many bytes of batches.
+    pub fn note_carried(&self, bytes: u64) {
+        self.client.activity.note(bytes);
+    }
+
     pub fn write_meter(&self) -> Meter {
         let traffic = if self.is_for_group() {
             Traffic::GroupWrite
