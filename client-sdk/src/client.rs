@@ -107,17 +107,18 @@ impl Client {
             .then(|| MetaClient::new_in(cluster.clone(), &members, &tls, &grpc, meta_config))
             .transpose()
             .map_err(|error| Error::Setting(format!("[[metad]]: {error}")))?;
+        let counters = Arc::<Counters>::default();
         let connector = (!config.routers.is_empty())
-            .then(|| RouterConnector::new(cluster.clone(), &config, &tls));
+            .then(|| RouterConnector::new(cluster.clone(), &config, &tls, counters.clone()));
         let inner = Arc::new(ClientShared {
-            connector: connector.transpose()?.map(Arc::new),
+            connector: connector.transpose()?,
             config,
             tls,
             cluster,
             meta,
             linger_timer: LingerTimer::default(),
             clock: Clock::new(),
-            counters: Arc::default(),
+            counters,
             for_members: Default::default(),
         });
         Ok(Client { inner })

@@ -66,10 +66,21 @@ impl DevConfig {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ClientConfig {
-    /// The routers for producing and consuming. The client starts with a random one and moves to
-    /// the next after a failure. One entry is enough for routers behind a load balancer.
+    /// The routers for producing and consuming. The client starts with a random one, and moves to
+    /// another after a failure or to even out their load. One entry is enough for routers behind a
+    /// load balancer.
     #[serde(default)]
     pub routers: Vec<Peer>,
+    /// The zone in which the client runs, named as the routers there name it. The client uses the
+    /// routers of this zone, and others only while none of them serves it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(!skip_serializing_if))]
+    pub zone: Option<String>,
+    /// Whether the client stays with the listed routers. Otherwise it may also move to another
+    /// router of the cluster, at the address that this router advertises.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(feature = "schema", schemars(!skip_serializing_if))]
+    pub only_listed_routers: bool,
     /// The metad members: list all or none. With none, routers forward the calls on topics and all
     /// reads. Only changes to nodes, members, losses and the format level need the members.
     #[serde(default)]
@@ -127,6 +138,8 @@ impl ClientConfig {
     pub fn new(routers: Vec<Peer>, metad: Vec<Peer>, tls: TlsPaths) -> Self {
         ClientConfig {
             routers,
+            zone: None,
+            only_listed_routers: false,
             metad,
             tls,
             quic: QuicConfig::default(),
@@ -154,8 +167,8 @@ impl ClientConfig {
         Ok(config)
     }
 
-    /// Fails if no server is named, a timeout is 0, or this process is outside the cluster's
-    /// network namespace. `tls` and `quic` are checked when they are used.
+    /// Fails if no server is named, a timeout is 0, the zone is empty, or this process is outside
+    /// the cluster's network namespace. `tls` and `quic` are checked when they are used.
     pub(crate) fn validate(&self) -> Result<(), Error> {
         if self.metad.is_empty() && self.routers.is_empty() {
             return Err(Error::NoPeers("router and no metad member"));
@@ -164,6 +177,8 @@ impl ClientConfig {
         let remedy = "the cluster has a network of its own: \
                       start this program with `seam dev exec -- PROGRAM`, as root";
         require(!is_elsewhere, remedy)?;
+        let remedy = "zone must not be empty; name it as the routers do, or leave it out";
+        require(self.zone.as_deref() != Some(""), remedy)?;
         let positive = |name, ms: u64| require(ms > 0, format!("{name} must be above 0"));
         positive("connect_timeout_ms", self.connect_timeout_ms)?;
         positive("router_ping_ms", self.router_ping_ms.unwrap_or(1))?;

@@ -94,7 +94,7 @@ pub use seam_wire::health::{
 };
 pub use seam_wire::loss::{LossConsent, SealedLoss, SegmentLoss};
 pub use seam_wire::members::{MemberInfo, MemberState};
-pub use seam_wire::routers::{CutFrom, RouterCut, RouterView};
+pub use seam_wire::routers::{CutFrom, RouterCut, RouterLoad, RouterView};
 pub use seam_wire::space::{DiskSpace, SpaceLevel, TopicBytes};
 pub use seam_wire::topic::kafka::KafkaSettings;
 pub use seam_wire::topic::{

@@ -61,6 +61,8 @@ counters! {
         bytes_received,
         /// How often a stream to a router broke, stalled or was refused.
         stream_failures,
+        /// How often a connection moved to a router that is nearer or has less load.
+        router_moves,
         /// How often a consumer left a router that sent nothing although records were waiting.
         /// A value above 0 points to a faulty router, and the log has each case.
         tails_stuck,

@@ -7,6 +7,7 @@
 //! | [`accumulate`] | which records share a batch, and when the batch is sent |
 //! | [`producer`] | sequences, retries, order and outcome of the batches of one range |
 //! | [`tail`] | which records a reader gets, and where it resumes after a failure |
+//! | [`spread`] | when a connection moves to another router, and to which |
 //! | [`group`] | when a member of a consumer group joins, commits, hands over and leaves |
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -17,6 +18,7 @@ pub mod group;
 pub mod partition;
 pub mod producer;
 mod record;
+pub mod spread;
 pub mod tail;
 
 pub use error::SendError;

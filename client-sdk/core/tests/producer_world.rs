@@ -87,6 +87,8 @@ enum Step {
     Answer(usize),
     /// The stream breaks. Its appends can still land unless `drop_copies` is set.
     Break { drop_copies: bool },
+    /// The client moves to another router.
+    Leave,
     /// The stray copy with this index reaches segd.
     LandStray(usize),
 }
@@ -363,6 +365,11 @@ impl World {
                     self.input(Input::Broken { stream, detail });
                 }
             }
+            Step::Leave => {
+                if let Some(stream) = self.alive().map(|open| open.id) {
+                    self.input(Input::Leave { stream });
+                }
+            }
             Step::LandStray(index) => {
                 if let Some(index) = index.checked_rem(self.strays.len()) {
                     let _ = self.segd.append(&self.strays.swap_remove(index));
@@ -417,6 +424,7 @@ fn step() -> impl Strategy<Value = Step> {
         10 => (0usize..4, fate).prop_map(|(stream, fate)| Step::Land(stream, fate)),
         10 => prop_oneof![4 => Just(0), 1 => 0usize..8].prop_map(Step::Answer),
         1 => any::<bool>().prop_map(|drop_copies| Step::Break { drop_copies }),
+        1 => Just(Step::Leave),
         1 => (0usize..256).prop_map(Step::LandStray),
     ]
 }
@@ -467,5 +475,30 @@ fn a_refused_batch_that_expires_does_not_fail_later_batches() {
         world.answer(0);
     }
     assert_eq!(world.segd.log, [1, 2]);
+    world.check_end();
+}
+
+#[test]
+fn a_move_awaits_the_last_ack_and_sends_no_batch_twice() {
+    let mut world = World::new(4);
+    world.submit(1, DEADLINE_US);
+    world.submit(1, DEADLINE_US);
+    world.open(false);
+    world.step(&Step::Leave);
+    world.submit(1, DEADLINE_US);
+    for left in [2, 1] {
+        assert_eq!(
+            (world.streams.len(), world.streams[0].copies.len()),
+            (1, left)
+        );
+        world.land(0, Fate::Normal);
+        world.answer(0);
+    }
+    world.open(false);
+    assert_eq!(world.streams[1].copies.len(), 1);
+    world.land(0, Fate::Normal);
+    world.answer(0);
+    assert_eq!(world.segd.log, [0, 1, 2]);
+    assert_eq!((world.now, &world.machine.last_failure), (Tick(1), &None));
     world.check_end();
 }

@@ -2,12 +2,22 @@
 //!
 //! A client has one [`RouterConnector`] for producers and queries, and each consumer has its own.
 //! QUIC's flow control is per connection, so a consumer that stops reading blocks nobody else.
+//!
+//! A connector also [`moves`] to a better router, and each open stream follows in a [`Handover`].
+
+mod handover;
+mod moves;
+
+pub(crate) use handover::Handover;
 
 use crate::config::{ClientConfig, Peer};
 use crate::error::Error;
+use crate::metrics::Counters;
+use client_core::spread::Spread;
 use parking_lot::Mutex;
 use quinn::ConnectionError;
 use seam_transport::TlsMaterial;
+use seam_transport::clock::Clock;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::quic::{self, ConnectError, Connection, code};
 use seam_transport::stream::{self, FrameReader, FrameWriter, StreamError};
@@ -17,8 +27,10 @@ use seam_wire::frame::Frame;
 use seam_wire::message::Form;
 use seam_wire::msg::{FromRouter, ToRouter};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Weak};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 /// How often the client checks a connection for silence, unless it pings rarely.
@@ -30,18 +42,24 @@ const SILENCE_PATIENCE: Duration = Duration::from_millis(300);
 /// Replaces [`SILENCE_PATIENCE`] if the client knows no other router.
 const ONLY_ROUTER_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Identifies a connection by the number of the dial that made it. Modulo the number of routers, it
-/// is the router's index in the settings.
+/// Identifies a connection by the dial that made it.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct DialNumber(usize);
+pub(crate) struct DialNumber {
+    /// Counts the connector's connections from 1.
+    serial: u64,
+    /// The router's index in the settings, or `None` if they do not list it.
+    listed: Option<usize>,
+}
 
 /// A connection to one router. A background task closes it when pings go unanswered.
 pub(crate) struct RouterConnection {
     quic: Connection,
     _guard: quic::Guard,
-    /// The router's name.
+    /// The name that the client has dialed. Behind a load balancer it is `router`.
     pub name: String,
-    dial: DialNumber,
+    /// The router's own name, once it has told its load.
+    own_name: OnceLock<String>,
+    pub dial: DialNumber,
     /// The form of each stream's first frame, by the format level that the router has named.
     form: Form,
     /// The newest format level that the router's release knows.
@@ -65,8 +83,10 @@ impl RouterStream {
     }
 }
 
-/// Opens streams on a shared connection to one of the configured routers.
+/// Opens streams on a shared connection to one router.
 pub(crate) struct RouterConnector {
+    /// The connector itself, for the tasks that it starts.
+    this: Weak<RouterConnector>,
     /// The client's settings, with the keep-alive interval capped at `router_ping_ms`.
     config: ClientConfig,
     tls: TlsMaterial,
@@ -74,13 +94,24 @@ pub(crate) struct RouterConnector {
     cluster: KnownCluster,
     /// The newest connection, which may have closed since. `None` before the first one.
     current: Mutex<Option<Arc<RouterConnection>>>,
-    /// The number of the next dial, from a random start. The task that dials holds this lock, and
-    /// others wait for it.
+    /// Modulo the number of routers, the index of the one to dial next. It starts at random. The
+    /// task that dials holds this lock, and others wait for it.
     next_dial: tokio::sync::Mutex<usize>,
     /// The indices of the routers with which authentication has failed since any router last
     /// answered. One router may have an old CA or a wrong clock, so the failure is final only when
     /// all are here.
     auth_failures: Mutex<BTreeSet<usize>>,
+    /// The number of connections made so far.
+    serials: AtomicU64,
+    /// Decides on moves, by the time of `clock`.
+    spread: Mutex<Spread>,
+    clock: Clock,
+    /// The serial of the last connection that the connector has moved to, or 0. The streams of all
+    /// earlier connections follow.
+    moved_to: watch::Sender<u64>,
+    /// The serial of the last connection that has had its first look for a nearer router, or 0.
+    looked: watch::Sender<u64>,
+    counters: Arc<Counters>,
 }
 
 impl RouterConnector {
@@ -90,29 +121,39 @@ impl RouterConnector {
         cluster: KnownCluster,
         config: &ClientConfig,
         tls: &TlsMaterial,
-    ) -> Result<Self, Error> {
+        counters: Arc<Counters>,
+    ) -> Result<Arc<Self>, Error> {
         let mut config = config.clone();
         config.quic.keep_alive_ms = config
             .quic
             .keep_alive_ms
             .min(config.router_ping_ms.unwrap_or(PING_MS));
         quic::client_endpoint(tls, &config.quic)?;
-        Ok(RouterConnector {
+        let seed = rand::random::<u64>();
+        Ok(Arc::new_cyclic(|this| RouterConnector {
+            this: this.clone(),
             cluster,
             tls: tls.with_greetings(),
             current: Mutex::default(),
             // A random start spreads the clients over the routers.
-            next_dial: (rand::random::<u64>() as usize % config.routers.len()).into(),
+            next_dial: (seed as usize % config.routers.len()).into(),
             auth_failures: Mutex::default(),
+            serials: AtomicU64::new(0),
+            spread: Mutex::new(Spread::new(config.zone.clone(), seed)),
+            clock: Clock::new(),
+            moved_to: watch::Sender::new(0),
+            looked: watch::Sender::new(0),
+            counters,
             config,
-        })
+        }))
     }
 
     /// Makes sure that a connection is open. Fails after `limit`, or when each router has failed
-    /// once.
+    /// once. A client with a zone then waits briefly for its move into that zone.
     pub async fn connect(&self, limit: Duration) -> Result<(), WireError> {
         let connected = timeout(limit, self.connection(None)).await;
-        connected.map_err(|_| self.timeout_error(limit, None))??;
+        let router = connected.map_err(|_| self.timeout_error(limit, None))??;
+        self.await_first_look(router.dial).await;
         Ok(())
     }
 
@@ -143,8 +184,20 @@ impl RouterConnector {
         used: &mut Option<DialNumber>,
     ) -> Result<(Frame<FromRouter>, RouterStream), WireError> {
         let router = self.connection(avoid).await?;
+        self.exchange_with(router, request, used).await
+    }
+
+    async fn exchange_with(
+        &self,
+        router: Arc<RouterConnection>,
+        request: Frame<ToRouter>,
+        used: &mut Option<DialNumber>,
+    ) -> Result<(Frame<FromRouter>, RouterStream), WireError> {
         if router.known_level < LEVEL_OF_0_3
-            && matches!(request.msg, ToRouter::FindTime { .. } | ToRouter::Group)
+            && matches!(
+                request.msg,
+                ToRouter::FindTime { .. } | ToRouter::Group | ToRouter::Loads
+            )
         {
             let remedy = "upgrade it, or use a client of 0.2.0";
             let detail = format!("{} is too old for this request: {remedy}", router.name);
@@ -186,7 +239,7 @@ impl RouterConnector {
         }
         detail += "; check that the certificate is signed by the cluster's CA and of role client";
         let mut failures = self.auth_failures.lock();
-        failures.insert(self.router_index(router.dial));
+        failures.extend(router.dial.listed);
         WireError {
             retryable: failures.len() < self.config.routers.len(),
             ..WireError::refused(ErrorCode::NotAuthorized, detail)
@@ -197,8 +250,8 @@ impl RouterConnector {
     /// while dialing if that is `None`.
     pub fn timeout_error(&self, after: Duration, used: Option<DialNumber>) -> WireError {
         let ms = after.as_millis();
-        let detail = match used.map(|dial| &self.config.routers[self.router_index(dial)]) {
-            Some(router) => format!("no answer from {} within {ms} ms", router.name),
+        let detail = match used {
+            Some(dial) => format!("no answer from {} within {ms} ms", self.name_of(dial)),
             None => format!("no router answered within {ms} ms: {}", self.router_names()),
         };
         WireError::retry(ErrorCode::DeadlineExceeded, detail)
@@ -210,8 +263,18 @@ impl RouterConnector {
         Vec::from_iter(self.config.routers.iter().map(describe)).join(", ")
     }
 
-    fn router_index(&self, dial: DialNumber) -> usize {
-        dial.0 % self.config.routers.len()
+    fn name_of(&self, dial: DialNumber) -> String {
+        match (dial.listed, &*self.current.lock()) {
+            (Some(index), _) => self.config.routers[index].name.clone(),
+            (None, Some(current)) if current.dial == dial => current.name.clone(),
+            (None, _) => "the last router".to_owned(),
+        }
+    }
+
+    /// Returns the current connection, unless it is closed.
+    fn open_connection(&self) -> Option<Arc<RouterConnection>> {
+        let current = self.current.lock().clone();
+        current.filter(|it| it.quic.close_reason().is_none())
     }
 
     /// Returns the current connection, or a new one if the current one is closed or is `avoid`.
@@ -219,10 +282,7 @@ impl RouterConnector {
         &self,
         avoid: Option<DialNumber>,
     ) -> Result<Arc<RouterConnection>, WireError> {
-        let usable = || {
-            let current = self.current.lock().clone();
-            current.filter(|it| Some(it.dial) != avoid && it.quic.close_reason().is_none())
-        };
+        let usable = || self.open_connection().filter(|it| Some(it.dial) != avoid);
         if let Some(connection) = usable() {
             return Ok(connection);
         }
@@ -235,32 +295,19 @@ impl RouterConnector {
 
     /// Tries each router once, starting after the one that was dialed last.
     async fn dial(&self, next_dial: &mut usize) -> Result<Arc<RouterConnection>, WireError> {
-        let limit = Duration::from_millis(self.config.connect_timeout_ms);
         let mut failures = Vec::new();
         for _ in &self.config.routers {
             // Count first: if the caller gives up, the next caller continues behind this router.
-            let dial = DialNumber(*next_dial);
+            let index = *next_dial % self.config.routers.len();
             *next_dial += 1;
-            let Peer { name, addr } = self.config.routers[self.router_index(dial)].clone();
-            let (cluster, tls, config) = (&self.cluster, &self.tls, &self.config.quic);
-            let dialing = quic::connect_from_new_sockets(cluster, tls, config, &addr, &name, limit);
-            let error = match dialing.await {
-                Ok((quic, guard, levels)) => {
-                    let router = Arc::new(RouterConnection {
-                        quic,
-                        _guard: guard,
-                        form: Form::at_level(levels.cluster),
-                        known_level: levels.known,
-                        name,
-                        dial,
-                    });
-                    let patience = match self.config.routers.len() {
-                        1 => ONLY_ROUTER_PATIENCE,
-                        _ => SILENCE_PATIENCE,
-                    };
-                    let ping = Duration::from_millis(self.config.quic.keep_alive_ms);
-                    seam_work::spawn(close_when_silent(Arc::downgrade(&router), patience, ping));
-                    return Ok(self.current.lock().insert(router).clone());
+            let peer @ Peer { name, .. } = &self.config.routers[index];
+            let error = match self.dial_one(peer, Some(index)).await {
+                Ok(router) => {
+                    if let Some(failed) = self.adopt(&router) {
+                        let name = failed.own_name.get().unwrap_or(&failed.name);
+                        self.spread.lock().shun(self.clock.now(), name);
+                    }
+                    return Ok(router);
                 }
                 Err(error) => error,
             };
@@ -268,7 +315,7 @@ impl RouterConnector {
             if matches!(&error, ConnectError::Handshake { source, .. } if is_auth_failure(source))
                 || matches!(error, ConnectError::Distrusted { .. })
             {
-                self.auth_failures.lock().insert(self.router_index(dial));
+                self.auth_failures.lock().insert(index);
             }
             failures.push(format!("{name}: {error}"));
         }
@@ -277,6 +324,42 @@ impl RouterConnector {
             return Err(WireError::refused(ErrorCode::NotAuthorized, detail));
         }
         Err(WireError::retry(ErrorCode::Unavailable, detail))
+    }
+
+    /// Connects to `peer`, which has the index `listed` in the settings.
+    async fn dial_one(
+        &self,
+        Peer { name, addr }: &Peer,
+        listed: Option<usize>,
+    ) -> Result<Arc<RouterConnection>, ConnectError> {
+        let limit = Duration::from_millis(self.config.connect_timeout_ms);
+        let (cluster, tls, config) = (&self.cluster, &self.tls, &self.config.quic);
+        let dialing = quic::connect_from_new_sockets(cluster, tls, config, addr, name, limit);
+        let (quic, guard, levels) = dialing.await?;
+        let serial = self.serials.fetch_add(1, Ordering::Relaxed) + 1;
+        Ok(Arc::new(RouterConnection {
+            quic,
+            _guard: guard,
+            form: Form::at_level(levels.cluster),
+            known_level: levels.known,
+            name: name.clone(),
+            own_name: OnceLock::new(),
+            dial: DialNumber { serial, listed },
+        }))
+    }
+
+    /// Makes `router` the current connection, starts its tasks, and returns the one before. The
+    /// caller holds the lock of `next_dial`.
+    fn adopt(&self, router: &Arc<RouterConnection>) -> Option<Arc<RouterConnection>> {
+        let before = self.current.lock().replace(router.clone());
+        let patience = match self.config.routers.len() {
+            1 => ONLY_ROUTER_PATIENCE,
+            _ => SILENCE_PATIENCE,
+        };
+        let ping = Duration::from_millis(self.config.quic.keep_alive_ms);
+        seam_work::spawn(close_when_silent(Arc::downgrade(router), patience, ping));
+        seam_work::spawn(moves::run(self.this.clone(), router.dial));
+        before
     }
 }
 

@@ -47,9 +47,14 @@ async fn a_dial_continues_where_a_cancelled_dial_stopped() {
     });
     let mut config = ClientConfig::new(peers.collect(), Vec::new(), ca.paths("client"));
     config.connect_timeout_ms = 400;
-    let mut connector =
-        RouterConnector::new(KnownCluster::default(), &config, &tls("client")).unwrap();
-    connector.next_dial = 0.into();
+    let connector = RouterConnector::new(
+        KnownCluster::default(),
+        &config,
+        &tls("client"),
+        Arc::default(),
+    )
+    .unwrap();
+    *connector.next_dial.lock().await = 0;
     // This is enough for one dead router, but not for two.
     let patience = Duration::from_millis(700);
     for _ in 0..12 {
@@ -75,8 +80,9 @@ async fn a_client_reconnects_only_to_the_cluster_that_it_reached_first() {
     let tls = TlsMaterial::load(&paths).unwrap();
     let mut config = ClientConfig::new(peers, Vec::new(), paths);
     config.connect_timeout_ms = 30_000;
-    let mut connector = RouterConnector::new(KnownCluster::default(), &config, &tls).unwrap();
-    connector.next_dial = 0.into();
+    let connector =
+        RouterConnector::new(KnownCluster::default(), &config, &tls, Arc::default()).unwrap();
+    *connector.next_dial.lock().await = 0;
     let first = connector.connection(None).await.unwrap();
     let second = connector.connection(Some(first.dial)).await.unwrap();
     assert_eq!((&*first.name, &*second.name), ("router-1", "router-3"));
@@ -113,6 +119,7 @@ async fn one_dial_gets_past_dead_routers_behind_a_load_balancer() {
     let tls = TlsMaterial::load(&paths).unwrap();
     let mut config = ClientConfig::new(vec![Peer { name, addr }], Vec::new(), paths);
     config.connect_timeout_ms = 30_000;
-    let connector = RouterConnector::new(KnownCluster::default(), &config, &tls).unwrap();
+    let connector =
+        RouterConnector::new(KnownCluster::default(), &config, &tls, Arc::default()).unwrap();
     connector.connection(None).await.unwrap();
 }

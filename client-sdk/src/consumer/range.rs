@@ -5,7 +5,7 @@ use super::pausing_clock::PausingClock;
 use super::topic::TopicSource;
 use super::{BatchCursor, ConsumedBatch};
 use crate::clock::micros;
-use crate::connection::{DialNumber, RouterStream};
+use crate::connection::{DialNumber, Handover, RouterStream};
 use crate::query::ATTEMPT_TIMEOUT;
 use bytes::Bytes;
 use client_core::tail::{Tail, TailEffect, TailFailure, TailInput, TailSettings};
@@ -50,6 +50,9 @@ pub(super) struct RangeReader {
     runner: Runner<Tail>,
     /// `Some` exactly while the machine considers its stream open.
     stream: Option<RouterStream>,
+    /// The handover of the last stream that opened. `None` unless the consumer follows: a new
+    /// stream would end at a later offset.
+    handover: Option<Handover>,
     /// The batches of the last frame that the machine has not seen yet.
     batches: VecDeque<Bytes>,
     /// If the last frame is the first from a new segment: the roll's trace and the frame's arrival.
@@ -82,6 +85,7 @@ impl RangeReader {
             range,
             runner,
             stream: None,
+            handover: None,
             batches: VecDeque::new(),
             roll: None,
             offered: None,
@@ -152,8 +156,20 @@ impl RangeReader {
             };
             let limit_us = self.silence_limit.map(micros);
             let overdue = limit_us.map(|us| self.clock.now().after_us(us));
+            let next = self.runner.machine.next_offset();
+            let moved = async {
+                let from = TailFrom::Offset(next?);
+                let request = || open_request(&self.source, self.range, from);
+                Some(self.handover.as_mut()?.successor(request).await)
+            };
             let read = tokio::select! {
                 biased;
+                // The machine drops the records that the old stream has delivered meanwhile.
+                Some((FromRouter::TailOpened { .. }, successor)) = moved => {
+                    self.last_connection = Some(successor.router.dial);
+                    self.use_stream(successor);
+                    continue;
+                }
                 read = stream.reader.read::<FromRouter>() => read,
                 () = self.clock.sleep_until(deadline.into_iter().chain(overdue).min()) => {
                     if overdue.is_some_and(|overdue| overdue <= self.clock.now()) {
@@ -226,7 +242,7 @@ impl RangeReader {
     }
 
     /// Makes one short attempt. If it fails, the machine asks again later.
-    async fn ask_end(&self) -> TailInput {
+    async fn ask_end(&mut self) -> TailInput {
         let mut query = self.source.query(self.range, ATTEMPT_TIMEOUT);
         query.unknown_patience = Duration::ZERO;
         let found = query.run(&self.source.connector).await;
@@ -236,13 +252,7 @@ impl RangeReader {
 
     async fn open(&mut self, from: TailFrom, elsewhere: bool) -> TailInput {
         let avoid = self.last_connection.filter(|_| elsewhere);
-        let request = ToRouter::TailOpen {
-            topic: self.source.topic.to_string(),
-            topic_id: Some(self.source.found.id),
-            range_index: self.range,
-            from,
-            follow: self.source.follow,
-        };
+        let request = open_request(&self.source, self.range, from);
         let limit = self.silence_limit.unwrap_or(OPEN_TIMEOUT);
         let (connector, now) = (&self.source.connector, self.clock.now());
         let opened = tokio::select! {
@@ -254,13 +264,19 @@ impl RangeReader {
         };
         let error = match opened {
             Ok((FromRouter::TailOpened { start, .. }, stream)) => {
-                self.stream = Some(stream);
+                self.use_stream(stream);
                 return TailInput::Opened { start };
             }
             Ok((other, stream)) => stream.unexpected(&other),
             Err(error) => error,
         };
         TailInput::Refused { error }
+    }
+
+    fn use_stream(&mut self, stream: RouterStream) {
+        let handover = || Handover::of(&self.source.connector, &stream);
+        self.handover = self.source.follow.then(handover);
+        self.stream = Some(stream);
     }
 
     fn broken(&self, why: &str) -> TailInput {
@@ -275,6 +291,16 @@ impl RangeReader {
 
     fn router_name(&self) -> &str {
         self.stream.as_ref().map_or("router", |it| &it.router.name)
+    }
+}
+
+fn open_request(source: &TopicSource, range_index: u32, from: TailFrom) -> ToRouter {
+    ToRouter::TailOpen {
+        topic: source.topic.to_string(),
+        topic_id: Some(source.found.id),
+        range_index,
+        from,
+        follow: source.follow,
     }
 }
 

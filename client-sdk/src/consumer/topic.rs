@@ -103,8 +103,8 @@ impl TopicReader {
         let connector = if settings.shares_connection {
             Arc::clone(shared)
         } else {
-            let cluster = client.inner.cluster.clone();
-            Arc::new(RouterConnector::new(cluster, &config, &client.inner.tls)?)
+            let (cluster, counters) = (client.inner.cluster.clone(), client.inner.counters.clone());
+            RouterConnector::new(cluster, &config, &client.inner.tls, counters)?
         };
         let request_timeout = client.request_timeout();
         connector.connect(request_timeout).await.map_err(failed())?;

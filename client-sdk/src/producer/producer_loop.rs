@@ -5,7 +5,7 @@ use super::completion::{Completion, OutcomeReceiver, task_died};
 use super::diagnosis::Diagnosis;
 use super::traces::ProduceSpans;
 use crate::clock::micros;
-use crate::connection::{DialNumber, RouterConnection, RouterStream};
+use crate::connection::{DialNumber, Handover, RouterConnection, RouterConnector, RouterStream};
 use crate::record::Ack;
 use bytes::Bytes;
 use client_core::SendError;
@@ -63,6 +63,10 @@ pub(super) struct ProducerLoop {
     opening: Option<BoxFuture<'static, (ProduceStreamId, OpenResult, Option<DialNumber>)>>,
     /// `None` until a router accepts a stream, and again after the stream fails.
     stream: Option<ProduceStream>,
+    /// The handover of the last stream that opened. It runs only while there is a `stream`.
+    handover: Option<Handover>,
+    /// The stream that waits at the new router until the machine has left `stream`.
+    successor: Option<(FromRouter, RouterStream)>,
     /// The connection of the last stream, which the loop avoids after a failure.
     last_connection: Option<DialNumber>,
 }
@@ -81,6 +85,8 @@ impl ProducerLoop {
             pending_records: 0,
             opening: None,
             stream: None,
+            handover: None,
+            successor: None,
             last_connection: None,
         }
     }
@@ -91,7 +97,20 @@ impl ProducerLoop {
         let wake = Arc::clone(&self.shared.inboxes[self.range as usize].wake);
         self.step(Input::Connect);
         while self.feed_batches() {
+            let handover = self
+                .stream
+                .as_ref()
+                .map(|it| it.id)
+                .zip(self.handover.as_mut());
+            let request = || open_request(&self.shared, self.range);
             tokio::select! {
+                Some((stream, successor)) = async {
+                    let (stream, handover) = handover?;
+                    Some((stream, handover.successor(request).await))
+                } => {
+                    self.successor = Some(successor);
+                    self.step(Input::Leave { stream });
+                }
                 Some(answer) = read(&mut self.stream) => self.on_answers(answer),
                 Some((id, result, used)) = OptionFuture::from(self.opening.as_mut()) => {
                     self.opening = None;
@@ -189,21 +208,26 @@ impl ProducerLoop {
 
     fn open(&mut self, id: ProduceStreamId, elsewhere: bool) {
         self.stream = None;
+        if let Some(successor) = self.successor.take() {
+            let used = Some(successor.1.router.dial);
+            self.opening = Some(Box::pin(std::future::ready((id, Ok(successor), used))));
+            return;
+        }
         let avoid = self.last_connection.filter(|_| elsewhere);
-        let client = self.shared.settings.client.clone();
-        let (topic, range_index) = (self.shared.settings.topic.clone(), self.range);
-        let topic_id = Some(self.shared.topic_id);
+        let (connector, request) = (
+            self.connector().clone(),
+            open_request(&self.shared, self.range),
+        );
         self.opening = Some(Box::pin(async move {
-            let connector = client.connector().expect("the builder checked for routers");
-            let request = ToRouter::ProduceOpen {
-                topic,
-                topic_id,
-                range_index,
-            };
             let mut used = None;
             let result = connector.open_stream(request, avoid, &mut used).await;
             (id, result, used)
         }));
+    }
+
+    fn connector(&self) -> &Arc<RouterConnector> {
+        let connector = self.shared.settings.client.connector();
+        connector.expect("the builder checked for routers")
     }
 
     fn on_opened(&mut self, id: ProduceStreamId, result: OpenResult) {
@@ -231,6 +255,7 @@ impl ProducerLoop {
         else {
             return Err(new.unexpected(&msg));
         };
+        self.handover = Some(Handover::of(self.connector(), &new));
         self.stream = Some(ProduceStream {
             id,
             router: new.router,
@@ -399,6 +424,14 @@ impl Drop for ProducerLoop {
         }
         self.shared.free(self.pending_bytes);
         inbox.completed_below.send_replace(u64::MAX);
+    }
+}
+
+fn open_request(shared: &ProducerShared, range_index: u32) -> ToRouter {
+    ToRouter::ProduceOpen {
+        topic: shared.settings.topic.clone(),
+        topic_id: Some(shared.topic_id),
+        range_index,
     }
 }
 

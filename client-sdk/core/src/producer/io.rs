@@ -88,6 +88,9 @@ pub enum Input<T> {
         seq: u64,
         error: WireError,
     },
+    /// The client has moved to another router. The producer sends nothing more on `stream`, awaits
+    /// its answers, and then closes it and opens the next.
+    Leave { stream: ProduceStreamId },
     /// The client's quota has held the open stream back. That time counts against no deadline.
     Throttled { waited_us: u64 },
     /// The timer fired.

@@ -32,6 +32,8 @@ pub(super) struct OpenLink {
     /// Set after a retryable refusal. The producer sends nothing before this time, nor before all
     /// appends in flight are answered.
     pub resume_at: Option<Tick>,
+    /// The stream takes no more appends, and the next one opens after its last answer.
+    pub is_leaving: bool,
 }
 
 impl Link {
@@ -64,7 +66,30 @@ impl<T> RangeProducer<T> {
                 next_seq: 0,
                 silent_since: now,
                 resume_at: None,
+                is_leaving: false,
             });
+        }
+    }
+
+    /// Stops sending on `stream`, if that is the open one.
+    pub(super) fn on_leave(&mut self, stream: ProduceStreamId) {
+        if let Link::Open(open) = &mut self.link {
+            open.is_leaving |= open.stream == stream;
+        }
+    }
+
+    /// Replaces a stream that the producer leaves, once all its appends are answered. No batch is
+    /// then at two routers, so none can overtake another or end in doubt.
+    pub(super) fn finish_leaving(&mut self, now: Tick, out: &mut Vec<Effect<T>>) {
+        if let Link::Open(OpenLink {
+            stream,
+            is_leaving: true,
+            ..
+        }) = self.link
+            && !self.has_in_flight()
+        {
+            out.push(Effect::Close { stream });
+            self.open_link(now, out);
         }
     }
 

@@ -102,6 +102,7 @@ impl<T> Machine for RangeProducer<T> {
             Input::Failed { stream, seq, error } => {
                 self.on_answer(now, stream, seq, Err(error), out)
             }
+            Input::Leave { stream } => self.on_leave(stream),
             Input::Throttled { waited_us } => self.on_throttled(now, waited_us),
             Input::Tick => {
                 self.expire(now, out);
@@ -114,10 +115,12 @@ impl<T> Machine for RangeProducer<T> {
 
     fn settle(&mut self, now: Tick, _: &(), out: &mut Vec<Effect<T>>) {
         self.fail_stopped(out);
+        self.finish_leaving(now, out);
         let has_in_flight = self.has_in_flight();
         match &mut self.link {
             _ if self.queue.is_empty() => self.renew_epoch(),
             Link::Idle => self.open_link(now, out),
+            Link::Open(open) if open.is_leaving => {}
             // After a refusal all answers must be in, so that the resends leave in order.
             Link::Open(open) if open.resume_at.is_none_or(|at| at <= now && !has_in_flight) => {
                 open.resume_at = None;
