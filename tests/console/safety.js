@@ -137,6 +137,11 @@ exports.tests = {
     await tab.sees('pre', '"id": 12345678901234567890');
   },
 
+  async 'each router shows its zone and load'(tab) {
+    await tab.open('cluster');
+    await tab.sees('.router-load', 'Zone rack-2 · writes');
+  },
+
   async 'the latency names a dead router'(tab, cluster) {
     await tab.open('topic?topic=events');
     cluster.seam('dev kill router-2');

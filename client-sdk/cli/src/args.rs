@@ -60,7 +60,7 @@ pub enum CliCommand {
     Quota(quota::QuotaCommand),
     /// List the segd nodes; check, drain or remove one.
     Nodes(nodes::Nodes),
-    /// List the routers that serve Kafka clients, or remove one.
+    /// List the routers with their zones and loads, or remove one.
     Routers(routers::Routers),
     /// Show the health of metad, the routers and the nodes, and which segments lack copies.
     Status(status::Status),

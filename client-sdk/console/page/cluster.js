@@ -35,7 +35,7 @@ export function Cluster({ cluster }) {
       <${Verdict} survey=${survey} reasons=${reasons} omitted=${omitted} />
       <${Repairs} survey=${survey} />
       <div class="pair">
-        <${Peers} title="router" aside="serves the clients" peers=${survey.routers} />
+        <${Peers} title="router" aside="serves the clients" peers=${routers(survey)} />
         <${Peers} title="metad" aside="places the segments" peers=${survey.metad} />
       </div>
       <${Card} title="segd" aside="stores the segments">
@@ -105,12 +105,26 @@ function Repairs({ survey: { nodes, copies } }) {
     <//>`;
 }
 
+/** Gives the listed routers their loads, and adds the running ones that the client file lacks. */
+function routers({ routers: listed, router_loads: loads }) {
+  const unlisted = loads.filter(({ name }) => !listed.some((peer) => peer.name === name));
+  return [...listed, ...unlisted.map(({ name, addr }) => ({ name, addr, state: 'live' }))]
+    .map((peer) => ({ ...peer, load: loads.find(({ name }) => name === peer.name) }));
+}
+
+const RouterLoad = ({ zone, write_bytes_per_s, read_bytes_per_s, busy_connections }) => html`
+  <small class="router-load">
+    Zone ${zone} · writes ${bytes(write_bytes_per_s)}/s · reads ${bytes(read_bytes_per_s)}/s
+    ${' · '}${count(busy_connections, 'busy connection')}
+  </small>`;
+
 const Peers = ({ title, aside, peers }) => html`
   <${Card} title=${title} aside=${aside}>
-    ${peers.map(({ name, addr, state }) => html`
+    ${peers.map(({ name, addr, state, load }) => html`
       <div class="process">
         <span><b>${name}</b> <span class="muted address">${addr}</span></span>
         <${State} tone=${toneOf(state)}>${state}<//>
+        ${load && html`<${RouterLoad} ...${load} />`}
       </div>`)}
     ${peers.length === 0 && html`<p class="muted">The client file names none.</p>`}
   <//>`;

@@ -75,6 +75,7 @@ impl Console {
         for router in &config.routers {
             let mut alone = bounded.clone();
             alone.routers = vec![router.clone()];
+            (alone.zone, alone.only_listed_routers) = (None, true);
             alone.request_timeout_ms = bounded.request_timeout_ms.min(ROUTER_TIMEOUT_MS);
             routers.push((router.name.clone(), Client::connect(alone)?));
         }

@@ -1,12 +1,13 @@
-//! `seam routers`: lists and removes the routers that Kafka clients know as brokers.
+//! `seam routers`: lists the routers with their loads, and removes former brokers.
 
 use crate::global::Global;
-use crate::output::Out;
+use crate::output::{Out, or_dash};
 use crate::session;
+use crate::units::bytes_rough;
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use seamlog::RouterView;
-use serde_json::json;
+use seamlog::{RouterLoad, RouterView};
+use serde_json::{Value, json};
 
 #[derive(Debug, Args)]
 pub struct Routers {
@@ -16,8 +17,12 @@ pub struct Routers {
 
 #[derive(Debug, Subcommand)]
 enum RoutersCommand {
-    /// Show the broker id and the addresses of each router, running or not. This is the default.
+    /// Show the zone, the load and the addresses of each router. This is the default.
     #[command(after_help = "\
+The list has the running routers, and those that have served Kafka clients. BUSY counts the
+connections that carry about 8 KiB/s or more. The load is a dash if a router does not run, does not
+reach metad, or waits for `seam cluster finish-upgrade`.
+
 Examples:
   seam routers list")]
     List,
@@ -37,7 +42,9 @@ impl Routers {
         let admin = session::admin(global).await?;
         let routers = admin.list_routers().await?;
         match self.command {
-            None | Some(RoutersCommand::List) => print(&routers, out),
+            None | Some(RoutersCommand::List) => {
+                print(&join(&routers, &admin.health().await?.routers), out)
+            }
             Some(RoutersCommand::Remove { name }) => {
                 ensure!(
                     routers.iter().any(|router| router.name == name),
@@ -51,16 +58,74 @@ impl Routers {
     }
 }
 
-fn print(routers: &[RouterView], out: &mut Out) -> Result<()> {
+/// What metad knows of one router. At least one of the two parts is there.
+struct Row<'a> {
+    name: &'a str,
+    broker: Option<&'a RouterView>,
+    load: Option<&'a RouterLoad>,
+}
+
+/// Returns the brokers in their order, and then the other running routers.
+fn join<'a>(brokers: &'a [RouterView], loads: &'a [RouterLoad]) -> Vec<Row<'a>> {
+    let broker_of = |name: &str| brokers.iter().find(|it| it.name == name);
+    let others = loads
+        .iter()
+        .map(|it| &it.name)
+        .filter(|name| broker_of(name).is_none());
+    let names = brokers.iter().map(|it| &it.name).chain(others);
+    Vec::from_iter(names.map(|name| Row {
+        name,
+        broker: broker_of(name),
+        load: loads.iter().find(|it| it.name == *name),
+    }))
+}
+
+impl Row<'_> {
+    fn addr(&self) -> Option<&String> {
+        let registered = self.broker.map(|it| &it.addr);
+        self.load.and_then(|it| it.addr.as_ref()).or(registered)
+    }
+
+    fn json(&self) -> Value {
+        let Row { name, broker, load } = *self;
+        json!({
+            "id": broker.map(|it| it.id),
+            "name": name,
+            "addr": self.addr(),
+            "kafka_host": broker.map(|it| &it.kafka_host),
+            "kafka_port": broker.map(|it| it.kafka_port),
+            "zone": load.map(|it| &it.zone),
+            "write_bytes_per_s": load.map(|it| it.write_bytes_per_s),
+            "read_bytes_per_s": load.map(|it| it.read_bytes_per_s),
+            "busy_connections": load.map(|it| it.busy_connections),
+            "takes_clients": load.map(|it| it.takes_clients),
+        })
+    }
+
+    fn cells(&self) -> [String; 8] {
+        let Row { name, broker, load } = *self;
+        [
+            name.to_owned(),
+            or_dash(load.map(|it| &it.zone)),
+            or_dash(load.map(|it| bytes_rough(it.write_bytes_per_s) + "/s")),
+            or_dash(load.map(|it| bytes_rough(it.read_bytes_per_s) + "/s")),
+            or_dash(load.map(|it| it.busy_connections)),
+            or_dash(broker.map(|it| it.id)),
+            or_dash(broker.map(RouterView::kafka_addr)),
+            or_dash(self.addr()),
+        ]
+    }
+}
+
+fn print(routers: &[Row<'_>], out: &mut Out) -> Result<()> {
     if out.is_json() {
-        return out.json(&routers);
+        return out.json(&Vec::from_iter(routers.iter().map(Row::json)));
     }
     if routers.is_empty() {
-        return out.line("no router serves Kafka clients: add [kafka] to a router's settings");
+        return out.line("metad knows no router: start one, or run `seam cluster finish-upgrade`");
     }
-    let rows = routers.iter().map(|router| {
-        let (name, addr) = (router.name.clone(), router.addr.clone());
-        [name, router.id.to_string(), router.kafka_addr(), addr]
-    });
-    out.table(&["NAME", "BROKER", "KAFKA", "ADDRESS"], rows)
+    let headings = [
+        "NAME", "ZONE", "WRITES", "READS", "BUSY", "BROKER", "KAFKA", "ADDRESS",
+    ];
+    out.table(&headings, routers.iter().map(Row::cells))
 }

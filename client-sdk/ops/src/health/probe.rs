@@ -39,6 +39,7 @@ impl Probe {
     pub async fn router(config: &ClientConfig, peer: &Peer) -> Probe {
         let mut alone = config.clone();
         alone.routers = vec![peer.clone()];
+        alone.zone = None;
         alone.metad.clear();
         let asked = async {
             let client = Client::connect(alone)?;

@@ -13,7 +13,7 @@ use futures::future::{join, join_all, join3};
 use seam_wire::units::count;
 use seamlog::{
     Client, ClientConfig, ClusterHealth, CopyHealth, CutFrom, ErrorCode, HealthState, NodeInfo,
-    RangeHealth, RouterCut, Wait,
+    RangeHealth, RouterCut, RouterLoad, Wait,
 };
 use serde::Serialize;
 
@@ -36,6 +36,8 @@ pub struct Survey {
     pub metad: Vec<PeerStatus>,
     /// The routers in the config file; the cluster may have more.
     pub routers: Vec<PeerStatus>,
+    /// The loads of all running routers, by name. Empty if `unknown` is set.
+    pub router_loads: Vec<RouterLoad>,
     /// What routers do not reach although it runs, sorted. Empty if `unknown` is set.
     pub router_cuts: Vec<RouterCut>,
     /// `None` if `unknown` is set.
@@ -164,6 +166,7 @@ impl Survey {
         self.zone_dependent = health.zone_dependent;
         self.losses = health.losses;
         self.waits = health.waits;
+        self.router_loads = health.routers;
         self.router_cuts = health.router_cuts;
         self.unknown_nodes = health.unknown_nodes;
     }

@@ -51,6 +51,7 @@ mod sealed_loss;
 mod settings;
 mod shell;
 mod soft_mark;
+mod spread;
 mod starts;
 mod strangers;
 mod tenants;

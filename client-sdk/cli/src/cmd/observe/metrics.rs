@@ -1,4 +1,5 @@
-//! `seam metrics`: the metrics of findings, topics and groups, with a bounded number of labels.
+//! `seam metrics`: the metrics of findings, topics, groups and routers, with a bounded number of
+//! labels.
 
 use crate::{global::Global, output::Out, session, units};
 use anyhow::{Result, ensure};
@@ -58,6 +59,17 @@ seam_service::metric_struct! {
         group_lag_records: Gauge,
         /// Members that consume the topic
         group_members: Gauge,
+    }
+}
+
+seam_service::metric_struct! {
+    struct RouterMetrics {
+        /// Rate of the batches that producers send to the router
+        router_write_bytes_per_second: Gauge,
+        /// Rate of the batches that the router sends to consumers
+        router_read_bytes_per_second: Gauge,
+        /// Client connections that carry about 8 KiB a second or more
+        router_busy_connections: Gauge,
     }
 }
 
@@ -139,6 +151,22 @@ fn register(mut sample: Sample, max_labels: usize) -> Registry {
         );
         add(metrics.topic_segments_unreadable, copies.unreadable);
         add(metrics.topic_repair_bytes_left, copies.bytes_left);
+    }
+    for router in &sample.health.routers {
+        let labels = [("router", &*router.name), ("zone", &*router.zone)];
+        let metrics = RouterMetrics::labelled(&registry, &labels);
+        add(
+            metrics.router_write_bytes_per_second,
+            router.write_bytes_per_s,
+        );
+        add(
+            metrics.router_read_bytes_per_second,
+            router.read_bytes_per_s,
+        );
+        add(
+            metrics.router_busy_connections,
+            router.busy_connections.into(),
+        );
     }
     let known = sample
         .groups

@@ -5,11 +5,11 @@ use crate::output::{columns, or_dash};
 use crate::units::{bytes_rough, span};
 use seam_ops::copies_view;
 use seam_ops::sample::{GroupSample, Sample, TopicSample};
-use seamlog::{HealthState, NodeInfo, NodeStatus};
+use seamlog::{HealthState, NodeInfo, NodeStatus, RouterLoad};
 use std::{cmp::Reverse, time::Duration};
 
-/// Returns a summary and the tables of topics, groups and nodes. The longest tables lose their
-/// least urgent rows until all fits into `height` lines, but each keeps one.
+/// Returns a summary and the tables of topics, groups, nodes and routers. The longest tables lose
+/// their least urgent rows until all fits into `height` lines, but each keeps one.
 pub fn lines(sample: &Sample, height: usize) -> Vec<String> {
     let mut lines = vec![copies_view::summary(&sample.health.copies)];
     lines.extend(
@@ -30,8 +30,15 @@ pub fn lines(sample: &Sample, height: usize) -> Vec<String> {
         let has_room = node.load.is_none_or(|it| !it.saturated);
         (is_plainly_live(node), has_room, Reverse(used_percent(node)))
     });
+    let mut routers = Vec::from_iter(&sample.health.routers);
+    routers.sort_by_key(|router| Reverse(router.bytes_per_s()));
 
-    let all = [topics.len(), sample.groups.len(), nodes.len()];
+    let all = [
+        topics.len(),
+        sample.groups.len(),
+        nodes.len(),
+        routers.len(),
+    ];
     let (mut shown, room) = (
         all.map(|rows| rows.min(height)),
         height.saturating_sub(lines.len()),
@@ -75,6 +82,10 @@ pub fn lines(sample: &Sample, height: usize) -> Vec<String> {
             ],
             nodes[..shown[2]].iter().copied().map(node_row),
         ),
+        columns(
+            &["ROUTER", "ZONE", "WRITES", "READS", "BUSY CONNECTIONS"],
+            routers[..shown[3]].iter().copied().map(router_row),
+        ),
     ];
     for (table, all) in tables.into_iter().zip(all).filter(|(_, all)| *all > 0) {
         let more = all + 1 - table.len();
@@ -114,6 +125,16 @@ fn group_row(of: &GroupSample) -> [String; 4] {
         or_dash(of.topic.as_ref()),
         or_dash(of.members),
         or_dash(of.lag),
+    ]
+}
+
+fn router_row(router: &RouterLoad) -> [String; 5] {
+    [
+        router.name.clone(),
+        router.zone.clone(),
+        bytes_rough(router.write_bytes_per_s) + "/s",
+        bytes_rough(router.read_bytes_per_s) + "/s",
+        router.busy_connections.to_string(),
     ]
 }
 
