@@ -3,8 +3,8 @@
 use crate::append::ranges::ActiveRanges;
 use crate::cluster::away;
 use crate::cluster::brokers::BrokerList;
-use crate::cluster::metadata::MetadataCache;
 use crate::cluster::loads::Loads;
+use crate::cluster::metadata::MetadataCache;
 use crate::cluster::nodes::NodeConnections;
 use crate::cluster::state::Cluster;
 use crate::cluster::{check_in, pings};

@@ -122,8 +122,7 @@ pub(in crate::planner) fn could_spread(
 ) -> bool {
     let segment = cx.meta.record(id);
     let used = copies.layout(&segment.replicas);
-    let place =
-        || nodes.place_successor(cx, out, segment, &[]);
+    let place = || nodes.place_successor(cx, out, segment, &[]);
     let mut others = copies.spreading_nodes(&used, segment.replicas.len());
     others.next().is_some()
         && place().is_ok_and(|replicas| copies.layout(&replicas).is_wider_than(&used))
