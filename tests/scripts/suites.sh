@@ -21,7 +21,7 @@ costs           2           instructions and allocations per append   valgrind**
 rolls          20           300 rolls against placebo windows         a quiet machine
 compare         4           that the comparison with Kafka runs       Python, Java**, Maven**
 network        15           speed and rolls with delays and loss      root, Python, a quiet machine
-scale          35           that new nodes and routers take load      root, Python, a quiet machine
+scale          45           that new nodes and routers take load      root, Python, a quiet machine
 
 The minutes are rough, and for 2 cores: `default` in a fresh clone, and the others after it.
 * The suite installs this.  ** The suite installs this only if you are root.
@@ -177,4 +177,9 @@ suite_compare() {
 
 suite_network() { step claims count_summary tests/speed/network; }
 
-suite_scale() { step claims count_summary tests/speed/scale; }
+suite_scale() {
+    SEAM_FULL=1 step planner count_libtest \
+        cargo test --locked --release -p metad-core --test it -- a_large_cluster --nocapture
+    step zones count_summary tests/speed/zones
+    step claims count_summary tests/speed/scale
+}
