@@ -101,15 +101,14 @@ def running(trial, name, client, options, whole):
             end = start + trial.goal_s + AHEAD_S + 2
             sleep_until(end)
             if whole:
-                stays_quiet(cluster, topics)
+                earlier = len(for_load(cluster.rolls(topics)))
+                time.sleep(QUIET_S)
+                heads = len(for_load(cluster.rolls(topics))) - earlier
+        if whole:
+            clients = sum(it > end for it in load.router_moves)
+            check("then a minute passes without a move", heads + clients == 0,
+                  f"{heads} of heads, {clients} of SDK clients")
         return Turn(load, start, end, cluster.rolls(topics))
-
-
-def stays_quiet(cluster, topics):
-    earlier = len(for_load(cluster.rolls(topics)))
-    time.sleep(QUIET_S)
-    moves = len(for_load(cluster.rolls(topics))) - earlier
-    check("then a minute passes without a move", moves == 0, moves)
 
 
 def fresh_rate(trial, name, client, options, whole):
@@ -136,6 +135,8 @@ def figures(trial, turn):
     yield "fresh, MiB/s", turn.fresh
     yield f"until {SHARE_OF_FRESH:.0%} of fresh, s", turn.caught_up_s()
     yield "moves for load", len(for_load(turn.rolls))
+    if trial.role == "router" and turn.load.router_moves:
+        yield "moves of SDK clients", len(turn.load.router_moves)
     yield "recoveries", sum(it["by_recovery"] for it in turn.rolls)
 
 

@@ -27,11 +27,15 @@ class Load:
     def __init__(self):
         self.began = time.time()
         self.ranges, self.failures, self.times = {}, [], []
+        # The times at which SDK clients changed their routers.
+        self.router_moves = []
 
     def take(self, lines):
         for line in lines:
             if line.startswith("failed "):
                 self.failures.append(line)
+            elif line.startswith("moved "):
+                self.router_moves.append(float(line.split()[1]))
             elif line != "ready":
                 topic, index, number, offset, sent, acked = line.split()
                 ack = Ack(int(number), int(offset), float(sent), float(acked))

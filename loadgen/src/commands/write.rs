@@ -18,7 +18,7 @@ It prints `ready`, and writes to all ranges until its input closes. For each ack
     TOPIC RANGE NUMBER OFFSET SENT ACKED
 
 NUMBER counts the range's records from 0. The two times are Unix seconds. For a failed send it
-prints `failed` and the error.
+prints `failed` and the error. When a client has changed its router, it prints `moved` and the time.
 
 Examples:
   loadgen write events
@@ -86,7 +86,22 @@ pub async fn run(args: &WriteArgs) -> Result<()> {
     let writers = (0..)
         .zip(&ranges)
         .map(|(index, (name, producer))| load.write(name, producer, start + step * index));
-    try_join_all(writers).await.map(drop)
+    tokio::select! {
+        written = try_join_all(writers) => written.map(drop),
+        failed = print_moves(&clients) => failed,
+    }
+}
+
+/// Prints a line for each move of a client to another router. Returns only if it cannot print.
+async fn print_moves(clients: &[Client]) -> Result<()> {
+    let mut printed = 0;
+    loop {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        let moves = clients.iter().map(|it| it.metrics().router_moves).sum();
+        for _ in std::mem::replace(&mut printed, moves)..moves {
+            print(&format!("moved {:.6}", unix_s()))?;
+        }
+    }
 }
 
 impl Load {
