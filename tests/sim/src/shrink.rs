@@ -138,6 +138,8 @@ fn calmer(plan: &Plan) -> Vec<Plan> {
     add(|plan| plan.candidates = 4);
     add(|plan| plan.load.tail_step_us = 0);
     add(|plan| plan.load.rolls_by_hand = 0);
+    add(|plan| plan.load.slowdowns.clear());
+    add(|plan| plan.load.warm_up = None);
     add(|plan| plan.load.max_records = 1);
     add(|plan| plan.load.in_flight = 1);
     add(|plan| plan.topic.max_age_ms = 0);

@@ -18,6 +18,9 @@ use tokio::task::JoinSet;
 const PROBE_DEADLINE_US: u64 = 30_000 * MS;
 /// A slow consumer disconnects after this number of records.
 const RECORDS_PER_VISIT: u32 = 16;
+/// The intervals between the batches of a warm-up: in its burst, and afterwards.
+const BURST_GAP_US: u64 = 6 * MS;
+const TRICKLE_GAP_US: u64 = 600 * MS;
 
 /// How far a consumer has read.
 #[derive(Clone, Copy, Default)]
@@ -80,6 +83,13 @@ pub async fn retry<T, F: Future<Output = Result<T, seamlog::Error>>>(request: im
     }
 }
 
+/// Returns when the plan's warm-up is over, or at once if it has none.
+pub async fn await_warm_up() {
+    if let Some(warm_up) = plan().load.warm_up {
+        host::sleep_us(warm_up.until_us.saturating_sub(host::now_us())).await;
+    }
+}
+
 /// Sends `batches` bursts of records through a new producer, and waits for all outcomes.
 async fn produce(
     client: &Client,
@@ -98,8 +108,7 @@ async fn produce(
         .deadline(Duration::from_micros(deadline_us));
     let producer = retry(|| builder.clone().build()).await;
     let mut outcomes = JoinSet::new();
-    for _ in 0..batches {
-        let count = 1 + draw(Proc::Client(n), |rng| rng.index(load.max_records as usize));
+    let mut send = |count| {
         for record in numbers.take(count) {
             let id = RecordId {
                 producer: n,
@@ -112,7 +121,18 @@ async fn produce(
             let handle = producer.submit(Record::new(id.encode(load.value_bytes)));
             outcomes.spawn(report_outcome(id, handle));
         }
-        host::sleep_us(load.gap_us).await;
+    };
+    let slowdown = load.slowdowns.get(usize::from(n)).map_or(1, |it| *it);
+    if let Some(warm_up) = load.warm_up {
+        let mut burst = 0..warm_up.batches / slowdown;
+        while host::now_us() < warm_up.until_us {
+            send(1);
+            host::sleep_us(burst.next().map_or(TRICKLE_GAP_US, |_| BURST_GAP_US)).await;
+        }
+    }
+    for _ in 0..batches.div_ceil(slowdown) {
+        send(1 + draw(Proc::Client(n), |rng| rng.index(load.max_records as usize)));
+        host::sleep_us(load.gap_us * u64::from(slowdown)).await;
     }
     outcomes.join_all().await;
     world(|world| world.busy_producers -= 1);

@@ -23,6 +23,10 @@ pub enum Moment {
     DropProposed,
     /// The leader orders the node to delete a spare.
     DeleteOrdered,
+    /// metad plans to move a head for load, whose primary is this node.
+    MoveFrom,
+    /// metad plans to move a head for load, with this node as its new primary.
+    MoveTo,
 }
 
 /// What a [`Fault::OldDisk`] brings back.
@@ -71,6 +75,8 @@ pub enum Fault {
         down_us: u64,
         after_effects: Option<usize>,
     },
+    /// The server starts for the first time, and not with the others.
+    Join { who: Proc },
     /// The process freezes and later continues with its stale state.
     Pause { who: Proc, for_us: u64 },
     /// Blocks traffic from each of `from` to each of `to`, and the reverse unless `one_way`.
@@ -207,6 +213,7 @@ impl Fault {
         let is_it = |node| Proc::Segd(node) == process;
         match *self {
             Fault::Crash { who, .. } | Fault::Pause { who, .. } => who == process,
+            Fault::Join { who } => who == process,
             Fault::OldDisk { node, .. } | Fault::ForeignDisk { node, .. } => is_it(node),
             Fault::HarmFiles { node, .. } | Fault::Wipe { node } | Fault::Remove { node } => {
                 is_it(node)

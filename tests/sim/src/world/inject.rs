@@ -36,6 +36,10 @@ pub fn inject(fault: Fault) {
             after_effects: Some(effects),
         } => world(|world| world.node(n).process.crash_after = Some((effects, down_us))),
         Fault::Crash { who, down_us, .. } => crash(who, down_us),
+        Fault::Join { who } => {
+            world(|world| world.see_join(who));
+            servers::start(who);
+        }
         Fault::Pause { who, for_us } => pause(who, for_us),
         Fault::Cut {
             from,

@@ -14,9 +14,11 @@ pub mod coverage;
 mod damage;
 mod draw_episodes;
 mod draw_faults;
+mod draw_growth;
 mod episodes;
 pub mod fault;
 mod files;
+mod heads;
 mod healed;
 mod inject;
 mod journal_harm;
@@ -39,7 +41,8 @@ pub mod trace;
 
 use crate::host;
 use clients::ConsumerProgress;
-use fault::{Moment, Triggered};
+use fault::{Fault, Moment, Triggered};
+pub use heads::NewHead;
 use metad_core::{Backlog, Meta};
 use metalog::SimLog;
 use oracle::Oracle;
@@ -93,6 +96,7 @@ struct World {
     running_faults: u32,
     /// The operator's client, once it has created the topic.
     operator: Option<seamlog::Client>,
+    heads: Vec<NewHead>,
     stage: Stage,
     oracle: Oracle,
     stats: Stats,
@@ -109,6 +113,8 @@ pub struct Outcome {
     pub ack_latencies: Vec<(u64, u64)>,
     /// The same for each record's first delivery to the first consumer.
     pub delivery_latencies: Vec<(u64, u64)>,
+    /// Each head that a range has had, oldest first.
+    pub heads: Vec<NewHead>,
 }
 
 /// Runs `plan` until the cluster has settled and the final checks have passed. Must run inside
@@ -132,13 +138,16 @@ pub async fn run(plan: Plan, mode: TraceMode) -> Outcome {
         armed: Vec::new(),
         running_faults: 0,
         operator: None,
+        heads: Vec::new(),
         stage: Stage::Faults,
         oracle: Oracle::new(&plan),
         stats: Stats::default(),
         trace: Trace::new(mode),
     }));
     host::set_probe(|core, seen| world(|world| world.probe(core, seen)));
-    sizes.procs().for_each(servers::start);
+    let joins = |who| plan.faults.iter().any(|(_, it)| *it == Fault::Join { who });
+    let first = sizes.procs().filter(|who| !joins(*who));
+    first.for_each(servers::start);
     for (at, fault) in plan.faults.clone() {
         after(at, move || inject::inject(fault));
     }
@@ -149,6 +158,7 @@ pub async fn run(plan: Plan, mode: TraceMode) -> Outcome {
         trace_hash: world.trace.hash(),
         ack_latencies: world.oracle.records.ack_latencies.clone(),
         delivery_latencies: world.oracle.records.delivery_latencies.clone(),
+        heads: world.heads.clone(),
     })
 }
 

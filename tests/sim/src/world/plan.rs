@@ -8,7 +8,7 @@ use super::fault::Fault;
 use super::kafka::{self, plan::KafkaPlan};
 use super::process::Proc;
 use super::rng::Rng;
-use super::{draw_episodes, draw_faults};
+use super::{draw_episodes, draw_faults, draw_growth};
 use seam_wire::topic::{AckMode, Anticipation, Placement, TopicConfig};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -147,6 +147,13 @@ pub struct LoadPlan {
     pub probe_batches: u32,
     /// The interval between two batches of a producer.
     pub gap_us: u64,
+    /// For each of the SDK's producers, how many times longer its interval is. It sends that many
+    /// times fewer batches. Empty if all have the same pace.
+    #[serde(default)]
+    pub slowdowns: Vec<u32>,
+    /// What the SDK's producers send first. The other producers and the episodes wait for its end.
+    #[serde(default)]
+    pub warm_up: Option<WarmUp>,
     /// The most records in a batch.
     pub max_records: u32,
     /// The size of each record's value.
@@ -162,6 +169,15 @@ pub struct LoadPlan {
     pub append_patience_us: u64,
     /// How long a consumer disconnects after every few records. 0: it stays connected.
     pub tail_step_us: u64,
+}
+
+/// A burst of batches with one record each, and then a trickle of them.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct WarmUp {
+    /// The size of each producer's burst, before its slowdown.
+    pub batches: u32,
+    /// When the trickle ends.
+    pub until_us: u64,
 }
 
 /// Whether seeds draw faults.
@@ -238,13 +254,16 @@ impl Plan {
     /// Derives the plan of `seed`.
     pub fn draw(seed: u64, mode: FaultMode) -> Plan {
         let mut plan = Plan::draw_without_kafka(seed, mode);
+        if seed % 7 == 3 {
+            draw_growth::draw(&mut plan, mode, &mut Rng::new(seed, 91));
+        }
         if mode == FaultMode::Kafka || seed.is_multiple_of(4) {
             kafka::plan::draw(&mut plan, mode, &mut Rng::new(seed, 82));
         }
         plan
     }
 
-    /// Derives the plan of `seed` with the SDK's clients alone.
+    /// Derives the plan of `seed` with the SDK's clients alone, and without joins or skew.
     pub fn draw_without_kafka(seed: u64, mode: FaultMode) -> Plan {
         let mut rng = Rng::new(seed, 1);
         let sizes = Sizes {
@@ -321,6 +340,16 @@ impl Plan {
         }
         plan
     }
+
+    /// Spreads the load and the faults over at least `min_us`.
+    pub(super) fn stretch(&mut self, min_us: u64) {
+        let (old_us, new_us) = (self.heal_at_us, self.heal_at_us.max(min_us));
+        let starts = self.faults.iter_mut().map(|(at, _)| at);
+        for time in starts.chain([&mut self.load.gap_us, &mut self.topic.max_age_ms]) {
+            *time = *time * new_us / old_us;
+        }
+        self.heal_at_us = new_us;
+    }
 }
 
 fn draw_upgrade(plan: &Plan, rng: &mut Rng) -> Option<u64> {
@@ -335,6 +364,8 @@ fn draw_load(rng: &mut Rng) -> LoadPlan {
     LoadPlan {
         batches: u32::try_from(rng.between(20, 100)).expect("small"),
         probe_batches: 5,
+        slowdowns: Vec::new(),
+        warm_up: None,
         gap_us: rng.pick(&[4 * MS, 10 * MS, 25 * MS]),
         max_records: u32::try_from(rng.between(1, 4)).expect("small"),
         value_bytes: 16 + rng.index(64),

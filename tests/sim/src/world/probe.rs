@@ -21,8 +21,10 @@ use segd_core::io::{Counter, Effect, Input};
 use segd_core::node::Node;
 use std::any::Any;
 
-/// A run whose cores take this number of inputs fails as a livelock.
+/// A run fails as a livelock if its cores take this number of inputs, or for a long run
+/// [`MAX_EVENTS_PER_MS`] for each millisecond of its faults.
 const MAX_EVENTS: u64 = 1_000_000;
+const MAX_EVENTS_PER_MS: u64 = 25;
 
 impl World {
     /// Observes one moment of `core` in the current process. Returns `false` if the process is
@@ -34,7 +36,7 @@ impl World {
         if let Seen::Stepped = seen {
             self.stats.events += 1;
             assert!(
-                self.stats.events < MAX_EVENTS,
+                self.stats.events < MAX_EVENTS.max(MAX_EVENTS_PER_MS * self.plan.heal_at_us / MS),
                 "liveness: {who:?} is still busy: {}",
                 self.unsettled()
             );
@@ -372,6 +374,7 @@ impl World {
                 self.note_losses(&applied.items);
                 self.oracle.decided.recorded(&applied.items);
                 self.see_commit(command, &applied.outcome, &applied.items);
+                self.see_heads(&before, command);
                 if let Command::Trim { range, .. } = command
                     && let Some(range) = meta.range(*range)
                 {

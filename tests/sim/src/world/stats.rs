@@ -42,6 +42,8 @@ counters! {
     rolls,
     /// Rolls that a recovery decided.
     unplanned_rolls,
+    /// Planned rolls that metad asked for, to even out the load.
+    moves_for_load,
     recoveries_started,
     /// Candidates that metad created.
     candidates,

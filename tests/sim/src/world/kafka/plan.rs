@@ -56,10 +56,13 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
     sizes.kafka_members = rng.pick(&[1, 2, 2, 3]);
     sizes.routers = sizes.routers.max(rng.pick(&[1, 2, 2, 3]));
     // The Kafka producers take the place of all but one of the SDK's, so the load stays the same.
-    sizes.producers = 1;
+    // A plan with a warm-up needs all its busy ranges.
+    if plan.load.warm_up.is_none() {
+        sizes.producers = 1;
+    }
     // The oracle needs a final read of each range.
     sizes.consumers = sizes.consumers.max(plan.topic.ranges as u8);
-    stretch(plan);
+    plan.stretch(MIN_FAULTS_US);
     if mode != FaultMode::None {
         for _ in 0..rng.below(5) {
             let at = rng.between(700 * MS, plan.heal_at_us - 300 * MS);
@@ -74,16 +77,6 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
         plan.faults.sort_by_key(|(at, _)| *at);
         super::long_cut::draw(plan, &mut Rng::new(plan.seed, 86));
     }
-}
-
-/// Spreads the load and the faults over at least [`MIN_FAULTS_US`].
-fn stretch(plan: &mut Plan) {
-    let (old_us, new_us) = (plan.heal_at_us, plan.heal_at_us.max(MIN_FAULTS_US));
-    let starts = plan.faults.iter_mut().map(|(at, _)| at);
-    for time in starts.chain([&mut plan.load.gap_us, &mut plan.topic.max_age_ms]) {
-        *time = *time * new_us / old_us;
-    }
-    plan.heal_at_us = new_us;
 }
 
 fn draw_fault(sizes: Sizes, rng: &mut Rng) -> Fault {
