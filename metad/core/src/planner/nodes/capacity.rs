@@ -2,7 +2,7 @@
 //!
 //! A saturated node slows its writers, so its ranges look lighter than they are, and it would get
 //! even more of them. The leader therefore remembers what the node carried while it was saturated:
-//! its *capacity*. A node's *weight* falls as soon as the busiest node comes near that capacity.
+//! its *capacity*. The node's *weight* falls once other nodes prove that they can carry more.
 
 use super::Nodes;
 use crate::planner::Context;
@@ -15,9 +15,12 @@ const FRESH_MS: u64 = 4000;
 const SATURATED_MS: u64 = 3000;
 /// A node counts as overloaded for this long after a busy report, which outlasts a stall.
 const OVERLOADED_MS: u64 = 5000;
-/// A node is meant to carry this share of its capacity, while others have room.
+/// A node is weak if its capacity is below this share of what the busiest node carries, or below
+/// what a calm one does.
+const WEAK_PERCENT: u64 = 60;
+/// A weak node is meant to carry this share of its capacity, while others have room.
 const HEADROOM_PERCENT: u64 = 75;
-/// A node that is less busy than this may be able to carry more than its capacity.
+/// A node that is less busy than this is *calm*: it could carry more.
 const CALM_PERCENT: u8 = 70;
 /// No weight falls below this.
 const LEAST_WEIGHT_PERCENT: u64 = 5;
@@ -58,13 +61,21 @@ impl LoadHistory {
         now < self.overloaded_until
     }
 
-    /// Returns the node's weight in percent, while the busiest node carries `busiest_per_s`.
-    pub fn weight_percent(&self, busiest_per_s: u64) -> u64 {
-        let share = |capacity| capacity * HEADROOM_PERCENT / busiest_per_s.max(1);
-        self.capacity
-            .map_or(100, share)
-            .clamp(LEAST_WEIGHT_PERCENT, 100)
+    /// Returns the node's weight in percent. Equal nodes reach their limits at rates that differ by
+    /// noise, so only a clear difference lowers it.
+    pub fn weight_percent(&self, best: Busiest) -> u64 {
+        let is_weak = |it: &u64| *it < best.calm_per_s.max(best.per_s * WEAK_PERCENT / 100);
+        let share = |capacity| capacity * HEADROOM_PERCENT / best.per_s.max(1);
+        let percent = self.capacity.filter(is_weak).map_or(100, share);
+        percent.max(LEAST_WEIGHT_PERCENT)
     }
+}
+
+/// What the busiest node carries, and what the busiest of the calm ones does.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Busiest {
+    per_s: u64,
+    calm_per_s: u64,
 }
 
 impl Nodes {
@@ -106,7 +117,9 @@ impl Nodes {
         // The rate of a node that has just been relieved says nothing about its limit.
         let is_at_limit = is_busy || (known.is_saturated(cx.now) && known.capacity.is_none());
         if is_at_limit && known.carried_per_s >= LEAST_CAPACITY {
-            known.capacity = Some(known.carried_per_s);
+            // One slow second lowers a capacity only by a twentieth.
+            let faded = known.capacity.map_or(0, |it| it - it / 20);
+            known.capacity = Some(faded.max(known.carried_per_s));
         } else {
             known.capacity = known.capacity.map(|it| it.max(known.carried_per_s));
         }
@@ -126,11 +139,17 @@ impl Nodes {
         }
     }
 
-    /// Returns what the busiest node carries.
-    pub(super) fn busiest_per_s(&self, cx: Context<'_>) -> u64 {
+    /// Returns what the busiest nodes carry.
+    pub(super) fn busiest(&self, cx: Context<'_>) -> Busiest {
+        let mut best = Busiest::default();
         let all = self.observed.values().map(|it| &it.load);
-        let fresh = all.filter(|it| it.is_fresh(cx.now));
-        fresh.map(|it| it.carried_per_s).max().unwrap_or(0)
+        for known in all.filter(|it| it.is_fresh(cx.now)) {
+            best.per_s = best.per_s.max(known.carried_per_s);
+            if known.busy_percent < CALM_PERCENT && !known.is_saturated(cx.now) {
+                best.calm_per_s = best.calm_per_s.max(known.carried_per_s);
+            }
+        }
+        best
     }
 
     /// Returns whether the node has lately reported its load, and is not saturated.
@@ -144,7 +163,7 @@ impl Nodes {
         &self,
         cx: Context<'_>,
         node: NodeId,
-        busiest: u64,
+        busiest: Busiest,
     ) -> Option<LoadInfo> {
         let known = &self.observed.get(&node)?.load;
         known.is_fresh(cx.now).then(|| LoadInfo {

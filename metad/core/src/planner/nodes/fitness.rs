@@ -46,7 +46,7 @@ pub struct NodeReport {
 impl Nodes {
     /// Describes every registered node, in id order.
     pub fn describe(&self, cx: Context<'_>) -> Vec<NodeReport> {
-        let busiest = self.busiest_per_s(cx);
+        let busiest = self.busiest(cx);
         let report = |(&id, node): (&NodeId, &NodeRecord)| {
             let health = self.health(cx, id);
             NodeReport {
@@ -243,7 +243,7 @@ impl Nodes {
         out: &Outbox,
         lifted: Option<RangeId>,
     ) -> Vec<NodeLoad> {
-        let busiest = self.busiest_per_s(cx);
+        let busiest = self.busiest(cx);
         let load = |(&id, node): (&NodeId, &NodeRecord)| {
             let health = self.health(cx, id);
             NodeLoad {

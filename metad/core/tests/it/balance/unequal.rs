@@ -54,6 +54,17 @@ fn weak_nodes_that_join_shed_what_they_cannot_carry_within_twenty_seconds() {
     assert!(with[40..].iter().all(|share| *share == 1.0), "{with:?}");
 }
 
+/// Each primary looked weaker than its followers, only because it had met its limit.
+#[test]
+fn ranges_that_saturate_any_primary_stay_where_they_are() {
+    let mut world = World::new(true);
+    for power in [10.0, 9.0, 8.0] {
+        world.add_nodes(3, power * MIB);
+    }
+    world.create(ranges(3), 50.0 * MIB);
+    assert_eq!(world.run(120), 0);
+}
+
 #[test]
 fn a_node_that_was_slow_for_a_moment_gets_load_back_when_the_others_need_it() {
     let (mut world, all) = running(4, 40.0 * MIB, 24);
