@@ -22,8 +22,10 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
-/// A run with more events than this fails as a livelock.
+/// A run with more events than this fails as a livelock. A long run may have
+/// [`MAX_EVENTS_PER_MS`] for each millisecond of its faults.
 const MAX_EVENTS: u64 = 3_000_000;
+const MAX_EVENTS_PER_MS: u64 = 75;
 
 thread_local! {
     static CLUSTER: RefCell<Option<Cluster>> = const { RefCell::new(None) };
@@ -49,7 +51,8 @@ struct Cluster {
 impl Cluster {
     fn schedule(&mut self, at_us: u64, action: impl FnOnce(&mut Cluster) + 'static) {
         self.scheduled += 1;
-        assert!(self.scheduled < MAX_EVENTS, "liveness: too many events");
+        let most = MAX_EVENTS.max(MAX_EVENTS_PER_MS * self.plan.heal_at_us / 1_000);
+        assert!(self.scheduled < most, "liveness: too many events");
         let key = (at_us, self.scheduled);
         self.events.insert(key, Box::new(action));
     }

@@ -83,13 +83,6 @@ pub async fn retry<T, F: Future<Output = Result<T, seamlog::Error>>>(request: im
     }
 }
 
-/// Returns when the plan's warm-up is over, or at once if it has none.
-pub async fn await_warm_up() {
-    if let Some(warm_up) = plan().load.warm_up {
-        host::sleep_us(warm_up.until_us.saturating_sub(host::now_us())).await;
-    }
-}
-
 /// Sends `batches` bursts of records through a new producer, and waits for all outcomes.
 async fn produce(
     client: &Client,

@@ -10,10 +10,12 @@ use super::process::Proc;
 use super::rng::Rng;
 use seam_wire::topic::{AckMode, Anticipation, Placement};
 
-/// The faults begin at this time, a little before the first heads are old enough to move.
-const WARM_UP_US: u64 = 5_000 * MS;
-/// They last at least this long, which covers a few rounds of moves.
-const MIN_FAULTS_US: u64 = 2_500 * MS;
+/// The plan's load begins at this time, a little before the first heads are old enough to move.
+const WARM_UP_US: u64 = 5_300 * MS;
+/// Its faults begin with the first moves. An earlier one would give the ranges young heads.
+const FAULTS_US: u64 = 6_200 * MS;
+/// They last at least this long.
+const MIN_FAULTS_US: u64 = 1_500 * MS;
 
 /// Turns a finished plan into one with several ranges of uneven load. Most such plans also get
 /// joins, and some a fault that waits for a move. The plan keeps its other faults.
@@ -21,13 +23,13 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
     plan.stretch(MIN_FAULTS_US);
     let starts = plan.faults.iter_mut().map(|(at, _)| at);
     for time in starts.chain([&mut plan.heal_at_us]) {
-        *time += WARM_UP_US;
+        *time += FAULTS_US;
     }
     draw_skew(plan, rng);
     if rng.percent(75) {
         draw_joins(plan, rng);
     }
-    if mode != FaultMode::None && rng.percent(60) {
+    if mode != FaultMode::None && rng.percent(75) {
         let fault = draw_fault_at_move(plan, rng);
         plan.faults.push((WARM_UP_US, fault));
     }
@@ -43,16 +45,22 @@ fn draw_skew(plan: &mut Plan, rng: &mut Rng) {
     let slowdown = |n| if n < 2 { 1 } else { rng.pick(&[1, 2, 8]) };
     load.slowdowns = (0..sizes.producers).map(slowdown).collect();
     load.batches /= 2;
-    load.gap_us *= 2;
-    let batches = rng.pick(&[130, 200]);
+    load.gap_us *= 3;
+    // A small window would merge the batches of the burst, and lower its work.
+    load.in_flight = seamlog::MAX_IN_FLIGHT;
+    let batches = rng.pick(&[160, 240]);
     load.warm_up = Some(WarmUp {
         batches,
         until_us: WARM_UP_US,
+        faults_us: FAULTS_US,
     });
-    // A head that rolls by itself all the time never grows old enough to move.
-    topic.segment_records = u64::from(batches) + 3 * topic.segment_records + 20;
-    topic.max_age_ms = 0;
-    if rng.percent(75) {
+    // A head that rolls by itself all the time never grows old enough to move. Under a limit of
+    // records the burst passes the soft mark, so metad must first release the waiting candidate.
+    let limit = u64::from(batches) * 5 / 4 + topic.segment_records;
+    topic.segment_records = if rng.percent(20) { limit } else { 0 };
+    load.rolls_by_hand = load.rolls_by_hand.max(1);
+    (topic.max_age_ms, topic.retention_ms) = (0, 0);
+    if rng.percent(85) {
         (topic.placement, topic.anticipation) = (Placement::Balanced, Anticipation::Soft);
     }
 }
@@ -62,7 +70,7 @@ fn draw_joins(plan: &mut Plan, rng: &mut Rng) {
     let sizes = plan.sizes;
     let nodes = (plan.topic.replicas.max(2)..sizes.segds).map(Proc::Segd);
     let router = (sizes.routers > 1 && rng.percent(50)).then(|| Proc::Router(sizes.routers - 1));
-    let first_us = rng.between(WARM_UP_US / 2, WARM_UP_US + 500 * MS);
+    let first_us = rng.between(2_000 * MS, 4_500 * MS);
     let spread_us = rng.pick(&[0, 50 * MS, 500 * MS]);
     for who in nodes.chain(router) {
         let at = first_us + rng.below(spread_us);

@@ -20,7 +20,9 @@ const POLL_US: u64 = 10 * MS;
 /// the cluster stays unhealthy for `PATIENCE_US`. Panics if an episode outlasts the run's deadline.
 pub async fn run() {
     let plan = plan();
-    super::clients::await_warm_up().await;
+    if let Some(warm_up) = plan.load.warm_up {
+        host::sleep_us(warm_up.faults_us).await;
+    }
     for (index, faults) in plan.episodes.iter().enumerate() {
         let since = host::now_us();
         while !world(|world| world.looks_healthy(since)) {

@@ -31,8 +31,9 @@ pub async fn start(client: Client) {
     world(|world| world.operator = Some(client.clone()));
     let mut rng = Rng::new(plan.seed, 4);
     let log_rolls = (0..plan.kafka.map_or(0, |it| it.log_rolls)).map(|_| GROUP_LOG);
+    let first_us = plan.load.warm_up.map_or(200 * MS, |it| it.faults_us);
     for topic in (0..plan.load.rolls_by_hand).map(|_| TOPIC).chain(log_rolls) {
-        let (client, at) = (client.clone(), rng.between(200 * MS, plan.heal_at_us));
+        let (client, at) = (client.clone(), rng.between(first_us, plan.heal_at_us));
         tokio::spawn(async move {
             sleep_until(at).await;
             client.admin().roll_topic(topic, None).await

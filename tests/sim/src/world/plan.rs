@@ -151,7 +151,7 @@ pub struct LoadPlan {
     /// times fewer batches. Empty if all have the same pace.
     #[serde(default)]
     pub slowdowns: Vec<u32>,
-    /// What the SDK's producers send first. The other producers and the episodes wait for its end.
+    /// What the SDK's producers send first. The Kafka producers wait for its end.
     #[serde(default)]
     pub warm_up: Option<WarmUp>,
     /// The most records in a batch.
@@ -178,6 +178,8 @@ pub struct WarmUp {
     pub batches: u32,
     /// When the trickle ends.
     pub until_us: u64,
+    /// The episodes and the operator's rolls wait until this time.
+    pub faults_us: u64,
 }
 
 /// Whether seeds draw faults.

@@ -60,7 +60,9 @@ pub async fn run(n: u8, is_idempotent: bool) {
     if is_idempotent {
         producer.take_new_id().await;
     }
-    crate::world::clients::await_warm_up().await;
+    if let Some(warm_up) = plan.load.warm_up {
+        host::sleep_us(warm_up.until_us.saturating_sub(host::now_us())).await;
+    }
     producer.produce(plan.load.batches as usize).await;
     wait_until(|world| world.stage == Stage::Probing).await;
     let cut = super::settings().long_cut.filter(|_| is_idempotent);
