@@ -275,6 +275,10 @@ impl Planner {
             return ReportAction::Ignore(format!("{id} is {}", segment.state.name()));
         }
         if segment.recovery.is_none() {
+            // The primary reports again while the stall lasts.
+            if self.recoveries.excuses_stall(cx, &self.nodes, id) {
+                return ReportAction::Done;
+            }
             self.recoveries.note_stalled(cx.now, id);
         }
         ReportAction::of(

@@ -155,6 +155,20 @@ fn an_overloaded_primary_is_left_only_after_a_longer_stall() {
     }
 }
 
+/// Appends that only queued for two seconds once caused recoveries.
+#[test]
+fn a_head_on_an_overloaded_node_is_recovered_only_if_its_stall_lasts() {
+    let mut rig = cluster(TopicConfig::default());
+    for (number, pause_ms) in (0..).zip([4000, 2000, 4000, 2000, 2000, 0]) {
+        assert_eq!(rig.view(1).recovery, None);
+        report_overload(&mut rig, 2, number);
+        let segment = seam_wire::SegmentId(1);
+        assert!(rig.is_handled(1, seam_wire::report::Report::Stalled { segment }));
+        rig.advance(pause_ms);
+    }
+    assert!(rig.view(1).recovery.is_some());
+}
+
 #[test]
 fn an_overloaded_primary_that_alone_stutters_is_left_as_soon_as_a_calm_one() {
     let stutters_until_left = |is_overloaded| {

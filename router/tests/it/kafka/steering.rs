@@ -14,6 +14,7 @@ use seam_transport::{Role, quic};
 use seam_wire::RangeId;
 use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::frame::Frame;
+use seam_wire::identity::ClusterId;
 use seam_wire::message::Form;
 use seam_wire::meta::MetaItem;
 use seam_wire::routers::{RouterHeartbeat, RouterView};
@@ -40,6 +41,8 @@ async fn start() -> (World, u32, u32) {
     let leads = |id: &u32| Brokers::new(router(1), [router(*id)]).leader(RangeId(7), None) == *id;
     let (winner, loser) = ((2..).find(leads), (2..).find(|id| !leads(id)));
     let (winner, loser) = (winner.unwrap(), loser.unwrap());
+    // A router answers the greeting of another only once it knows its cluster.
+    world.cluster.learn(Some(ClusterId(1))).unwrap();
     world.cluster.note_level(LEVEL_OF_0_3);
     let routers = [1, winner, loser].map(router).to_vec();
     world.publish(MetaItem::Routers(routers)).await;

@@ -158,6 +158,11 @@ impl Nodes {
         known.is_some_and(|it| it.is_fresh(cx.now) && !it.is_saturated(cx.now))
     }
 
+    /// Answers [`LoadHistory::is_overloaded`].
+    pub fn is_overloaded(&self, cx: Context<'_>, node: NodeId) -> bool {
+        self.health(cx, node).load.is_overloaded(cx.now)
+    }
+
     /// Describes the node's load. `None` without a recent report.
     pub(super) fn load_info(
         &self,

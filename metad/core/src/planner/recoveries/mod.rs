@@ -5,17 +5,24 @@ mod agents;
 mod loss;
 mod turns;
 
-use super::{Context, Outbox};
+use super::{Context, Nodes, Outbox};
 use crate::{Command, RollDecision};
 use agents::{AgentTimes, Detection};
 use seam_wire::{Epoch, NodeId, RangeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A head on an overloaded node is recovered only once it has been reported stalled for this long.
+const OVERLOADED_STALL_MS: u64 = 3500;
+/// A primary repeats that report every two seconds, so a longer pause means that it has committed.
+const STALL_REPEAT_MS: u64 = 3000;
 
 /// What this leader knows about the recoveries that are needed or under way.
 #[derive(Debug, Default)]
 pub(super) struct Recoveries {
     /// Time of the latest `Stalled` report, for each head that has no recovery agent yet.
     stalled_at: BTreeMap<SegmentId, Tick>,
+    /// The first and the latest of a series of such reports, for heads on overloaded nodes.
+    excused: BTreeMap<SegmentId, (Tick, Tick)>,
     /// Why and since when each head needs a recovery.
     detections: BTreeMap<SegmentId, Detection>,
     /// The current recovery agent's deadline and measurements, by the segment under recovery.
@@ -43,6 +50,20 @@ impl Recoveries {
     /// Records a `Stalled` report for head `id`, which has no recovery agent yet.
     pub fn note_stalled(&mut self, now: Tick, id: SegmentId) {
         self.stalled_at.insert(id, now);
+    }
+
+    /// Notes a `Stalled` report for head `id`, and returns whether an overload explains it. Appends
+    /// may then queue for seconds, and a recovery would only add work (ADR 92).
+    pub fn excuses_stall(&mut self, cx: Context<'_>, nodes: &Nodes, id: SegmentId) -> bool {
+        let mut replicas = cx.meta.record(id).replicas.iter();
+        if !replicas.any(|node| nodes.is_overloaded(cx, *node)) {
+            return false;
+        }
+        let (first, latest) = self.excused.entry(id).or_insert((cx.now, cx.now));
+        if cx.now > std::mem::replace(latest, cx.now).after_ms(STALL_REPEAT_MS) {
+            *first = cx.now;
+        }
+        cx.now < first.after_ms(OVERLOADED_STALL_MS)
     }
 
     /// Records the replicas that the agent of segment `id` has reported as damaged.
@@ -96,6 +117,7 @@ impl Recoveries {
     /// Forgets the recoveries of the segments that are not `active`.
     pub fn retain(&mut self, active: impl Fn(&SegmentId) -> bool) {
         self.stalled_at.retain(|id, _| active(id));
+        self.excused.retain(|id, _| active(id));
         self.detections.retain(|id, _| active(id));
         self.deferred_commits.retain(|id, _| active(id));
         self.damaged_replicas.retain(|id, _| active(id));
