@@ -240,7 +240,7 @@ impl Engine {
                 let why = runner
                     .machine
                     .suspicion(self.clock.now(), &core.meta, *node);
-                tracing::warn!(%node, why, "a node is suspect: check its disk, its load and its links");
+                tracing::warn!(%node, why, "a node is suspect: check its disk and its links");
             }
         }
         while let Some(effect) = runner.next_effect() {

@@ -150,7 +150,8 @@ function Node({ node }) {
       <small>${number(node.replicas)} open, ${number(node.copies.held)} sealed</small>
       <small>${total_bytes ? `${free} of ${bytes(total_bytes)}` : 'disk unknown'}</small>
       ${node.load && html`
-        <${Meter} share=${node.load.busy_percent / 100} tone=${node.load.saturated ? 'warn' : 'good'} />
+        <${Meter} share=${node.load.busy_percent / 100}
+          tone=${node.load.saturated ? 'warn' : 'good'} />
         <small>load ${bytes(node.load.bytes_per_s)}/s</small>
         <small>${node.load.busy_percent} % busy${node.load.saturated ? ', saturated' : ''}</small>`}
     </div>`;

@@ -1,7 +1,8 @@
 //! Decides from rounds of pings which nodes this router cannot reach, and which readers avoid.
 //!
 //! It counts rounds and not time, so a router that is held up itself blames no node. A ping to an
-//! overloaded node waits behind the appends, so a node that confirms packets is not silent (ADR 92).
+//! overloaded node waits behind the appends, so a node that confirms packets is not silent
+//! (ADR 92).
 
 use seam_wire::NodeId;
 use std::collections::{BTreeMap, BTreeSet};

@@ -82,7 +82,8 @@ impl Nodes {
     }
 
     /// Notes that a router cannot reach `nodes`, which counts for `node_suspect_ms`, and updates
-    /// the suspects at once. An overloaded node must be reported for a while. Ignores unknown nodes.
+    /// the suspects at once. An overloaded node must be reported for a while. Ignores unknown
+    /// nodes.
     pub fn on_unreachable(&mut self, cx: Context<'_>, out: &mut Outbox, nodes: &[NodeId]) {
         for id in nodes {
             if let Some(health) = self.observed.get_mut(id) {
