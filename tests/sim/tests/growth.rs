@@ -34,6 +34,10 @@ fn plan(seed: u64, until_us: u64) -> Plan {
     (plan.sizes.producers, plan.sizes.consumers) = (RANGES, RANGES);
     plan.topic.ranges = RANGES.into();
     (plan.load.batches, plan.load.gap_us) = ((until_us / GAP_US) as u32, GAP_US);
+    // With the simulator's usual limits, the nodes read their files again and again. That would
+    // take most of a long run's time.
+    let limits = [("scrub_pause_ms", 3_600_000), ("cache_bytes", 1 << 20)];
+    plan.segd_limits = limits.map(|(name, value)| (name.to_owned(), value)).into();
     let join = |n| (JOIN_US, Fault::Join { who: Proc::Segd(n) });
     plan.faults = (3..9).map(join).collect();
     // The time to settle counts from here, so the producers must be nearly done by then.
