@@ -138,7 +138,10 @@ impl NodeConnections {
         let connection = links
             .get(&node)
             .and_then(|it| it.connection.borrow().clone());
-        connection.map_or(0, |it| it.stats().frame_rx.acks)
+        // The fast simulator sends no packets, and makes acks up even across a cut.
+        let stats = connection.map(|it| it.stats());
+        let real = stats.filter(|it| it.udp_tx.datagrams > 0);
+        real.map_or(0, |it| it.frame_rx.acks)
     }
 
     /// Ends a round for [`Self::answers`], and returns the nodes that the caller must ping.
