@@ -46,7 +46,7 @@ pub fn place_ranges(
     (0..ranges).map(place_range).collect()
 }
 
-/// Deals the nodes of each zone round the hands, the emptiest first. Each hand is in id order.
+/// Splits the nodes into hands with the same mix of zones and loads. Each hand is in id order.
 fn deal(nodes: &[NodeLoad]) -> Vec<Vec<NodeLoad>> {
     let mut deck = Vec::from_iter(nodes);
     deck.sort_by_key(|node| (node.fitness, &node.zone, node.booked.replicas));

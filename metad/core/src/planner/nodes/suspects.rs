@@ -199,7 +199,7 @@ impl Nodes {
                 factor * timing.node_disk_wait_ms,
             ))
         };
-        // The patience spares the node, but it does not count among those that are well.
+        // An overloaded node turns bad later, but it stops counting as well at the usual limit.
         judge(patience(cx, health)).max(judge(1).min(Condition::Doubtful))
     }
 
