@@ -17,6 +17,9 @@ const CPU_LIMIT: libc::rlimit = libc::rlimit {
     rlim_max: 600,
 };
 
+/// The kernel also ends a child after this many seconds, because a deadlock uses no processor time.
+const TIME_LIMIT_S: u32 = 1200;
+
 /// A simulation that takes more bytes than this fails, so that it cannot exhaust the machine.
 const MEMORY_LIMIT: libc::rlimit = libc::rlimit {
     rlim_cur: 4 << 30,
@@ -35,7 +38,12 @@ pub fn in_child<T: Serialize + DeserializeOwned>(
         let previous = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| match TO_PARENT.get() {
             Some(pipe) => exit_with::<()>(pipe, Err(panic.to_string())),
-            None => previous(panic),
+            None => {
+                // The report holds the lock of backtraces, which a child needs for each `anyhow`
+                // error. This keeps other threads from forking meanwhile.
+                let _no_fork = std::io::stdout().lock();
+                previous(panic);
+            }
         }));
     });
     // A new thread forks, so that the child starts with fresh thread-locals.
@@ -51,14 +59,16 @@ pub fn in_child<T: Serialize + DeserializeOwned>(
 fn fork<T: Serialize>(work: impl FnOnce() -> T) -> std::io::Result<String> {
     let (reader, writer) = std::io::pipe()?;
     // SAFETY: the child never returns, and needs no lock that another thread may hold: the C
-    // library resets the allocator's, and this thread holds that of the standard output.
+    // library resets the allocator's, and this thread holds that of the standard output, without
+    // which no thread reports a panic.
     let (_, child) = (std::io::stdout().lock(), unsafe { libc::fork() });
     match child {
         0 => {
-            // SAFETY: `setrlimit` only reads the limit.
+            // SAFETY: `setrlimit` only reads the limit, and `alarm` has no preconditions.
             unsafe {
                 libc::setrlimit(libc::RLIMIT_CPU, &CPU_LIMIT);
                 libc::setrlimit(libc::RLIMIT_DATA, &MEMORY_LIMIT);
+                libc::alarm(TIME_LIMIT_S);
             }
             exit_with(TO_PARENT.get_or_init(|| writer), Ok(work()))
         }
@@ -78,4 +88,28 @@ fn exit_with<T: Serialize>(mut pipe: &PipeWriter, result: Result<T, String>) -> 
     let failed = pipe.write_all(line.as_bytes()).is_err();
     // SAFETY: `_exit` has no preconditions. It skips the parent's destructors.
     unsafe { libc::_exit(failed.into()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::backtrace::Backtrace;
+
+    #[test]
+    fn a_child_does_not_inherit_the_lock_of_a_thread_that_panics() {
+        let capture = || {
+            // SAFETY: `alarm` has no preconditions.
+            unsafe { libc::alarm(60) };
+            drop(Backtrace::force_capture());
+        };
+        assert_eq!(in_child(|| ()), Ok(()));
+        let panics = std::thread::spawn(|| {
+            for _ in 0..200 {
+                let _ = std::panic::catch_unwind(|| panic!("on purpose"));
+            }
+        });
+        while !panics.is_finished() {
+            assert_eq!(in_child(capture), Ok(()));
+        }
+    }
 }
