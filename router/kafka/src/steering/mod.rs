@@ -17,6 +17,8 @@ use std::sync::Arc;
 pub const HOLD_MS: u64 = 100;
 /// A consumer that comes back from its preferred replica is served for this long.
 const REDIRECT_PAUSE_MS: u64 = 10_000;
+/// One that asks again within this time has not left yet. librdkafka does, and drops the answer.
+const REDIRECT_REPEAT_MS: u64 = 500;
 
 /// Returns the zone that a client names with `zone=NAME` in its id, between commas or spaces.
 pub fn zone_in(client_id: &str) -> Option<&str> {
@@ -51,7 +53,7 @@ pub struct Steering {
     /// The topics with a refusal since the last change. librdkafka asks only for the leaders of
     /// the topic that was refused.
     refused: BTreeSet<TopicId>,
-    /// When each partition was last sent to its preferred replica.
+    /// When each partition was sent to its preferred replica.
     redirected: BTreeMap<RangeId, Tick>,
     /// When the router has last held a batch back.
     held_at: Option<Tick>,
@@ -117,10 +119,9 @@ impl Steering {
     ) -> Option<Elsewhere> {
         let brokers = self.history.current();
         if let Some(near) = brokers.leader_within(range, rack) {
-            if near == brokers.own().id
-                || self.now < self.history.settles_at()
-                || self.redirected.contains_key(&range)
-            {
+            let sent_at = self.redirected.get(&range);
+            let is_back = sent_at.is_some_and(|at| self.now >= at.after_ms(REDIRECT_REPEAT_MS));
+            if near == brokers.own().id || self.now < self.history.settles_at() || is_back {
                 return None;
             }
             // The Java client reads only from a replica that Metadata shows as online.
@@ -129,7 +130,7 @@ impl Steering {
             } = facts()?;
             let view = brokers.partition(range, replicas, copies, self.zone.as_deref());
             if view.replicas.contains(&near) && !view.offline.contains(&near) {
-                self.redirected.insert(range, self.now);
+                self.redirected.entry(range).or_insert(self.now);
                 return Some(Elsewhere::PreferredReplica(near));
             }
         }

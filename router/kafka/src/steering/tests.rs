@@ -133,7 +133,7 @@ fn a_router_that_has_started_has_gained_all_its_partitions() {
 }
 
 #[test]
-fn a_fetch_goes_to_an_online_replica_in_its_rack_but_not_again_at_once() {
+fn a_fetch_goes_to_an_online_replica_in_its_rack_unless_it_has_come_back() {
     let list = in_zones(&["a", "b", "c"]);
     let (range, steady) = (first_led_by(&list, 1), history(&[(0, &list)]));
     let last = list.replicas(range, 3, None)[2];
@@ -143,7 +143,9 @@ fn a_fetch_goes_to_an_online_replica_in_its_rack_but_not_again_at_once() {
         let facts = facts(1, replicas, offline);
         assert_eq!(steering.place_fetch(range, rack, facts), None);
     }
-    for (second, answer) in [(5, Some(redirect)), (14, None), (15, Some(redirect))] {
+    // librdkafka may fetch once more before it leaves.
+    let sent = Some(redirect);
+    for (second, answer) in [(5, sent), (5, sent), (6, None), (14, None), (15, sent)] {
         steering.begin(at(second), steady.clone(), "app");
         assert_eq!(steering.place_fetch(range, rack, facts(1, 3, 0)), answer);
     }
