@@ -166,7 +166,10 @@ impl Probe {
         let nodes = self.client.admin().list_nodes().await?;
         let node = nodes.iter().find(|node| node.id == service.id);
         let node = node.filter(|node| node.incarnation > self.old_incarnation);
-        let state = &node.context("the node has not registered")?.state;
+        let node = node.context("the node has not registered")?;
+        // A topic that is made before the first heartbeat gets no primary on the node.
+        ensure!(node.heartbeat_age_ms > 0, "the node has sent no heartbeat");
+        let state = &node.state;
         let is_up = matches!(
             state,
             NodeStatus::Live | NodeStatus::Filling | NodeStatus::Draining | NodeStatus::Leaving
