@@ -165,9 +165,12 @@ impl<'a> Chooser<'a> {
             return Some((Move::Roll(id, None), replicas.clone()));
         }
         let mut request = PlacementRequest::new(meta.config_of(head), &head.replicas);
-        let others = self.loads.iter().map(|it| it.id);
-        let is_avoided = |id: &NodeId| !self.takers.contains(id) && !head.replicas.contains(id);
-        (request.rate, request.avoid) = (rate, others.filter(is_avoided).collect());
+        request.rate = rate;
+        // The replacement of a released candidate is placed as at any roll, which avoids no node.
+        if standing_by.is_none() {
+            let is_avoided = |id: &NodeId| !self.takers.contains(id) && !head.replicas.contains(id);
+            request.avoid = Vec::from_iter(self.loads.iter().map(|it| it.id).filter(is_avoided));
+        }
         let replicas = place(&self.loads, &request).ok()?;
         let step = standing_by.map_or(Move::Roll(id, Some(replicas.clone())), Move::Release);
         self.is_worth_it(head, &replicas, rate)

@@ -13,6 +13,8 @@ use seam_wire::{NodeId, Tick};
 const FRESH_MS: u64 = 4000;
 /// A node counts as saturated for this long after the last sign of it.
 const SATURATED_MS: u64 = 3000;
+/// A follower that lags for this long is at its limit. A shorter lag follows each restart.
+const LASTING_LAG_MS: u64 = 10_000;
 /// A node counts as overloaded for this long after a busy report, which outlasts a stall.
 const OVERLOADED_MS: u64 = 5000;
 /// A node is weak if its capacity is below this share of what the busiest node carries, or below
@@ -40,6 +42,8 @@ pub(super) struct LoadHistory {
     carried_per_s: u64,
     busy_percent: u8,
     saturated_until: Tick,
+    /// Since when the node lags behind a primary, although it runs.
+    lags_since: Option<Tick>,
     /// Until when the node counts as overloaded, because a single report said that it was busy.
     overloaded_until: Tick,
     /// What the node carried when it was last saturated, or has carried since without that.
@@ -54,6 +58,12 @@ impl LoadHistory {
 
     fn is_saturated(&self, now: Tick) -> bool {
         now < self.saturated_until
+    }
+
+    /// Notes that a primary is ahead of the node.
+    fn note_lag(&mut self, now: Tick) {
+        self.lags_since.get_or_insert(now);
+        self.saturated_until = now.after_ms(SATURATED_MS);
     }
 
     /// Returns whether the node has lately been too busy, by its own account.
@@ -95,7 +105,7 @@ impl Nodes {
         // A follower whose network is the limit has idle threads and an idle disk.
         for follower in lagging {
             if let Some(health) = self.observed.get_mut(&follower) {
-                health.load.saturated_until = cx.now.after_ms(SATURATED_MS);
+                health.load.note_lag(cx.now);
             }
         }
         let Some(known) = self.observed.get_mut(&node).map(|it| &mut it.load) else {
@@ -103,6 +113,8 @@ impl Nodes {
         };
         let per_s = |sum: u64| (sum.saturating_mul(1000) / report.over_ms.max(1)).min(MAX_PER_S);
         let carried = per_s(report.stored_bytes.saturating_add(work));
+        let lag_goes_on = known.is_fresh(cx.now) && known.is_saturated(cx.now);
+        known.lags_since = known.lags_since.filter(|_| lag_goes_on);
         known.reported_at = Some(cx.now);
         known.stored_per_s = known.stored_per_s.midpoint(per_s(report.stored_bytes));
         known.carried_per_s = known.carried_per_s.midpoint(carried);
@@ -115,7 +127,9 @@ impl Nodes {
             known.saturated_until = cx.now.after_ms(SATURATED_MS);
         }
         // The rate of a node that has just been relieved says nothing about its limit.
-        let is_at_limit = is_busy || (known.is_saturated(cx.now) && known.capacity.is_none());
+        let has_lasted = |since: Tick| cx.now >= since.after_ms(LASTING_LAG_MS);
+        let is_at_limit =
+            is_busy || (known.lags_since.is_some_and(has_lasted) && known.capacity.is_none());
         if is_at_limit && known.carried_per_s >= LEAST_CAPACITY {
             // One slow second lowers a capacity only by a twentieth.
             let faded = known.capacity.map_or(0, |it| it - it / 20);

@@ -37,6 +37,20 @@ fn a_node_that_returns_gets_heads_back() {
     }
 }
 
+/// The leader once took the rate of such a node for its limit.
+#[test]
+fn a_node_that_must_catch_up_after_its_return_gets_heads_back() {
+    let (mut world, _) = running(3, AMPLE, 36);
+    let node = world.nodes.get_mut(&1).unwrap();
+    (node.runs, node.lags) = (false, true);
+    world.run(20);
+    world.restart(1);
+    world.run(4);
+    world.nodes.get_mut(&1).unwrap().lags = false;
+    world.run(15);
+    assert!(world.unevenness() < 1.1, "{:?}", world.loads());
+}
+
 #[test]
 fn busy_topics_that_met_on_one_node_part_long_after_the_last_join() {
     let mut world = World::new(true);

@@ -1,6 +1,8 @@
 //! Machines of unequal power, of which nobody has told the leader.
 
 use super::*;
+use seam_wire::NodeId;
+use seam_wire::topic::Anticipation;
 
 /// Returns the share of the demand that was served in each second, without and with the balancer.
 fn served(scenario: impl Fn(&mut World)) -> [Vec<f64>; 2] {
@@ -75,4 +77,37 @@ fn a_node_that_was_slow_for_a_moment_gets_load_back_when_the_others_need_it() {
     world.demand.extend(all.iter().map(|it| (*it, 1.25 * MIB)));
     world.run(300);
     assert_eq!(world.served.last(), Some(&1.0), "{:?}", world.loads());
+}
+
+#[test]
+fn a_follower_that_keeps_lagging_gives_up_load() {
+    let (mut world, _) = running(4, AMPLE, 24);
+    world.nodes.get_mut(&1).unwrap().lags = true;
+    assert_eq!(world.run(9), 0);
+    // The others must show that they can carry more.
+    let elsewhere = world
+        .heads
+        .iter()
+        .filter(|(_, it)| !it.contains(&NodeId(1)));
+    let busier = Vec::from_iter(elsewhere.map(|(range, _)| (*range, 1.2 * MIB)));
+    world.demand.extend(busier);
+    let before = world.loads()[0];
+    world.run(20);
+    assert!(world.loads()[0] < 0.85 * before, "{:?}", world.loads());
+}
+
+/// A candidate on such a node was once released and placed there again, for a credit each time.
+#[test]
+fn a_node_that_may_take_no_load_costs_no_credits() {
+    let (mut world, mut config) = (World::new(true), ranges(12));
+    config.anticipation = Anticipation::AtOpen;
+    world.add_nodes(3, AMPLE);
+    world.create(config, MIB);
+    world.run(10);
+    world.add_nodes(2, AMPLE);
+    world.nodes.get_mut(&4).unwrap().hides_load = true;
+    world.run(120);
+    let segments = world.prepared;
+    world.run(300);
+    assert_eq!(world.prepared, segments);
 }

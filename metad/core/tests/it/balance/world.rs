@@ -27,6 +27,8 @@ pub struct Node {
     pub runs: bool,
     /// Its heartbeats carry no load report.
     pub hides_load: bool,
+    /// The primaries report that the node lags behind them.
+    pub lags: bool,
     incarnation: u64,
     session: u64,
     page: u64,
@@ -47,6 +49,8 @@ pub struct World {
     pub heads: BTreeMap<RangeId, Vec<NodeId>>,
     /// The ranges that have moved for load, once for each move.
     pub moves: Vec<RangeId>,
+    /// The number of segments that the leader has planned.
+    pub prepared: usize,
     /// The number of copies that the leader has begun to move.
     pub moved_copies: usize,
     /// The share of the demand that the nodes served in each second.
@@ -231,6 +235,8 @@ impl World {
 
     /// Sends a heartbeat with its inventory.
     pub fn heartbeat(&mut self, id: u32, load: Option<LoadReport>) {
+        let lagging = self.nodes.iter().filter(|(_, it)| it.lags);
+        let lagging = lagging.map(|(id, _)| (SegmentId(0), NodeId(*id))).collect();
         let node = self.nodes.get_mut(&id).unwrap();
         let (incarnation, session) = (Incarnation(node.incarnation), SessionId(node.session));
         let unlisted = std::mem::take(&mut node.unlisted).into_iter();
@@ -239,6 +245,7 @@ impl World {
             copies: unlisted.map(|id| (id, state(id))).collect(),
             complete: true,
             disk_bytes: 1 << 40,
+            lagging,
             load,
             ..Inventory::default()
         };
@@ -333,6 +340,7 @@ impl World {
         }
         match view.state {
             SegmentState::Planned => {
+                self.prepared += 1;
                 let ready = Report::Ready {
                     segment,
                     open_on: spec.replicas.clone(),
