@@ -1,7 +1,9 @@
 """The trial that compares the pauses between a range's acks at its moves with placebo windows.
 
 A window lies around the send of one record, as in `loadgen roll`: at a move, that of the new
-segment's first record. A placebo takes a random record of the same range, away from its rolls.
+segment's first record. A placebo takes a random record of the same range from before all moves.
+Later ones would not compare like with like, because three times as many nodes then share the load.
+The six new nodes run from the start, drained, so that their start is no part of any window.
 """
 
 import random
@@ -15,13 +17,13 @@ from rig import check
 from writers import steady_rate, writing
 
 BEFORE_S, AFTER_S = 0.05, 0.2
-# Placebos lie at most this far from their move, so that they meet the same conditions.
-NEAR_S = 4
+# The load runs this long before the new nodes come into service.
+CALM_S = 8
 PLACEBOS_PER_MOVE = 3
 FEWEST_MOVES_PER_TURN = 6
 
 
-def pauses(load, rolls):
+def pauses(load, rolls, undrained):
     """Yields for each move its pause in milliseconds, and those of its placebos."""
     draw = random.Random(1)
     for move in for_load(rolls):
@@ -31,12 +33,10 @@ def pauses(load, rolls):
         inner = [it.sent for it in acks if times[0] + 1 < it.sent < times[-1] - 1]
         if not first or first.sent not in inner:
             continue
-        firsts = (load.first_after(it) for it in rolls if (it["topic"], it["range"]) == place)
-        taken = [it.sent for it in firsts if it]
         chosen = []
         for sent in draw.sample(inner, len(inner)):
-            apart = all(abs(sent - it) > 2 * (BEFORE_S + AFTER_S) for it in taken + chosen)
-            if apart and abs(sent - first.sent) < NEAR_S and len(chosen) < PLACEBOS_PER_MOVE:
+            apart = all(abs(sent - it) > 2 * (BEFORE_S + AFTER_S) for it in chosen)
+            if apart and sent + AFTER_S < undrained and len(chosen) < PLACEBOS_PER_MOVE:
                 chosen.append(sent)
         ours, *placebos = (pause_ms(times, it - BEFORE_S, it + AFTER_S)
                            for it in [first.sent, *chosen])
@@ -45,14 +45,19 @@ def pauses(load, rolls):
 
 def turn(name, client, options):
     grow = TRIALS["grow"]
-    with grow.cluster(name, grow.few, options) as cluster:
+    spare = [f"segd-{n + 1}" for n in range(grow.few, grow.many)]
+    with grow.cluster(name, grow.many, options) as cluster:
+        for node in spare:
+            cluster.seam(f"nodes drain {node}")
         topics = cluster.new_topics(1, ranges=24)
         most = steady_rate(cluster, client, topics, IN_FLIGHT_MIB, duration_s=5)
         with writing(cluster, client, topics, IN_FLIGHT_MIB, most / 2) as load:
-            time.sleep(NEAR_S + 2)
-            cluster.scale(grow.many)
-            time.sleep(grow.goal_s + NEAR_S)
-        found = list(pauses(load, cluster.rolls(topics)))
+            time.sleep(CALM_S)
+            undrained = time.time()
+            for node in spare:
+                cluster.seam(f"nodes undrain {node}")
+            time.sleep(grow.goal_s)
+        found = list(pauses(load, cluster.rolls(topics), undrained))
     print(f"  {len(found)} moves at {most / 2:.1f} MiB/s")
     return found
 
