@@ -3,16 +3,17 @@
 import base64
 import contextlib
 import os
+import re
 import shutil
 from pathlib import Path
 
 from rig import Background, free_port, installed, java, run
 
 FOLDER = Path("kafka")
+NODES = (1, 2, 3)
 SETTINGS = """\
 process.roles=broker,controller
 controller.listener.names=CONTROLLER
-listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
 min.insync.replicas=2
 # These only shorten the waits between the measurements.
 group.initial.rebalance.delay.ms=500
@@ -30,13 +31,22 @@ def fast_java(*arguments, level="warn"):
             "-cp", installed("kafka") / "lib/*", *arguments]
 
 
+def listeners():
+    """Returns all addresses on which the running brokers listen, also as controllers."""
+    settings = "".join(Path(f"broker-{n}.properties").read_text() for n in NODES)
+    return re.findall(r"://([\d.:]+)", settings)
+
+
 @contextlib.contextmanager
-def running(launcher=fast_java, settings=""):
-    """Yields the brokers' addresses. The end of `with` kills them, and deletes their data."""
+def running(launcher=fast_java, settings="", protocol="PLAINTEXT"):
+    """Yields the brokers' addresses. The end of `with` kills them, and deletes their data.
+
+    All listeners speak `protocol`. The brokers replicate through the clients' listener.
+    """
     free = set()
     while len(free) < 6:
         free.add(f"127.0.0.1:{free_port()}")
-    clients, controllers = ({n: free.pop() for n in (1, 2, 3)} for _ in range(2))
+    clients, controllers = ({n: free.pop() for n in NODES} for _ in range(2))
     voters = ",".join(f"{n}@{address}" for n, address in controllers.items())
     cluster_id = base64.urlsafe_b64encode(b"\0" + os.urandom(15)).decode().rstrip("=")
     shutil.rmtree(FOLDER, ignore_errors=True)
@@ -46,7 +56,8 @@ def running(launcher=fast_java, settings=""):
         for n in clients:
             Path(f"broker-{n}.properties").write_text(
                 f"node.id={n}\ncontroller.quorum.voters={voters}\nlog.dirs={FOLDER}/{n}\n"
-                f"listeners=PLAINTEXT://{clients[n]},CONTROLLER://{controllers[n]}\n"
+                f"listeners={protocol}://{clients[n]},CONTROLLER://{controllers[n]}\n"
+                f"listener.security.protocol.map={protocol}:{protocol},CONTROLLER:{protocol}\n"
                 + SETTINGS + settings)
             run(*java("kafka.tools.StorageTool", "format", "-t", cluster_id,
                       "-c", f"broker-{n}.properties"))

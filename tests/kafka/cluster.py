@@ -14,10 +14,11 @@ from rig import PROGRAMS, attempt, check, run
 class Cluster:
     """Lives in ./.seam. The end of `with` saves its logs in cluster.log, and deletes it."""
 
-    def __init__(self, flags="", programs=PROGRAMS):
+    def __init__(self, flags="", programs=PROGRAMS, settings=()):
         if programs == PROGRAMS:
             flags += " --any-kafka-port"
         self.flags, self.first_programs = flags.split(), programs
+        self.flags += [f"--set={it}" for it in settings]
 
     def __enter__(self):
         folder = Path(".seam").resolve()

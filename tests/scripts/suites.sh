@@ -19,7 +19,7 @@ console        11           its pages in a browser, and their cost    chromium**
 fuzz           25        5  the parsers of clients' bytes             g++**
 costs           2           instructions and allocations per append   valgrind**
 rolls          20           300 rolls against placebo windows         a quiet machine
-compare         4           that the comparison with Kafka runs       Python, Java**, Maven**
+compare         8           that the comparison runs, also with TLS   Python, Java**, Maven**
 network        15           speed and rolls with delays and loss      root, Python, a quiet machine
 scale          45           that new nodes and routers take load      root, Python, a quiet machine
 
@@ -173,6 +173,7 @@ suite_compare() {
     local flags=(--turns 1 --warm-s 0 --mib 64)
     [ "$length" != full ] || flags=()
     step run count_one deploy/compare "${flags[@]}"
+    step tls count_one deploy/compare --tls "${flags[@]}"
 }
 
 suite_network() { step claims count_summary tests/speed/network; }

@@ -1,6 +1,6 @@
 """Calls Kafka's three benchmarks, and reads their output. A missing record fails the run.
 
-`topic` always stands for the flags that name the servers and the topic.
+`topic` always stands for the flags that name the servers, the topic and any settings for TLS.
 """
 
 import re

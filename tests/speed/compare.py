@@ -5,135 +5,99 @@ import contextlib
 import os
 import shutil
 import sys
-import time
-from dataclasses import dataclass
 from pathlib import Path
 
 import brokers
-from benchmarks import RECORD_BYTES, Client
+import tls
+from benchmarks import Client
 from cluster import Cluster
 from results import Results, enter_folder, positive
-from rig import installed, java, run, tally, unique
+from rig import installed, tally
+from turn import ROWS, System, Turn
 
-PARTITIONS = 3
-STEADY_PER_S = 1000
-# A steady producer connects during this time, which is not measured.
-SETTLE_S = 2
-
-
-@dataclass
-class System:
-    name: str
-    bootstrap: str
-    folder: Path
-    topic_flags: str = ""
-
-    def topics(self, flags):
-        run(*java("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", self.bootstrap,
-                  *flags.split()))
-
-    def new_topic(self, partitions):
-        """Returns the flags that name the servers and the topic."""
-        topic = f"--topic {unique('compare')}"
-        self.topics(f"--create {topic} --partitions {partitions} --replication-factor 3 "
-                    f"{self.topic_flags}")
-        return f"--bootstrap-server {self.bootstrap} {topic}"
-
-    def evict(self):
-        """Drops the system's files from the page cache, where old records would not be."""
-        settle()
-        for folder, _, names in os.walk(self.folder):
-            for path in filter(Path.is_file, (Path(folder, name) for name in names)):
-                with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
-                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+# The word for each system in --systems, its column, and the flags of its topics.
+SYSTEMS = {"seamlog": ("Seamlog, synced", ""),
+           "kafka-synced": ("Kafka, synced", "--config flush.messages=1"),
+           "kafka": ("Kafka as it ships", "")}
 
 
-def settle():
-    """Lets late writes and deletions end, so that the next load does not pay for them."""
-    time.sleep(2)
-    os.sync()
+def start_systems(stack, options):
+    """Starts the servers of the chosen systems, and returns those systems."""
+    def system(word, bootstrap, folder):
+        name, topic_flags = SYSTEMS[word]
+        return System(name, f"--bootstrap-server {bootstrap} {client_flags}", folder, topic_flags)
 
-
-def turn(system, writer, reader, mib):
-    """Yields each row's name and figure."""
-    count = (mib << 20) // RECORD_BYTES
-    single, live, old = map(system.new_topic, [1, PARTITIONS, PARTITIONS])
-    steady = {"settings": "linger.ms=0", "per_s": STEADY_PER_S}
-
-    settle()
-    per_s, _, _ = writer.write(old, count, "batch.size=262144")
-    yield "appends in batches of 256 KiB, records/s", per_s
-    settle()
-    per_s, _, _ = writer.write(live, count // 4)
-    yield "appends with the client's defaults, records/s", per_s
-
-    settle()
-    _, mean_ms, p99_ms = writer.write(live, (SETTLE_S + 10) * STEADY_PER_S, **steady,
-                                      unmeasured=SETTLE_S * STEADY_PER_S)
-    yield f"ack at {STEADY_PER_S:,} appends a second, mean ms", mean_ms
-    yield f"ack at {STEADY_PER_S:,} appends a second, p99 ms", p99_ms
-    settle()
-    mean_ms, p99_ms = reader.end_to_end_ms(single, 3000)
-    yield "from send to delivery, one in flight, mean ms", mean_ms
-    yield "from send to delivery, one in flight, p99 ms", p99_ms
-
-    system.evict()
-    read_s = reader.read(old, count)
-    yield "old records alone, MiB/s", mib / read_s
-    # The producer takes a count and cannot be stopped. A read counts only if it ends first.
-    write_s, overlapped = SETTLE_S + 3, False
-    while not overlapped:
-        write_s += round(3 * read_s) + 1
-        system.evict()
-        writer.start_writing(live, write_s * STEADY_PER_S, **steady)
-        time.sleep(SETTLE_S)
-        read_s = reader.read(old, count)
-        overlapped, mean_ms = not writer.is_done(), writer.recent_ack_ms(read_s)
-        writer.written(write_s * STEADY_PER_S)
-    yield f"old records beside {STEADY_PER_S:,} appends a second, MiB/s", mib / read_s
-    yield "ack of those appends, mean ms", mean_ms
-    system.topics("--delete --topic compare-.*")
+    systems, client_flags, for_routers, for_brokers = [], "", [], {}
+    if options.tls:
+        tls.write_files()
+        client_flags, for_routers = f"--command-config {tls.CLIENT_FILE}", tls.router_settings()
+        for_brokers = {"protocol": "SSL", "settings": tls.BROKER_SETTINGS}
+    if kafkas := [it for it in options.systems if it != "seamlog"]:
+        bootstrap = stack.enter_context(brokers.running(**for_brokers))
+        tls.check_listeners("Kafka", brokers.listeners(), options.tls)
+        systems += [system(it, bootstrap, brokers.FOLDER) for it in kafkas]
+    if "seamlog" in options.systems:
+        cluster = Cluster("--metad 3 --segd 3 --router 3", settings=for_routers)
+        bootstrap = stack.enter_context(cluster).bootstrap
+        tls.check_listeners("Seamlog", bootstrap.split(","), options.tls)
+        systems.insert(0, system("seamlog", bootstrap, Path(".seam")))
+    return systems
 
 
 def measure(systems, writer, reader, options):
+    def turn(system):
+        return Turn(system, writer, reader, options.mib, options.partitions).run(options.rows)
+
     def warm(system):
         print(f"{system.name}: a turn that does not count")
         before_s = writer.busy_s
-        list(turn(system, writer, reader, options.mib))
+        list(turn(system))
         return writer.busy_s - before_s
 
-    ours, *kafkas = systems
-    if options.warm_s > 0:
-        warm(ours)
+    kafkas = [it for it in systems if it.folder == brokers.FOLDER]
+    if options.warm_s > 0 and "seamlog" in options.systems:
+        warm(systems[0])
     warmed_s = 0
-    while warmed_s < options.warm_s:
+    while kafkas and warmed_s < options.warm_s:
         warmed_s += sum(map(warm, kafkas))
     results = Results(it.name for it in systems)
     for index in range(options.turns):
         first = index % len(systems)
         for system in systems[first:] + systems[:first]:
             print(f"{system.name}: turn {index + 1} of {options.turns}")
-            results.add(system.name, turn(system, writer, reader, options.mib))
+            results.add(system.name, turn(system))
     return results
 
 
+def some_of(known):
+    """Returns the parser of a flag that lists some of these words. It keeps their order here."""
+    def parse(text):
+        words = text.split(",")
+        if not set(words) <= set(known):
+            raise argparse.ArgumentTypeError(f"give one or more of {','.join(known)}")
+        return [it for it in known if it in words]
+
+    return parse
+
+
 def main():
-    parser = argparse.ArgumentParser("deploy/compare")
+    parser = argparse.ArgumentParser("deploy/compare", allow_abbrev=False)
     parser.add_argument("--turns", type=positive, default=5)
     parser.add_argument("--warm-s", type=int, default=120)
-    parser.add_argument("--mib", type=positive, default=1024)
+    parser.add_argument("--mib", type=positive, default=2048)
+    parser.add_argument("--partitions", type=positive, default=101)
+    parser.add_argument("--tls", action="store_true")
+    parser.add_argument("--rows", type=some_of(ROWS), default=list(ROWS))
+    parser.add_argument("--systems", type=some_of(SYSTEMS), default=list(SYSTEMS))
     options = parser.parse_args()
-    enter_folder()
+    enter_folder("-tls" if options.tls else "")
     needed_mib = 12 * options.mib + 8192
     if shutil.disk_usage(".").free < needed_mib << 20:
         return f"The run needs {needed_mib} MiB on this disk: free them, or lower --mib."
-    version = installed("kafka").name
-    print(f"Starting Seamlog and {version}, on {len(os.sched_getaffinity(0))} cores.")
-    with (brokers.running() as kafka, Cluster("--metad 3 --segd 3 --router 3") as cluster,
-          Client("writer") as writer, Client("reader") as reader):
-        systems = [System("Seamlog, synced", cluster.bootstrap, Path(".seam")),
-                   System("Kafka, synced", kafka, brokers.FOLDER, "--config flush.messages=1"),
-                   System("Kafka as it ships", kafka, brokers.FOLDER)]
+    print(f"The run uses {installed('kafka').name}, and {len(os.sched_getaffinity(0))} cores.")
+    with contextlib.ExitStack() as stack:
+        systems = start_systems(stack, options)
+        writer, reader = (stack.enter_context(Client(it)) for it in ["writer", "reader"])
         results = measure(systems, writer, reader, options)
     if tally[False]:
         return "A service of Seamlog has ended, so the figures are void: see cluster.log."

@@ -20,9 +20,9 @@ def positive(text):
     return int(text)
 
 
-def enter_folder():
+def enter_folder(suffix=""):
     """Enters the folder of the results, and lets signals end the run through its clean-ups."""
-    folder = Path(os.environ["RESULTS"])
+    folder = Path(os.environ["RESULTS"] + suffix)
     folder.mkdir(parents=True, exist_ok=True)
     os.chdir(folder)
     if run("stat", "-f", "-c", "%T", ".").strip() in ("tmpfs", "ramfs"):
