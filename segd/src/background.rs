@@ -4,7 +4,7 @@
 use parking_lot::Mutex;
 use seam_transport::clock::Clock;
 use segd_core::io::{Token, Write};
-use segd_core::pace::{JournalUse, Lane, Pace};
+use segd_core::pace::{Ceilings, JournalUse, Lane, Pace};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,10 +16,9 @@ pub struct Background {
 }
 
 impl Background {
-    /// Takes the setting `old_read_bytes_per_s`.
-    pub fn new(old_read_bytes_per_s: u64) -> Self {
+    pub fn new(ceilings: Ceilings) -> Self {
         Background {
-            pace: Arc::new(Mutex::new(Pace::new(old_read_bytes_per_s))),
+            pace: Arc::new(Mutex::new(Pace::new(ceilings))),
             clock: Clock::new(),
         }
     }
@@ -50,10 +49,13 @@ impl Background {
 
     /// Counts `bytes` of work, and sleeps for their pause.
     pub async fn wait(&self, lane: Lane, bytes: usize) {
-        let pause = self.pause(lane, bytes);
-        if !pause.is_zero() {
-            tokio::time::sleep(pause).await;
-        }
+        sleep(self.pause(lane, bytes)).await;
+    }
+
+    /// Sleeps until the ceiling of `lane` allows another step. Cancel safe.
+    pub async fn wait_for_ceiling(&self, lane: Lane) {
+        let wait_us = self.pace.lock().ceiling_wait_us(self.clock.now(), lane);
+        sleep(Duration::from_micros(wait_us)).await;
     }
 
     /// Answers [`Pace::limit_bytes_per_s`].
@@ -69,5 +71,12 @@ impl Background {
     /// Answers [`Pace::peak_bytes_per_s`].
     pub fn peak_bytes_per_s(&self) -> u64 {
         self.pace.lock().peak_bytes_per_s()
+    }
+}
+
+/// Skips a pause of zero, for which the timer would wait until its next millisecond.
+pub(crate) async fn sleep(pause: Duration) {
+    if !pause.is_zero() {
+        tokio::time::sleep(pause).await;
     }
 }

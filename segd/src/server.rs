@@ -120,7 +120,7 @@ impl Server {
         }
         let events = inbox.internal.clone();
         store.on_copy_changed(move |segment| drop(events.send(NodeEvent::CopyChanged(segment))));
-        let background = Background::new(config.limits.old_read_bytes_per_s);
+        let background = Background::new(config.limits.ceilings());
         let scrub = crate::store::scrub(
             Arc::clone(&store),
             config.limits.clone(),

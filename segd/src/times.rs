@@ -5,6 +5,7 @@ use crate::store::{CopyCheck, SegmentLog};
 use crate::tails::{cannot_read, check_serves, unknown};
 use seam_wire::msg::TimeHint;
 use seam_wire::{ErrorCode, Offset, SegmentId, WireError};
+use segd_core::pace::Lane;
 use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
@@ -53,7 +54,7 @@ async fn build_index(log: &Arc<SegmentLog>, shared: &StreamContext) -> anyhow::R
     let (check, background) = (CopyCheck::new(Arc::clone(log)), shared.background.clone());
     let build = tokio::spawn(async move {
         let _turn = turn;
-        check.run(u64::MAX, &background).await
+        check.run(Lane::Scans, u64::MAX, &background).await
     });
     build.await?
 }

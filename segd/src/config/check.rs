@@ -93,7 +93,7 @@ fn check_limits(limits: &SegdLimits, mistakes: &mut Mistakes) {
     );
     mistakes.within(
         "limits.repair_bytes_per_s",
-        limits.repair_ceiling(),
+        limits.ceilings().repairs,
         1024..=u64::MAX,
     );
     mistakes.within("limits.threads", limits.threads, 0..=1024);

@@ -8,6 +8,7 @@ use seam_transport::meta_client::MetaMember;
 use seam_transport::quic::QuicConfig;
 use seam_transport::tls::TlsPaths;
 use segd_core::node::NodeSettings;
+use segd_core::pace::Ceilings;
 use serde::Deserialize;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -210,11 +211,14 @@ impl SegdLimits {
         self.memory_bytes / 32
     }
 
-    /// Returns `repair_bytes_per_s`, or `u64::MAX` if that sets no ceiling.
-    pub fn repair_ceiling(&self) -> u64 {
-        match self.repair_bytes_per_s {
-            0 => u64::MAX,
-            ceiling => ceiling,
+    /// Returns the ceilings of background work. A setting of 0 sets none.
+    pub fn ceilings(&self) -> Ceilings {
+        let [reads, repairs] = [self.old_read_bytes_per_s, self.repair_bytes_per_s]
+            .map(|setting| if setting == 0 { u64::MAX } else { setting });
+        Ceilings {
+            reads,
+            repairs,
+            verifications: repairs.max(self.scrub_bytes_per_s),
         }
     }
 

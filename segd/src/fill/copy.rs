@@ -14,7 +14,7 @@ use seam_wire::meta::{NodeView, SegmentSpec, SegmentState, SegmentView};
 use seam_wire::msg::Decision;
 use seam_wire::{NodeId, Offset, Tick};
 use seam_work::blocking;
-use segd_core::fill::{Assembly, FillStep, source_rankings};
+use segd_core::fill::{Assembly, FillStep, source_rankings, step_bytes, step_cost};
 use segd_core::pace::Lane;
 use std::ops::Range;
 use std::sync::Arc;
@@ -167,25 +167,18 @@ impl RunningFill<'_> {
 
     /// Reads one step's worth of batches, at the node's pace, and gives them to `assembly`.
     async fn read(&self, assembly: &mut Assembly, node: NodeId, offsets: Range<Offset>) {
-        let (pacer, is_local) = (&self.fills.filling, node == self.fills.me);
-        if !is_local {
-            pacer.begin_step().await;
-        }
-        let max_bytes = pacer.step_bytes();
+        let (background, ceiling) = (&self.fills.background, self.fills.limits.ceilings().repairs);
+        background.wait_for_ceiling(Lane::Fills).await;
+        let max_bytes = step_bytes(ceiling);
         let why = match self.ask(node, Wanted::Batches { offsets, max_bytes }).await {
             Ok(Frame {
                 msg: Fetched::Batches,
                 payload,
                 ..
             }) => {
-                // Finding that this node has nothing takes no step.
-                if is_local && !payload.is_empty() {
-                    pacer.begin_step().await;
-                }
-                pacer.end_step(payload.len());
                 if !payload.is_empty() {
-                    let cost = payload.len().max(pacer.fee_bytes());
-                    self.fills.background.wait(Lane::Copies, cost).await;
+                    let cost = step_cost(ceiling, payload.len());
+                    background.wait(Lane::Fills, cost).await;
                 }
                 let Err(why) = assembly.on_batches(node, payload) else {
                     return;

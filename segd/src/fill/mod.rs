@@ -7,7 +7,6 @@
 
 mod copy;
 mod links;
-mod pace;
 mod source;
 mod verify;
 
@@ -19,7 +18,6 @@ use crate::counters::NodeMetrics;
 use crate::node_loop::Inbox;
 use crate::store::Store;
 use links::SourceLinks;
-use pace::Pacer;
 use parking_lot::Mutex;
 use seam_transport::clock::Clock;
 use seam_transport::quic::Dialer;
@@ -53,10 +51,6 @@ pub struct Fills {
     /// metad has accepted this disk. Before that, its data may be another cluster's (invariant H7).
     is_admitted: AtomicBool,
     background: Background,
-    /// Holds the node's own fills to `repair_bytes_per_s`.
-    filling: Pacer,
-    /// Does the same for what the node reads for others, however many they are.
-    serving: Pacer,
     /// When the last warning about a failed fill or source was logged.
     last_warning: Mutex<Option<seam_wire::Tick>>,
 }
@@ -89,8 +83,6 @@ impl Fills {
             is_admitted: AtomicBool::new(false),
             links: SourceLinks::new(nodes.clone(), timeout),
             background: background.clone(),
-            filling: Pacer::new(limits.repair_ceiling(), clock),
-            serving: Pacer::new(limits.repair_ceiling(), clock),
             last_warning: Mutex::default(),
         })
     }

@@ -11,13 +11,14 @@ use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::fetch::{Fetch, Fetched, Wanted};
 use seam_wire::frame::Frame;
 use seam_wire::{ErrorCode, NodeId, WireError};
+use segd_core::fill::step_bytes;
 use segd_core::pace::Lane;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl Fills {
     /// Answers the one request on a stream that the node `from` opened. A request for batches waits
-    /// for the rate limit, and gets one step's worth at most, or a single batch. A failed read
+    /// for the ceiling, and gets one step's worth at most, or a single batch. A failed read
     /// becomes a retryable [`Fetched::Error`].
     pub async fn serve(from: NodeId, send: SendStream, recv: RecvStream, shared: StreamContext) {
         let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
@@ -26,12 +27,12 @@ impl Fills {
             Ok(None) => return,
             Err(error) => return shared.count_bad_frame(&error, from),
         };
-        let (pacer, form) = (&shared.fills.serving, request.form);
+        let form = request.form;
         if let Wanted::Batches { max_bytes, .. } = &mut request.msg.wanted {
-            *max_bytes = pacer.step_bytes().min(*max_bytes);
+            *max_bytes = step_bytes(shared.limits.ceilings().repairs).min(*max_bytes);
             tokio::select! {
                 biased;
-                () = pacer.begin_step() => {}
+                () = shared.background.wait_for_ceiling(Lane::Serves) => {}
                 _ = writer.stopped() => return,
             }
         }
@@ -43,12 +44,11 @@ impl Fills {
                 let error = WireError::retry(ErrorCode::Unavailable, error.to_string());
                 Frame::new(Fetched::Error(error))
             });
-        pacer.end_step(answer.payload.len());
         shared
             .counters
             .fill_served_bytes
             .inc_by(answer.payload.len() as u64);
-        let pause = |bytes| shared.background.pause(Lane::Copies, bytes);
+        let pause = |bytes| shared.background.pause(Lane::Serves, bytes);
         if writer.write_paced(&answer.form(form), pause).await.is_ok() {
             let _ = writer.finish(); // This fails only if the asker has left.
         }

@@ -7,12 +7,12 @@ use super::file_reader::{FileReader, ReadError};
 use super::folder::file_name;
 use super::scan::Scan;
 use super::{SegmentLog, footer};
-use crate::background::Background;
+use crate::background::{Background, sleep};
 use seam_wire::copies::Digest;
 use segd_core::pace::Lane;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 /// The size of a time index that stays in memory: 4 KiB.
 const KEPT_STRETCHES: usize = 256;
@@ -42,17 +42,23 @@ impl CopyCheck {
         self
     }
 
-    /// Takes all steps as background work, at no more than `bytes_per_s`. For that rate each counts
+    /// Takes all steps as work of `lane`, at no more than `bytes_per_s`. For that rate each counts
     /// as at least `STEP_BYTES`, because small files cost seeks. Fails like [`Self::step`].
-    pub async fn run(mut self, bytes_per_s: u64, background: &Background) -> anyhow::Result<()> {
+    pub async fn run(
+        mut self,
+        lane: Lane,
+        bytes_per_s: u64,
+        background: &Background,
+    ) -> anyhow::Result<()> {
         while !self.is_finished() {
+            background.wait_for_ceiling(lane).await;
             let began = Instant::now();
             let (bytes, rest) = seam_work::blocking(move || (self.step(), self)).await?;
             self = rest;
             let bytes = bytes?;
-            background.wait(Lane::Copies, bytes as usize).await;
+            background.wait(lane, bytes as usize).await;
             let cost_us = bytes.max(STEP_BYTES) * 1_000_000 / bytes_per_s.max(1);
-            sleep_until(began + Duration::from_micros(cost_us)).await;
+            sleep(Duration::from_micros(cost_us).saturating_sub(began.elapsed())).await;
         }
         Ok(())
     }

@@ -15,6 +15,7 @@ use crate::config::SegdLimits;
 use seam_journal::whole;
 use seam_wire::envelope::ENVELOPE_HEADER_LEN;
 use seam_wire::{SegmentId, codec};
+use segd_core::pace::Lane;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,7 +82,7 @@ async fn read_copies(store: &Arc<Store>, limits: &SegdLimits, background: &Backg
             due += part;
             let left = due.saturating_sub(began.elapsed());
             let rate = file_rate(cost(&log), part, left);
-            let check = CopyCheck::new(log).run(rate, background);
+            let check = CopyCheck::new(log).run(Lane::Scans, rate, background);
             if let Err(error) = check.await {
                 tracing::warn!(%error, "cannot check a copy; the next pass tries again");
             }

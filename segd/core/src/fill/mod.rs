@@ -1,12 +1,21 @@
 //! The decisions of a node that fills copies of sealed segments on the leader's orders: which order
-//! comes next, where each batch comes from, and when the next step may begin.
+//! comes next, where each batch comes from, and how large a step is.
 //!
 //! A fill commits nothing and changes no other node, so a late or repeated one does no harm.
 
 mod assembly;
 mod queue;
-mod throttle;
 
 pub use assembly::{Assembly, FillStep, source_rankings};
 pub use queue::FillQueue;
-pub use throttle::Throttle;
+
+/// Returns how many bytes one step moves. Under a ceiling of `bytes_per_s`, a second has 128 steps.
+pub fn step_bytes(bytes_per_s: u64) -> u32 {
+    (bytes_per_s / 128).clamp(256, 1 << 20) as u32
+}
+
+/// Returns what a step of `bytes` counts as, because a tiny segment needs syncs like a large one.
+/// Whole batches fill at least half a step on average, so the minimum does not lower the rate.
+pub fn step_cost(bytes_per_s: u64, bytes: usize) -> usize {
+    bytes.max((step_bytes(bytes_per_s) as usize / 2).min(128 << 10))
+}

@@ -4,7 +4,7 @@
 //! wait of appends without it. The limit is a share of the peak. The share falls while
 //! appends wait longer than the calm wait allows, and rises otherwise.
 
-use super::{Lane, MAX_PAUSE_US};
+use super::{Class, MAX_PAUSE_US};
 use seam_wire::Tick;
 
 /// The node judges the appends, and sets the limit, after each window of at least this length.
@@ -74,7 +74,7 @@ pub(super) struct Limit {
     /// The rate of background work in the last window.
     background_bytes_per_s: u64,
     /// The rate of appends in the last window.
-    appended_bytes_per_s: u64,
+    pub appended_bytes_per_s: u64,
 }
 
 impl Limit {
@@ -95,9 +95,9 @@ impl Limit {
         self.window.waited_us += waited_us;
     }
 
-    pub fn count_background(&mut self, lane: Lane, bytes: u64) {
+    pub fn count_background(&mut self, class: Class, bytes: u64) {
         self.window.background_bytes += bytes;
-        if lane == Lane::Copies {
+        if class == Class::Upkeep {
             self.cycles[0].copied_bytes += bytes;
         }
     }
@@ -122,11 +122,6 @@ impl Limit {
     pub fn peak_bytes_per_s(&self) -> u64 {
         let [current, last] = self.cycles.map(|cycle| cycle.peak_bytes_per_s);
         current.max(last).max(MIN_BYTES_PER_S)
-    }
-
-    /// Returns the rate at which readers gain on the writers.
-    pub fn catch_up_bytes_per_s(&self) -> u64 {
-        2 * self.appended_bytes_per_s
     }
 
     /// Ends the window and the cycle if they are due. The oldest append has waited `waiting_us`.

@@ -1,14 +1,19 @@
 //! Gives a node's background work what its appends leave (ADR 64). Background work is the reading
 //! of uncached records, and the filling, serving and checking of copies.
 //!
-//! `limit` sets one rate for it all. This file times the appends, and turns the rate into pauses.
+//! `limit` sets one rate for it all, and `lane` lists the rates of each kind. This file times the
+//! appends, and turns the rates into pauses.
 
+mod lane;
 mod limit;
 
+pub use lane::{Ceilings, Lane};
+
 use crate::io::Token;
+use lane::Class;
 use limit::Limit;
 use seam_wire::Tick;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// The longest pause, however many tasks wait. Routers and fills leave a silent node.
 pub const MAX_PAUSE_US: u64 = 200_000;
@@ -26,15 +31,6 @@ pub struct JournalUse {
     pub late_us: u64,
 }
 
-/// A kind of background work. While both wait, each gets half the rate, however many tasks it has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lane {
-    /// Clients read uncached records.
-    Reads,
-    /// The node fills, serves or checks copies.
-    Copies,
-}
-
 /// The pace of all background work on one node.
 #[derive(Debug)]
 pub struct Pace {
@@ -44,23 +40,25 @@ pub struct Pace {
     journal_use: JournalUse,
     /// When the journal last finished a write.
     persisted_at: Tick,
-    reads: Schedule,
-    copies: Schedule,
-    /// The operator's ceiling for reads in bytes a second, if there is one.
-    read_ceiling: Option<(u64, Schedule)>,
+    ceilings: Ceilings,
+    /// The work of each lane, at the rate of its ceiling.
+    lanes: BTreeMap<Lane, Schedule>,
+    /// The work of each [`Class`], at its part of the limit.
+    clients: Schedule,
+    upkeep: Schedule,
 }
 
 impl Pace {
-    /// Holds [`Lane::Reads`] to `read_bytes_per_s` even without appends, unless that is 0.
-    pub fn new(read_bytes_per_s: u64) -> Self {
+    pub fn new(ceilings: Ceilings) -> Self {
         Pace {
             limit: Limit::new(),
             appends: VecDeque::new(),
             journal_use: JournalUse::default(),
             persisted_at: Tick::default(),
-            reads: Schedule::default(),
-            copies: Schedule::default(),
-            read_ceiling: (read_bytes_per_s > 0).then(|| (read_bytes_per_s, Schedule::default())),
+            ceilings,
+            lanes: BTreeMap::new(),
+            clients: Schedule::default(),
+            upkeep: Schedule::default(),
         }
     }
 
@@ -93,22 +91,29 @@ impl Pace {
     /// Counts `bytes` of work, and returns how long its task must pause: [`MAX_PAUSE_US`] at most.
     pub fn pause_us(&mut self, now: Tick, lane: Lane, bytes: u64) -> u64 {
         let limit = self.limit_bytes_per_s(now);
-        self.limit.count_background(lane, bytes);
-        let (own, other, ceiling) = match lane {
-            Lane::Reads => (&mut self.reads, &self.copies, self.read_ceiling.as_mut()),
-            Lane::Copies => (&mut self.copies, &self.reads, None),
+        let row = lane.row(self.ceilings, self.limit.appended_bytes_per_s);
+        self.limit.count_background(row.class, bytes);
+        let lane = self.lanes.entry(lane).or_default();
+        lane.add(now, bytes, row.ceiling);
+        let (own, other, for_ceiling) = match row.class {
+            Class::Clients => (&mut self.clients, &self.upkeep, lane.short_pause_us(now)),
+            Class::Upkeep => (&mut self.upkeep, &self.clients, 0),
         };
-        let lanes = 1 + u64::from(other.ends_at > now);
-        let least = match lane {
-            Lane::Reads => self.limit.catch_up_bytes_per_s(),
-            Lane::Copies => 0,
-        };
-        let for_limit = limit.map_or(0, |rate| own.add(now, bytes, least.max(rate / lanes)));
-        let for_ceiling = ceiling.map_or(0, |(rate, schedule)| schedule.add(now, bytes, *rate));
+        let classes = 1 + u64::from(other.ends_at > now);
+        let for_limit = limit.map_or(0, |rate| {
+            own.add(now, bytes, row.least.max(rate / classes));
+            own.short_pause_us(now)
+        });
         for_limit.max(for_ceiling).max(self.limit.rest_us(now))
     }
 
-    /// Returns the limit for both lanes together, or `None` while the appends need none.
+    /// Returns how long a task must wait before its next step, to keep the ceiling of its lane.
+    /// This counts nothing, so a task that gives up delays no other.
+    pub fn ceiling_wait_us(&self, now: Tick, lane: Lane) -> u64 {
+        self.lanes.get(&lane).map_or(0, |lane| lane.wait_us(now))
+    }
+
+    /// Returns the limit for all lanes together, or `None` while the appends need none.
     pub fn limit_bytes_per_s(&mut self, now: Tick) -> Option<u64> {
         self.advance(now);
         self.limit.bytes_per_s()
@@ -134,10 +139,19 @@ struct Schedule {
 }
 
 impl Schedule {
-    /// Adds `bytes` at a positive rate, and returns their pause in microseconds.
-    fn add(&mut self, now: Tick, bytes: u64, bytes_per_s: u64) -> u64 {
-        let ahead_us = self.ends_at.since(now) + bytes * 1_000_000 / bytes_per_s;
-        self.ends_at = now.after_us(ahead_us.min(SLACK_US + MAX_PAUSE_US));
+    /// Adds `bytes` at a positive rate.
+    fn add(&mut self, now: Tick, bytes: u64, bytes_per_s: u64) {
+        let cost_us = bytes * 1_000_000 / bytes_per_s;
+        self.ends_at = self.ends_at.max(now).after_us(cost_us);
+    }
+
+    fn wait_us(&self, now: Tick) -> u64 {
         self.ends_at.since(now.after_us(SLACK_US))
+    }
+
+    /// Returns the wait, after it has forgotten the work beyond [`MAX_PAUSE_US`].
+    fn short_pause_us(&mut self, now: Tick) -> u64 {
+        self.ends_at = self.ends_at.min(now.after_us(SLACK_US + MAX_PAUSE_US));
+        self.wait_us(now)
     }
 }

@@ -1,35 +1,64 @@
-//! Tests the queue and the throttle of fills.
+//! Tests the queue and the ceiling of fills.
 
 use seam_wire::copies::{FailedFill, Fill, Inventory};
 use seam_wire::{SegmentId, Tick};
-use segd_core::fill::{FillQueue, Throttle};
+use segd_core::fill::{FillQueue, step_cost};
+use segd_core::pace::{Ceilings, Lane, Pace};
 
-/// Returns the steps of `bytes` each in one second, after a long idle time. Timers fire on whole
-/// milliseconds.
-fn steps_per_second(rate: u64, bytes: u64) -> u64 {
-    let (mut throttle, mut steps) = (Throttle::new(rate), 0);
-    for ms in 60_000..61_000 {
-        while throttle.begin_step(Tick(ms * 1_000)).is_ok() {
-            throttle.end_step(bytes);
-            steps += 1;
+fn with_ceiling(repairs: u64) -> Pace {
+    Pace::new(Ceilings {
+        reads: u64::MAX,
+        repairs,
+        verifications: 2 * repairs,
+    })
+}
+
+/// Returns how many steps of `bytes` each of the `fills` takes in ten seconds, after a long idle
+/// time. Timers fire on whole milliseconds.
+fn count_steps(rate: u64, bytes: usize, fills: usize) -> Vec<u64> {
+    let (mut pace, mut tasks) = (with_ceiling(rate), vec![(Tick(0), 0); fills]);
+    for now in (60_000..70_000).map(|ms| Tick(ms * 1_000)) {
+        for (ready_at, steps) in &mut tasks {
+            while *ready_at <= now {
+                let cost = step_cost(rate, bytes) as u64;
+                assert_eq!(pace.pause_us(now, Lane::Fills, cost), 0);
+                *ready_at = now.after_us(pace.ceiling_wait_us(now, Lane::Fills));
+                *steps += 1;
+            }
         }
     }
-    steps
+    tasks.into_iter().map(|(_, steps)| steps).collect()
 }
 
 #[test]
-fn the_rate_holds_for_any_size_of_step() {
-    for (rate, bytes, expected) in [
+fn fills_share_the_ceiling_evenly_for_any_size_of_step() {
+    for (rate, bytes, per_s) in [
         (32 << 20, 256 << 10, 128),
         (32 << 20, 8 << 20, 4),
         (32 << 20, 100, 256),
         (2 << 30, 1 << 20, 2048),
     ] {
-        let steps = steps_per_second(rate, bytes);
-        assert!(
-            steps.abs_diff(expected) <= 1 + expected / 100,
-            "{steps}, not {expected}"
-        );
+        for fills in [1, 4, 40] {
+            let expected = 10 * per_s / fills as u64;
+            let steps = count_steps(rate, bytes, fills);
+            let is_near = |steps: &u64| steps.abs_diff(expected) <= 2 + expected / 10;
+            assert!(steps.iter().all(is_near), "{steps:?}, not {expected}");
+            let sum: u64 = steps.iter().sum();
+            assert!(sum.abs_diff(10 * per_s) <= fills as u64 + per_s / 10);
+        }
+    }
+}
+
+#[test]
+fn a_large_batch_delays_only_its_own_lane_and_is_paid_in_full() {
+    let lanes = [Lane::Fills, Lane::Serves, Lane::Verifications, Lane::Scans];
+    for (busy, seconds) in lanes.into_iter().zip([64, 64, 32, 0]) {
+        let mut pace = with_ceiling(16 << 10);
+        assert_eq!(pace.pause_us(Tick(0), busy, 1 << 20), 0);
+        for lane in lanes {
+            let wait_s = pace.ceiling_wait_us(Tick(0), lane).div_ceil(1_000_000);
+            assert_eq!(wait_s, if lane == busy { seconds } else { 0 }, "{lane:?}");
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use seam_wire::Tick;
 use segd_core::io::Token;
-use segd_core::pace::{Lane, MAX_PAUSE_US, Pace};
+use segd_core::pace::{Ceilings, Lane, MAX_PAUSE_US, Pace};
 use std::ops::Range;
 
 /// The disk serves this many requests in a millisecond. An append takes one of them.
@@ -33,7 +33,7 @@ struct Outcome {
 impl Disk {
     fn with_a_reader(harm_percent: u64) -> Disk {
         Disk {
-            pace: Pace::new(0),
+            pace: with_read_ceiling(u64::MAX),
             now_ms: 1_000,
             bytes_per_s: 200 << 20,
             append_bytes: 1024,
@@ -68,7 +68,7 @@ impl Disk {
             wait += self.harm_percent;
             match lane {
                 Lane::Reads => sum.reads += 100,
-                Lane::Copies => sum.copies += 100,
+                Lane::Fills | Lane::Serves | Lane::Verifications | Lane::Scans => sum.copies += 100,
             }
         }
         sum.wait += wait;
@@ -85,6 +85,14 @@ impl Disk {
         self.run(seconds);
         self.tasks = tasks;
     }
+}
+
+fn with_read_ceiling(reads: u64) -> Pace {
+    Pace::new(Ceilings {
+        reads,
+        repairs: u64::MAX,
+        verifications: u64::MAX,
+    })
 }
 
 #[track_caller]
@@ -153,7 +161,17 @@ fn the_share_follows_a_disk_that_changes_its_speed() {
 fn a_crowd_of_readers_leaves_a_repair_half_of_the_share() {
     let mut disk = Disk::with_a_reader(40);
     disk.tasks = vec![(Tick(0), Lane::Reads); 10];
-    disk.tasks.push((Tick(0), Lane::Copies));
+    disk.tasks.push((Tick(0), Lane::Fills));
+    let outcome = disk.run(30);
+    assert_within(outcome.reads, 24..30);
+    assert_within(outcome.copies, 24..30);
+}
+
+#[test]
+fn all_work_on_copies_leaves_a_reader_half_of_the_share() {
+    let mut disk = Disk::with_a_reader(40);
+    let lanes = [Lane::Fills, Lane::Serves, Lane::Verifications, Lane::Scans];
+    disk.tasks.extend(lanes.map(|lane| (Tick(0), lane)));
     let outcome = disk.run(30);
     assert_within(outcome.reads, 24..30);
     assert_within(outcome.copies, 24..30);
@@ -170,8 +188,8 @@ fn a_reader_gains_on_writers_that_suffer() {
 #[test]
 fn a_ceiling_holds_reads_without_appends_and_spares_copies() {
     let mut disk = Disk::with_a_reader(0);
-    (disk.pace, disk.append_bytes) = (Pace::new(disk.bytes_per_s / 10), 0);
-    disk.tasks.push((Tick(0), Lane::Copies));
+    (disk.pace, disk.append_bytes) = (with_read_ceiling(disk.bytes_per_s / 10), 0);
+    disk.tasks.push((Tick(0), Lane::Fills));
     let outcome = disk.run(5);
     assert_within(outcome.reads, 9..11);
     assert_within(outcome.copies, 89..91);
@@ -188,7 +206,7 @@ fn a_stall_of_the_writers_does_not_lift_the_limit() {
 
 #[test]
 fn no_reader_of_a_crowd_pauses_until_its_router_leaves() {
-    let mut pace = Pace::new(1 << 20);
+    let mut pace = with_read_ceiling(1 << 20);
     let pauses = (0..10_000).map(|_| pace.pause_us(Tick(0), Lane::Reads, 128 << 10));
     assert_eq!(pauses.max(), Some(MAX_PAUSE_US));
 }
@@ -196,7 +214,7 @@ fn no_reader_of_a_crowd_pauses_until_its_router_leaves() {
 #[test]
 fn a_repair_yields_to_heavy_writers_that_suffer() {
     let mut disk = Disk::with_a_reader(5_000);
-    disk.tasks = vec![(Tick(0), Lane::Copies)];
+    disk.tasks = vec![(Tick(0), Lane::Fills)];
     disk.append_bytes = disk.bytes_per_s / 1_000;
     disk.run_appends(1);
     assert_within(disk.run(25).copies, 10..16);
@@ -226,7 +244,7 @@ fn an_idle_time_lifts_the_limit() {
 #[test]
 fn a_repair_does_not_take_the_limit_of_its_source_for_the_peak() {
     let mut disk = Disk::with_a_reader(40);
-    disk.tasks = vec![(Tick(0), Lane::Copies)];
+    disk.tasks = vec![(Tick(0), Lane::Fills)];
     disk.run(5);
     disk.bytes_per_s = disk.bytes_per_s * 6 / 10;
     disk.run(45);

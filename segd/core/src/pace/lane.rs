@@ -1,0 +1,60 @@
+//! The kinds of background work, and the table of their rates. A new kind adds a row.
+
+/// A kind of background work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lane {
+    /// Clients read uncached records.
+    Reads,
+    /// The node fills its own copies.
+    Fills,
+    /// The node sends batches for the fills of other nodes.
+    Serves,
+    /// The node reads copies on the leader's order.
+    Verifications,
+    /// The node reads copies for the scrub, or to build a time index.
+    Scans,
+}
+
+/// The operator's ceilings in bytes a second. `u64::MAX` sets none.
+#[derive(Clone, Copy, Debug)]
+pub struct Ceilings {
+    pub reads: u64,
+    /// Fills and serves each get this much.
+    pub repairs: u64,
+    pub verifications: u64,
+}
+
+/// While both classes wait, each gets half of the limit, however many lanes and tasks it has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Class {
+    /// A client waits for the work, so a ceiling yields where it would need too long a pause.
+    Clients,
+    /// A ceiling always holds, because the tasks wait for it between their steps.
+    Upkeep,
+}
+
+/// The rates of one lane, in bytes a second.
+pub(super) struct Row {
+    pub class: Class,
+    /// The lane keeps to this rate even without appends.
+    pub ceiling: u64,
+    /// The limit leaves the lane this rate even while appends suffer.
+    pub least: u64,
+}
+
+impl Lane {
+    pub(super) fn row(self, ceilings: Ceilings, appended_bytes_per_s: u64) -> Row {
+        let (class, ceiling, least) = match self {
+            // Readers must gain on the writers.
+            Lane::Reads => (Class::Clients, ceilings.reads, 2 * appended_bytes_per_s),
+            Lane::Fills | Lane::Serves => (Class::Upkeep, ceilings.repairs, 0),
+            Lane::Verifications => (Class::Upkeep, ceilings.verifications, 0),
+            Lane::Scans => (Class::Upkeep, u64::MAX, 0),
+        };
+        Row {
+            class,
+            ceiling,
+            least,
+        }
+    }
+}
