@@ -181,13 +181,13 @@ mod tests {
 
     #[test]
     fn the_median_pair_decides_and_a_short_repair_proves_nothing() {
-        assert_eq!(judge([900, 190, 100], 19, true), ["holds"; 4]);
+        assert_eq!(judge([900, 290, 100], 19, true), ["holds"; 4]);
         assert_eq!(
-            judge([900, 210, 100], 21, true),
-            ["FAILS", "holds", "holds", "FAILS"]
+            judge([900, 590, 100], 21, true),
+            ["holds", "FAILS", "holds", "FAILS"]
         );
         assert_eq!(
-            judge([900; 3], 19, true),
+            judge([610; 3], 19, true),
             ["FAILS", "FAILS", "holds", "holds"]
         );
         assert_eq!(judge([100; 3], 10, false), ["inconclusive"; 4]);
