@@ -27,7 +27,7 @@ use seam_wire::frame::Frame;
 use seam_wire::message::Form;
 use seam_wire::msg::{FromRouter, ToRouter};
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -97,6 +97,10 @@ pub(crate) struct RouterConnector {
     /// Modulo the number of routers, the index of the one to dial next. It starts at random. The
     /// task that dials holds this lock, and others wait for it.
     next_dial: tokio::sync::Mutex<usize>,
+    /// The dials that have begun since the last one succeeded. The task that dials changes it.
+    dials: AtomicUsize,
+    /// Routers that the settings do not list. The connector dials them after all that they do.
+    learned: Mutex<Vec<Peer>>,
     /// The indices of the routers with which authentication has failed since any router last
     /// answered. One router may have an old CA or a wrong clock, so the failure is final only when
     /// all are here.
@@ -137,6 +141,8 @@ impl RouterConnector {
             current: Mutex::default(),
             // A random start spreads the clients over the routers.
             next_dial: (seed as usize % config.routers.len()).into(),
+            dials: AtomicUsize::new(0),
+            learned: Mutex::default(),
             auth_failures: Mutex::default(),
             serials: AtomicU64::new(0),
             spread: Mutex::new(Spread::new(config.zone.clone(), seed)),
@@ -293,16 +299,26 @@ impl RouterConnector {
         }
     }
 
-    /// Tries each router once, starting after the one that was dialed last.
+    /// Tries each listed router once, starting after the one that was dialed last, and then the
+    /// learned ones.
     async fn dial(&self, next_dial: &mut usize) -> Result<Arc<RouterConnection>, WireError> {
-        let mut failures = Vec::new();
-        for _ in &self.config.routers {
+        let (listed, learned) = (&self.config.routers, self.learned.lock().clone());
+        let (count, mut failures) = (listed.len() + learned.len(), Vec::new());
+        for _ in 0..count {
             // Count first: if the caller gives up, the next caller continues behind this router.
-            let index = *next_dial % self.config.routers.len();
-            *next_dial += 1;
-            let peer @ Peer { name, .. } = &self.config.routers[index];
-            let error = match self.dial_one(peer, Some(index)).await {
+            let turn = self.dials.fetch_add(1, Ordering::Relaxed) % count;
+            let (index, peer) = match turn.checked_sub(listed.len()) {
+                Some(beyond) => (None, &learned[beyond]),
+                None => {
+                    let index = *next_dial % listed.len();
+                    *next_dial += 1;
+                    (Some(index), &listed[index])
+                }
+            };
+            let name = &peer.name;
+            let error = match self.dial_one(peer, index).await {
                 Ok(router) => {
+                    self.dials.store(0, Ordering::Relaxed);
                     if let Some(failed) = self.adopt(&router) {
                         let name = failed.own_name.get().unwrap_or(&failed.name);
                         self.spread.lock().shun(self.clock.now(), name);
@@ -315,7 +331,7 @@ impl RouterConnector {
             if matches!(&error, ConnectError::Handshake { source, .. } if is_auth_failure(source))
                 || matches!(error, ConnectError::Distrusted { .. })
             {
-                self.auth_failures.lock().insert(index);
+                self.auth_failures.lock().extend(index);
             }
             failures.push(format!("{name}: {error}"));
         }

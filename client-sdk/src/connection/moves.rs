@@ -18,6 +18,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// How often a look dials addresses that several routers share, to reach a better one by chance.
 const SHARED_DIALS: usize = 12;
+/// The connector remembers this many routers that its settings do not list, for a failover.
+const LEARNED_ROUTERS: usize = 4;
 /// How long a new connection's first user waits for its move into the client's zone.
 const FIRST_LOOK_PATIENCE: Duration = Duration::from_millis(500);
 
@@ -67,6 +69,10 @@ impl RouterConnector {
     async fn look(&self, current: &Arc<RouterConnection>, bytes_per_s: u64) -> Option<String> {
         let (own, mut others) = self.ask_loads(current).await?;
         others.retain(|router| !routes(&self.config, router).is_empty());
+        let all = others.iter().chain([&own]);
+        let dials = all.flat_map(|router| routes(&self.config, router));
+        let unlisted = dials.filter_map(|(listed, peer)| listed.is_none().then_some(peer));
+        *self.learned.lock() = unlisted.take(LEARNED_ROUTERS).collect();
         let here = Standing {
             router: &own,
             bytes_per_s,

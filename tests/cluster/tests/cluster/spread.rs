@@ -71,6 +71,28 @@ async fn running_clients_spread_over_routers_that_they_do_not_list() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_outlive_their_only_listed_router_once_they_know_another() {
+    let cluster = Cluster::up(SMALL);
+    let (settings, mut clients) = (cluster.settings(), Vec::new());
+    for name in ["a", "b"] {
+        clients.push(start(&cluster, name, &settings).await);
+    }
+    scale(&cluster, 2).await;
+    await_busy(&cluster, &[2, 2]).await;
+    // Those that have stayed look every 2 to 6 s.
+    clients[0].1.progress(10 * RATE_PER_S).await;
+
+    cluster.kill("router-1");
+    for (_, load) in &clients {
+        load.progress(RATE_PER_S).await;
+    }
+    cluster.restart("router-1").await;
+    for (_, load) in clients {
+        load.finish().await;
+    }
+}
+
 /// Acts as a load balancer that gives each new source port to the next of the `routers`.
 async fn balance(front: UdpSocket, routers: Vec<SocketAddr>) {
     let (front, mut replies) = (Arc::new(front), JoinSet::new());
