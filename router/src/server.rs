@@ -86,6 +86,14 @@ impl Server {
         cluster: KnownCluster,
         updates: BoxStream<'static, MetaUpdate>,
     ) -> anyhow::Result<Server> {
+        if config.zone.contains([',', ' ']) {
+            let remedy = "rename it, or have consumers set `client.rack`";
+            let zone = &config.zone;
+            tracing::warn!(
+                zone,
+                "no client id can name a zone with a comma or a space: {remedy}"
+            );
+        }
         let registry = Registry::new("router");
         let kafka_listener = match &mut config.kafka {
             Some(section) => Some(Listener::bind(section, &tls, &config.tls, &registry)?),

@@ -19,9 +19,9 @@ pub struct Routers {
 enum RoutersCommand {
     /// Show the zone, the load and the addresses of each router. This is the default.
     #[command(after_help = "\
-The list has the running routers, and those that have served Kafka clients. BUSY counts the
-connections that carry about 8 KiB/s or more. The load is a dash if a router does not run, does not
-reach metad, or waits for `seam cluster finish-upgrade`.
+The list has the running routers, and those that have served Kafka clients. A connection is busy if
+it carries about 8 KiB/s or more. The load is a dash if a router does not run, does not reach metad,
+or waits for `seam cluster finish-upgrade`.
 
 Examples:
   seam routers list")]
@@ -125,7 +125,14 @@ fn print(routers: &[Row<'_>], out: &mut Out) -> Result<()> {
         return out.line("metad knows no router: start one, or run `seam cluster finish-upgrade`");
     }
     let headings = [
-        "NAME", "ZONE", "WRITES", "READS", "BUSY", "BROKER", "KAFKA", "ADDRESS",
+        "NAME",
+        "ZONE",
+        "WRITES",
+        "READS",
+        "BUSY CONNECTIONS",
+        "BROKER",
+        "KAFKA",
+        "ADDRESS",
     ];
     out.table(&headings, routers.iter().map(Row::cells))
 }

@@ -27,7 +27,7 @@ pub struct NodeReport {
     pub free_bytes: Option<u64>,
     /// What the latest heartbeat said about the room on the disk.
     pub space: seam_wire::space::SpaceReport,
-    /// The node's write rate, or 0 without a heartbeat.
+    /// The node's write rate, or 0 without a recent heartbeat.
     pub write_bytes_per_s: u64,
     /// `None` without a recent report of the node's load.
     pub load: Option<LoadInfo>,
@@ -49,12 +49,13 @@ impl Nodes {
         let busiest = self.busiest(cx);
         let report = |(&id, node): (&NodeId, &NodeRecord)| {
             let health = self.health(cx, id);
+            let recent = health.heartbeat.filter(|_| self.is_responsive(cx, id));
             NodeReport {
                 view: node.view.clone(),
                 primaries: node.primaries,
                 replicas: node.replicas,
                 free_bytes: health.heartbeat.map(|beat| beat.free_bytes),
-                write_bytes_per_s: health.heartbeat.map_or(0, |beat| beat.write_bytes_per_s),
+                write_bytes_per_s: recent.map_or(0, |beat| beat.write_bytes_per_s),
                 load: self.load_info(cx, id, busiest),
                 disk_failed: health.disk_failed(),
                 space: health.heartbeat.map(|beat| beat.space).unwrap_or_default(),
