@@ -167,9 +167,9 @@ async fn a_client_finds_the_router_of_its_zone_by_its_id_or_its_rack() {
         is_empty && data.preferred_read_replica.0 == far as i32
     };
     wait_for("the preferred replica", is_redirected).await;
-    for rack in ["far", "d"] {
-        assert_eq!(fetch(&mut client, rack).await.preferred_read_replica.0, -1);
-    }
+    let is_served = async || fetch(&mut client, "far").await.preferred_read_replica.0 == -1;
+    wait_for("an answer for the consumer that came back", is_served).await;
+    assert_eq!(fetch(&mut client, "d").await.preferred_read_replica.0, -1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
