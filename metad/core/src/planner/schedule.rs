@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 
 /// A sweep looks at this many ranges in turn, beside those that have changed since the last one.
 const RANGES_PER_SWEEP: usize = 512;
+/// It looks at this many of those at most. The others wait for the next sweep.
+const CHANGED_PER_SWEEP: usize = 4096;
 /// A step of the planner reconciles at most this many ranges, so that it holds no heartbeat up.
 pub(super) const RANGES_PER_STEP: usize = 1024;
 
@@ -86,7 +88,8 @@ impl Schedule {
 
     /// Marks the ranges of the next sweep as dirty. Returns them, and whether they end a round.
     pub fn start_sweep(&mut self, meta: &Meta) -> (BTreeSet<RangeId>, bool) {
-        let mut ranges = std::mem::take(&mut self.changed);
+        let changed = std::iter::from_fn(|| self.changed.pop_first());
+        let mut ranges = BTreeSet::from_iter(changed.take(CHANGED_PER_SWEEP));
         let mut round = meta.ranges.range(self.sweep_from..).map(|(id, _)| *id);
         ranges.extend(round.by_ref().take(RANGES_PER_SWEEP));
         self.sweep_from = round.next().unwrap_or_default();

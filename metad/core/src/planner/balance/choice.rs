@@ -20,7 +20,7 @@ const LEAST_MARGIN: u64 = 256 << 10;
 /// A node gives up at most this many heads in a round.
 const MOVES_PER_PRIMARY: usize = 4;
 /// A round weighs at most this many pairs of a head and a node.
-const PAIRS_PER_ROUND: usize = 65_536;
+const PAIRS_PER_ROUND: usize = 32_768;
 
 /// A step that moves a head.
 #[derive(Debug)]

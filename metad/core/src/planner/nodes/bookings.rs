@@ -20,7 +20,7 @@ const STEADY_MS: u64 = 3000;
 /// No range is written faster. It bounds an absurd report.
 const MAX_RATE: u64 = 16 << 30;
 /// One refresh covers this many ranges.
-const RANGES_PER_REFRESH: usize = 8192;
+const RANGES_PER_REFRESH: usize = 4096;
 
 /// How fast a range is written, in work per second.
 #[derive(Clone, Copy, Debug, Default)]

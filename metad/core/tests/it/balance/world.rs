@@ -18,6 +18,8 @@ use seam_wire::{Incarnation, Machine, NodeId, RangeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub const MIB: f64 = (1 << 20) as f64;
+/// The world prints each step that takes this long.
+const SLOW_STEP_US: u64 = 25_000;
 
 #[derive(Default)]
 pub struct Node {
@@ -286,9 +288,14 @@ impl World {
 
     fn step(&mut self, input: Input) {
         let read = |world: &World| world.stopwatch.map_or(0, |read| read());
-        let (began, mut out) = (read(self), Vec::new());
+        let (kind, mut out) = (std::mem::discriminant(&input), Vec::new());
+        let began = read(self);
         self.planner.step(self.now, input, &self.meta, &mut out);
-        self.longest_step_us = self.longest_step_us.max(read(self) - began);
+        let (took_us, now) = (read(self) - began, self.now);
+        if took_us >= SLOW_STEP_US {
+            println!("{now:?}: a step with the input {kind:?} took {took_us} us");
+        }
+        self.longest_step_us = self.longest_step_us.max(took_us);
         for effect in out {
             if let Effect::Propose { token, command } = effect {
                 self.proposals.push_back((token, command));
