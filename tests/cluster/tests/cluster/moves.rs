@@ -81,7 +81,9 @@ async fn copies_spread_over_the_hosts_that_the_nodes_name() {
     }
     cluster.restart("segd").await;
     let is_spread = async || {
-        topic.chain().await.iter().all(|segment| {
+        // The restarts leave empty segments behind, and metad moves no copy of those.
+        let chain = topic.chain().await;
+        chain.iter().filter(|it| it.end != it.start).all(|segment| {
             let holders = segment.copies.holders.iter();
             let used = Vec::from_iter(holders.map(|holder| hosts[holder.node as usize - 1]));
             used.len() == 3 && BTreeSet::from_iter(used).len() == 3
