@@ -26,6 +26,18 @@ const MEMORY_LIMIT: libc::rlimit = libc::rlimit {
     rlim_max: 4 << 30,
 };
 
+/// Runs before `main`, and keeps `anyhow` from capturing backtraces. A capture takes a lock, and a
+/// child never gets it if another thread held it at the fork. Panics still print their backtraces.
+#[used]
+#[unsafe(link_section = ".init_array")]
+static NO_CAPTURES: extern "C" fn() = {
+    extern "C" fn switch_off() {
+        // SAFETY: both texts end in a zero, and no other thread runs yet.
+        unsafe { libc::setenv(c"RUST_LIB_BACKTRACE".as_ptr(), c"0".as_ptr(), 1) };
+    }
+    switch_off
+};
+
 /// Where the child writes its result, as one line of JSON. Unset in the parent.
 static TO_PARENT: OnceLock<PipeWriter> = OnceLock::new();
 
@@ -38,12 +50,7 @@ pub fn in_child<T: Serialize + DeserializeOwned>(
         let previous = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| match TO_PARENT.get() {
             Some(pipe) => exit_with::<()>(pipe, Err(panic.to_string())),
-            None => {
-                // The report holds the lock of backtraces, which a child needs for each `anyhow`
-                // error. This keeps other threads from forking meanwhile.
-                let _no_fork = std::io::stdout().lock();
-                previous(panic);
-            }
+            None => previous(panic),
         }));
     });
     // A new thread forks, so that the child starts with fresh thread-locals.
@@ -59,8 +66,8 @@ pub fn in_child<T: Serialize + DeserializeOwned>(
 fn fork<T: Serialize>(work: impl FnOnce() -> T) -> std::io::Result<String> {
     let (reader, writer) = std::io::pipe()?;
     // SAFETY: the child never returns, and needs no lock that another thread may hold: the C
-    // library resets the allocator's, and this thread holds that of the standard output, without
-    // which no thread reports a panic.
+    // library resets the allocator's, and this thread holds that of the standard output. The child
+    // captures no backtrace.
     let (_, child) = (std::io::stdout().lock(), unsafe { libc::fork() });
     match child {
         0 => {
@@ -90,26 +97,10 @@ fn exit_with<T: Serialize>(mut pipe: &PipeWriter, result: Result<T, String>) -> 
     unsafe { libc::_exit(failed.into()) }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::backtrace::Backtrace;
-
-    #[test]
-    fn a_child_does_not_inherit_the_lock_of_a_thread_that_panics() {
-        let capture = || {
-            // SAFETY: `alarm` has no preconditions.
-            unsafe { libc::alarm(60) };
-            drop(Backtrace::force_capture());
-        };
-        assert_eq!(in_child(|| ()), Ok(()));
-        let panics = std::thread::spawn(|| {
-            for _ in 0..200 {
-                let _ = std::panic::catch_unwind(|| panic!("on purpose"));
-            }
-        });
-        while !panics.is_finished() {
-            assert_eq!(in_child(capture), Ok(()));
-        }
-    }
+/// This can fail only with `RUST_BACKTRACE=1`, which `deploy/verify` sets.
+#[test]
+fn a_child_captures_no_backtrace() {
+    use std::backtrace::{Backtrace, BacktraceStatus};
+    let is_off = || Backtrace::capture().status() == BacktraceStatus::Disabled;
+    assert_eq!(in_child(is_off), Ok(true));
 }
