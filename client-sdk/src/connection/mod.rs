@@ -97,7 +97,7 @@ pub(crate) struct RouterConnector {
     /// Modulo the number of routers, the index of the one to dial next. It starts at random. The
     /// task that dials holds this lock, and others wait for it.
     next_dial: tokio::sync::Mutex<usize>,
-    /// The dials that have begun since the last one succeeded. The task that dials changes it.
+    /// Counts the dials since the last success. It tells when the learned routers have their turn.
     dials: AtomicUsize,
     /// Routers that the settings do not list. The connector dials them after all that they do.
     learned: Mutex<Vec<Peer>>,

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 /// A sweep looks at this many ranges in turn, beside those that have changed since the last one.
 const RANGES_PER_SWEEP: usize = 512;
-/// It looks at this many of those at most. The others wait for the next sweep.
+/// A sweep looks at this many changed ranges at most. The others wait for the next sweep.
 const CHANGED_PER_SWEEP: usize = 4096;
 /// A step of the planner reconciles at most this many ranges, so that it holds no heartbeat up.
 pub(super) const RANGES_PER_STEP: usize = 1024;

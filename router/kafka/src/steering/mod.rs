@@ -17,7 +17,8 @@ use std::sync::Arc;
 pub const HOLD_MS: u64 = 100;
 /// A consumer that comes back from its preferred replica is served for this long.
 const REDIRECT_PAUSE_MS: u64 = 10_000;
-/// One that asks again within this time has not left yet. librdkafka does, and drops the answer.
+/// The router repeats the preferred replica for this long, because librdkafka may send one more
+/// fetch before it leaves.
 const REDIRECT_REPEAT_MS: u64 = 500;
 
 /// Returns the zone that a client names with `zone=NAME` in its id, between commas or spaces.

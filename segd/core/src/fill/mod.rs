@@ -14,8 +14,9 @@ pub fn step_bytes(bytes_per_s: u64) -> u32 {
     (bytes_per_s / 128).clamp(256, 1 << 20) as u32
 }
 
-/// Returns what a step of `bytes` counts as, because a tiny segment needs syncs like a large one.
-/// Whole batches fill at least half a step on average, so the minimum does not lower the rate.
+/// Returns the bytes that the pace charges for a step that moved `bytes`. A small step costs a
+/// minimum, because a tiny segment needs as many syncs as a large one. An average step is above
+/// that minimum, so large segments keep their rate.
 pub fn step_cost(bytes_per_s: u64, bytes: usize) -> usize {
     bytes.max((step_bytes(bytes_per_s) as usize / 2).min(128 << 10))
 }

@@ -27,9 +27,10 @@ pub struct Ceilings {
 /// While both classes wait, each gets half of the limit, however many lanes and tasks it has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Class {
-    /// A client waits for the work, so a ceiling yields where it would need too long a pause.
+    /// A client waits for the work, so the node keeps each pause short, even if that exceeds the
+    /// ceiling.
     Clients,
-    /// A ceiling always holds, because the tasks wait for it between their steps.
+    /// No client waits for the work, so its tasks pause for as long as their ceiling needs.
     Upkeep,
 }
 
