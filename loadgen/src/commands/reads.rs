@@ -18,6 +18,9 @@ use std::time::{Duration, Instant};
 
 const SETTLE_US: u64 = 1_000_000;
 const SEGMENT_BYTES: u64 = 64 << 20;
+/// Old records cross two QUIC connections, on the cores that the bare stream has for one. So half
+/// of its rate would leave nothing for the disk, and this bound lies below what two cores measure.
+const OF_A_BARE_STREAM: Bound = Bound::AtLeast(0.2);
 
 const AFTER_HELP: &str = "\
 The run measures three things in pairs, on a cluster from `seam dev up --router 1`:
@@ -125,7 +128,7 @@ async fn old_records(
     archive: &Archive<ClusterTarget>,
 ) -> Result<PairedRatio> {
     let figures = "MiB/s, old records : a bare QUIC stream";
-    let mut ratio = PairedRatio::new("old_records_read_fast", figures, Bound::AtLeast(0.5));
+    let mut ratio = PairedRatio::new("old_records_read_fast", figures, OF_A_BARE_STREAM);
     progress::announce("old records against a bare QUIC stream", None);
     for _ in 0..args.turns.pairs {
         evict_segment_files(lab)?;

@@ -183,11 +183,11 @@ mod tests {
     fn the_median_pair_decides_and_a_short_repair_proves_nothing() {
         assert_eq!(judge([900, 290, 100], 19, true), ["holds"; 4]);
         assert_eq!(
-            judge([900, 590, 100], 21, true),
+            judge([900, 690, 100], 21, true),
             ["holds", "FAILS", "holds", "FAILS"]
         );
         assert_eq!(
-            judge([610; 3], 19, true),
+            judge([710; 3], 19, true),
             ["FAILS", "FAILS", "holds", "holds"]
         );
         assert_eq!(judge([100; 3], 10, false), ["inconclusive"; 4]);
