@@ -8,6 +8,7 @@ use crate::node_loop::{Inbox, NodeEvent};
 use seam_transport::quic::{self, Connection, Dialer};
 use seam_transport::stream::{FrameSender, WriterLimits, spawn_writer_with};
 use seam_wire::frame::Frame;
+use seam_wire::message::Form;
 use seam_wire::meta::NodeView;
 use seam_wire::msg::Peer;
 use seam_wire::{NodeId, SegmentId};
@@ -95,6 +96,9 @@ impl PeerLinks {
     pub fn send(&mut self, to: NodeId, mut frame: Frame<Peer>) -> bool {
         if frame.msg.has_table() {
             frame.form = self.nodes.cluster.form();
+        }
+        if let (Peer::Begin { pace, .. }, Form::Positional) = (&mut frame.msg, frame.form) {
+            pace.spread_period_us = 0; // Release 0.2 would refuse the message.
         }
         let link = self.links.get_mut(&to);
         let stream = link.and_then(|link| link.stream(frame.segment));

@@ -22,6 +22,7 @@ rolls          20           300 rolls against placebo windows         a quiet ma
 compare         8           that the comparison runs, also with TLS   Python, Java**, Maven**
 network        15           speed and rolls with delays and loss      root, Python, a quiet machine
 scale          45           that new nodes and routers take load      root, Python, a quiet machine
+crowd          18           acks beside 10,000 ranges that roll       Python, a quiet machine
 
 The minutes are rough, and for 2 cores: `default` in a fresh clone, and the others after it.
 * The suite installs this.  ** The suite installs this only if you are root.
@@ -184,3 +185,5 @@ suite_scale() {
     step zones count_summary tests/speed/zones
     step claims count_summary tests/speed/scale
 }
+
+suite_crowd() { step claims count_summary tests/speed/crowd; }

@@ -244,6 +244,10 @@ pub struct RollPace {
     pub rate_records_per_s: u64,
     /// A decaying maximum of the time from announcing a roll to a ready candidate; 0 if unknown.
     pub roll_latency_us: u64,
+    /// The time between the range's rolls for which it is out of step with a crowd, so that the new
+    /// segment need not roll early. 0 if it is not, and always below format level 4.
+    #[serde(default)]
+    pub spread_period_us: u64,
 }
 
 /// The last entry of a segment. It fixes the end and names the successor, and takes no offset.

@@ -5,7 +5,8 @@
 //! time from an announcement to a ready candidate. Each primary passes it on to its successor.
 //!
 //! Segments that fill together would also roll together. On a node with many of them, each moves
-//! its switch and its soft mark ahead by another amount: see [`Marks::spread_over`].
+//! its switch and its soft mark ahead by another amount: see [`Marks::spread_over`]. Their
+//! successors are then out of step, and fill up (ADR 97).
 
 use crate::rate::Rate;
 use seam_wire::gauges::{GaugeUnit, HeadGauge};
@@ -22,6 +23,8 @@ pub const BEAT_US: u64 = 200_000;
 pub const SLOW_BEAT_US: u64 = 3 * BEAT_US;
 /// A segment that fills in less time than this rolls without beats.
 const UNHURRIED_AGE_US: u64 = 2_000_000;
+/// A switch that waits longer has lost its place, because the other late ones come with it.
+const LATE_SWITCH_US: u64 = 2_000_000;
 /// A roll is announced this many roll latencies before the hard cap is expected.
 const SAFETY: u64 = 3;
 /// The roll latency that is assumed until one has been measured.
@@ -81,7 +84,7 @@ pub struct Marks {
     /// Where the soft marks lie: ahead of the hard caps (`Soft`), at an empty segment (`AtOpen`),
     /// or at the hard caps (`Off`).
     anticipation: Anticipation,
-    /// The time from which the segment's age counts.
+    /// The time from which the segment's age counts: see [`Marks::appended`].
     opened: Tick,
     /// The estimated time from an announcement to a ready candidate, or 0 if never measured.
     roll_latency_us: u64,
@@ -89,6 +92,8 @@ pub struct Marks {
     spread_us: u64,
     /// This segment's place in that time, from 0 for its end to `u16::MAX` for its start.
     place: u16,
+    /// The period for which an earlier segment has moved the range out of step, or 0.
+    spread_period_us: u64,
     /// Why metad has requested a roll, if it has. Setting this makes the switch due.
     pub requested: Option<RollReason>,
 }
@@ -109,6 +114,7 @@ impl Marks {
             roll_latency_us: pace.roll_latency_us,
             spread_us: 0,
             place: 0,
+            spread_period_us: pace.spread_period_us,
             requested: None,
         }
     }
@@ -120,10 +126,22 @@ impl Marks {
         self.bytes.rate = Rate::seeded(now, pace.rate_bytes_per_s);
         self.records.rate = Rate::seeded(now, pace.rate_records_per_s);
         self.roll_latency_us = pace.roll_latency_us;
+        self.spread_period_us = pace.spread_period_us;
     }
 
     /// Adds one batch to the size and the rates.
+    ///
+    /// The first batch starts the age, or idle ranges that get a record together would all be due.
+    /// A range that is spread keeps its rhythm instead, unless it has stayed empty for too long.
     pub fn appended(&mut self, now: Tick, bytes: u64, records: u64) {
+        let age_us = now.since(self.opened);
+        let is_late = self.records.used == 0 && self.max_age_us > 0 && age_us >= self.soft_age_us();
+        if !self.is_spread_for(age_us) || is_late {
+            self.spread_period_us = 0;
+        }
+        if self.records.used == 0 && !self.is_spread_for(self.max_age_us) {
+            self.opened = now;
+        }
         for (size, amount) in [(&mut self.bytes, bytes), (&mut self.records, records)] {
             size.used += amount;
             size.rate.add(now, amount);
@@ -146,8 +164,9 @@ impl Marks {
     }
 
     /// Moves the switch to a point that `segment` picks in the last `spread_us` before the hard cap
-    /// or the age limit, but not into the segment's first half. The spread never shrinks, or the
-    /// last rolls of a crowd would bunch up. Does nothing without anticipation.
+    /// or the age limit, but not into the segment's first quarter. The spread never shrinks, or the
+    /// last rolls of a crowd would bunch up. Moves nothing without anticipation, or if the range
+    /// is spread already.
     pub fn spread_over(&mut self, spread_us: u64, segment: SegmentId) {
         if spread_us > self.spread_us && self.anticipation != Anticipation::Off {
             self.spread_us = spread_us;
@@ -155,17 +174,24 @@ impl Marks {
         }
     }
 
+    /// Returns whether the range is out of step even if it now rolls every `period_us`. A spread
+    /// over a much shorter period would leave its rolls bunched.
+    fn is_spread_for(&self, period_us: u64) -> bool {
+        period_us / 2 < self.spread_period_us
+    }
+
     /// Returns this segment's point in the last `room` below `limit`.
     fn place_below(&self, limit: u64, room: u64) -> u64 {
-        limit - ((u128::from(room.min(limit / 2)) * u128::from(self.place)) >> u16::BITS) as u64
+        let room = room.min(limit - limit.div_ceil(4));
+        limit - ((u128::from(room) * u128::from(self.place)) >> u16::BITS) as u64
     }
 
     /// Returns the size at which the switch is due.
     fn switch_mark(&self, size: &Size) -> u64 {
-        match self.spread_us {
-            0 => size.hard_cap,
-            spread_us => self.place_below(size.hard_cap, size.rate.amount_in(spread_us)),
+        if self.spread_us == 0 || self.spread_period_us > 0 {
+            return size.hard_cap;
         }
+        self.place_below(size.hard_cap, size.rate.amount_in(self.spread_us))
     }
 
     fn is_past_switch_mark(&self, size: &Size) -> bool {
@@ -173,6 +199,9 @@ impl Marks {
     }
 
     fn switch_age_us(&self) -> u64 {
+        if self.is_spread_for(self.max_age_us) {
+            return self.max_age_us;
+        }
         self.place_below(self.max_age_us, self.spread_us)
     }
 
@@ -271,9 +300,17 @@ impl Marks {
     /// Returns the next time after `now` at which age alone may raise the urgency. `None` if the
     /// segment is empty, has no age limit, or has reached it.
     pub fn next_age_deadline(&self, now: Tick) -> Option<Tick> {
-        let ages_us = [self.soft_age_us(), self.switch_age_us()];
+        // An idle segment must look at its node's crowd again before the earliest place.
+        let ages_us = [
+            self.max_age_us / 5,
+            self.soft_age_us(),
+            self.switch_age_us(),
+        ];
         let deadlines = ages_us.map(|age_us| self.opened.after_us(age_us));
-        deadlines.into_iter().find(|at| self.ages() && *at > now)
+        deadlines
+            .into_iter()
+            .filter(|at| self.ages() && *at > now)
+            .min()
     }
 
     /// Returns the current rates and roll latency.
@@ -282,7 +319,35 @@ impl Marks {
             rate_bytes_per_s: self.bytes.rate.per_s_at(now),
             rate_records_per_s: self.records.rate.per_s_at(now),
             roll_latency_us: self.roll_latency_us,
+            spread_period_us: 0,
         }
+    }
+
+    /// Returns the pace for the successor, after a switch that has waited for `switch_wait_us`.
+    /// A requested or late switch may be one of many, so the successor then takes a new place.
+    pub fn pace_for_successor(&self, now: Tick, switch_wait_us: u64) -> RollPace {
+        let is_on_time = self.requested.is_none() && switch_wait_us < LATE_SWITCH_US;
+        let mut pace = self.pace(now);
+        if is_on_time && (self.spread_us > 0 || self.spread_period_us > 0) {
+            pace.spread_period_us = self.period_us(now);
+        }
+        pace
+    }
+
+    /// Returns the age at which the segment would reach its first limit, at its mean rate so far.
+    fn period_us(&self, now: Tick) -> u64 {
+        let age_us = u128::from(now.since(self.opened));
+        let until_full = [&self.bytes, &self.records].map(|size| {
+            let full_us = (age_us * u128::from(size.hard_cap)).checked_div(size.used.into());
+            full_us.and_then(|us| u64::try_from(us).ok())
+        });
+        let until_old = self.ages().then_some(self.max_age_us);
+        until_full
+            .into_iter()
+            .chain([until_old])
+            .flatten()
+            .min()
+            .unwrap_or(0)
     }
 
     /// Returns the total size of the batches appended so far.
@@ -398,6 +463,7 @@ mod tests {
             rate_bytes_per_s: rate,
             rate_records_per_s: 0,
             roll_latency_us: latency,
+            spread_period_us: 0,
         }
     }
 
@@ -413,7 +479,7 @@ mod tests {
         assert_eq!(read(&marks, 0), (GaugeUnit::Bytes, 0, 900_000));
         marks.appended(Tick(100_000), 100, 5);
         assert_eq!(read(&marks, 100_000), (GaugeUnit::Records, 5, 9));
-        assert_eq!(read(&marks, 600_000), (GaugeUnit::Millis, 600, 900));
+        assert_eq!(read(&marks, 700_000), (GaugeUnit::Millis, 600, 900));
     }
 
     #[test]
@@ -487,7 +553,7 @@ mod tests {
             ..config(Anticipation::Soft)
         };
         let mut marks = Marks::new(&limits, Tick(0), pace(0, 100_000));
-        marks.appended(Tick(1), 10, 1);
+        marks.appended(Tick(0), 10, 1);
         let aged = marks.announcement(Tick(9_000_000));
         assert_eq!(
             (aged.cause, aged.hard, aged.mark, aged.fill),
@@ -538,9 +604,66 @@ mod tests {
             RollUrgency::NotDue,
             "an empty segment does not age"
         );
-        marks.appended(Tick(1), 10, 1);
-        assert_eq!(marks.next_age_deadline(Tick(1)), Some(Tick(9_000_000)));
-        assert_eq!(marks.urgency(Tick(9_000_000)), RollUrgency::Announce);
-        assert_eq!(marks.urgency(Tick(10_000_000)), RollUrgency::Switch);
+        let first = Tick(30_000_000);
+        marks.appended(first, 10, 1);
+        let look = marks.next_age_deadline(first).expect("it ages");
+        assert_eq!(look, Tick(32_000_000));
+        assert_eq!(marks.next_age_deadline(look), Some(Tick(39_000_000)));
+        assert_eq!(marks.urgency(Tick(39_000_000)), RollUrgency::Announce);
+        assert_eq!(marks.urgency(Tick(40_000_000)), RollUrgency::Switch);
+    }
+
+    const AT_SWITCH: Tick = Tick(50_000_000);
+
+    /// Returns a segment in a crowd that begins at 0, with an age limit of 100 s and one record.
+    fn in_a_crowd(pace: RollPace, record_at_s: u64) -> Marks {
+        let mut config = config(Anticipation::Soft);
+        config.max_age_ms = 100_000;
+        let mut marks = Marks::new(&config, Tick(0), pace);
+        marks.spread_over(u64::MAX, SegmentId(1));
+        marks.appended(Tick(record_at_s * 1_000_000), 10, 1);
+        marks
+    }
+
+    fn switch_s(marks: &Marks) -> Option<u64> {
+        (0..1000).find(|s| marks.urgency(Tick(s * 1_000_000)) == RollUrgency::Switch)
+    }
+
+    #[test]
+    fn only_the_first_segment_of_a_crowd_rolls_early() {
+        let first = in_a_crowd(RollPace::default(), 0);
+        assert!((25..90).contains(&switch_s(&first).expect("it ages")));
+        let second = in_a_crowd(first.pace_for_successor(AT_SWITCH, 0), 30);
+        assert_eq!(switch_s(&second), Some(100));
+        let third = in_a_crowd(second.pace_for_successor(AT_SWITCH, 0), 0);
+        assert_eq!(switch_s(&third), Some(100));
+    }
+
+    /// A bulk load left all ranges within seconds of each other, and they then aged together.
+    #[test]
+    fn a_spread_over_a_short_period_does_not_count_for_a_long_one() {
+        let mut fast = in_a_crowd(RollPace::default(), 0);
+        let early_s = switch_s(&fast);
+        fast.appended(Tick(5_000_000), 499_990, 1);
+        let pace = fast.pace_for_successor(Tick(5_000_000), 0);
+        assert_eq!(pace.spread_period_us, 10_000_000);
+        let mut next = in_a_crowd(pace, 0);
+        assert_eq!(switch_s(&next), early_s);
+        assert_eq!(next.switch_mark(&next.bytes), 1_000_000);
+        next.appended(Tick(20_000_000), 1000, 1);
+        assert_eq!(next.spread_period_us, 0);
+    }
+
+    #[test]
+    fn a_range_takes_a_new_place_after_a_late_or_requested_switch_or_a_long_pause() {
+        let mut first = in_a_crowd(RollPace::default(), 0);
+        let early_s = switch_s(&first).expect("it ages");
+        let after_pause = in_a_crowd(first.pace_for_successor(AT_SWITCH, 0), 500);
+        assert_eq!(switch_s(&after_pause), Some(500 + early_s));
+        let after_late = in_a_crowd(first.pace_for_successor(AT_SWITCH, LATE_SWITCH_US), 0);
+        assert_eq!(switch_s(&after_late), Some(early_s));
+        first.requested = Some(RollReason::Drain);
+        let after_drain = in_a_crowd(first.pace_for_successor(AT_SWITCH, 0), 0);
+        assert_eq!(switch_s(&after_drain), Some(early_s));
     }
 }

@@ -104,11 +104,11 @@ pub struct SegdLimits {
     /// The node frees the cache of a segment that was not written or read for this many
     /// milliseconds.
     pub cache_idle_ms: u64,
-    /// A node that writes many segments rolls some of them early, to leave about this many
+    /// A node that writes many segments rolls each range early once, to leave up to this many
     /// milliseconds between two rolls. With 0, every segment fills up to its hard cap.
     pub roll_spacing_ms: u64,
-    /// The most bytes of one segment's newest records that stay in the cache for readers. Records
-    /// that are not yet in the segment file stay even beyond this.
+    /// The most bytes of one segment's newest records that stay in the cache while it has a
+    /// reader, and otherwise a sixteenth. Records that the segment file lacks stay in any case.
     pub cache_bytes: usize,
     /// The most bytes of records in one message to a reader. A larger batch is still sent whole.
     pub tail_chunk_bytes: u32,
@@ -180,7 +180,7 @@ impl Default for SegdLimits {
             threads: 0,
             memory_bytes: 2 << 30,
             cache_idle_ms: 10_000,
-            roll_spacing_ms: 100,
+            roll_spacing_ms: 1000,
             cache_bytes: 8 << 20,
             tail_chunk_bytes: 256 << 10,
             old_read_bytes_per_s: 0,

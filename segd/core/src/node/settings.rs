@@ -78,7 +78,7 @@ impl Default for NodeSettings {
             measures_delay_us: 500_000,
             catch_up_us: 5_000_000,
             delete_order_us: 2_000_000,
-            roll_spacing_us: 100_000,
+            roll_spacing_us: 1_000_000,
             idle_us: 3_000_000,
             recent_bytes: 64 << 20,
             sent_bytes: 128 << 20,

@@ -78,7 +78,7 @@ fn segments_that_fill_together_roll_at_different_times_before_their_hard_cap() {
         let switched = open.extract_if(.., |id| rig.primary(SegmentId(*id)).seal().is_some());
         switches.push(switched.count());
     }
-    assert_eq!(switches[9..].iter().sum::<usize>(), 80, "{switches:?}");
+    assert_eq!(switches[4..].iter().sum::<usize>(), 80, "{switches:?}");
     assert!(switches.iter().all(|count| *count <= 20), "{switches:?}");
 }
 

@@ -25,7 +25,7 @@ structs! {
     Epoch { 0 }
     Offset { 0 }
     ProducerId { 0 }
-    RollPace { rate_bytes_per_s, rate_records_per_s, roll_latency_us }
+    RollPace { rate_bytes_per_s, rate_records_per_s, roll_latency_us; spread_period_us }
     SealEntry { end, next, table_hash }
     Decision { end, next }
     ReplicaTail { start, durable_end, seal }

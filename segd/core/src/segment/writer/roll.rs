@@ -318,7 +318,9 @@ impl Writer {
             delta,
             removed,
             table_hash: seal.table_hash,
-            pace: self.marks.pace(cx.now),
+            pace: self
+                .marks
+                .pace_for_successor(cx.now, self.roll.stats.switch_wait_us),
         };
         cx.send_about(seal.next, new_primary, begin);
         cx.set_timer(Timer::Begin, cx.settings.begin_retry_us);
