@@ -3,6 +3,7 @@
 //! A large message holds its part of the pool from the read until the router has acknowledged it.
 //! A reader that pauses would hold it for ever, so its message is dropped, and read again later.
 
+use crate::credit::Credit;
 use crate::listen::StreamContext;
 use crate::store::{ReadError, SegmentLog};
 use bytes::Bytes;
@@ -44,6 +45,7 @@ impl TailShares {
 pub struct Delivery<'a> {
     pub segment: SegmentId,
     pub log: &'a Arc<SegmentLog>,
+    pub credit: &'a Credit,
     pub shares: &'a TailShares,
     pub shared: &'a StreamContext,
 }
@@ -61,12 +63,23 @@ impl Delivery<'_> {
         trace: Option<TraceContext>,
     ) -> Result<Option<Offset>, ReadError> {
         let (from, is_old) = (offsets.start, !self.log.is_cached(offsets.start));
-        let max_bytes = self.shared.limits.tail_chunk_bytes as usize;
+        let mut max_bytes = self.shared.limits.tail_chunk_bytes as usize;
+        if is_old && let Some(credit) = self.credit.for_a_read() {
+            max_bytes = max_bytes.min(credit);
+        }
         let (next, payload) = self.read(offsets, max_bytes, is_old).await?;
         let (bytes, counters) = (payload.len(), &self.shared.counters);
         counters.tail_bytes.inc_by(bytes as u64);
+        self.credit.spend(bytes);
         let records = Frame::new(FromSegd::Records { next }).segment(self.segment);
-        let Ok(mut unsent) = records.payload(payload).trace(trace).encode() else {
+        let records = records.payload(payload).trace(trace);
+        // A read of the file has checked its batches, and one of the cache has not.
+        let encoded = if is_old {
+            records.encode_checked_batches()
+        } else {
+            records.encode()
+        };
+        let Ok(mut unsent) = encoded else {
             return Ok(None);
         };
         loop {

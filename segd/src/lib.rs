@@ -10,6 +10,7 @@ pub mod cluster_clock;
 pub mod completions;
 pub mod config;
 pub mod counters;
+mod credit;
 pub mod data_dir;
 pub mod delivery;
 pub mod entry;

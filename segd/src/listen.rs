@@ -162,13 +162,18 @@ async fn router_stream(
             ToSegd::AppendOpen => {
                 appends::serve(frame.segment, frame.form, send, reader, shared).await
             }
-            ToSegd::TailOpen { from, until } => {
+            ToSegd::TailOpen {
+                from,
+                until,
+                credit_bytes,
+            } => {
                 let request = tails::TailRequest {
                     segment: frame.segment,
                     range: frame.range,
                     form: frame.form,
                     from,
                     until,
+                    credit_bytes,
                 };
                 tails::serve(request, send, reader, shares, shared).await;
             }
@@ -182,7 +187,7 @@ async fn router_stream(
                 };
                 answer(frame.form, send, message).await;
             }
-            ToSegd::Append { .. } | ToSegd::Resume { .. } => {
+            ToSegd::Append { .. } | ToSegd::Resume { .. } | ToSegd::TailCredit { .. } => {
                 shared.counters.bad_frames.inc();
                 reader.stop(code::BAD_FRAME);
             }

@@ -1,6 +1,7 @@
 //! Serves reads: streams a segment's committed batches to a router, following the segment as it
 //! grows, and answers queries for its committed end.
 
+use crate::credit::Credit;
 use crate::delivery::{Delivery, TailShares};
 use crate::listen::StreamContext;
 use crate::store::{Published, ReadError};
@@ -29,6 +30,8 @@ pub struct TailRequest {
     pub from: Option<Offset>,
     /// Where to stop (exclusive); `None` to follow the segment to its end.
     pub until: Option<Offset>,
+    /// The first [`Credit`]; `None` for no limit.
+    pub credit_bytes: Option<u64>,
     /// The form of the request, and so of the first answer.
     pub form: Form,
 }
@@ -44,11 +47,12 @@ pub async fn serve(
 ) {
     let (stopped, mut writer) = (send.stopped(), FrameWriter::new(send));
     shared.counters.tails.inc();
+    let credit = Credit::new(tail.credit_bytes);
     // A write may be cut short here, but only if the router has left or sent a bad frame.
     let outcome = tokio::select! {
-        outcome = follow(tail, &mut writer, shares, &shared) => outcome,
+        outcome = follow(tail, &mut writer, &credit, shares, &shared) => outcome,
         _ = stopped => Ok(()),
-        _ = until_reset(&mut reader) => Ok(()),
+        _ = take_credits(&mut reader, &credit) => Ok(()),
     };
     if let Err(mut error) = outcome {
         if let ErrorCode::Trimmed { start } = error.code {
@@ -71,16 +75,22 @@ pub async fn serve(
     let _ = writer.finish();
 }
 
-/// Returns only if the stream breaks. A router may finish its side after the first frame.
-async fn until_reset(reader: &mut FrameReader) {
-    if let Ok(None | Some(_)) = reader.read::<ToSegd>().await {
-        std::future::pending::<()>().await;
+/// Returns only if the stream breaks, or has a frame that is no credit. A router may finish its
+/// side at any time.
+async fn take_credits(reader: &mut FrameReader, credit: &Credit) {
+    while let Ok(frame) = reader.read::<ToSegd>().await {
+        match frame.map(|frame| frame.msg) {
+            Some(ToSegd::TailCredit { bytes }) => credit.grant(bytes),
+            Some(_) => return,
+            None => std::future::pending().await,
+        }
     }
 }
 
 async fn follow(
     tail: TailRequest,
     writer: &mut FrameWriter,
+    credit: &Credit,
     shares: &TailShares,
     shared: &StreamContext,
 ) -> Result<(), WireError> {
@@ -110,6 +120,7 @@ async fn follow(
     let delivery = Delivery {
         segment,
         log: &log,
+        credit,
         shares,
         shared,
     };
@@ -119,6 +130,10 @@ async fn follow(
         check_not_deleted(segment, Some(next), &bounds)?;
         let end = until.unwrap_or(bounds.committed).min(bounds.committed);
         if next < end {
+            if credit.for_a_read().is_none() && !log.is_cached(next) {
+                credit.until_enough().await;
+                continue;
+            }
             let sent = delivery.send(writer, next..end, fresh.take()).await;
             match sent.map_err(|error| cannot_read(segment, &error))? {
                 Some(through) => next = through,

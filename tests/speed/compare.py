@@ -55,7 +55,8 @@ def measure(systems, writer, reader, options):
         return writer.busy_s - before_s
 
     kafkas = [it for it in systems if it.folder == brokers.FOLDER]
-    if options.warm_s > 0 and "seamlog" in options.systems:
+    # Seamlog needs no warm-up. The clients do, and Kafka's turns give it to them.
+    if options.warm_s > 0 and not kafkas:
         warm(systems[0])
     warmed_s = 0
     while kafkas and warmed_s < options.warm_s:

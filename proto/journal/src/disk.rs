@@ -114,6 +114,13 @@ pub trait DiskFile: Send + Sync {
     }
     /// Fills `buf` from `offset`; `UnexpectedEof` if the file ends before.
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()>;
+    /// Appends these bytes of the file to `buf`; `UnexpectedEof` if the file ends before. A real
+    /// file saves the zeroing that [`DiskFile::read_exact_at`] needs.
+    fn read_appending(&self, buf: &mut Vec<u8>, bytes: std::ops::Range<u64>) -> io::Result<()> {
+        let known = buf.len();
+        buf.resize(known + (bytes.end - bytes.start) as usize, 0);
+        self.read_exact_at(&mut buf[known..], bytes.start)
+    }
     /// Makes all earlier writes to this file durable.
     fn sync_data(&self) -> io::Result<()>;
     /// Lets the disk begin to store these bytes, so that a later sync has less to do. This is only

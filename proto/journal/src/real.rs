@@ -176,6 +176,21 @@ impl DiskFile for RealFile {
         self.file.read_exact_at(buf, offset)
     }
 
+    fn read_appending(&self, buf: &mut Vec<u8>, bytes: std::ops::Range<u64>) -> io::Result<()> {
+        let (mut offset, end) = (bytes.start, buf.len() + (bytes.end - bytes.start) as usize);
+        buf.reserve_exact(end - buf.len());
+        while buf.len() < end {
+            match rustix::io::pread(&self.file, rustix::buffer::spare_capacity(buf), offset) {
+                Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+                Ok(read) => offset += read as u64,
+                Err(rustix::io::Errno::INTR) => {}
+                Err(errno) => return Err(errno.into()),
+            }
+        }
+        buf.truncate(end);
+        Ok(())
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         self.file.sync_data()
     }

@@ -31,6 +31,7 @@ pub const ENVELOPE_MAGIC: [u8; 4] = *b"SEGE";
 
 const MAGIC: u32 = u32::from_le_bytes(ENVELOPE_MAGIC);
 const VERSION: u8 = 1;
+const AT_BODY_CRC: usize = 36;
 const AT_HEADER_CRC: usize = 40;
 
 /// The type of an envelope's body. The numbers are stored on disk; 7 and 9 are retired.
@@ -123,7 +124,7 @@ impl Envelope {
         set_field(&mut header, 16, self.base_offset.0.to_le_bytes());
         set_field(&mut header, 24, self.epoch.0.to_le_bytes());
         set_field(&mut header, 32, body_len.to_le_bytes());
-        set_field(&mut header, 36, crc32c::crc32c(body).to_le_bytes());
+        set_field(&mut header, AT_BODY_CRC, crc32c::crc32c(body).to_le_bytes());
         let crc = crc32c::crc32c(&header[..AT_HEADER_CRC]);
         set_field(&mut header, AT_HEADER_CRC, crc.to_le_bytes());
         Ok(header)
@@ -141,12 +142,18 @@ pub fn decode(bytes: &[u8]) -> Result<(Envelope, Range<usize>, usize), EnvelopeE
             need: total,
             have: bytes.len(),
         })?;
-    let stored = u32::from_le_bytes(field(bytes, 36));
+    let stored = body_crc(bytes);
     let computed = crc32c::crc32c(body);
     if stored != computed {
         return Err(EnvelopeError::BadBodyChecksum { stored, computed });
     }
     Ok((envelope, ENVELOPE_HEADER_LEN..total, total))
+}
+
+/// Returns the checksum that the envelope at the start of `bytes` states for its body. Panics if
+/// they are shorter than a header.
+pub fn body_crc(bytes: &[u8]) -> u32 {
+    u32::from_le_bytes(field(bytes, AT_BODY_CRC))
 }
 
 /// Like [`decode`], but neither needs nor verifies the body. Returns the fields and the total

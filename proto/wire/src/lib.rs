@@ -32,6 +32,7 @@ pub mod message;
 pub mod meta;
 pub mod mix;
 pub mod msg;
+pub mod pieces;
 pub mod policy;
 pub mod producer_id;
 mod quorum;

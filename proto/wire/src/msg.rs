@@ -155,6 +155,9 @@ pub enum FromRouter {
     },
 }
 
+/// A node reads a file for a tail only while the tail has this much credit.
+pub const MIN_TAIL_CREDIT_BYTES: u64 = 64 << 10;
+
 /// A message from a router to a segd node, about the frame's segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ToSegd {
@@ -169,6 +172,9 @@ pub enum ToSegd {
     TailOpen {
         from: Option<Offset>,
         until: Option<Offset>,
+        /// The first credit, as for `TailCredit`; `None` for no limit. Needs format level 4.
+        #[serde(default)]
+        credit_bytes: Option<u64>,
     },
     /// The only frame of a query stream. Asks for the segment's committed end.
     Committed,
@@ -185,6 +191,9 @@ pub enum ToSegd {
     /// Like `Append`, and vouches that no earlier batch of its producer is still to be written. The
     /// primary then takes it from a producer that it does not know. Needs format level 4.
     Resume { seq: u64 },
+    /// A later frame of a read stream. Lets the node send `bytes` more of records. All records use
+    /// up credit, but only uncached ones wait for it. Needs format level 4.
+    TailCredit { bytes: u64 },
 }
 
 /// A message from a segd node to a router.

@@ -184,7 +184,7 @@ proptest! {
         let (next, end, start) = (SegmentId(seq), Offset(!seq), maybe.map(Offset));
         check(&parts, ToSegd::AppendOpen);
         check(&parts, ToSegd::Append { seq });
-        check(&parts, ToSegd::TailOpen { from: start, until: None });
+        check(&parts, ToSegd::TailOpen { from: start, until: None, credit_bytes: None });
         check(&parts, ToSegd::Committed);
         check(&parts, FromSegd::Moved { next, start: end, accepted_through: maybe, primary: None });
         check(&parts, FromSegd::End { end, next });
@@ -210,4 +210,20 @@ proptest! {
             Err(error) => assert!(matches!(error, BadMessage { .. })),
         }
     }
+}
+
+#[test]
+fn a_router_refuses_a_large_batch_that_was_damaged_before_its_frame() {
+    use seam_wire::batch::{BatchBuilder, Compression};
+    let mut builder = BatchBuilder::new(Compression::None, None);
+    builder.push(0, None, Some(&[7; 5000]), &[]).unwrap();
+    let sound = builder.build().unwrap();
+    let receive = |payload: Bytes| {
+        let frame = Frame::new(FromSegd::Records { next: Offset(1) }).payload(payload);
+        Frame::<FromSegd>::from_bytes(frame.encode_checked_batches().unwrap().to_bytes())
+    };
+    assert_eq!(receive(sound.clone()).unwrap().payload, sound);
+    let mut damaged = sound.to_vec();
+    damaged[4000] ^= 1;
+    assert!(matches!(receive(damaged.into()), Err(Crc { .. })));
 }

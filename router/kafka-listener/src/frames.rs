@@ -2,17 +2,19 @@
 
 use super::budget::{RequestMemory, SMALL_BYTES};
 use super::end::End;
-use bytes::{BufMut, Bytes};
+use bytes::{Buf, BufMut, Bytes};
 use kafka_core::guard::{self, BadRequest, Guarded, HEAD_BYTES, Head};
 use kafka_core::sasl::MAX_LOGIN_BYTES;
 use kafka_protocol::messages::ResponseHeader;
 use kafka_protocol::protocol::Encodable;
-use std::io;
+use seam_wire::pieces::Pieces;
+use std::collections::VecDeque;
+use std::io::{self, IoSlice};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// How long a client may take to send a request that it has begun, or to take an answer.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(30);
@@ -20,13 +22,22 @@ const TRANSFER_LIMIT: Duration = Duration::from_secs(30);
 const STALL_LIMIT: Duration = Duration::from_secs(2);
 /// How long the router waits for the client to close its side too.
 const CLOSE_LIMIT: Duration = Duration::from_millis(250);
+/// How long an answer may keep the memory of feeds. The router then copies what is left of it.
+const SHARING_LIMIT: Duration = Duration::from_millis(100);
+/// The most buffers in one vectored write. Linux takes no more.
+const MAX_BUFFERS: usize = 1024;
 /// The most bytes that the size prefix and the header of an answer take.
 const ANSWER_HEAD_BYTES: usize = 9;
 
 /// The body of any answer. It keeps the code that writes answers from being generic.
 pub trait Response: Send {
     fn size(&self, version: i16) -> anyhow::Result<usize>;
-    fn append_to(&self, frame: &mut Vec<u8>, version: i16) -> anyhow::Result<()>;
+    fn append_to(&self, frame: &mut Pieces, version: i16) -> anyhow::Result<()>;
+
+    /// Returns how much of its size a frame shares and does not copy.
+    fn shared_bytes(&self) -> usize {
+        0
+    }
 }
 
 impl<M: Encodable + Send> Response for M {
@@ -34,8 +45,8 @@ impl<M: Encodable + Send> Response for M {
         self.compute_size(version)
     }
 
-    fn append_to(&self, frame: &mut Vec<u8>, version: i16) -> anyhow::Result<()> {
-        self.encode(frame, version)
+    fn append_to(&self, frame: &mut Pieces, version: i16) -> anyhow::Result<()> {
+        self.encode(&mut frame.copied, version)
     }
 }
 
@@ -142,7 +153,9 @@ impl Writer {
         let frame = encode(head, &*response, size).map_err(|why| unencodable(head, &why))?;
         drop(response);
         let mut stream = self.0.lock().await;
-        let (mut rest, began) = (&frame[..], Instant::now());
+        let began = Instant::now();
+        let unsent = write_shared(&mut **stream, frame, began + SHARING_LIMIT).await?;
+        let mut rest = &unsent[..];
         while !rest.is_empty() {
             match in_time(began, &part, stream.write(rest)).await? {
                 0 => return Err(End::Quiet),
@@ -155,7 +168,7 @@ impl Writer {
     /// Sends an answer of a login, which is too small for the budget. The caller limits the time.
     pub async fn write_login(&self, head: Head, response: Box<dyn Response>) -> Result<(), End> {
         let frame = encode(head, &*response, 0).map_err(|why| unencodable(head, &why))?;
-        self.write_bare(&frame[4..]).await
+        self.write_bare(&frame.concat()[4..]).await
     }
 
     /// Like [`Self::write_login`], for a message that gets only a size prefix.
@@ -167,18 +180,46 @@ impl Writer {
     }
 }
 
-fn encode(head: Head, response: &dyn Response, size: usize) -> anyhow::Result<Vec<u8>> {
-    let mut frame: Vec<u8> = Vec::with_capacity(ANSWER_HEAD_BYTES + size);
-    frame.put_i32(0);
+/// Writes `buffers` until `deadline`, and returns the rest in one buffer. Records belong to feeds,
+/// whose memory a slow client must not keep from other readers.
+async fn write_shared(
+    stream: &mut (dyn AsyncWrite + Send + Unpin),
+    buffers: Vec<Bytes>,
+    deadline: Instant,
+) -> Result<Bytes, End> {
+    if let [unshared] = &buffers[..] {
+        return Ok(unshared.clone());
+    }
+    let mut rest = VecDeque::from(buffers);
+    while !rest.is_empty() {
+        let slices = Vec::from_iter(rest.iter().take(MAX_BUFFERS).map(|it| IoSlice::new(it)));
+        let Ok(written) = timeout_at(deadline, stream.write_vectored(&slices)).await else {
+            return Ok(rest.make_contiguous().concat().into());
+        };
+        let mut written = Some(written?).filter(|it| *it > 0).ok_or(End::Quiet)?;
+        while let Some(whole) = rest.pop_front_if(|it| it.len() <= written) {
+            written -= whole.len();
+        }
+        if let Some(first) = rest.front_mut() {
+            first.advance(written);
+        }
+    }
+    Ok(Bytes::new())
+}
+
+fn encode(head: Head, response: &dyn Response, size: usize) -> anyhow::Result<Vec<Bytes>> {
+    let mut frame = Pieces::default();
+    frame
+        .copied
+        .reserve(ANSWER_HEAD_BYTES + size - response.shared_bytes());
+    frame.copied.put_i32(0);
     let header = ResponseHeader::default().with_correlation_id(head.correlation_id);
-    header.encode(
-        &mut frame,
-        head.api.key.response_header_version(head.version),
-    )?;
+    let header_version = head.api.key.response_header_version(head.version);
+    header.encode(&mut frame.copied, header_version)?;
     response.append_to(&mut frame, head.version)?;
-    let prefix = i32::try_from(frame.len() - 4)?.to_be_bytes();
-    frame[..4].copy_from_slice(&prefix);
-    Ok(frame)
+    let prefix = i32::try_from(frame.bytes() - 4)?.to_be_bytes();
+    frame.copied[..4].copy_from_slice(&prefix);
+    Ok(frame.finish())
 }
 
 fn unencodable(head: Head, why: &anyhow::Error) -> End {
@@ -203,4 +244,16 @@ async fn in_time<T>(
     }
     let detail = "the client stalls within a request or an answer; check it and its network";
     Err(End::cut("slow", detail))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_stalls_keeps_no_shared_buffer_and_misses_no_byte() {
+    let records = Bytes::from_iter((0..9000).map(|it| it as u8));
+    let buffers = vec![Bytes::from("head"), records.clone(), Bytes::from("end")];
+    let (whole, (mut router, mut client)) = (buffers.concat(), tokio::io::duplex(100));
+    let written = write_shared(&mut router, buffers, Instant::now() + SHARING_LIMIT).await;
+    let (unsent, mut sent) = (written.ok().expect("the client stays"), [0; 100]);
+    assert!(records.is_unique());
+    client.read_exact(&mut sent).await.expect("it was written");
+    assert_eq!([&sent[..], &unsent].concat(), whole);
 }

@@ -162,7 +162,9 @@ impl FakeNode {
         let (id, segment) = (request.segment.0, self.segment(request.segment.0));
         let last = match request.msg {
             ToSegd::AppendOpen => self.appends(id, reader, writer).await?,
-            ToSegd::TailOpen { from, until: None } => self.tail(id, from, writer).await?,
+            ToSegd::TailOpen {
+                from, until: None, ..
+            } => self.tail(id, from, writer).await?,
             ToSegd::Ping => FromSegd::Pong { keeps_up: true },
             ToSegd::Gauge => FromSegd::Gauge {
                 gauge: None,

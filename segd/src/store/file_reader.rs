@@ -114,6 +114,7 @@ impl FileReader {
                     if let Content::Batch {
                         base, ref batch, ..
                     } = item
+                        && !batch::is_crc_proven(batch, envelope::body_crc(&self.buffer))
                     {
                         batch::verify_crc(batch)
                             .map_err(|why| corrupt(EntryError::Batch { segment, base, why }))?;
@@ -205,11 +206,11 @@ impl FileReader {
     }
 
     fn extend_to(&mut self, len: u64) -> io::Result<()> {
-        let mut fresh = vec![0; len.min(self.end - self.position) as usize];
-        let (known, rest) = fresh.split_at_mut(self.buffer.len());
-        known.copy_from_slice(&self.buffer);
-        self.file
-            .read_exact_at(rest, self.position + known.len() as u64)?;
+        let (len, known) = (len.min(self.end - self.position), self.buffer.len() as u64);
+        let mut fresh = Vec::with_capacity(len as usize);
+        fresh.extend_from_slice(&self.buffer);
+        let missing = self.position + known..self.position + len;
+        self.file.read_appending(&mut fresh, missing)?;
         self.buffer = Bytes::from(fresh);
         Ok(())
     }

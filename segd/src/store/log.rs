@@ -133,7 +133,16 @@ impl SegmentLog {
             state.cache_bytes += envelope.body.len();
             state.cache.push_back((base, next, envelope.body.clone()));
         }
-        state.evict(cache_bytes);
+        state.evict(self.cache_limit(cache_bytes));
+    }
+
+    /// Returns `cache_bytes` while a tail reads the segment. A sixteenth suffices for a tail that
+    /// opens near the end, and more would put each new batch into fresh memory (ADR 96).
+    fn cache_limit(&self, cache_bytes: usize) -> usize {
+        match self.published.receiver_count() {
+            0 => cache_bytes / 16,
+            _ => cache_bytes,
+        }
     }
 
     /// Reserves `bytes` for the next envelope in the file and returns its position. Call this in
@@ -196,7 +205,7 @@ impl SegmentLog {
             state.contents.add_to_index(base, position);
         }
         state.file_bytes = state.contents.add_all(envelopes, position);
-        state.evict(cache_bytes);
+        state.evict(self.cache_limit(cache_bytes));
         Ok(())
     }
 

@@ -4,9 +4,10 @@
 //! entries. Records and their checksums stay as they are.
 
 use super::error::BatchError;
-use super::header::{AT_ARRIVAL, BATCH_HEADER_LEN, BatchHeader};
+use super::header::{AT_ARRIVAL, AT_MAGIC, BATCH_HEADER_LEN, BatchHeader};
 use super::stamp::{finish_header, write_producer};
 use crate::field::set_field;
+use crate::pieces::{Pieces, SHARED_BYTES};
 use crate::{Offset, ProducerId};
 use bytes::Bytes;
 
@@ -21,26 +22,40 @@ const COMMIT_RECORD: [u8; 17] = [
     0, // header count
 ];
 
-/// Copies `runs`, each a run of whole batches, into one buffer. Every leader epoch becomes -1. A
-/// gap entry becomes a commit marker at its last offset, which consumers step over. Fails if a
-/// header is invalid.
-pub fn for_kafka(runs: &[Bytes]) -> Result<Bytes, BatchError> {
-    let mut out = Vec::with_capacity(runs.iter().map(Bytes::len).sum());
+/// Returns `runs`, each a run of whole batches, as the buffers of a vectored write. Large batches
+/// share their memory with `runs`. Every leader epoch becomes -1. A gap entry becomes a commit
+/// marker at its last offset, which consumers step over. Fails if a header is invalid.
+pub fn for_kafka(runs: &[Bytes]) -> Result<Vec<Bytes>, BatchError> {
+    let mut out = Pieces::default();
+    let mut left_bytes: usize = runs.iter().map(Bytes::len).sum();
     for run in runs {
         let mut rest = &run[..];
         while !rest.is_empty() {
             let header = BatchHeader::parse(rest)?;
             let (batch, later) = rest.split_at(header.length as usize);
-            let at = out.len();
+            let at = out.copied.len();
             match header.gap {
-                Some(span) => out.extend(commit_marker(header.base_offset.plus(span - 1))?),
-                None => out.extend_from_slice(batch),
+                Some(span) => {
+                    let marker = commit_marker(header.base_offset.plus(span - 1))?;
+                    out.copied.extend(marker);
+                }
+                None if batch.len() < AT_MAGIC + SHARED_BYTES => {
+                    if out.copied.spare_capacity_mut().len() < batch.len() {
+                        out.copied.reserve_exact(left_bytes);
+                    }
+                    out.copied.extend_from_slice(batch);
+                }
+                None => {
+                    out.copied.extend_from_slice(&batch[..AT_MAGIC]);
+                    out.push(run.slice_ref(&batch[AT_MAGIC..]));
+                }
             }
-            set_field(&mut out, at + AT_ARRIVAL, NO_LEADER_EPOCH.to_be_bytes());
-            rest = later;
+            let no_epoch = NO_LEADER_EPOCH.to_be_bytes();
+            set_field(&mut out.copied, at + AT_ARRIVAL, no_epoch);
+            (rest, left_bytes) = (later, left_bytes - batch.len());
         }
     }
-    Ok(Bytes::from(out))
+    Ok(out.finish())
 }
 
 fn commit_marker(offset: Offset) -> Result<Vec<u8>, BatchError> {

@@ -41,6 +41,7 @@
 
 mod arrival;
 mod builder;
+mod checksum;
 mod compress;
 mod error;
 mod export;
@@ -55,6 +56,7 @@ mod varint;
 
 pub use arrival::{arrived_by_ms, with_arrival};
 pub use builder::BatchBuilder;
+pub use checksum::{append_stated_crc, is_crc_proven};
 pub use compress::{Codec, Compression};
 pub use error::{BatchError, DECOMPRESSED_BYTES, FURTHER_HEADERS};
 pub use export::for_kafka;

@@ -29,7 +29,7 @@ pub use header::{Family, FrameHeader, HEADER_LEN, MAX_META_BYTES, MAX_PAYLOAD_BY
 
 use crate::message::{Body, Form};
 use crate::msg::{FromRouter, FromSegd, Peer, ToRouter, ToSegd};
-use crate::{Epoch, RangeId, SegmentId, TraceContext};
+use crate::{Epoch, RangeId, SegmentId, TraceContext, batch};
 use bytes::Bytes;
 use header::{AT_CRC, check_lengths};
 
@@ -154,6 +154,19 @@ impl<M> Frame<M> {
 impl<M: Message> Frame<M> {
     /// Encodes the frame. Fails if the message or the payload exceeds its limit.
     pub fn encode(&self) -> Result<EncodedFrame, FrameError> {
+        self.encode_with(crc32c::crc32c_append)
+    }
+
+    /// Like [`Self::encode`], for a payload of batches whose checksums the caller has just checked.
+    /// It saves the pass over their records. The receiver refuses the frame if one is wrong.
+    pub fn encode_checked_batches(&self) -> Result<EncodedFrame, FrameError> {
+        self.encode_with(batch::append_stated_crc)
+    }
+
+    fn encode_with(
+        &self,
+        append_crc: impl Fn(u32, &[u8]) -> u32,
+    ) -> Result<EncodedFrame, FrameError> {
         let mut head = Vec::with_capacity(2 * HEADER_LEN);
         head.resize(HEADER_LEN, 0);
         let form = self.msg.write(self.form, &mut head);
@@ -173,7 +186,7 @@ impl<M: Message> Frame<M> {
         head[..HEADER_LEN].copy_from_slice(&header.to_bytes());
         let crc = crc32c::crc32c(&head[..AT_CRC]);
         let crc = crc32c::crc32c_append(crc, &head[HEADER_LEN..]);
-        header.crc = crc32c::crc32c_append(crc, &self.payload);
+        header.crc = append_crc(crc, &self.payload);
         head[AT_CRC..HEADER_LEN].copy_from_slice(&header.crc.to_le_bytes());
         Ok(EncodedFrame {
             head: Bytes::from(head),

@@ -10,8 +10,10 @@ mod receive;
 mod replica;
 mod silence;
 mod successors;
+mod window;
 
 pub use io::*;
+pub use window::TailWindow;
 
 use crate::Chains;
 use seam_wire::{Machine, NodeId, Offset, RangeId, SegmentId, Tick, WireError};

@@ -24,11 +24,20 @@ pub enum Delay {
     Node(ResponseError),
 }
 
+/// The answer to a fetch. Its records stand apart, so that nobody copies them into one buffer.
+#[derive(Debug, Default)]
+pub struct Answer {
+    /// The records of all its partitions are empty.
+    pub response: FetchResponse,
+    /// The records of each partition of `response`, in the same order.
+    pub records: Vec<Vec<Bytes>>,
+}
+
 /// What an answer can say about one partition.
 #[allow(clippy::large_enum_variant, reason = "nobody stores it")]
 enum Outcome {
     Unchanged,
-    Changed(PartitionData),
+    Changed(PartitionData, Vec<Bytes>),
     /// The partition may have records that the client has room for, and the answer lacks them.
     Missing,
 }
@@ -43,49 +52,59 @@ impl<C: Cursor> Fetcher<C> {
 
     /// Ends `fetch` with the records that are ready. Within a session the answer names only the
     /// partitions that have records, an error, or a new log start or end.
-    pub fn answer(&mut self, now: Tick, fetch: &Fetch, delay: Delay) -> FetchResponse {
+    pub fn answer(&mut self, now: Tick, fetch: &Fetch, delay: Delay) -> Answer {
         // The partition that has waited longest goes first, so each gets past a large batch.
         let mut order: Vec<_> = self.partitions.iter_mut().collect();
         order.sort_by_key(|(_, partition)| partition.turn);
         let (mut news, mut missing, mut bytes) = (Vec::new(), Vec::new(), 0);
         for (key, partition) in order {
             let room = fetch.max_bytes.saturating_sub(bytes);
-            let data = match partition.answer(now, fetch, room, bytes == 0) {
+            let (data, records) = match partition.answer(now, fetch, room, bytes == 0) {
                 Outcome::Unchanged => continue,
-                Outcome::Changed(data) => data,
+                Outcome::Changed(data, records) => (data, records),
                 Outcome::Missing => {
                     missing.push(key);
                     continue;
                 }
             };
-            let taken = data.records.as_ref().map_or(0, Bytes::len);
+            let taken: usize = records.iter().map(Bytes::len).sum();
             if taken > 0 {
                 bytes += taken;
                 self.turns += 1;
                 partition.turn = self.turns;
             }
-            news.push((key, data));
+            news.push((key, data, records));
         }
         let is_in_vain = bytes == 0 && !missing.is_empty() && now.since(fetch.since) >= READING_US;
         let unknown = PartitionData::default().with_high_watermark(UNKNOWN);
         match delay {
             Delay::Node(error) if is_in_vain => {
                 let failed = unknown.with_error_code(error.code());
-                news.extend(missing.into_iter().map(|key| (key, failed.clone())));
+                news.extend(
+                    missing
+                        .into_iter()
+                        .map(|key| (key, failed.clone(), Vec::new())),
+                );
             }
             Delay::Node(_) | Delay::Quota if fetch.is_incremental => {}
             // Kafka answers so too, and its clients then start a new session.
-            Delay::Quota if is_in_vain && news.iter().all(|(_, it)| is_plain(it)) => {
+            Delay::Quota if is_in_vain && news.iter().all(|(_, it, _)| is_plain(it)) => {
                 news.clear();
                 self.session = None;
             }
             Delay::Node(_) | Delay::Quota => {
-                news.extend(missing.into_iter().map(|key| (key, unknown.clone())));
+                news.extend(
+                    missing
+                        .into_iter()
+                        .map(|key| (key, unknown.clone(), Vec::new())),
+                );
             }
         }
-        news.sort_unstable_by_key(|(key, _)| *key);
+        news.sort_unstable_by_key(|(key, ..)| *key);
         let mut topics: Vec<FetchableTopicResponse> = Vec::new();
-        for ((topic, index), data) in news {
+        let mut records = Vec::with_capacity(news.len());
+        for ((topic, index), data, taken) in news {
+            records.push(taken);
             let data = data.with_partition_index(*index);
             match topics.last_mut() {
                 Some(last) if last.topic_id == topic.id && last.topic == topic.name => {
@@ -104,9 +123,10 @@ impl<C: Cursor> Fetcher<C> {
             partition.wanted = session.and(partition.wanted);
             partition.is_needed()
         });
-        FetchResponse::default()
+        let response = FetchResponse::default()
             .with_session_id(session.map_or(0, |it| it.id))
-            .with_responses(topics)
+            .with_responses(topics);
+        Answer { response, records }
     }
 }
 
@@ -128,10 +148,11 @@ impl<C: Cursor> Partition<C> {
             Err(error) => {
                 (self.cursor, self.told) = (None, None);
                 let data = PartitionData::default().with_high_watermark(UNKNOWN);
-                return Outcome::Changed(match self.preferred_replica.take() {
+                let data = match self.preferred_replica.take() {
                     Some(id) => data.with_preferred_read_replica(BrokerId(id as i32)),
                     None => data.with_error_code(error.code()),
-                });
+                };
+                return Outcome::Changed(data, Vec::new());
             }
         };
         // Records that arrive from now on may lie above `progress.end`, so they stay. librdkafka
@@ -139,7 +160,7 @@ impl<C: Cursor> Partition<C> {
         let max_bytes = room.min(wanted.max_bytes).min(progress.bytes);
         let records = match &mut self.cursor {
             Some(Ok(cursor)) if progress.bytes > 0 => cursor.take(max_bytes, is_first),
-            Some(_) | None => Bytes::new(),
+            Some(_) | None => Vec::new(),
         };
         let is_owed = records.is_empty() && self.may_owe_records(wanted);
         self.was_late = (is_owed && progress.bytes == 0) || progress.end.is_none();
@@ -166,6 +187,6 @@ impl<C: Cursor> Partition<C> {
             .with_high_watermark(end)
             .with_last_stable_offset(end)
             .with_log_start_offset(progress.start.0 as i64);
-        Outcome::Changed(data.with_records(Some(records)))
+        Outcome::Changed(data.with_records(Some(Bytes::new())), records)
     }
 }

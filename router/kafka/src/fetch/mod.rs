@@ -10,7 +10,7 @@ mod session;
 mod tests;
 mod wait;
 
-pub use answer::Delay;
+pub use answer::{Answer, Delay};
 
 use crate::steering::Elsewhere;
 use bytes::Bytes;
@@ -37,9 +37,9 @@ pub trait Cursor {
     fn read_ahead(&mut self, bytes: usize);
     /// Returns what the cursor has now, or the error to answer with.
     fn progress(&self) -> Result<Progress, ResponseError>;
-    /// Takes the whole batches that fit into `max_bytes`. With `at_least_one` it takes the first
-    /// batch whatever its size.
-    fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Bytes;
+    /// Takes the whole batches that fit into `max_bytes`, as buffers that are not empty. With
+    /// `at_least_one` it takes the first batch whatever its size.
+    fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Vec<Bytes>;
 }
 
 /// What a cursor knows about its partition, and how much it has read ahead.

@@ -39,10 +39,10 @@ impl Cursor for FakeCursor {
         })
     }
 
-    fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Bytes {
+    fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Vec<Bytes> {
         let batches = (max_bytes / BATCH).max(usize::from(at_least_one));
         self.next = self.next.plus(batches as u64);
-        Bytes::from(vec![0; batches * BATCH])
+        vec![Bytes::from_static(&[0; BATCH]); batches]
     }
 }
 
@@ -82,22 +82,19 @@ impl Rig {
     /// Returns the index and the number of batches of each partition in the answer.
     fn fetch(&mut self, request: &FetchRequest) -> Vec<(i32, usize)> {
         let fetch = self.begin(request).expect("the request fits the session");
-        let topics = self.fetcher.answer(Tick(1), &fetch, SLOW_NODE).responses;
-        let all = topics.into_iter().flat_map(|it| it.partitions);
-        all.map(|it| {
-            (
-                it.partition_index,
-                it.records.unwrap_or_default().len() / BATCH,
-            )
-        })
-        .collect()
+        let answer = self.fetcher.answer(Tick(1), &fetch, SLOW_NODE);
+        let all = answer.response.responses.iter();
+        let indexes = all
+            .flat_map(|it| &it.partitions)
+            .map(|it| it.partition_index);
+        indexes.zip(answer.records.iter().map(Vec::len)).collect()
     }
 
     /// Answers when the fetch is due. Returns each partition's index, error and watermark.
     fn watermarks(&mut self, request: &FetchRequest, delay: Delay) -> Vec<(i32, i16, i64)> {
         let fetch = self.begin(request).expect("the request fits the session");
         let due = self.fetcher.due(&fetch);
-        let topics = self.fetcher.answer(due, &fetch, delay).responses;
+        let topics = self.fetcher.answer(due, &fetch, delay).response.responses;
         let all = topics.into_iter().flat_map(|it| it.partitions);
         Vec::from_iter(all.map(|it| (it.partition_index, it.error_code, it.high_watermark)))
     }
@@ -262,7 +259,8 @@ fn an_ack_just_before_the_answer_counts_only_for_the_next_fetch() {
     let due = rig.fetcher.due(&fetch);
     rig.stalls[0].set(true);
     rig.end.set(Some(10));
-    let data = &rig.fetcher.answer(due, &fetch, SLOW_NODE).responses[0].partitions[0];
+    let answer = rig.fetcher.answer(due, &fetch, SLOW_NODE);
+    let data = &answer.response.responses[0].partitions[0];
     assert_eq!((data.error_code, data.high_watermark), (0, 9));
 }
 

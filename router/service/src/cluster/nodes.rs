@@ -103,12 +103,22 @@ impl NodeConnections {
         node: NodeId,
         frame: Frame<ToSegd>,
     ) -> Result<FrameReader, WireError> {
+        let (mut writer, reader) = self.begin(node, frame).await?;
+        writer.finish().map_err(unavailable)?;
+        Ok(reader)
+    }
+
+    /// Like [`Self::request`], but the caller may send more frames.
+    pub async fn begin(
+        &self,
+        node: NodeId,
+        frame: Frame<ToSegd>,
+    ) -> Result<(FrameWriter, FrameReader), WireError> {
         let (send, reader) = self.open(node).await?;
         let mut writer = FrameWriter::new(send);
         let frame = frame.form(self.form());
         writer.write(&frame).await.map_err(unavailable)?;
-        writer.finish().map_err(unavailable)?;
-        Ok(reader)
+        Ok((writer, reader))
     }
 
     /// Returns the form for the first frame of a stream.

@@ -79,7 +79,11 @@ impl ReplicaAddress {
         }
         // A tail at the end gets `TailOpened` and then `End`, which names the successor.
         let from = Some(end);
-        let request = self.frame(ToSegd::TailOpen { from, until: None });
+        let request = self.frame(ToSegd::TailOpen {
+            from,
+            until: None,
+            credit_bytes: None,
+        });
         let mut answers = cluster.nodes.request(self.node, request).await?;
         next_answer(&mut answers).await?;
         match next_answer(&mut answers).await? {

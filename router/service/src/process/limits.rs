@@ -45,8 +45,9 @@ pub struct RouterLimits {
     /// The most tails that the router serves at once for one principal. All together get twice as
     /// many at most. Further clients are sent to another router.
     pub tails: usize,
-    /// The most bytes that a node may send ahead of a tail's client, from 64 KiB to 1 GiB. A tail
-    /// that falls further behind others stops sharing their stream from the node.
+    /// The most bytes that a node may send ahead of a tail's client, from 64 KiB to 1 GiB. A slow
+    /// reader of old records gets less. A tail that falls further behind others stops sharing their
+    /// stream from the node.
     pub tail_window_bytes: u64,
     /// A tail leaves a replica that sends nothing for this long although records are due.
     pub tail_stall_ms: u64,

@@ -1,16 +1,17 @@
 //! The shell around one [`TailRelay`]: it reads from segd only as fast as its feed takes records. A
-//! slow feed thus stops only its own streams, each with `limits.tail_window_bytes` buffered.
+//! slow feed thus stops only its own streams, each with its [`TailWindow`] buffered.
 
 use super::feeds::{Feed, FeedReader, Feeds, Position, Records, SMALL_BYTES};
 use crate::cluster::replica::ReplicaAddress;
 use crate::cluster::state::Cluster;
 use crate::process::error::unavailable;
 use crate::process::traces::record_span;
-use router_core::tail::{Effect, Input, TailRelay, TailStream};
+use router_core::tail::{Effect, Input, TailRelay, TailStream, TailWindow};
 use seam_transport::pool::{Held, Share};
 use seam_transport::runner::Runner;
-use seam_transport::stream::FrameReader;
+use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::frame::Frame;
+use seam_wire::message::Form;
 use seam_wire::msg::{FromSegd, ToSegd};
 use seam_wire::{Offset, RangeId, TraceContext, WireError};
 use std::collections::BTreeMap;
@@ -36,8 +37,17 @@ enum RelayEnd {
     NoRoom { bytes: usize },
 }
 
+/// An open stream from segd.
+struct Source {
+    reader: FrameReader,
+    writer: FrameWriter,
+    /// The bytes that the node may send beyond those that the relay has read. `None` below format
+    /// level 4, where only QUIC's window limits them.
+    credit: Option<u64>,
+}
+
 /// A new stream from segd and its first frame, or `None` if it ended without one.
-type OpenResult = Result<(FrameReader, Option<Frame<FromSegd>>), WireError>;
+type OpenResult = Result<(Source, Option<Frame<FromSegd>>), WireError>;
 
 /// Joins the feed at `position`, and starts one if there is none. `share` is the reader's share
 /// of the pool `feeds`.
@@ -73,14 +83,16 @@ async fn run_feed(feed: &mut Feed) {
 async fn relay(feed: &mut Feed, reserved: Option<Held>) -> RelayEnd {
     let (cluster, Position { range, next, until }) = (&feed.feeds.cluster.clone(), feed.position);
     let rotation = NEXT_ROTATION.fetch_add(1, Ordering::Relaxed);
-    let settings = cluster.process.limits.tail(until.is_some());
+    let (clock, limits) = (cluster.process.clock, &cluster.process.limits);
+    let settings = limits.tail(until.is_some());
     let core = TailRelay::new(range, next, until, rotation, settings);
     let relay = RelayLoop {
         cluster,
         range,
-        runner: Runner::new(core, cluster.process.clock),
+        runner: Runner::new(core, clock),
         feed,
-        readers: BTreeMap::new(),
+        sources: BTreeMap::new(),
+        window: TailWindow::new(clock.now(), limits.tail_window_bytes),
         opening: JoinSet::new(),
         aborts: BTreeMap::new(),
         queries: JoinSet::new(),
@@ -96,7 +108,8 @@ struct RelayLoop<'a> {
     runner: Runner<TailRelay>,
     feed: &'a mut Feed,
     /// The open streams from segd: the current one and those of candidates.
-    readers: BTreeMap<TailStream, FrameReader>,
+    sources: BTreeMap<TailStream, Source>,
+    window: TailWindow,
     /// The tasks that each open a stream and read its first frame.
     opening: JoinSet<(TailStream, OpenResult)>,
     /// Cancels the task in `opening` of a stream that the core closes early.
@@ -123,10 +136,10 @@ impl RelayLoop<'_> {
                 }
             }
             let core = &self.runner.machine;
-            let current = self.readers.iter_mut().find(|(id, _)| core.reads(**id));
+            let current = self.sources.iter_mut().find(|(id, _)| core.reads(**id));
             let feed = &*self.feed;
             let read = async {
-                let (stream, reader) = current?;
+                let (stream, Source { reader, .. }) = current?;
                 let Ok(Some(header)) = reader.peek(usize::MAX, usize::MAX).await else {
                     return Some((*stream, Ok(None)));
                 };
@@ -149,7 +162,11 @@ impl RelayLoop<'_> {
             tokio::select! {
                 biased;
                 Some((stream, frame)) = read => match frame {
-                    Ok(frame) => self.on_frame(stream, frame),
+                    Ok(frame) => {
+                        let bytes = frame.as_ref().map_or(0, |it| it.payload.len());
+                        self.renew_credit(stream, bytes).await;
+                        self.on_frame(stream, frame);
+                    }
                     Err(bytes) => return RelayEnd::NoRoom { bytes },
                 },
                 Some(task) = self.opening.join_next() => if let Ok((stream, result)) = task {
@@ -186,13 +203,30 @@ impl RelayLoop<'_> {
     /// longer than `tail_stall_ms` on a slow link would never arrive, from any replica.
     fn on_alarm(&mut self) {
         let core = &self.runner.machine;
-        let current = self.readers.iter().find(|(id, _)| core.reads(**id));
-        let partial = current.map(|(stream, reader)| (*stream, reader.buffered_bytes()));
+        let current = self.sources.iter().find(|(id, _)| core.reads(**id));
+        let partial = current.map(|(stream, it)| (*stream, it.reader.buffered_bytes()));
         let earlier = std::mem::replace(&mut self.partial_frame, partial);
         if partial != earlier && partial.is_some_and(|(_, bytes)| bytes > 0) {
             self.step(Input::Resumed);
         }
         self.step(Input::Tick);
+    }
+
+    /// Counts a message of `bytes` from `stream`, and lets its node send more if that is due.
+    async fn renew_credit(&mut self, stream: TailStream, bytes: usize) {
+        if let Some(Source {
+            writer,
+            credit: Some(credit),
+            ..
+        }) = self.sources.get_mut(&stream)
+            && let now = self.cluster.process.clock.now()
+            && let Some(bytes) = self.window.take(now, credit, bytes as u64)
+        {
+            // This fails if the node has ended the stream, which the reader then finds.
+            let _ = writer
+                .write(&Frame::new(ToSegd::TailCredit { bytes }))
+                .await;
+        }
     }
 
     /// Gives the core a frame of `stream`, or reports the stream as broken with `None`.
@@ -213,8 +247,8 @@ impl RelayLoop<'_> {
         match (self.aborts.remove(&stream), result) {
             // The core closed the stream after the task had finished.
             (None, _) => {}
-            (Some(_), Ok((reader, first))) => {
-                self.readers.insert(stream, reader);
+            (Some(_), Ok((source, first))) => {
+                self.sources.insert(stream, source);
                 self.on_frame(stream, first);
             }
             (Some(_), Err(error)) => {
@@ -238,12 +272,13 @@ impl RelayLoop<'_> {
                 node,
                 from,
             } => {
-                let opened = open(self.cluster.clone(), replica(segment, node), from);
+                let (cluster, credit) = (self.cluster.clone(), self.window.bytes());
+                let opened = open(cluster, replica(segment, node), from, credit);
                 let task = self.opening.spawn(async move { (stream, opened.await) });
                 self.aborts.insert(stream, task);
             }
             Effect::Close { stream } => {
-                self.readers.remove(&stream);
+                self.sources.remove(&stream);
                 if let Some(task) = self.aborts.remove(&stream) {
                     task.abort();
                 }
@@ -282,14 +317,31 @@ impl RelayLoop<'_> {
 }
 
 /// Opens a tail stream and reads its first frame. `from` is `None` for a candidate.
-async fn open(cluster: Arc<Cluster>, replica: ReplicaAddress, from: Option<Offset>) -> OpenResult {
+async fn open(
+    cluster: Arc<Cluster>,
+    replica: ReplicaAddress,
+    from: Option<Offset>,
+    credit_bytes: u64,
+) -> OpenResult {
     let trace = cluster.metadata.read().roll_trace(replica.segment);
     let since = Instant::now();
-    let request = replica.frame(ToSegd::TailOpen { from, until: None });
-    let mut reader = cluster.tail_nodes.request(replica.node, request).await?;
+    let credit = (cluster.tail_nodes.form() == Form::Named).then_some(credit_bytes);
+    let request = replica.frame(ToSegd::TailOpen {
+        from,
+        until: None,
+        credit_bytes: credit,
+    });
+    let (writer, mut reader) = cluster.tail_nodes.begin(replica.node, request).await?;
     let first = reader.read().await.map_err(unavailable)?;
     if from.is_none() && first.is_some() {
         record_span("router.open_tail", trace, since, replica.segment);
     }
-    Ok((reader, first))
+    Ok((
+        Source {
+            reader,
+            writer,
+            credit,
+        },
+        first,
+    ))
 }

@@ -54,3 +54,28 @@ async fn exchange(cluster: &Cluster) -> anyhow::Result<()> {
 async fn a_kafka_client_and_seam_read_each_others_records_over_rolls() -> anyhow::Result<()> {
     soon("the exchange", exchange(&Cluster::up(SMALL))).await
 }
+
+/// The records take many windows of credit, and their batches are too large to be copied.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_kafka_client_reads_large_batches_from_a_file() -> anyhow::Result<()> {
+    let cluster = Cluster::up(SMALL);
+    let lines =
+        Vec::from_iter((0..600).map(|number| format!("{number:04}").repeat(number * 4 + 1)));
+    cluster.seam("topic create events");
+    cluster.feed(
+        "produce events --max-batch-bytes 20KiB",
+        &(lines.join("\n") + "\n"),
+    );
+    let addr = text(&cluster.json("dev status")["kafka"]).to_owned();
+    let client = ClientBuilder::new(vec![addr]).build().await?;
+    let partition = client.partition_client(TOPIC, 0, UnknownTopicHandling::Error);
+    let (partition, mut read) = (partition.await?, Vec::new());
+    while read.len() < lines.len() {
+        let fetched = partition.fetch_records(read.len() as i64, 1..100_000, 500);
+        for next in soon("a fetch", fetched).await?.0 {
+            read.push(String::from_utf8(next.record.value.expect("a value"))?);
+        }
+    }
+    assert!(read == lines);
+    Ok(())
+}

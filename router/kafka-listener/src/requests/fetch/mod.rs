@@ -1,12 +1,15 @@
 //! `Fetch`: the shell around a connection's [`Fetcher`]. It opens the cursors, and waits on them.
 
+mod encode;
+
 use super::offsets_topic::check_fetch;
 use super::steer::Steer;
 use crate::budget::RequestMemory;
 use bytes::Bytes;
-use kafka_core::fetch::{self, Delay, Fetch, Fetcher, Progress, Topic};
+use encode::FetchAnswer;
+use kafka_core::fetch::{self, Answer, Delay, Fetch, Fetcher, Progress, Topic};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{FetchRequest, FetchResponse};
+use kafka_protocol::messages::FetchRequest;
 use router_service::{Cursor, Meter, News, RangeName, Session};
 use seam_transport::pool::Held;
 use seam_wire::batch::for_kafka;
@@ -54,7 +57,7 @@ impl Fetches {
         }
     }
 
-    /// Answers one fetch, and grows `part` before it copies the records.
+    /// Answers one fetch, and grows `part` to cover a copy of the records.
     pub async fn serve(
         &mut self,
         session: &Session,
@@ -62,7 +65,7 @@ impl Fetches {
         version: i16,
         request: FetchRequest,
         part: &mut RequestMemory<'_>,
-    ) -> FetchResponse {
+    ) -> FetchAnswer {
         let mut fetcher = self.fetcher.lock().await;
         let (clock, by_id) = (session.clock(), version >= TOPIC_ID_VERSION);
         let begun = fetcher.begin(clock.now(), &request, by_id, |topic, index, from| {
@@ -77,16 +80,20 @@ impl Fetches {
         drop(request);
         let fetch = match begun {
             Ok(fetch) => fetch,
-            Err(error) => return FetchResponse::default().with_error_code(error.code()),
+            Err(error) => {
+                let mut refusal = Answer::default();
+                refusal.response.error_code = error.code();
+                return FetchAnswer(refusal);
+            }
         };
         let slow_node = Delay::Node(cluster_error(version));
         if !self.held.try_resize(fetcher.memory_bytes()) {
             fetcher.fail(partition_error(&session.overloaded(), version));
             let mut refused = std::mem::take(&mut *fetcher);
             self.held.resize(0);
-            return refused
-                .answer(clock.now(), &fetch, slow_node)
-                .with_session_id(0);
+            let mut refusal = refused.answer(clock.now(), &fetch, slow_node);
+            refusal.response.session_id = 0;
+            return FetchAnswer(refusal);
         }
         self.until_due(session, &mut fetcher, &fetch).await;
         part.grow_to(fetcher.ready_bytes(&fetch)).await;
@@ -99,8 +106,9 @@ impl Fetches {
         } else {
             slow_node
         };
-        let answer = fetcher.answer(clock.now(), &fetch, delay);
-        answer.with_throttle_time_ms(pause_ms.into())
+        let mut answer = fetcher.answer(clock.now(), &fetch, delay);
+        answer.response.throttle_time_ms = pause_ms.into();
+        FetchAnswer(answer)
     }
 
     /// Waits until `fetch` is due or the router stops.
@@ -212,7 +220,7 @@ impl fetch::Cursor for KafkaCursor {
         progress.map_err(|error| partition_error(&error, self.version))
     }
 
-    fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Bytes {
+    fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Vec<Bytes> {
         let runs = self.cursor.take(max_bytes, at_least_one);
         for_kafka(&runs).expect("the relay has parsed each header")
     }
