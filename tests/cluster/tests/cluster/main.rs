@@ -52,6 +52,7 @@ mod settings;
 mod shell;
 mod soft_mark;
 mod spread;
+mod stalled_readers;
 mod starts;
 mod strangers;
 mod tenants;

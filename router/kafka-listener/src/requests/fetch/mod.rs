@@ -18,7 +18,7 @@ use seam_wire::{ErrorCode, Offset, WireError};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Notify};
 use tokio::time::{sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -28,7 +28,7 @@ const STORAGE_ERROR_VERSION: i16 = 6;
 const TOPIC_ID_VERSION: i16 = 13;
 /// A cursor that no fetch wants stays open for between one and two times this long.
 const IDLE: Duration = Duration::from_secs(10);
-/// The same while memory is short.
+/// The same while memory is short, or while other readers of the principal wait for theirs.
 const IDLE_IN_SHORTAGE: Duration = Duration::from_secs(1);
 
 /// What a connection keeps between its fetches. Dropping it closes the cursors.
@@ -40,6 +40,8 @@ pub struct Fetches {
     /// Covers the partitions of the last fetch.
     held: Held,
     meter: Meter,
+    /// Tells the task in `_closer` that an answer had records, so the cursors may hold more.
+    delivered: Arc<Notify>,
     _closer: AbortOnDropHandle<()>,
 }
 
@@ -47,13 +49,15 @@ impl Fetches {
     /// Starts the task that closes idle cursors.
     pub fn new(session: &Session) -> Self {
         let fetcher = Arc::new(Mutex::new(Fetcher::default()));
-        let closer = seam_work::spawn(close_idle_cursors(session.clone(), fetcher.clone()));
+        let delivered = Arc::new(Notify::new());
+        let closer = close_idle_cursors(session.clone(), fetcher.clone(), delivered.clone());
         Fetches {
             fetcher,
             news: Arc::default(),
             held: session.keep_empty(),
             meter: session.fetch_meter(),
-            _closer: AbortOnDropHandle::new(closer),
+            delivered,
+            _closer: AbortOnDropHandle::new(seam_work::spawn(closer)),
         }
     }
 
@@ -107,6 +111,9 @@ impl Fetches {
             slow_node
         };
         let mut answer = fetcher.answer(clock.now(), &fetch, delay);
+        if answer.records.iter().any(|it| !it.is_empty()) {
+            self.delivered.notify_one();
+        }
         answer.response.throttle_time_ms = pause_ms.into();
         FetchAnswer(answer)
     }
@@ -134,15 +141,24 @@ impl Fetches {
     }
 }
 
-async fn close_idle_cursors(session: Session, fetcher: Arc<Mutex<Fetcher<KafkaCursor>>>) {
+/// Closes idle cursors, and does so sooner while their memory is wanted. Only a connection that has
+/// lately `delivered` records looks for that each second.
+async fn close_idle_cursors(
+    session: Session,
+    fetcher: Arc<Mutex<Fetcher<KafkaCursor>>>,
+    delivered: Arc<Notify>,
+) {
+    let mut looks_left = 0;
     loop {
-        let idle = tokio::select! {
-            () = sleep(IDLE) => IDLE,
-            () = session.memory_shortage() => {
-                sleep(IDLE_IN_SHORTAGE).await;
-                IDLE_IN_SHORTAGE
-            }
-        };
+        tokio::select! {
+            biased;
+            () = session.memory_shortage() => sleep(IDLE_IN_SHORTAGE).await,
+            () = sleep(IDLE_IN_SHORTAGE), if looks_left > 0 => looks_left -= 1,
+            () = delivered.notified(), if looks_left == 0 => looks_left = IDLE.as_secs() + 1,
+            () = sleep(IDLE) => {}
+        }
+        let is_wanted = session.is_memory_short() || session.shares().reads.has_waiters();
+        let idle = if is_wanted { IDLE_IN_SHORTAGE } else { IDLE };
         let mut fetcher = fetcher.lock().await;
         fetcher.close_idle(session.clock().now(), idle.as_micros() as u64);
     }
