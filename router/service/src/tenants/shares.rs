@@ -42,6 +42,11 @@ impl Client {
         self.tenants.process.memory.is_short()
     }
 
+    /// Returns true if a reader of this principal waits for room in the pool `reads`.
+    pub fn has_waiting_readers(&self) -> bool {
+        self.shares().reads.has_waiters()
+    }
+
     /// Takes one of the `limits.tails` places, or fails with `Overloaded`.
     pub(crate) fn tail_place(&self) -> Result<Held, WireError> {
         self.shares.tails.try_take(1).ok_or_else(|| {

@@ -157,7 +157,7 @@ async fn close_idle_cursors(
             () = delivered.notified(), if looks_left == 0 => looks_left = IDLE.as_secs() + 1,
             () = sleep(IDLE) => {}
         }
-        let is_wanted = session.is_memory_short() || session.shares().reads.has_waiters();
+        let is_wanted = session.is_memory_short() || session.has_waiting_readers();
         let idle = if is_wanted { IDLE_IN_SHORTAGE } else { IDLE };
         let mut fetcher = fetcher.lock().await;
         fetcher.close_idle(session.clock().now(), idle.as_micros() as u64);
