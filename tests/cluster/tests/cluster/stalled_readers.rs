@@ -7,13 +7,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 const RANGES: i32 = 48;
-const RECORDS_PER_RANGE: i64 = 2;
+const RECORDS_PER_RANGE: i64 = 3;
 const FETCH: [i16; 2] = [1, 4];
 
 /// Asks for more records of all ranges than a socket holds, and reads none.
+/// Larger answers would fill their own pool, and the router would close the socket for that.
 fn stalled(router: SocketAddr) -> Connection {
     let fetch = || {
-        let limits = Fields::default().int(-1).int(500).int(1).int(50 << 20);
+        let limits = Fields::default().int(-1).int(500).int(1).int(4 << 20);
         let topic = limits.raw(&[0]).int(1).text(TOPIC).int(RANGES);
         (0..RANGES).fold(topic, |it, index| it.int(index).long(0).int(2 << 20))
     };
@@ -38,15 +39,17 @@ async fn a_reader_ends_although_stalled_ones_keep_coming() -> anyhow::Result<()>
         }
     };
     let read = async {
-        let is_full = async || cluster.metric("router", "pool_shortages", "reads") > 0.0;
+        let is_full = async || cluster.metric("router", "pool_used", "\"reads") >= 128e6;
         eventually("the pool is full", is_full).await;
         let client = ClientBuilder::new(vec![addr.clone()]).build().await?;
-        let partition = client.partition_client(TOPIC, 0, UnknownTopicHandling::Error);
-        let (partition, mut next) = (partition.await?, 0);
-        while next < RECORDS_PER_RANGE {
-            // A fetch that waits in vain for records fails, and a consumer then repeats it.
-            let fetched = partition.fetch_records(next, 1..1 << 20, 500).await;
-            next += fetched.map_or(0, |(records, _)| records.len() as i64);
+        for range in 0..RANGES {
+            let partition = client.partition_client(TOPIC, range, UnknownTopicHandling::Error);
+            let (partition, mut next) = (partition.await?, 0);
+            while next < RECORDS_PER_RANGE {
+                // A fetch that waits in vain for records fails, and a consumer then repeats it.
+                let fetched = partition.fetch_records(next, 1..1 << 20, 500).await;
+                next += fetched.map_or(0, |(records, _)| records.len() as i64);
+            }
         }
         anyhow::Ok(())
     };
