@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 const SETTLE_US: u64 = 1_000_000;
 const SEGMENT_BYTES: u64 = 64 << 20;
 /// Old records cross two QUIC connections, on the cores that the bare stream has for one. So half
-/// of its rate would leave nothing for the disk, and this bound lies below what two cores measure.
+/// of its rate would leave nothing for the disk. Two shared cores measure 0.15 to 0.25.
 const OF_A_BARE_STREAM: Bound = Bound::AtLeast(0.2);
 
 const AFTER_HELP: &str = "\
