@@ -23,7 +23,8 @@ pub const BEAT_US: u64 = 200_000;
 pub const SLOW_BEAT_US: u64 = 3 * BEAT_US;
 /// A segment that fills in less time than this rolls without beats.
 const UNHURRIED_AGE_US: u64 = 2_000_000;
-/// A switch that waits longer has lost its place, because the other late ones come with it.
+/// If a switch waits longer than this, the successor rolls early again. Late switches tend to
+/// happen together, as when metad returns, and that puts their ranges back in step.
 const LATE_SWITCH_US: u64 = 2_000_000;
 /// A roll is announced this many roll latencies before the hard cap is expected.
 const SAFETY: u64 = 3;
@@ -131,8 +132,9 @@ impl Marks {
 
     /// Adds one batch to the size and the rates.
     ///
-    /// The first batch starts the age, or idle ranges that get a record together would all be due.
-    /// A range that is spread keeps its rhythm instead, unless it has stayed empty for too long.
+    /// The age counts from the first batch. Otherwise idle ranges that get a record at the same
+    /// time would all roll at once. A range that is out of step with its crowd counts from the
+    /// segment's begin instead, unless the first batch comes after the soft mark of that age.
     pub fn appended(&mut self, now: Tick, bytes: u64, records: u64) {
         let age_us = now.since(self.opened);
         let is_late = self.records.used == 0 && self.max_age_us > 0 && age_us >= self.soft_age_us();
@@ -300,7 +302,8 @@ impl Marks {
     /// Returns the next time after `now` at which age alone may raise the urgency. `None` if the
     /// segment is empty, has no age limit, or has reached it.
     pub fn next_age_deadline(&self, now: Tick) -> Option<Tick> {
-        // An idle segment must look at its node's crowd again before the earliest place.
+        // Wake at a fifth of the age too: the crowd may have grown, and a roll may then be due
+        // from a quarter on.
         let ages_us = [
             self.max_age_us / 5,
             self.soft_age_us(),
