@@ -96,7 +96,7 @@ pub async fn serve(
 }
 
 fn check(payload: &[u8]) -> Result<batch::BatchHeader, WireError> {
-    let header = batch::BatchHeader::parse(payload)?.with_records()?;
+    let header = batch::BatchHeader::parse(payload)?.with_all_records()?;
     if header.length as usize != payload.len() {
         let detail = "an append must carry exactly one batch";
         return Err(WireError::refused(seam_wire::ErrorCode::BadBatch, detail));

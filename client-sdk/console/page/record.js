@@ -86,7 +86,9 @@ export function WholeRecord({ topic, range, offset, view, onView, onClose }) {
       const search = { topic, range, from: 'offset', at: offset, mode: 'whole' };
       const all = [];
       for await (const batch of lines('records', search, signal)) all.push(...batch);
-      const [{ record, note, error }] = all;
+      const [{ record: next, note, error }] = all;
+      // If compaction has removed the record, the read begins at a later one.
+      const record = next && String(next.offset) === String(offset) ? next : undefined;
       setFound({ record, trouble: !record && (note ?? error ?? 'No record has this offset.') });
     } catch (error) {
       if (!signal.aborted) setFound({ trouble: error.message });

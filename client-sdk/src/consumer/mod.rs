@@ -29,8 +29,8 @@ pub struct ConsumedBatch {
     pub topic: Arc<str>,
     /// Index of the range in its topic, from 0.
     pub range: u32,
-    /// The offset of the first record to deliver. It is above the batch's base offset only if
-    /// reading started inside the batch.
+    /// The first offset to deliver. It is above the batch's base offset only if reading started
+    /// inside the batch. In a compacted topic, not every offset has a record.
     pub first: Offset,
     /// The offset after the last record.
     pub next: Offset,

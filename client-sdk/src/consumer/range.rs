@@ -11,7 +11,7 @@ use bytes::Bytes;
 use client_core::tail::{Tail, TailEffect, TailFailure, TailInput, TailSettings};
 use seam_transport::runner::Runner;
 use seam_transport::telemetry::OpenSpan;
-use seam_wire::batch::{self, BatchError, BatchHeader, DecodedRecord};
+use seam_wire::batch::{self, BatchError, BatchHeader, DecodedRecord, EntryKind};
 use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
 use seam_wire::{Machine, Offset, TraceContext, WireError};
 use std::collections::VecDeque;
@@ -36,6 +36,8 @@ pub(super) enum ReadEvent {
     Trimmed { from: Offset, start: Offset },
     /// A gap entry: an operator accepted the loss of the offsets `from..next`.
     Lost { from: Offset, next: Offset },
+    /// An empty entry: compaction has removed the records from here up to `next`.
+    Compacted { next: Offset },
     /// No node serves the next record, and the reader keeps trying.
     NoCopy(WireError),
 }
@@ -207,7 +209,7 @@ impl RangeReader {
     fn offer(&mut self, bytes: Bytes) -> Result<TailInput, BatchError> {
         let header = BatchHeader::parse(&bytes)?;
         let (base, next) = (header.base_offset, header.next_offset());
-        let records = if self.source.decode && header.gap.is_none() {
+        let records = if self.source.decode && header.kind == EntryKind::Records {
             batch::records(&bytes)?
         } else {
             batch::verify_crc(&bytes)?;
@@ -220,8 +222,10 @@ impl RangeReader {
     fn deliver(&mut self, first: Offset) -> ReadEvent {
         let (header, bytes, records) = self.offered.take().expect("a batch was offered");
         let (from, next) = (header.base_offset, header.next_offset());
-        if header.gap.is_some() {
-            return ReadEvent::Lost { from, next };
+        match header.kind {
+            EntryKind::Records => {}
+            EntryKind::Gap => return ReadEvent::Lost { from, next },
+            EntryKind::Empty => return ReadEvent::Compacted { next },
         }
         if let Some((roll, arrived)) = self.roll.take()
             && let Some(mut span) = OpenSpan::child("consumer.first_delivery", &roll, arrived)
@@ -229,7 +233,8 @@ impl RangeReader {
             span.attribute("offset", first.to_string());
             span.end();
         }
-        self.source.counters.records_received.add(first.until(next));
+        let count = first.until(next).min(header.record_count.into());
+        self.source.counters.records_received.add(count);
         self.source.counters.bytes_received.add(bytes.len() as u64);
         let batch = ConsumedBatch {
             topic: Arc::clone(&self.source.topic),

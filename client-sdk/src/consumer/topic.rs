@@ -188,7 +188,7 @@ impl TopicReader {
         while let Some((range, event)) = ready!(self.ranges.poll_next_unpin(cx)) {
             let event = event.inspect(|event| self.positions.advance(range, event));
             return Poll::Ready(Some(match event {
-                Ok(ReadEvent::Opened(_)) => continue,
+                Ok(ReadEvent::Opened(_) | ReadEvent::Compacted { .. }) => continue,
                 Ok(ReadEvent::Chunk(chunk)) => Ok(chunk),
                 Ok(ReadEvent::Trimmed { from, start }) => {
                     Err(ConsumeError::Trimmed { range, from, start })

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod admin;
+mod compacted;
 mod consume;
 mod deadlines;
 mod double;

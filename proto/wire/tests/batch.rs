@@ -46,13 +46,13 @@ fn reads_the_bytes_another_implementation_writes() {
         length: 105,
         crc: 0xb4a1_62c4,
         compression: Codec::None,
-        last_offset_delta: 2,
+        kind: EntryKind::Records,
+        span: 3,
         base_timestamp_ms: 1_700_000_000_000,
         max_timestamp_ms: 1_700_000_000_005,
         has_append_time: false,
         producer: Some(PRODUCER),
         record_count: 3,
-        gap: None,
     };
     assert_eq!(header, expected);
     assert_eq!(header.next_offset(), Offset(3));
@@ -228,7 +228,7 @@ fn a_gap_entry_takes_offsets_and_holds_nothing() {
     assert_eq!(entry.len(), GAP_LEN);
     let header = BatchHeader::parse(&entry).unwrap();
     assert_eq!((header.base_offset, header.record_count), (Offset(7), 0));
-    assert_eq!((header.gap, header.producer), (Some(LOSS_GAP), None));
+    assert_eq!((header.kind, header.producer), (EntryKind::Gap, None));
     assert_eq!(header.next_offset(), Offset(7 + LOSS_GAP));
     verify_crc(&entry).unwrap();
     // The functions that expect records reject it, so no client can append one.
@@ -253,4 +253,35 @@ fn an_append_time_counts_for_every_record_and_no_client_may_set_one() {
         .map(|it| it.timestamp_ms);
     assert_eq!(Vec::from_iter(times), [7; 3]);
     assert_eq!(verify(&stored, 1 << 20), Err(BatchError::Attributes(8)));
+}
+
+#[test]
+fn an_empty_entry_takes_offsets_and_reaches_no_kafka_client() {
+    let hole = |base, span| empty(Offset(base), span).unwrap();
+    let header = BatchHeader::parse(&hole(7, 1 << 40)).unwrap();
+    assert_eq!((header.kind, header.record_count), (EntryKind::Empty, 0));
+    assert_eq!(header.next_offset(), Offset(7 + (1 << 40)));
+    assert!(header.is_compacted());
+    verify_crc(&hole(7, 1)).unwrap();
+    let refused = verify(&hole(7, 1), 1 << 20);
+    assert_eq!(refused, Err(BatchError::Attributes(0x120)));
+
+    let at = |base| stamped(hex(GOLDEN), Offset(base)).unwrap();
+    let lost = gap(Offset(18), 2).unwrap();
+    let entries = [
+        hole(0, 5),
+        at(5),
+        hole(8, 3),
+        hole(11, 4),
+        at(15),
+        lost,
+        hole(20, 1),
+    ];
+    let log = Bytes::from(entries.concat());
+    let (first, second) = (entries[1].clone(), Bytes::from(entries[4..6].concat()));
+    assert_eq!(
+        without_empty(&log).unwrap(),
+        [(first.clone(), Offset(8)), (second.clone(), Offset(20))]
+    );
+    assert_eq!(for_kafka(&[log]), for_kafka(&[first, second]));
 }

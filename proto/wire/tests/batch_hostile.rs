@@ -60,7 +60,10 @@ fn wrong_counts_are_rejected() {
             record_count,
             last_offset_delta,
         };
-        assert_eq!(BatchHeader::parse(&batch), Err(expected));
+        repair_crc(&mut batch);
+        assert_eq!(verify(&batch, 1 << 20), Err(expected));
+        // The header of a sparse batch parses, but these records do not fit it.
+        assert!(records(&batch.into()).is_err());
     }
     // A valid header contradicts the records.
     let section = &three(Compression::None)[BATCH_HEADER_LEN..];

@@ -58,11 +58,9 @@ pub async fn serve(
             FeedItem::End(end) => return Some(end.map(|end| FromRouter::TailEnd { end })),
         };
         if known_level < LEVEL_OF_0_3
-            && batch::headers(&records.payload)
-                .flatten()
-                .any(|it| it.has_append_time)
+            && let Some(what) = unknown_to_0_2(&records)
         {
-            let detail = "these records have append times: update this client to 0.3.0 or later";
+            let detail = format!("these records {what}: update this client to 0.3.0 or later");
             return Some(Err(WireError::refused(ErrorCode::InvalidArgument, detail)));
         }
         let is_written = tokio::select! {
@@ -76,6 +74,16 @@ pub async fn serve(
             return None;
         }
     }
+}
+
+/// Says why the SDK of release 0.2 cannot read `records`, if it cannot.
+fn unknown_to_0_2(records: &Records) -> Option<&'static str> {
+    batch::headers(&records.payload)
+        .flatten()
+        .find_map(|header| {
+            let compacted = header.is_compacted().then_some("are compacted");
+            compacted.or(header.has_append_time.then_some("have append times"))
+        })
 }
 
 /// Returns false if the client has left.

@@ -4,6 +4,7 @@ use super::contents::{Contents, STEP_BYTES};
 use super::file_reader::{FileReader, ReadError};
 use crate::entry::Content;
 use seam_wire::Offset;
+use seam_wire::batch::EntryKind;
 use segd_core::node::claim;
 use segd_core::table::ProducerTable;
 use std::ops::Range;
@@ -52,7 +53,7 @@ impl Scan {
                     if let Some((table, claim)) = self.table.as_mut().zip(claim(&header)) {
                         table.record(&claim, base);
                     }
-                    self.has_gap |= header.gap.is_some();
+                    self.has_gap |= header.kind == EntryKind::Gap;
                     self.offsets.start = next;
                 }
                 Some((_, Content::Batch { .. })) | None if self.offsets.is_empty() => {

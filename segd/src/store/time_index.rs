@@ -1,7 +1,7 @@
 //! The time index of one file: the largest timestamp in each stretch of its batches (ADR 85).
 
 use seam_wire::Offset;
-use seam_wire::batch::BatchHeader;
+use seam_wire::batch::{BatchHeader, EntryKind};
 use seam_wire::msg::TimeHint;
 use std::ops::Range;
 
@@ -25,7 +25,10 @@ pub struct TimeIndex {
 impl TimeIndex {
     /// Adds the file's next batch.
     pub fn add(&mut self, header: &BatchHeader) {
-        let time_ms = header.gap.map_or(header.max_timestamp_ms, |_| i64::MIN);
+        let time_ms = match header.kind {
+            EntryKind::Records => header.max_timestamp_ms,
+            EntryKind::Gap | EntryKind::Empty => i64::MIN,
+        };
         match self.stretches.last_mut() {
             Some((_, largest_ms)) if self.room_bytes > 0 => *largest_ms = time_ms.max(*largest_ms),
             Some(_) | None => {

@@ -69,6 +69,19 @@ impl RangeLog {
         found.unwrap_or(end)
     }
 
+    /// Removes the records at the offsets that `keeps` refuses, as compaction does.
+    pub fn keep_only(&self, keeps: impl Fn(u64) -> bool) {
+        let (mut batches, mut end) = (self.batches.lock(), Offset(0));
+        for old in std::mem::take(&mut *batches) {
+            for new in batch::thin(&old, |record| keeps(record.offset.0)).unwrap() {
+                let header = BatchHeader::parse(&new).unwrap();
+                batches.extend(batch::empty(end, end.until(header.base_offset)));
+                batches.push(new);
+                end = header.next_offset();
+            }
+        }
+    }
+
     pub fn batch_count(&self) -> usize {
         self.batches.lock().len()
     }

@@ -23,7 +23,7 @@ pub fn admit_batch(payload: &bytes::Bytes) -> Result<(), WireError> {
         let detail = format!("this is the log of a consumer group, and {why}");
         WireError::refused(ErrorCode::BadBatch, detail)
     };
-    let header = BatchHeader::parse(payload)?;
+    let header = BatchHeader::parse(payload)?.with_all_records()?;
     if header.compression != Codec::None
         || payload.len() > MAX_BATCH_BYTES
         || header.record_count > MAX_BATCH_RECORDS

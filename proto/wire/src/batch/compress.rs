@@ -1,11 +1,12 @@
-//! The compressions of a batch. Seamlog writes LZ4, and reads all of Kafka's with bounded memory.
+//! The compressions of a batch. Seamlog reads all of Kafka's with bounded memory. Its producers
+//! write LZ4, and compaction gives a batch the compression that it had.
 
 use super::error::{BatchError, DECOMPRESSED_BYTES, check_limit};
 use super::lz4;
 use crate::choice::{Choice, UnknownWord};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
-use std::io::Read;
+use std::io::{Read, Write};
 use strum::{Display, EnumMessage, EnumString, VariantArray, VariantNames};
 use zstd::zstd_safe::{self, zstd_sys::ZSTD_ErrorCode};
 
@@ -91,6 +92,29 @@ impl Codec {
             Codec::Zstd => read_zstd(section, max_bytes),
         };
         records.map(Cow::Owned)
+    }
+
+    /// Appends the compressed `records` to `out`. In one release the same input gives the same
+    /// bytes.
+    pub(super) fn compress(self, records: &[u8], mut out: Vec<u8>) -> Result<Vec<u8>, BatchError> {
+        match self {
+            Codec::None => out.extend_from_slice(records),
+            Codec::Gzip => {
+                let mut encoder = flate2::write::GzEncoder::new(out, Default::default());
+                let written = encoder.write_all(records).and_then(|()| encoder.finish());
+                out = written.map_err(|cause| self.error(cause))?;
+            }
+            Codec::Snappy => {
+                let block = snap::raw::Encoder::new().compress_vec(records);
+                out.extend(block.map_err(|cause| self.error(cause))?);
+            }
+            Codec::Lz4 => out = lz4::compress_into(records, out)?,
+            Codec::Zstd => {
+                let frame = zstd::bulk::compress(records, zstd::DEFAULT_COMPRESSION_LEVEL);
+                out.extend(frame.map_err(|cause| self.error(cause))?);
+            }
+        }
+        Ok(out)
     }
 
     pub(super) fn error(self, cause: impl std::fmt::Display) -> BatchError {

@@ -1,10 +1,10 @@
 //! Turns stored batches into what a Kafka consumer can read.
 //!
-//! Two things in the log are not Kafka's: the arrival in place of the leader epoch, and gap
-//! entries. Records and their checksums stay as they are.
+//! Two things in the log are not Kafka's: the arrival in place of the leader epoch, and entries
+//! without records. Records and their checksums stay as they are.
 
 use super::error::BatchError;
-use super::header::{AT_ARRIVAL, AT_MAGIC, BATCH_HEADER_LEN, BatchHeader};
+use super::header::{AT_ARRIVAL, AT_MAGIC, BATCH_HEADER_LEN, BatchHeader, EntryKind};
 use super::stamp::{finish_header, write_producer};
 use crate::field::set_field;
 use crate::pieces::{Pieces, SHARED_BYTES};
@@ -34,25 +34,27 @@ pub fn for_kafka(runs: &[Bytes]) -> Result<Vec<Bytes>, BatchError> {
             let header = BatchHeader::parse(rest)?;
             let (batch, later) = rest.split_at(header.length as usize);
             let at = out.copied.len();
-            match header.gap {
-                Some(span) => {
-                    let marker = commit_marker(header.base_offset.plus(span - 1))?;
+            rest = later;
+            left_bytes -= batch.len();
+            match header.kind {
+                EntryKind::Empty => continue,
+                EntryKind::Gap => {
+                    let marker = commit_marker(header.base_offset.plus(header.span - 1))?;
                     out.copied.extend(marker);
                 }
-                None if batch.len() < AT_MAGIC + SHARED_BYTES => {
+                EntryKind::Records if batch.len() < AT_MAGIC + SHARED_BYTES => {
                     if out.copied.spare_capacity_mut().len() < batch.len() {
-                        out.copied.reserve_exact(left_bytes);
+                        out.copied.reserve_exact(batch.len() + left_bytes);
                     }
                     out.copied.extend_from_slice(batch);
                 }
-                None => {
+                EntryKind::Records => {
                     out.copied.extend_from_slice(&batch[..AT_MAGIC]);
                     out.push(run.slice_ref(&batch[AT_MAGIC..]));
                 }
             }
             let no_epoch = NO_LEADER_EPOCH.to_be_bytes();
             set_field(&mut out.copied, at + AT_ARRIVAL, no_epoch);
-            (rest, left_bytes) = (later, left_bytes - batch.len());
         }
     }
     Ok(out.finish())

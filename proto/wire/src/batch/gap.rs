@@ -1,18 +1,20 @@
-//! Gap entries: batches without records that stand for offsets whose loss an operator accepted.
-//! They keep the offsets dense (invariant R2) and tell readers about the loss.
+//! The two entries without records. Both keep the offsets dense (invariant R2).
 //!
-//! A gap entry has the control bit set and a record count of 0. Its body is the number of skipped
-//! offsets, a big-endian u64. Only the primary of the segment after an accepted loss writes one.
-//! The router rejects gap entries from clients, like all control batches.
+//! A gap entry stands for offsets whose loss an operator accepted, and tells readers about the
+//! loss. An empty entry stands for offsets whose records compaction removed, and readers step over
+//! it. It is never the last entry that a reader can get.
+//!
+//! Each has the control bit set and a record count of 0. Its body is its span, a big-endian u64.
+//! The router rejects both from clients, like all control batches.
 
 use super::error::BatchError;
-use super::header::{BATCH_HEADER_LEN, GAP_BIT};
+use super::header::{BATCH_HEADER_LEN, EMPTY_BITS, GAP_BIT};
 use super::stamp::{finish_header, write_producer};
 use crate::Offset;
 use crate::field::set_field;
 use bytes::Bytes;
 
-/// Size of a gap entry in bytes.
+/// Size of a gap entry or an empty entry in bytes.
 pub const GAP_LEN: usize = BATCH_HEADER_LEN + 8;
 /// Number of offsets that an accepted loss skips. The lost segment and the few segments begun after
 /// it hold far fewer records, so no offset that a client has seen is used again.
@@ -20,12 +22,21 @@ pub const LOSS_GAP: u64 = 1 << 40;
 
 /// Builds the gap entry for the offsets `base..base + span`. Fails like `check_span`.
 pub fn gap(base: Offset, span: u64) -> Result<Bytes, BatchError> {
+    without_records(GAP_BIT, base, span)
+}
+
+/// Builds the empty entry for the offsets `base..base + span`. Fails like `check_span`.
+pub fn empty(base: Offset, span: u64) -> Result<Bytes, BatchError> {
+    without_records(EMPTY_BITS, base, span)
+}
+
+fn without_records(attributes: u16, base: Offset, span: u64) -> Result<Bytes, BatchError> {
     check_span(base, span)?;
     let mut entry = vec![0; GAP_LEN];
     set_field(&mut entry, 0, base.0.to_be_bytes());
     set_field(&mut entry, BATCH_HEADER_LEN, span.to_be_bytes());
     write_producer(&mut entry, None)?;
-    finish_header(&mut entry, GAP_BIT, 0);
+    finish_header(&mut entry, attributes, 0);
     Ok(Bytes::from(entry))
 }
 

@@ -27,8 +27,10 @@ pub(super) const AT_RECORD_COUNT: usize = 57;
 
 /// The version of the batch format.
 pub(super) const MAGIC: i8 = 2;
-/// The attribute bit of a control batch. The gap entry is the only supported control batch.
+/// The attributes of a gap entry: Kafka's bit for a control batch.
 pub(super) const GAP_BIT: u16 = 0x20;
+/// The attributes of an empty entry: the same bit, and one that Kafka does not use.
+pub(super) const EMPTY_BITS: u16 = 0x120;
 /// The attribute bit which says that all records have the batch's max timestamp.
 pub(super) const APPEND_TIME_BIT: u16 = 0x08;
 const COMPRESSION_BITS: u16 = 0b111;
@@ -37,29 +39,39 @@ const COMPRESSION_BITS: u16 = 0b111;
 /// `i64::MAX`, and the other two are not negative.
 pub type ProducerStamp = (ProducerId, i16, i32);
 
-/// A parsed batch header.
+/// What an entry of the log is. A range's entries cover all its offsets (invariant R2).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EntryKind {
+    /// A batch. It has a record at its last offset, and a sparse one lacks some others.
+    Records,
+    /// A gap entry: an operator has accepted the loss of these offsets.
+    Gap,
+    /// An empty entry: compaction has removed the records at these offsets.
+    Empty,
+}
+
+/// The parsed header of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
-    /// Offset of the first record.
+    pub kind: EntryKind,
+    /// The first offset that the entry covers.
     pub base_offset: Offset,
+    /// The number of offsets that the entry covers; at least 1.
+    pub span: u64,
     /// Size of the whole batch in bytes, header included.
     pub length: u32,
     /// CRC-32C as stored; [`super::verify_crc`] checks it.
     pub crc: u32,
     pub compression: Codec,
-    /// `record_count - 1`, or 0 for a gap entry.
-    pub last_offset_delta: u32,
-    /// Timestamp of the first record, in milliseconds since the Unix epoch.
+    /// The time from which the records' timestamps count, in milliseconds since the Unix epoch.
     pub base_timestamp_ms: i64,
     pub max_timestamp_ms: i64,
     /// True if `max_timestamp_ms` is the time of the append, and counts for every record.
     pub has_append_time: bool,
     /// `None` if the producer is not idempotent.
     pub producer: Option<ProducerStamp>,
-    /// At least 1, or 0 for a gap entry.
+    /// From 1 to `span` for a batch, and 0 for any other entry.
     pub record_count: u32,
-    /// For a gap entry, the number of offsets that it skips from `base_offset` on.
-    pub gap: Option<u64>,
 }
 
 impl BatchHeader {
@@ -72,47 +84,76 @@ impl BatchHeader {
             return Err(BatchError::Magic(magic));
         }
         let length = parse_length(bytes)?;
-        let gap = parse_gap(bytes, length)?;
-        let record_count = match gap {
-            Some(_) => 0,
-            None => parse_record_count(bytes)?,
+        let kind = match attributes(bytes) {
+            GAP_BIT => EntryKind::Gap,
+            EMPTY_BITS => EntryKind::Empty,
+            _ => EntryKind::Records,
         };
-        let base_offset = check_offsets(i64::from_be_bytes(field(bytes, 0)), record_count)?;
-        gap.map_or(Ok(()), |span| check_span(base_offset, span))?;
+        let base = i64::from_be_bytes(field(bytes, 0));
+        let (base_offset, span, record_count) = match kind {
+            EntryKind::Records => {
+                let (span, record_count) = parse_counts(bytes)?;
+                (check_offsets(base, span)?, span.into(), record_count)
+            }
+            EntryKind::Gap | EntryKind::Empty => {
+                let (span, base_offset) = (parse_span(bytes, length)?, check_offsets(base, 0)?);
+                check_span(base_offset, span)?;
+                (base_offset, span, 0)
+            }
+        };
         Ok(BatchHeader {
+            kind,
             base_offset,
+            span,
             length,
             crc: u32::from_be_bytes(field(bytes, AT_CRC)),
             compression: parse_attributes(bytes)?,
-            last_offset_delta: record_count.saturating_sub(1),
             base_timestamp_ms: i64::from_be_bytes(field(bytes, AT_BASE_TIMESTAMP)),
             max_timestamp_ms: i64::from_be_bytes(field(bytes, AT_MAX_TIMESTAMP)),
             has_append_time: attributes(bytes) & APPEND_TIME_BIT != 0,
             producer: parse_producer(bytes)?,
             record_count,
-            gap,
         })
     }
 
-    /// Returns the offset after the last record, or after the gap.
+    /// Returns the offset after the entry.
     pub fn next_offset(&self) -> Offset {
-        self.base_offset
-            .plus(self.gap.unwrap_or(u64::from(self.record_count)))
+        self.base_offset.plus(self.span)
     }
 
-    /// Returns the header unchanged, or an error if the batch is a gap entry.
+    /// Returns the header unchanged, or an error if the entry is no batch.
     pub fn with_records(self) -> Result<BatchHeader, BatchError> {
-        if self.gap.is_some() {
-            Err(BatchError::Attributes(GAP_BIT))
-        } else {
-            Ok(self)
+        match self.kind {
+            EntryKind::Records => Ok(self),
+            EntryKind::Gap => Err(BatchError::Attributes(GAP_BIT)),
+            EntryKind::Empty => Err(BatchError::Attributes(EMPTY_BITS)),
+        }
+    }
+
+    /// Like [`Self::with_records`], but also fails for a sparse batch, which nobody may append.
+    pub fn with_all_records(self) -> Result<BatchHeader, BatchError> {
+        if self.with_records()?.is_compacted() {
+            return Err(BatchError::Counts {
+                record_count: self.record_count as i32,
+                last_offset_delta: (self.span - 1) as i32,
+            });
+        }
+        Ok(self)
+    }
+
+    /// Returns whether the entry is an empty one or a sparse batch. Release 0.2 can read neither.
+    pub fn is_compacted(&self) -> bool {
+        match self.kind {
+            EntryKind::Records => self.span != u64::from(self.record_count),
+            EntryKind::Gap => false,
+            EntryKind::Empty => true,
         }
     }
 
     /// The sequence of the last record; `None` without a producer.
     pub fn last_sequence(&self) -> Option<i32> {
         self.producer
-            .map(|(_, _, base)| sequence_after(base, self.last_offset_delta))
+            .map(|(_, _, base)| sequence_after(base, self.record_count.saturating_sub(1)))
     }
 
     /// The sequence the producer's next batch must start at; `None` without a producer.
@@ -161,37 +202,37 @@ fn parse_attributes(bytes: &[u8]) -> Result<Codec, BatchError> {
     let attributes = attributes(bytes);
     let codec = u8::try_from(attributes & COMPRESSION_BITS).expect("three bits");
     let compression = Codec::from_number(codec)?;
-    if attributes & !(COMPRESSION_BITS | APPEND_TIME_BIT) != 0 && attributes != GAP_BIT {
+    if attributes & !(COMPRESSION_BITS | APPEND_TIME_BIT) != 0
+        && !matches!(attributes, GAP_BIT | EMPTY_BITS)
+    {
         return Err(BatchError::Attributes(attributes));
     }
     Ok(compression)
 }
 
-/// Returns the number of offsets that a gap entry skips, or `None` for an ordinary batch.
-fn parse_gap(bytes: &[u8], length: u32) -> Result<Option<u64>, BatchError> {
-    if attributes(bytes) != GAP_BIT {
-        return Ok(None);
-    }
+/// Returns the span of a gap entry or an empty entry.
+fn parse_span(bytes: &[u8], length: u32) -> Result<u64, BatchError> {
     let count = |at| i32::from_be_bytes(field(bytes, at));
     if (count(AT_RECORD_COUNT), count(AT_LAST_OFFSET_DELTA)) != (0, -1) {
-        return Err(BatchError::Attributes(GAP_BIT)); // Another kind of control batch.
+        return Err(BatchError::Attributes(attributes(bytes))); // Another kind of control batch.
     }
     if length as usize != GAP_LEN {
         return Err(BatchError::Gap("it is not 69 bytes long"));
     }
-    Ok(Some(u64::from_be_bytes(field(bytes, BATCH_HEADER_LEN))))
+    Ok(u64::from_be_bytes(field(bytes, BATCH_HEADER_LEN)))
 }
 
-fn parse_record_count(bytes: &[u8]) -> Result<u32, BatchError> {
+/// Returns the span of a batch, and the number of its records.
+fn parse_counts(bytes: &[u8]) -> Result<(u32, u32), BatchError> {
     let record_count = i32::from_be_bytes(field(bytes, AT_RECORD_COUNT));
     let last_offset_delta = i32::from_be_bytes(field(bytes, AT_LAST_OFFSET_DELTA));
-    if record_count < 1 || record_count - 1 != last_offset_delta {
+    if record_count < 1 || record_count - 1 > last_offset_delta {
         return Err(BatchError::Counts {
             record_count,
             last_offset_delta,
         });
     }
-    Ok(record_count as u32)
+    Ok((last_offset_delta as u32 + 1, record_count as u32))
 }
 
 /// Returns `base_offset` if both it and `base_offset + records` lie in `0..=i64::MAX`.

@@ -11,9 +11,9 @@
 //! | 12 | arrival | u32 | see [`arrived_by_ms`]; outside the checksum; Kafka's leader epoch |
 //! | 16 | magic | i8 | 2 |
 //! | 17 | crc | u32 | CRC-32C of everything from `attributes` to the end |
-//! | 21 | attributes | i16 | low 3 bits: the [`Codec`]; 8: append time; `0x20`: [`gap`] entry |
-//! | 23 | last offset delta | i32 | record count - 1 |
-//! | 27 | base timestamp | i64 | ms; of the first record |
+//! | 21 | attributes | i16 | low 3 bits: the [`Codec`]; 8: append time; see also below |
+//! | 23 | last offset delta | i32 | record count - 1, or more in a sparse batch |
+//! | 27 | base timestamp | i64 | ms; the records' deltas count from it |
 //! | 35 | max timestamp | i64 | ms; the largest of all records |
 //! | 43 | producer id | i64 | -1: none |
 //! | 51 | producer epoch | i16 | -1: none |
@@ -28,10 +28,13 @@
 //! | length | bytes of the record after this field |
 //! | attributes | one byte, unused |
 //! | timestamp delta | 64 bits, from the base timestamp |
-//! | offset delta | from the base offset: 0, 1, 2 ... |
+//! | offset delta | from the base offset: 0, 1, 2 ...; a sparse batch skips some |
 //! | key length, key | -1: no key |
 //! | value length, value | -1: no value |
 //! | header count | then for each header: key length, UTF-8 key, value length (-1: empty), value |
+//!
+//! The log has two more [kinds](EntryKind) of entries with this header: a [`gap`] entry has the
+//! attributes `0x20`, and an [`empty`] one `0x120`. Only compaction makes a batch sparse.
 //!
 //! These Kafka features are rejected: transactions, control batches and append times from clients,
 //! and LZ4 frames with linked blocks.
@@ -52,6 +55,7 @@ mod lz4;
 mod reader;
 mod split;
 mod stamp;
+mod thin;
 mod varint;
 
 pub use arrival::{arrived_by_ms, with_arrival};
@@ -60,8 +64,10 @@ pub use checksum::{append_stated_crc, is_crc_proven};
 pub use compress::{Codec, Compression};
 pub use error::{BatchError, DECOMPRESSED_BYTES, FURTHER_HEADERS};
 pub use export::for_kafka;
-pub use gap::{GAP_LEN, LOSS_GAP, gap};
-pub use header::{BATCH_HEADER_LEN, BatchHeader, ProducerStamp, is_sequence_after, sequence_after};
+pub use gap::{GAP_LEN, LOSS_GAP, empty, gap};
+pub use header::{
+    BATCH_HEADER_LEN, BatchHeader, EntryKind, ProducerStamp, is_sequence_after, sequence_after,
+};
 pub use limits::{
     BatchLimits, MAX_BATCH_BYTES, MAX_RECORD_BYTES, MAX_UNCOMPRESSED_BYTES, MAX_VALUE_BYTES,
 };
@@ -69,5 +75,6 @@ pub use reader::{
     DecodedRecord, records, timestamps, verify, verify_and_mend, verify_crc, verify_measured,
     verify_with,
 };
-pub use split::{headers, split};
+pub use split::{headers, split, without_empty};
 pub use stamp::{stamp_base_offset, stamp_producer, stamped, with_append_time};
+pub use thin::{RecordKey, keys, thin};

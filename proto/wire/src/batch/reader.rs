@@ -8,6 +8,7 @@ use super::varint::{take_i32, take_i64};
 use crate::Offset;
 use bytes::Bytes;
 use std::borrow::Cow;
+use std::ops::Range;
 
 /// The most records that [`BatchError::MissingKeys`] names.
 const MAX_NAMED_RECORDS: usize = 1_000;
@@ -24,8 +25,8 @@ pub struct DecodedRecord {
     pub headers: Vec<(String, Bytes)>,
 }
 
-/// Checks the header and the checksum of the batch or gap entry at the front of `batch`. Ignores
-/// any bytes after it.
+/// Checks the header and the checksum of the entry at the front of `batch`. Ignores any bytes after
+/// it.
 pub fn verify_crc(batch: &[u8]) -> Result<(), BatchError> {
     let header = BatchHeader::parse(batch)?;
     check_crc(&header, batch)
@@ -41,7 +42,7 @@ pub fn verify(batch: &[u8], max_uncompressed: usize) -> Result<BatchHeader, Batc
 }
 
 /// Checks that `batch` is exactly one valid batch within `limits`: its header, its checksum and
-/// every record. Rejects what no client may write: a gap entry, or an append time.
+/// every record. Rejects what no client may write: another entry, a sparse batch, an append time.
 pub fn verify_with(batch: &[u8], limits: &BatchLimits) -> Result<BatchHeader, BatchError> {
     verify_measured(batch, limits, &mut 0)
 }
@@ -54,6 +55,7 @@ pub fn verify_measured(
     unpacked_bytes: &mut usize,
 ) -> Result<BatchHeader, BatchError> {
     let (header, section) = unpack(batch, limits, unpacked_bytes)?;
+    header.with_all_records()?;
     if header.has_append_time {
         return Err(BatchError::Attributes(APPEND_TIME_BIT));
     }
@@ -75,7 +77,7 @@ pub fn verify_and_mend(
     }
 }
 
-/// Verifies and decodes exactly one batch within [`BatchLimits::of_stored`], and rejects a gap
+/// Verifies and decodes exactly one batch within [`BatchLimits::of_stored`], and rejects any other
 /// entry.
 pub fn records(batch: &Bytes) -> Result<Vec<DecodedRecord>, BatchError> {
     let limits = BatchLimits::of_stored();
@@ -105,13 +107,16 @@ pub fn records(batch: &Bytes) -> Result<Vec<DecodedRecord>, BatchError> {
     Ok(out)
 }
 
-/// Verifies exactly one batch within `limits`, and returns the timestamps of its records in their
-/// order. It takes far less memory than [`records`].
-pub fn timestamps(batch: &[u8], limits: &BatchLimits) -> Result<Vec<i64>, BatchError> {
+/// Verifies exactly one batch within `limits`, and returns the offset and the timestamp of each
+/// record, in order. It takes far less memory than [`records`].
+pub fn timestamps(batch: &[u8], limits: &BatchLimits) -> Result<Vec<(Offset, i64)>, BatchError> {
     let (header, section) = unpack(batch, limits, &mut 0)?;
     let mut out = Vec::new();
     walk(&section, &header, limits, |raw, _| {
-        out.push(raw.timestamp_ms)
+        out.push((
+            header.base_offset.plus(raw.offset_delta.into()),
+            raw.timestamp_ms,
+        ))
     })?;
     Ok(out)
 }
@@ -126,7 +131,7 @@ fn check_crc(header: &BatchHeader, batch: &[u8]) -> Result<(), BatchError> {
 }
 
 /// Checks everything but the records. Returns the header and the decompressed record bytes.
-fn unpack<'b>(
+pub(super) fn unpack<'b>(
     batch: &'b [u8],
     limits: &BatchLimits,
     unpacked_bytes: &mut usize,
@@ -151,19 +156,21 @@ fn unpack<'b>(
 }
 
 /// A decoded record that borrows from the batch.
-struct RawRecord<'s> {
-    /// Position of the record in its batch, from 0.
-    offset_delta: u32,
-    timestamp_ms: i64,
-    key: Option<&'s [u8]>,
-    value: Option<&'s [u8]>,
+pub(super) struct RawRecord<'s> {
+    /// The record's offset minus the batch's base offset.
+    pub offset_delta: u32,
+    pub timestamp_ms: i64,
+    pub key: Option<&'s [u8]>,
+    pub value: Option<&'s [u8]>,
+    /// The encoded record without its length.
+    pub body: &'s [u8],
 }
 
 /// The names and values of one record's headers.
-type RawHeaders<'s> = Vec<(&'s str, &'s [u8])>;
+pub(super) type RawHeaders<'s> = Vec<(&'s str, &'s [u8])>;
 
 /// Decodes the uncompressed `section` and calls `each` with every record and its headers.
-fn walk<'s>(
+pub(super) fn walk<'s>(
     mut section: &'s [u8],
     header: &BatchHeader,
     limits: &BatchLimits,
@@ -173,6 +180,8 @@ fn walk<'s>(
     let mut headers_left = limits.max_headers;
     let mut largest = i64::MIN;
     let mut keyless = Vec::new();
+    // The offsets of a batch rise and end at its last one, so the skipped ones only add up.
+    let (mut skipped, all_skipped) = (0, header.span as u32 - header.record_count);
     for index in 0..header.record_count {
         let before = section.len();
         let missing = BatchError::record(index, "is missing or truncated");
@@ -180,7 +189,19 @@ fn walk<'s>(
         let record_len = before - section.len();
         check_limit("bytes of the record", record_len, limits.max_record_bytes)?;
         record_headers.clear();
-        let raw = read_record(body, index, header, headers_left, &mut record_headers)?;
+        if index + 1 == header.record_count {
+            skipped = all_skipped;
+        }
+        let deltas = index + skipped..index + all_skipped + 1;
+        let raw = read_record(
+            body,
+            index,
+            deltas,
+            header,
+            headers_left,
+            &mut record_headers,
+        )?;
+        skipped = raw.offset_delta - index;
         headers_left -= record_headers.len();
         largest = largest.max(raw.timestamp_ms);
         if limits.needs_keys && raw.key.is_none() && keyless.len() < MAX_NAMED_RECORDS {
@@ -205,16 +226,18 @@ fn walk<'s>(
     Ok(())
 }
 
-/// Decodes one record, and appends its headers, at most `headers_left`, to `headers`.
+/// Decodes one record, whose offset delta must be one of `deltas`. Appends its headers, at most
+/// `headers_left`, to `headers`.
 fn read_record<'s>(
-    mut body: &'s [u8],
+    body: &'s [u8],
     index: u32,
+    deltas: Range<u32>,
     header: &BatchHeader,
     headers_left: usize,
     headers: &mut RawHeaders<'s>,
 ) -> Result<RawRecord<'s>, BatchError> {
     let fault = |what| BatchError::record(index, what);
-    let input = &mut body;
+    let input = &mut &body[..];
     // Skip the record's attributes, which Kafka does not use.
     input.split_off_first().ok_or(fault("has no attributes"))?;
     let delta_ms = take_i64(input).ok_or(fault("timestamp delta is not a valid varint"))?;
@@ -225,9 +248,11 @@ fn read_record<'s>(
     };
     let timestamp_ms = timestamp_ms.ok_or(fault("timestamp overflows"))?;
     let offset_delta = take_i32(input).ok_or(fault("offset delta is not a valid varint"))?;
-    if i64::from(offset_delta) != i64::from(index) {
-        return Err(fault("offset delta differs from the record's position"));
-    }
+    let offset_delta = u32::try_from(offset_delta)
+        .ok()
+        .filter(|it| deltas.contains(it));
+    let offset_delta =
+        offset_delta.ok_or(fault("offset delta differs from the record's position"))?;
     let key = take_nullable(input).ok_or(fault("key is truncated"))?;
     let value = take_nullable(input).ok_or(fault("value is truncated"))?;
     let count = take_i32(input).and_then(|count| usize::try_from(count).ok());
@@ -245,10 +270,11 @@ fn read_record<'s>(
         return Err(fault("is longer than its fields"));
     }
     Ok(RawRecord {
-        offset_delta: index,
+        offset_delta,
         timestamp_ms,
         key,
         value,
+        body,
     })
 }
 

@@ -1,7 +1,8 @@
 //! Splits a buffer of consecutive batches, using only their headers.
 
 use super::error::BatchError;
-use super::header::BatchHeader;
+use super::header::{BatchHeader, EntryKind};
+use crate::Offset;
 use bytes::Bytes;
 
 /// Iterates over the batches in `bytes` without copying, and ends after the first error. Checks
@@ -24,4 +25,25 @@ pub fn split(mut bytes: Bytes) -> impl Iterator<Item = Result<Bytes, BatchError>
 /// Like [`split`], but yields the header of each batch.
 pub fn headers(bytes: &Bytes) -> impl Iterator<Item = Result<BatchHeader, BatchError>> + use<> {
     split(bytes.clone()).map(|batch| BatchHeader::parse(&batch?))
+}
+
+/// Divides `bytes` at its empty entries, and leaves those out. Returns each run of other entries
+/// with the offset after it, without copying.
+pub fn without_empty(bytes: &Bytes) -> Result<Vec<(Bytes, Offset)>, BatchError> {
+    let (mut runs, mut run, mut run_end) = (Vec::new(), 0..0, Offset(0));
+    while run.end < bytes.len() {
+        let header = BatchHeader::parse(&bytes[run.end..])?;
+        let after = run.end + header.length as usize;
+        match header.kind {
+            EntryKind::Records | EntryKind::Gap => {
+                (run.end, run_end) = (after, header.next_offset())
+            }
+            EntryKind::Empty => {
+                let before = std::mem::replace(&mut run, after..after);
+                runs.extend((!before.is_empty()).then(|| (bytes.slice(before), run_end)));
+            }
+        }
+    }
+    runs.extend((!run.is_empty()).then(|| (bytes.slice(run), run_end)));
+    Ok(runs)
 }

@@ -11,7 +11,7 @@ use bytes::{Bytes, BytesMut};
 pub fn stamp_base_offset(batch: &mut [u8], base_offset: Offset) -> Result<(), BatchError> {
     let parsed = BatchHeader::parse(batch)?;
     let base = i64::try_from(base_offset.0).unwrap_or(i64::MAX);
-    check_offsets(base, parsed.record_count)?;
+    check_offsets(base, u32::try_from(parsed.span).unwrap_or(u32::MAX))?;
     batch[..8].copy_from_slice(&base.to_be_bytes());
     Ok(())
 }
@@ -80,7 +80,7 @@ pub(super) fn finish_header(batch: &mut [u8], attributes: u16, records: i32) {
 }
 
 /// Computes and writes the checksum of exactly one batch.
-fn write_crc(batch: &mut [u8]) {
+pub(super) fn write_crc(batch: &mut [u8]) {
     let crc = crc32c::crc32c(&batch[AT_ATTRIBUTES..]);
     set_field(batch, AT_CRC, crc.to_be_bytes());
 }

@@ -263,7 +263,7 @@ impl ActiveRange {
             } => {
                 let header = BatchHeader::parse(&payload).expect("the batch was verified");
                 if !traps::active(Trap::WatermarkIgnoresAcks) {
-                    self.end.raise(base_offset.plus(header.record_count.into()));
+                    self.end.raise(base_offset.plus(header.span));
                 }
                 append_time_ms = state.times.of_ack(&header, base_offset);
                 self.metrics.topic_ack_seconds.observe_us(took_us);

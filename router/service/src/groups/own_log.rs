@@ -150,10 +150,14 @@ fn decode(batches: Bytes) -> Result<Vec<LogItem>, WireError> {
     for bytes in batch::split(batches) {
         let bytes = bytes?;
         let header = BatchHeader::parse(&bytes)?;
-        if header.gap.is_some() {
-            items.push(LogItem::Gap(header.base_offset..header.next_offset()));
-        } else {
-            items.extend(batch::records(&bytes)?.into_iter().map(LogItem::Record));
+        match header.kind {
+            batch::EntryKind::Gap => {
+                items.push(LogItem::Gap(header.base_offset..header.next_offset()))
+            }
+            // Nothing compacts a group's log, so an empty entry fails here.
+            batch::EntryKind::Records | batch::EntryKind::Empty => {
+                items.extend(batch::records(&bytes)?.into_iter().map(LogItem::Record))
+            }
         }
     }
     Ok(items)

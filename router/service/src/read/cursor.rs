@@ -16,7 +16,7 @@ use kafka_core::fetch::Progress;
 use parking_lot::Mutex;
 use seam_service::memory_limit::MemoryLimit;
 use seam_transport::pool::Held;
-use seam_wire::batch::BatchHeader;
+use seam_wire::batch::{BatchHeader, without_empty};
 use seam_wire::msg::TailFrom;
 use seam_wire::policy::Operation;
 use seam_wire::{Offset, RangeId, WireError};
@@ -307,10 +307,13 @@ impl Shared {
             };
             self.end.raise(records.next);
             self.publish(move |buffer| {
-                buffer.bytes += records.payload.len();
-                buffer
-                    .runs
-                    .push_back((records.payload.clone(), records.next));
+                // Some Kafka clients stick at a batch without records. No log ends in an empty
+                // entry, so the client moves on with the entry behind it.
+                let runs = without_empty(&records.payload);
+                for run in runs.expect("the relay has parsed each header") {
+                    buffer.bytes += run.0.len();
+                    buffer.runs.push_back(run);
+                }
             });
             self.refresh_end();
             tokio::select! {

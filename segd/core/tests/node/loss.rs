@@ -35,7 +35,10 @@ fn gaps(effects: Effects, segment: SegmentId) -> Vec<(Offset, u64)> {
     for write in effects.writes(segment).concat() {
         if let Write::Records { payload, .. } = write {
             let headers = batch::headers(&payload).map(Result::unwrap);
-            gaps.extend(headers.map(|header| (header.base_offset, header.gap.unwrap())));
+            for header in headers {
+                assert_eq!(header.kind, batch::EntryKind::Gap);
+                gaps.push((header.base_offset, header.span));
+            }
         }
     }
     gaps

@@ -8,7 +8,7 @@ use crate::tenants::quotas::bytes_worth;
 use crate::tenants::unpack::{UnpackError, unpack};
 use bytes::Bytes;
 use router_core::seek::{Seek, SeekStep};
-use seam_wire::batch::{self, BatchHeader, BatchLimits};
+use seam_wire::batch::{self, BatchHeader, BatchLimits, EntryKind};
 use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -49,8 +49,8 @@ impl Scanner<'_> {
         target_ms: i64,
     ) -> Result<Option<TimedOffset>, WireError> {
         let (from, mut scan) = (offsets.start, Scan::new(self, offsets));
-        while let Some((header, batch)) = scan.next().await? {
-            if header.gap.is_none() && header.max_timestamp_ms >= target_ms {
+        while let Some((header, batch)) = scan.next_batch().await? {
+            if header.max_timestamp_ms >= target_ms {
                 // The turn may take long, and the feed would read ahead meanwhile.
                 scan.feed = None;
                 let mut times = decode(self, batch, from).await?;
@@ -66,15 +66,13 @@ impl Scanner<'_> {
     pub async fn largest(&self, offsets: Range<Offset>) -> Result<Option<TimedOffset>, WireError> {
         let (from, mut scan) = (offsets.start, Scan::new(self, offsets));
         let (mut cut, mut top) = (None, None::<(i64, Bytes)>);
-        while let Some((header, batch)) = scan.next().await? {
+        while let Some((header, batch)) = scan.next_batch().await? {
             let time_ms = header.max_timestamp_ms;
-            match header.gap {
+            if header.base_offset < from {
                 // The header may name the timestamp of a deleted record.
-                None if header.base_offset < from => cut = Some(batch),
-                None if top.as_ref().is_none_or(|it| it.0 < time_ms) => {
-                    top = Some((time_ms, batch))
-                }
-                None | Some(_) => {}
+                cut = Some(batch);
+            } else if top.as_ref().is_none_or(|it| it.0 < time_ms) {
+                top = Some((time_ms, batch));
             }
         }
         drop(scan);
@@ -101,16 +99,23 @@ impl Scanner<'_> {
             };
             let mut scan = Scan::new(self, at..seek.offsets.end);
             let (mut read, mut time_ms) = (at..at, i64::MAX);
-            // A gap entry has no time, so it counts as a part of the batch after it.
+            // An entry without records has no time, so it counts as a part of the batch after it.
             while let Some((header, batch)) = scan.next().await? {
                 read = read.start.min(header.base_offset)..header.next_offset();
-                if header.gap.is_none() {
+                if has_records(&header) {
                     time_ms = time_of(&header, &batch);
                     break;
                 }
             }
             seek.narrow(read, time_ms);
         }
+    }
+}
+
+fn has_records(header: &BatchHeader) -> bool {
+    match header.kind {
+        EntryKind::Records => true,
+        EntryKind::Gap | EntryKind::Empty => false,
     }
 }
 
@@ -127,20 +132,20 @@ async fn decode(
         let began = Instant::now();
         let times = batch::timestamps(&batch, limits);
         throttle.charge(bytes_worth(began));
-        Ok((BatchHeader::parse(&batch)?.base_offset, times?))
+        times
     });
-    let (base_offset, times) = decoded.await.map_err(|error| match error {
+    let times = decoded.await.map_err(|error| match error {
         UnpackError::Invalid(error) => {
             let detail = format!("a stored batch at or after offset {from} is invalid: {error}");
             WireError::refused(ErrorCode::BadBatch, detail)
         }
         UnpackError::TryLater(error) => error,
     })?;
-    let timed = move |(index, timestamp_ms): (usize, i64)| TimedOffset {
-        offset: base_offset.plus(index as u64),
+    let timed = |(offset, timestamp_ms)| TimedOffset {
+        offset,
         timestamp_ms,
     };
-    let all = times.into_iter().enumerate().map(timed);
+    let all = times.into_iter().map(timed);
     Ok(all.filter(move |it| it.offset >= from))
 }
 
@@ -164,6 +169,16 @@ impl<'a> Scan<'a> {
             feed: None,
             unread: Bytes::new(),
             bytes: 0,
+        }
+    }
+
+    /// Like [`Self::next`], but steps over the entries without records.
+    async fn next_batch(&mut self) -> Result<Option<(BatchHeader, Bytes)>, WireError> {
+        loop {
+            match self.next().await? {
+                Some((header, _)) if !has_records(&header) => {}
+                next => return Ok(next),
+            }
         }
     }
 

@@ -114,7 +114,7 @@ impl Writer {
     }
 
     fn write_new(&mut self, append: PendingAppend, cx: &mut Context<'_>) {
-        let records = u64::from(append.header.record_count);
+        let records = append.header.span;
         let base = self.primary.assign(records);
         let ack = PendingAck::new(&append, base);
         let batch = batch::stamped(append.batch, base).expect("the shell parsed this header");

@@ -38,7 +38,7 @@ impl PendingAck {
     /// Creates the ack for `append`, whose first record has the offset `base`.
     pub fn new(append: &PendingAppend, base: Offset) -> Self {
         PendingAck {
-            end: base.plus(append.header.record_count.into()),
+            end: base.plus(append.header.span),
             stream: append.stream,
             seq: append.seq,
             base,

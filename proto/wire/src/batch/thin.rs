@@ -1,0 +1,208 @@
+//! Shows the keys of a stored batch to compaction, and removes records from it.
+//!
+//! A kept record keeps its offset, timestamp, key, value and headers (invariant C1). Only the
+//! encoding of its offset changes, because a thinned batch begins at its first record.
+
+use super::error::{BatchError, check_limit};
+use super::header::{
+    AT_LAST_OFFSET_DELTA, AT_LENGTH, AT_MAX_TIMESTAMP, AT_RECORD_COUNT, BATCH_HEADER_LEN,
+    BatchHeader, LENGTH_END,
+};
+use super::limits::{BatchLimits, MAX_BATCH_BYTES};
+use super::reader::{RawRecord, unpack, walk};
+use super::stamp::{write_crc, write_producer};
+use super::varint;
+use crate::Offset;
+use crate::field::set_field;
+use bytes::Bytes;
+
+/// What compaction needs to know about a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordKey<'a> {
+    pub offset: Offset,
+    pub key: Option<&'a [u8]>,
+    /// The record has a key and no value.
+    pub is_tombstone: bool,
+}
+
+impl<'a> RecordKey<'a> {
+    fn of(header: &BatchHeader, raw: &RawRecord<'a>) -> Self {
+        RecordKey {
+            offset: header.base_offset.plus(raw.offset_delta.into()),
+            key: raw.key,
+            is_tombstone: raw.key.is_some() && raw.value.is_none(),
+        }
+    }
+}
+
+/// A record that stays.
+struct Kept<'a> {
+    offset_delta: u32,
+    timestamp_ms: i64,
+    body: &'a [u8],
+}
+
+/// Verifies exactly one stored batch, and calls `each` with its records in order.
+pub fn keys(batch: &[u8], mut each: impl FnMut(RecordKey<'_>)) -> Result<(), BatchError> {
+    let limits = BatchLimits::of_stored();
+    let (header, section) = unpack(batch, &limits, &mut 0)?;
+    walk(&section, &header, &limits, |raw, _| {
+        each(RecordKey::of(&header, &raw))
+    })
+}
+
+/// Verifies exactly one stored batch, and returns batches with those of its records that `keeps`
+/// accepts. If it accepts all, that is the batch itself.
+///
+/// A thinned batch has the old one's compression and arrival, and no producer. It may compress
+/// worse than the old one, and becomes several if it would then be too large.
+pub fn thin(
+    batch: &Bytes,
+    mut keeps: impl FnMut(RecordKey<'_>) -> bool,
+) -> Result<Vec<Bytes>, BatchError> {
+    let limits = BatchLimits::of_stored();
+    let (header, section) = unpack(batch, &limits, &mut 0)?;
+    let mut kept = Vec::new();
+    walk(&section, &header, &limits, |raw, _| {
+        if keeps(RecordKey::of(&header, &raw)) {
+            kept.push(Kept {
+                offset_delta: raw.offset_delta,
+                timestamp_ms: raw.timestamp_ms,
+                body: raw.body,
+            });
+        }
+    })?;
+    if kept.len() == header.record_count as usize {
+        return Ok(vec![batch.clone()]);
+    }
+    build_within(batch, &header, &kept, MAX_BATCH_BYTES.max(batch.len()))
+}
+
+/// Builds batches of at most `max_bytes` from the records `kept` of `old`.
+fn build_within(
+    old: &[u8],
+    header: &BatchHeader,
+    kept: &[Kept<'_>],
+    max_bytes: usize,
+) -> Result<Vec<Bytes>, BatchError> {
+    let (Some(first), Some(last)) = (kept.first(), kept.last()) else {
+        return Ok(Vec::new());
+    };
+    let old_header = old[..BATCH_HEADER_LEN].to_vec();
+    let mut batch = header.compression.compress(&encode(kept), old_header)?;
+    if batch.len() > max_bytes && kept.len() > 1 {
+        drop(batch);
+        let (front, back) = kept.split_at(kept.len() / 2);
+        let halves = [front, back].map(|half| build_within(old, header, half, max_bytes));
+        return Ok(halves.into_iter().collect::<Result<Vec<_>, _>>()?.concat());
+    }
+    check_limit("bytes of a compacted batch", batch.len(), max_bytes)?;
+
+    let base_offset = header.base_offset.plus(first.offset_delta.into());
+    let times = kept.iter().map(|record| record.timestamp_ms);
+    let max_timestamp_ms = times.fold(i64::MIN, i64::max);
+    let length = (batch.len() - LENGTH_END) as u32;
+    let last_delta = last.offset_delta - first.offset_delta;
+    set_field(&mut batch, 0, base_offset.0.to_be_bytes());
+    set_field(&mut batch, AT_LENGTH, length.to_be_bytes());
+    set_field(&mut batch, AT_LAST_OFFSET_DELTA, last_delta.to_be_bytes());
+    set_field(&mut batch, AT_MAX_TIMESTAMP, max_timestamp_ms.to_be_bytes());
+    set_field(
+        &mut batch,
+        AT_RECORD_COUNT,
+        (kept.len() as u32).to_be_bytes(),
+    );
+    write_producer(&mut batch, None)?;
+    write_crc(&mut batch);
+    Ok(vec![Bytes::from(batch)])
+}
+
+/// Encodes the records with offset deltas that count from the first of them.
+fn encode(kept: &[Kept<'_>]) -> Vec<u8> {
+    const MAX_LENGTH_BYTES: usize = 5;
+    let sizes = kept.iter().map(|it| MAX_LENGTH_BYTES + it.body.len());
+    let mut out = Vec::with_capacity(sizes.sum());
+    for record in kept {
+        let mut rest = &record.body[1..];
+        varint::take_i64(&mut rest).expect("the walk has read the timestamp delta");
+        let before = &record.body[..record.body.len() - rest.len()];
+        varint::take_i32(&mut rest).expect("the walk has read the offset delta");
+        let delta = i64::from(record.offset_delta - kept[0].offset_delta);
+        let length = before.len() + varint::len(delta) + rest.len();
+        varint::put(&mut out, length as i64);
+        out.extend_from_slice(before);
+        varint::put(&mut out, delta);
+        out.extend_from_slice(rest);
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::{self, BatchBuilder, Codec, stamp::finish_header};
+
+    /// Returns a batch at offset 100 with 200 records, whose timestamps fall.
+    fn stored(codec: Codec) -> Result<Bytes, BatchError> {
+        let mut builder = BatchBuilder::default().producer(Some((crate::ProducerId(7), 1, 2)));
+        for n in 0..200_u8 {
+            let (value, headers) = ([n; 40], [("h".to_owned(), Bytes::from(vec![n]))]);
+            let value = (n % 3 > 0).then_some(&value[..]);
+            builder.push(9_000 - i64::from(n), Some(&[n]), value, &headers)?;
+        }
+        let plain = builder.build()?;
+        let (header, section) = plain.split_at(BATCH_HEADER_LEN);
+        let mut packed = codec.compress(section, header.to_vec())?;
+        finish_header(&mut packed, codec as u16, 200);
+        batch::stamped(batch::with_arrival(packed.into(), Some(5_000)), Offset(100))
+    }
+
+    #[test]
+    fn kept_records_stay_as_they_were_in_every_compression() -> Result<(), BatchError> {
+        use Codec::*;
+        for codec in [None, Gzip, Snappy, Lz4, Zstd] {
+            let plain = stored(codec)?;
+            for old in [batch::with_append_time(plain.clone(), 77), plain] {
+                let keeps = |offset: Offset| offset.0 % 50 == 7;
+                let mut expected = batch::records(&old)?;
+                expected.retain(|record| keeps(record.offset));
+                let new = thin(&old, |record| keeps(record.offset))?.remove(0);
+                assert_eq!(batch::records(&new)?, expected, "{codec}");
+
+                let header = BatchHeader::parse(&new)?;
+                assert_eq!((header.base_offset, header.span), (Offset(107), 151));
+                assert_eq!((header.compression, header.producer), (codec, Option::None));
+                assert_eq!(batch::arrived_by_ms(&new), batch::arrived_by_ms(&old));
+                assert_eq!(batch::verify(&new, 1 << 20).ok(), Option::None);
+
+                assert_eq!(thin(&new, |_| true)?, std::slice::from_ref(&new));
+                assert!(thin(&new, |_| false)?.is_empty());
+                let again = thin(&new, |record| record.offset > Offset(107))?;
+                assert_eq!(batch::records(&again[0])?, expected[1..]);
+            }
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn a_batch_that_would_be_too_large_is_halved() -> Result<(), BatchError> {
+        let old = stored(Codec::None)?;
+        let (header, mut kept) = (BatchHeader::parse(&old)?, Vec::new());
+        let (section, limits) = (&old[BATCH_HEADER_LEN..], BatchLimits::of_stored());
+        walk(section, &header, &limits, |raw, _| {
+            kept.push(Kept {
+                offset_delta: raw.offset_delta,
+                timestamp_ms: raw.timestamp_ms,
+                body: raw.body,
+            })
+        })?;
+        let mut records = Vec::new();
+        for part in build_within(&old, &header, &kept, 1_000)? {
+            assert!(part.len() <= 1_000);
+            records.extend(batch::records(&part)?);
+        }
+        assert_eq!(records, batch::records(&old)?);
+        assert!(build_within(&old, &header, &kept, 70).is_err());
+        Ok(())
+    }
+}
