@@ -88,6 +88,7 @@ pub mod telemetry {
     pub use seam_transport::telemetry::{TelemetryError, TelemetryGuard, has_collector, init};
 }
 pub use seam_wire::batch::Compression;
+pub use seam_wire::compaction::CompactionInfo;
 pub use seam_wire::health::{
     CheckAnswer, CheckFor, ClusterHealth, CopyCondition, CopyHealth, HealthState, HolderInfo,
     NodeCheck, NodeCopies, RangeHealth, SegmentCopies, Wait,

@@ -127,6 +127,7 @@ impl AdminService {
                 answer_to::<request::AddRanges>(&caller.readable(self.describe(id)?))
             }
             (DeleteRecords { .. }, Answer::Recorded) => answer_to::<request::DeleteRecords>(&()),
+            (CompactTopic { .. }, Answer::Recorded) => answer_to::<request::CompactTopic>(&()),
             (DeleteTopic { .. }, Answer::Recorded) => answer_to::<request::DeleteTopic>(&()),
             (RollTopic { .. }, Answer::Rolling(heads)) => {
                 answer_to::<request::RollTopic>(&heads.iter().map(|head| head.0).collect())

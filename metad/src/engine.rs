@@ -11,8 +11,8 @@ use crate::server::StartError;
 use crate::traces::Traces;
 use bytes::Bytes;
 use metad_core::{
-    Answer, Command, Effect, Input, Meta, Outcome, Planner, PlannerTiming, ProposalId, ReplyId,
-    RollBy,
+    Answer, Command, CompactionStep, Effect, Input, Meta, Outcome, Planner, PlannerTiming,
+    ProposalId, ReplyId, RollBy,
 };
 use metad_log::{MetaLog, ProposeError, RestoreError, StateMachine};
 use parking_lot::{Mutex, MutexGuard};
@@ -355,8 +355,8 @@ impl StateMachine for Applier {
     }
 }
 
-/// Logs the applied commands that interest an operator: changes of nodes, recoveries, and moves
-/// for load, which it also counts.
+/// Logs the applied commands that interest an operator: changes of nodes and recoveries, and also
+/// passes of compaction and moves for load, which it counts.
 fn log_event(command: &Command, outcome: &Outcome, metrics: &MetadMetrics) {
     match command {
         _ if outcome.refusal().is_some() => {}
@@ -384,6 +384,17 @@ fn log_event(command: &Command, outcome: &Outcome, metrics: &MetadMetrics) {
             metrics.load_moves.inc();
             tracing::info!(%segment, "a head moves to nodes with less load");
         }
+        Command::Compact { range, step } => match step {
+            CompactionStep::Swap { built, .. } => {
+                metrics.compaction_passes.inc();
+                tracing::info!(%range, clean = %built.clean, "a pass has compacted a range");
+            }
+            CompactionStep::Fail { failure, .. } => {
+                metrics.compaction_failures.inc();
+                tracing::warn!(%range, why = failure.why, "a pass of compaction has failed");
+            }
+            CompactionStep::Plan(_) | CompactionStep::DeleteInputs { .. } => {}
+        },
         Command::Recover(appointment) => {
             let (segment, agent) = (appointment.segment, appointment.agent);
             if let Outcome::Appointed { epoch, candidate } = outcome {

@@ -25,6 +25,12 @@ seam_service::metric_struct! {
         pub load_moves: Counter,
         /// Moves for load that the leader may still make; 0 on other members
         pub balance_credits: Gauge,
+        /// Passes of compaction that this member, as the leader, swapped in
+        pub compaction_passes: Counter,
+        /// Passes of compaction that this member, as the leader, ended without a swap
+        pub compaction_failures: Counter,
+        /// Ranges that wait for a pass of compaction; 0 on other members
+        pub compactions_waiting: Gauge,
         /// Open watch streams
         pub watchers: Gauge,
         /// Watch streams closed because the watcher fell too far behind
@@ -108,6 +114,10 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
         let (meta, counts) = (guard.meta(), guard.meta().counters());
         set(&metrics.leader, has_majority && guard.planner().leads());
         set(&metrics.version, meta.version());
+        set(
+            &metrics.compactions_waiting,
+            guard.planner().compactions_waiting(),
+        );
         set(&metrics.balance_credits, guard.planner().balance_credits());
         set(&metrics.rolls, counts.used);
         let values = [counts.made, counts.used, counts.reclaimed, counts.open];

@@ -128,7 +128,8 @@ fn opened_ranges(meta: &Meta, change: &AdminChange) -> u32 {
     } else if let AdminChange::RollTopic {
         name,
         range_index: None,
-    } = change
+    }
+    | AdminChange::CompactTopic { name } = change
     {
         present(name)
     } else {

@@ -109,6 +109,7 @@ fn describe(view: &EngineGuard<'_>, topic: TopicView, chain_limit: usize) -> Top
             sealed_bytes: range.sealed_bytes,
             stuck: view.planner().stuck(view.now, meta, range.id),
             unserved: view.planner().unserved(view.now, meta, range.id),
+            compaction: view.planner().compaction(view.now, meta, range.id),
         }
     });
     TopicInfo {

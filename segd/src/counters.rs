@@ -81,6 +81,12 @@ seam_service::metric_struct! {
         pub fill_mismatches: Counter,
         /// Fills that built the producer table anew, because no source had one
         pub fill_tables_rebuilt: Counter,
+        /// Bytes that passes of compaction read from their inputs
+        pub build_read_bytes: Counter,
+        /// Bytes in the outputs of compaction that this node built
+        pub build_written_bytes: Counter,
+        /// Passes of compaction whose outputs this node could not build
+        pub builds_failed: Counter,
         /// Recoveries started as agent
         pub recovery_started: Counter,
         /// Recoveries reported as agent

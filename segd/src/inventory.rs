@@ -4,8 +4,11 @@
 use crate::meta::MetadLink;
 use crate::node_loop::NodeEvent;
 use seam_transport::meta_client::MetaError;
+use seam_wire::codec::LEVEL_OF_0_3;
+use seam_wire::compaction::{BuildState, BuilderReport};
 use seam_wire::copies::{CopyOrder, Inventory, MAX_INVENTORY_COPIES};
 use seam_wire::message::Body;
+use segd_core::compaction::max_keys;
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 
@@ -47,11 +50,22 @@ impl MetadLink {
         };
         inventory.lagging.truncate(MAX_INVENTORY_COPIES);
         self.fills.report(&mut inventory);
+        let mut build = self.fills.build_report();
         // The copies come last, so that a fill which has just ended is listed as closed.
         let listed = self.health.copies.lock().next_inventory(self.page_copies());
         (inventory.copies, inventory.complete) = (listed.copies, listed.complete);
         // A full page may have left out the damage that a verification has found.
-        inventory.verifying |= inventory.copies.len() == self.page_copies();
+        let is_full = inventory.copies.len() == self.page_copies();
+        inventory.verifying |= is_full;
+        // It may also have left out an output, which the leader would take for lost.
+        if let Some((_, state @ BuildState::Built(_))) = build.as_mut().filter(|_| is_full) {
+            *state = BuildState::Running;
+        }
+        inventory.builder = (*self.marked.borrow() >= LEVEL_OF_0_3).then(|| BuilderReport {
+            max_keys: max_keys(self.config.limits.memory_bytes as u64),
+            backup_version: self.backup.version(),
+            build,
+        });
         inventory
     }
 
@@ -77,6 +91,7 @@ impl MetadLink {
             match order {
                 CopyOrder::Fill(fill) => self.fills.order(fill),
                 CopyOrder::Verify(segments) => self.fills.verify(segments),
+                CopyOrder::Build(build) => self.fills.order_build(build),
                 CopyOrder::DeleteSpare { .. } | CopyOrder::DeleteDiscarded { .. } => {
                     deletes = self
                         .inbox

@@ -4,6 +4,7 @@ use crate::config::SegdConfig;
 use crate::fill::Fills;
 use crate::health::NodeHealth;
 use crate::inventory::SentAt;
+use crate::meta_backup::MetaBackup;
 use crate::node_loop::Inbox;
 use crate::registration::{MIN_PAUSE, Registration};
 use seam_grpc::HeartbeatRequest;
@@ -33,6 +34,7 @@ pub struct MetadLink {
     pub inbox: Inbox,
     /// Takes the orders to fill copies.
     pub fills: Arc<Fills>,
+    pub backup: Arc<MetaBackup>,
     /// The highest format level with which this process has marked its folder, or has tried to.
     pub marked: tokio::sync::watch::Sender<u32>,
 }

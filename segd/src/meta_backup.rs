@@ -14,6 +14,7 @@ use seam_wire::backup::{self, BackupMessage, HEAD_BYTES, MAX_BYTES, PART_BYTES};
 use seam_wire::frame::Frame;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -34,6 +35,8 @@ pub struct MetaBackup {
     home: Arc<dyn Disk>,
     /// Counts the failed attempts to fetch or store a backup.
     failures: Counter,
+    /// The version of the backup that this process has last found or made durable; 0 for none.
+    version: AtomicU64,
 }
 
 impl MetaBackup {
@@ -44,7 +47,13 @@ impl MetaBackup {
             client,
             home,
             failures,
+            version: AtomicU64::new(0),
         })
+    }
+
+    /// Returns the version of metad's state that the node's backup has at least; 0 if it has none.
+    pub fn version(&self) -> u64 {
+        self.version.load(Ordering::Relaxed)
     }
 
     /// Asks the leader for a newer backup after every `interval_ms` (at least 10), once the node
@@ -79,9 +88,13 @@ impl MetaBackup {
         }
         // A backup that is missing or damaged is simply replaced.
         let stored = self.stored_version(reads_all).await.unwrap_or(0);
+        self.version.fetch_min(stored, Ordering::Relaxed);
         let outcome = self.store(self.client.backup(stored).await?).await;
         if outcome.is_err() {
             self.on_disk(|home| whole::remove(home, NEW_NAME)).await?;
+        } else {
+            let version = self.stored_version(false).await.unwrap_or(0);
+            self.version.store(version, Ordering::Relaxed);
         }
         outcome
     }

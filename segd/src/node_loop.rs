@@ -261,6 +261,9 @@ impl NodeLoop {
         };
         match &input {
             Input::Meta(update) => {
+                if update.reset {
+                    self.store.cancel_unlisted_parts(&update.items);
+                }
                 for item in &update.items {
                     self.dial_if_peer(item);
                     if let MetaItem::Segment(view) = item

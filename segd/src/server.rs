@@ -141,7 +141,9 @@ impl Server {
             role: Role::Segd,
         };
         let fills = Fills::new(&config, &nodes, &store, &inbox, &counters, &background);
+        let meta_backup = MetaBackup::new(client.clone(), store.home(), &registry);
         let metad = Arc::new(MetadLink {
+            backup: Arc::clone(&meta_backup),
             marked: tokio::sync::watch::Sender::new(seam_wire::codec::OLDEST_LEVEL),
             fills: Arc::clone(&fills),
             client,
@@ -175,7 +177,6 @@ impl Server {
             failed.push(Input::JournalFailed);
         });
         let stop = CancellationToken::new();
-        let meta_backup = MetaBackup::new(metad.client.clone(), store.home(), &registry);
         let backups = Arc::clone(&meta_backup).keep_fresh(config.limits.meta_backup_ms);
         let reaction = "this node caches no records";
         let memory = MemoryLimit::start(config.limits.memory_bytes, reaction, &registry);
@@ -205,6 +206,7 @@ impl Server {
         let mut tasks = JoinSet::new();
         tasks.spawn(seam_work::task(scrub));
         tasks.spawn(seam_work::task(Arc::clone(&fills).run_verifications()));
+        tasks.spawn(seam_work::task(Arc::clone(&fills).run_builds()));
         tasks.spawn(seam_work::task(space));
         tasks.spawn(seam_work::task(fills.run()));
         tasks.spawn(seam_work::task(backups));

@@ -58,9 +58,11 @@ export function Chain({ topic, range, gauge: newest, stale, compact }) {
     <div class="range ${stale ? 'stale' : ''}">
       <header>
         <h3>Range ${range.index}</h3>
-        <span class="muted">${caption(head, gauge)}</span>
+        <span class="muted">${caption(head, gauge)}${compacted(range.compaction)}</span>
       </header>
       <${Notice} text=${range.stuck ?? range.unserved} />
+      <${Notice} text=${range.compaction?.failure
+        && `The last pass of compaction failed: ${range.compaction.failure}`} />
       <div class="chain" style=${{ '--lane': `${lanePx}px`, '--lanes': String(lanes.length) }}>
         <div class="names">${lanes.map((node) => html`<div>segd-${node}</div>`)}</div>
         <div class="track" ref=${element}>
@@ -88,6 +90,12 @@ function caption(head, gauge) {
   if (!gauge) return "the head's size is unknown";
   const amount = AMOUNTS[gauge.unit];
   return `head at ${amount(gauge.used)} of ${amount(gauge.hard_cap)}`;
+}
+
+function compacted(state) {
+  if (!state) return '';
+  const next = state.is_running ? 'a pass is running' : state.waits;
+  return ` · compacted below offset ${number(state.clean)}${next ? ` · ${next}` : ''}`;
 }
 
 function Column({ segment, prior, left, size, middle, fill, href }) {

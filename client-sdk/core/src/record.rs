@@ -8,7 +8,7 @@ pub struct Record {
     /// Records with the same key go to the same range and keep their order. Records without a key
     /// fill one batch for each range in turn. A producer with a fixed range overrides both rules.
     pub key: Option<Bytes>,
-    /// The payload. Readers can tell `None` from an empty value.
+    /// The payload. Readers can tell `None`, which makes a tombstone, from an empty value.
     pub value: Option<Bytes>,
     /// Pairs of name and content, kept in order.
     pub headers: Vec<(String, Bytes)>,
@@ -24,6 +24,11 @@ impl Record {
             value: Some(value.into()),
             ..Record::default()
         }
+    }
+
+    /// Creates a record that has a key and no value. In a compacted topic it deletes the key.
+    pub fn tombstone(key: impl Into<Bytes>) -> Self {
+        Record::default().key(key)
     }
 
     #[must_use]

@@ -1,4 +1,4 @@
-//! Adds ranges to a topic, and deletes the oldest records of a range.
+//! Adds ranges to a topic, compacts it, and deletes the oldest records of a range.
 
 use super::{Admin, TopicInfo};
 use crate::error::{Error, require_range};
@@ -13,12 +13,22 @@ impl Admin {
     /// seconds.
     ///
     /// Most keys then belong to another range, so a reader may get a key's new records before its
-    /// old ones.
+    /// old ones. Compaction works within one range, so a moved key keeps its last old record.
     pub async fn add_ranges(&self, name: &str, total: u32) -> Result<TopicInfo, Error> {
         validate_user_name(name)?;
         let what = format!("add ranges to topic {name:?}");
         let name = name.to_owned();
         self.change(&what, request::AddRanges { name, total }).await
+    }
+
+    /// Asks for passes that compact each range up to its present end, except for the segments that
+    /// the topic's minimal lag protects. Fails if compaction is off for the topic.
+    ///
+    /// It returns at once. A range is done when its [`CompactionInfo`](crate::CompactionInfo) no
+    /// longer says `is_requested`.
+    pub async fn compact_topic(&self, name: &str) -> Result<(), Error> {
+        let (what, name) = (format!("compact topic {name:?}"), name.to_owned());
+        self.change(&what, request::CompactTopic { name }).await
     }
 
     /// Deletes the records below the offset `before` in the range with this index, and returns the

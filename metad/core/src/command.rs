@@ -231,7 +231,8 @@ pub enum Command {
     /// Raises the cluster's uptime to this value, unless it is higher already.
     AdvanceUptime { uptime_ms: u64 },
     /// Raises the cluster's format level, unless it is that high already. Every release must be
-    /// able to read this command, so that it can tell when it is too old.
+    /// able to read this command, so that it can tell when it is too old. At level 4, the topics
+    /// that ask for compaction get an endless minimal lag.
     RaiseLevel(crate::FormatLevel),
     /// Changes the digests and holders of sealed segments. Skips each change whose conditions no
     /// longer hold.
@@ -264,6 +265,13 @@ pub enum Command {
     },
     /// Makes all of these changes, or none if they exceed a limit. It needs format level 3.
     ChangePolicy(Vec<seam_wire::policy::PolicyChange>),
+    /// Takes one step of a pass of compaction. It needs format level 4.
+    Compact {
+        range: RangeId,
+        step: crate::CompactionStep,
+    },
+    /// Asks for passes that compact each range through this segment. It needs format level 4.
+    RequestCompaction(Vec<(RangeId, SegmentId)>),
 }
 
 impl Command {
@@ -280,9 +288,9 @@ impl Command {
             RegisterRouter(_) | RemoveRouter { .. } | ChangePolicy(_) => None,
             RegisterNode(_) | SetNodeState { .. } => None,
             CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
-            AddRanges { .. } | DeleteRecords(_) => None,
+            AddRanges { .. } | DeleteRecords(_) | RequestCompaction(_) => None,
             ChangeCopies(_) | AcceptHoles(_) | Depart { .. } => None,
-            PrepareRoot { range, .. } | Trim { range, .. } => Some(*range),
+            PrepareRoot { range, .. } | Trim { range, .. } | Compact { range, .. } => Some(*range),
             AdvanceUptime { .. } | RaiseLevel(_) | RecordTimings { .. } => None,
             Prepare { prior: segment, .. }
             | MarkReady { segment, .. }

@@ -123,6 +123,8 @@ pub enum Refusal {
     ReleaseNotAsked(SegmentId),
     #[error("the segment has had {current} roll requests, not {given}")]
     StaleRollRequest { current: u32, given: u32 },
+    #[error("this step of compaction does not apply: {0}")]
+    StalePass(&'static str),
 }
 
 impl Refusal {

@@ -79,9 +79,9 @@ fn needed_for_change(change: &AdminChange) -> Need<'_> {
         AdminChange::AlterTopic { name, .. } | AdminChange::AlterKafkaSettings { name, .. } => {
             Need::rule(AlterConfigs, Topic(name))
         }
-        AdminChange::AddRanges { name, .. } | AdminChange::RollTopic { name, .. } => {
-            Need::rule(Alter, Topic(name))
-        }
+        AdminChange::AddRanges { name, .. }
+        | AdminChange::RollTopic { name, .. }
+        | AdminChange::CompactTopic { name } => Need::rule(Alter, Topic(name)),
         AdminChange::DeleteTopic { name, .. } | AdminChange::DeleteRecords { name, .. } => {
             Need::rule(Delete, Topic(name))
         }

@@ -156,7 +156,7 @@ pub(crate) fn body(bytes: &[u8], known: u8) -> Result<&[u8], CodecError> {
     }
 }
 
-pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 

@@ -79,6 +79,9 @@ pub struct Inventory {
     /// The node's load. About one heartbeat in a second has it, from format level 4 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<crate::load::LoadReport>,
+    /// Each heartbeat has it from format level 4 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub builder: Option<crate::compaction::BuilderReport>,
 }
 
 /// A [`Fill`] that ended without a closed copy.
@@ -110,6 +113,8 @@ pub enum CopyOrder {
     },
     /// Read these copies and replicas in full, and list those that are damaged.
     Verify(Vec<SegmentId>),
+    /// Build the outputs of a pass of compaction. It needs format level 4.
+    Build(crate::compaction::Build),
 }
 
 /// An order to build a closed copy from the node's own sound batches and those of other nodes.

@@ -64,6 +64,7 @@ pub enum FindingCode {
     RepairFailing,
     ZoneFull,
     VerificationOverdue,
+    CompactionOverdue,
     MemberBehind,
     NodeFilling,
     UnderReplicated,
@@ -97,8 +98,9 @@ impl FindingCode {
             | RouterDown | RouterCutOff | LinkDown | RecoveryWaiting | RollFailing
             | NoPlacement | TooFewNodes | DrainBlocksReplica | ReservedNodeNeeded
             | CopiesDiffer | RepairBlocked | RepairFailing | ZoneFull | VerificationOverdue
-            | MemberBehind | UnderReplicated | DiskLow | ClockWrong | RulesNotEnforced
-            | AdminsMisconfigured | ZoneIndispensable | DiskFilling | Waiting => Severity::Warning,
+            | CompactionOverdue | MemberBehind | UnderReplicated | DiskLow | ClockWrong
+            | RulesNotEnforced | AdminsMisconfigured | ZoneIndispensable | DiskFilling
+            | Waiting => Severity::Warning,
             NodeFilling | RepairDelayed | Verifying | NodeLeaving | SegmentsCrowded
             | InventoryPending | SingleCopy | MixedReleases | UpgradeUnfinished => Severity::Info,
         }

@@ -13,6 +13,7 @@ pub mod batch;
 pub mod bucket;
 mod choice;
 pub mod codec;
+pub mod compaction;
 pub mod copies;
 pub mod envelope;
 pub mod error;

@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 /// The one party that may begin a candidate, that is, set its start offset (invariant R13).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum BeginRight {
-    /// Nobody: this is the first segment of its range and starts at offset 0.
+    /// Nobody: this is the first segment of its range and starts at offset 0, or an output of
+    /// compaction.
     Root,
     /// The primary of the prior segment, when it switches.
     Primary,
@@ -41,7 +42,8 @@ pub struct SegmentSpec {
     pub id: SegmentId,
     pub topic: TopicId,
     pub range: RangeId,
-    /// The segment this one was prepared to follow; `None` for the first of a range.
+    /// The segment this one was prepared to follow; `None` for the first of a range, and for an
+    /// output of compaction.
     pub prior: Option<SegmentId>,
     /// Counts the candidates that metad prepared for `prior`, from 1.
     pub attempt: u32,
@@ -95,8 +97,8 @@ pub enum SegmentState {
         next: SegmentId,
         log_start: Offset,
     },
-    /// A candidate that no roll chose, or a segment of a deleted topic. The nodes delete their
-    /// replicas and confirm that.
+    /// A candidate that no roll chose, a segment of a deleted topic, or one off the chain. The
+    /// nodes delete their replicas and confirm that.
     Reclaiming,
     /// The final view of a reclaimed or trimmed segment: every node has confirmed the deletion or
     /// left the cluster, and metad forgets the segment.
@@ -213,6 +215,10 @@ pub struct SegmentView {
     /// Counts the changes of `holders`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub holders_version: u32,
+    /// The segment is in no chain, and routers ignore it: a pass of compaction has yet to swap it
+    /// in, or has swapped it out. It needs format level 4.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub off_chain: bool,
 }
 
 impl SegmentView {
@@ -221,6 +227,7 @@ impl SegmentView {
         SegmentView {
             holders: spec.replicas.clone(),
             holders_version: 0,
+            off_chain: false,
             spec,
             state,
             primary_incarnation: None,
@@ -259,7 +266,7 @@ pub enum RollReason {
     ReplicaLost,
     /// The topic's replica count or ack quorum has changed.
     ReplicaCount,
-    /// Retention by age needs the roll, or the topic's age limits have changed.
+    /// Retention by age or compaction needs the roll, or the topic's age limits have changed.
     Retention,
     /// The topic can expire, and metad checks whether anybody still writes to it.
     Expiry,

@@ -206,6 +206,12 @@ traps! {
     OldGenerationCommits = "old-generation-commits",
     /// A router never starts a group's task again once it has ended.
     GroupTaskStaysDown = "group-task-stays-down",
+    /// metad deletes the inputs of a pass before the nodes have a backup from after the swap.
+    DeleteBeforeBackup = "delete-before-backup",
+    /// metad swaps the outputs of a pass in as soon as one builder has made them.
+    OneBuilderDecides = "one-builder-decides",
+    /// A pass whose key map is full removes the tombstones that it has not mapped.
+    TombstoneAboveClean = "tombstone-above-clean",
 }
 
 #[cfg(feature = "traps")]

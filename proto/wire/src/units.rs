@@ -58,6 +58,10 @@ pub fn parse_millis(text: &str) -> Result<u64, UnitError> {
     scaled(text, number, found.ok_or_else(invalid)?.1)
 }
 
+/// The time that a topic's settings call [`FOREVER`]. It is the largest of Kafka's numbers.
+pub const FOREVER_MS: u64 = i64::MAX as u64;
+pub const FOREVER: &str = "forever";
+
 /// Like [`parse_millis`], but returns a [`Duration`].
 pub fn parse_duration(text: &str) -> Result<Duration, UnitError> {
     parse_millis(text).map(Duration::from_millis)

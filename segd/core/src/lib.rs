@@ -10,6 +10,7 @@
 //!
 //! ARCHITECTURE.md lists the invariants R1 to R15 and says where each is asserted.
 
+pub mod compaction;
 pub mod fence;
 pub mod fill;
 pub mod gate;

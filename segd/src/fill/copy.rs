@@ -7,6 +7,7 @@ use crate::node_loop::NodeEvent;
 use crate::store::{Part, TableAt};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
+use seam_journal::Disk;
 use seam_wire::copies::{CopyState, FailedFill, Fill};
 use seam_wire::fetch::{Fetch, Fetched, Wanted};
 use seam_wire::frame::Frame;
@@ -37,18 +38,37 @@ pub struct FillFacts {
 }
 
 /// A fill of a segment that this node holds and knows as sealed.
-struct RunningFill<'a> {
-    fills: &'a Fills,
-    order: &'a Fill,
-    spec: SegmentSpec,
+pub(super) struct RunningFill<'a> {
+    pub fills: &'a Fills,
+    pub order: &'a Fill,
+    pub spec: SegmentSpec,
     /// The segment's first offset.
-    start: Offset,
+    pub start: Offset,
     /// The segment's end and successor.
-    decision: Decision,
+    pub decision: Decision,
     /// The old file may have records that the new one lacks. Only an operator deletes those.
-    keeps_old: bool,
+    pub keeps_old: bool,
     /// The other nodes among the order's sources whose addresses were known when the fill began.
-    sources: Vec<NodeView>,
+    pub sources: Vec<NodeView>,
+}
+
+/// Keeps background writes away from the last part of the disk, which is for appends.
+#[derive(Clone)]
+pub(super) struct DiskRoom {
+    disk: Arc<dyn Disk>,
+    reserve_bytes: u64,
+}
+
+impl DiskRoom {
+    /// Fails unless `bytes` more leave the reserve free. Blocks.
+    pub fn check(&self, bytes: usize) -> Result<()> {
+        let reserve = self.reserve_bytes.min(self.disk.total_bytes()? / 10);
+        ensure!(
+            self.disk.free_bytes()?.saturating_sub(bytes as u64) >= reserve,
+            "the disk is nearly full; free space, or lower limits.repair_reserve_bytes"
+        );
+        Ok(())
+    }
 }
 
 impl Fills {
@@ -74,6 +94,21 @@ impl Fills {
         Some(failure)
     }
 
+    /// Asks the node loop about the order's segment and sources.
+    pub(super) async fn facts(&self, order: &Fill) -> Result<FillFacts> {
+        let (reply, facts) = oneshot::channel();
+        let event = NodeEvent::Fill(Box::new(order.clone()), reply);
+        let _ = self.inbox.internal.send(event);
+        facts.await.context("the node is stopping")
+    }
+
+    pub(super) fn disk_room(&self) -> DiskRoom {
+        DiskRoom {
+            disk: self.store.home(),
+            reserve_bytes: self.limits.repair_reserve_bytes,
+        }
+    }
+
     /// Returns `None` if the node has the copy already or the segment is being deleted. Waits for a
     /// view that fits the order, until `repair_timeout_ms` after `since`.
     async fn look_up<'a>(
@@ -82,17 +117,12 @@ impl Fills {
         since: Tick,
     ) -> Result<Option<RunningFill<'a>>> {
         loop {
-            let (reply, facts) = oneshot::channel();
-            let _ = self
-                .inbox
-                .internal
-                .send(NodeEvent::Fill(Box::new(order.clone()), reply));
             let FillFacts {
                 view,
                 copy,
                 is_disputed,
                 sources,
-            } = facts.await.context("the node is stopping")?;
+            } = self.facts(order).await?;
             let is_done =
                 matches!(copy, CopyState::Closed(own) if order.digest.is_none_or(|it| it == own));
             if is_done || view.as_ref().is_some_and(|view| view.state.is_discarded()) {
@@ -139,7 +169,7 @@ impl RunningFill<'_> {
             loop {
                 match assembly.step() {
                     FillStep::Read { node, offsets } => {
-                        self.read(&mut assembly, node, offsets).await
+                        self.read(&mut assembly, node, offsets).await;
                     }
                     FillStep::Write(batches) => part = self.write(part, batches).await?,
                     FillStep::Close => return self.install(part, &ranking).await.map(|()| None),
@@ -165,8 +195,14 @@ impl RunningFill<'_> {
         bail!("no source has the records that metad committed; bring a good copy back")
     }
 
-    /// Reads one step's worth of batches, at the node's pace, and gives them to `assembly`.
-    async fn read(&self, assembly: &mut Assembly, node: NodeId, offsets: Range<Offset>) {
+    /// Reads one step's worth of batches, at the node's pace, and gives them to `assembly`. Logs
+    /// and returns the reason if `node` fails.
+    pub async fn read(
+        &self,
+        assembly: &mut Assembly,
+        node: NodeId,
+        offsets: Range<Offset>,
+    ) -> Option<String> {
         let (background, ceiling) = (&self.fills.background, self.fills.limits.ceilings().repairs);
         background.wait_for_ceiling(Lane::Fills).await;
         let max_bytes = step_bytes(ceiling);
@@ -180,9 +216,7 @@ impl RunningFill<'_> {
                     let cost = step_cost(ceiling, payload.len());
                     background.wait(Lane::Fills, cost).await;
                 }
-                let Err(why) = assembly.on_batches(node, payload) else {
-                    return;
-                };
+                let why = assembly.on_batches(node, payload).err()?;
                 self.fills.counters.bad_batches.inc();
                 why
             }
@@ -191,22 +225,17 @@ impl RunningFill<'_> {
                 answer.map_or_else(|error| format!("{error:#}"), |_| "wrong answer".to_owned())
             }
         };
-        self.fills.warn(format_args!(
-            "cannot read {} on {node}: {why}",
-            self.spec.id
-        ));
+        let why = format!("cannot read {} on {node}: {why}", self.spec.id);
+        self.fills.warn(format_args!("{why}"));
+        Some(why)
     }
 
     async fn write(&self, mut part: Part, batches: Bytes) -> Result<Part> {
-        let (disk, bytes) = (self.fills.store.home(), batches.len() as u64);
-        let reserve = self.fills.limits.repair_reserve_bytes;
+        let (room, bytes) = (self.fills.disk_room(), batches.len() as u64);
         let written = blocking(move || {
-            ensure!(
-                disk.free_bytes()?.saturating_sub(bytes) >= reserve.min(disk.total_bytes()? / 10),
-                "the disk is nearly full; free space, or lower limits.repair_reserve_bytes"
-            );
+            room.check(batches.len())?;
             part.append(batches)?;
-            Ok(part)
+            anyhow::Ok(part)
         });
         let part = written.await??;
         self.fills.counters.fill_bytes.inc_by(bytes);

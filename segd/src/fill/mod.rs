@@ -1,10 +1,12 @@
 //! Fills copies of sealed segments on the leader's orders, and serves the fills of other nodes:
-//! the shell around [`segd_core::fill`].
+//! the shell around [`segd_core::fill`]. Also `build`s the outputs of compaction, from entries that
+//! it reads in the same way.
 //!
 //! The bytes bypass the node loop and the journal, and travel on connections of their own.
 //!
 //! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
 
+mod build;
 mod copy;
 mod links;
 mod source;
@@ -47,6 +49,9 @@ pub struct Fills {
     unverified: Mutex<BTreeSet<SegmentId>>,
     /// Wakes [`Fills::run_verifications`].
     verify_ordered: Notify,
+    builds: Mutex<build::Builds>,
+    /// Wakes [`Fills::run_builds`].
+    build_ordered: Notify,
     links: SourceLinks,
     /// metad has accepted this disk. Before that, its data may be another cluster's (invariant H7).
     is_admitted: AtomicBool,
@@ -80,6 +85,8 @@ impl Fills {
             ordered: Notify::new(),
             unverified: Mutex::default(),
             verify_ordered: Notify::new(),
+            builds: Mutex::default(),
+            build_ordered: Notify::new(),
             is_admitted: AtomicBool::new(false),
             links: SourceLinks::new(nodes.clone(), timeout),
             background: background.clone(),

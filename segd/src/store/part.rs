@@ -132,6 +132,11 @@ impl Part {
         self.contents.digest
     }
 
+    /// Returns the total size of the batches so far.
+    pub fn bytes(&self) -> u64 {
+        self.contents.bytes
+    }
+
     /// Appends batches that start at [`Self::end`], without a sync. Writes none of them if one is
     /// too large or has a wrong checksum or offset, or if the segment was deleted. A disk error
     /// discards the part. Blocks.

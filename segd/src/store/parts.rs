@@ -6,7 +6,8 @@
 use super::folder::FileKind;
 use super::{PartError, Store};
 use seam_wire::SegmentId;
-use std::collections::BTreeMap;
+use seam_wire::meta::MetaItem;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -101,6 +102,23 @@ impl Store {
         if let Some(part) = self.parts.lock().get_mut(&segment) {
             part.deleted = true;
         }
+    }
+
+    /// Cancels the parts of the segments that metad has removed, by a full snapshot's `items`. A
+    /// node that was down has seen no view that reclaims them. Does not block.
+    pub fn cancel_unlisted_parts(&self, items: &[MetaItem]) {
+        let mut unlisted = BTreeSet::from_iter(self.parts.lock().keys().copied());
+        let mut known_below = SegmentId(0);
+        for item in items {
+            if let MetaItem::Segment(view) = item {
+                unlisted.remove(&view.spec.id);
+            } else if let MetaItem::Ids { next_segment } = item {
+                known_below = *next_segment;
+            }
+        }
+        unlisted
+            .range(..known_below)
+            .for_each(|id| self.cancel_part(*id));
     }
 
     /// Removes the unclaimed parts that were cancelled or have been idle for `keep`. Blocks.

@@ -25,6 +25,8 @@ SETTINGS = {
     "segment.ms": ["604800000"],
     "unclean.leader.election.enable": ["false", "true"],
 }
+# Each change sets this too, so that no pass of compaction runs during a sequence.
+LONG_LAG = dict(name="min.compaction.lag.ms", value="86400000")
 WRONG_SETTINGS = [("no.such.key", "1"), ("retention.ms", "soon"), ("retention.ms", "-2"),
                   ("cleanup.policy", "never"), ("min.insync.replicas", "0"), ("flush.ms", "x"),
                   ("message.timestamp.type", "Now"), ("compression.type", "zip")]
@@ -71,7 +73,7 @@ def create_topics(run):
                           by_hand | dict(num_partitions=-1, replication_factor=-1),
                           dict(name=run.pick("a b", "..", "x" * 250)))
     else:
-        topic["configs"] = settings(run, topic["name"] not in run.topics())
+        topic["configs"] = settings(run, topic["name"] not in run.topics()) + [LONG_LAG]
     change(run, "CreateTopics", topic["name"], topics=[topic], validate_only=run.one_in(10))
 
 
@@ -104,7 +106,7 @@ def add_partitions(run):
 
 def replace_settings(run):
     topic = run.topic()
-    chosen = settings(run, topic in run.topics())
+    chosen = settings(run, topic in run.topics()) + [LONG_LAG]
     change(run, "AlterConfigs", topic, resources=resource(topic, configs=chosen),
            validate_only=run.one_in(6))
 
@@ -116,6 +118,7 @@ def edit_settings(run):
     if run.one_in(5) and topic in run.topics():
         edits = [dict(name=run.pick("cleanup.policy", "cleanup.policy", "retention.ms"),
                       config_operation=run.pick(APPEND, SUBTRACT), value="compact")]
+    edits.append(LONG_LAG | dict(config_operation=SET))
     change(run, "IncrementalAlterConfigs", topic, resources=resource(topic, configs=edits),
            validate_only=run.one_in(6))
 

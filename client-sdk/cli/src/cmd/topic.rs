@@ -1,7 +1,7 @@
-//! `seam topic`: create, list, describe, alter, add-ranges, delete-records, delete.
+//! `seam topic`: create, list, describe, alter, add-ranges, compact, delete-records, delete.
 
 use super::topic_args::{AlterFlags, CreateFlags};
-use super::topic_view;
+use super::{topic_compact, topic_view};
 use crate::consent::Consent;
 use crate::global::Global;
 use crate::output::Out;
@@ -41,7 +41,8 @@ Examples:
   seam topic describe events
   seam topic describe events --json | jq '.ranges[].segments[].copies'")]
     Describe { topic: String },
-    /// Change settings. Retention and replicas apply at once, the rest from the next segment on.
+    /// Change settings. Retention, compaction and replicas apply at once, the rest from the next
+    /// segment on.
     #[command(after_help = "\
 Examples:
   seam topic alter events --segment-bytes 256MiB --max-age 0
@@ -63,6 +64,18 @@ Examples:
         total: u32,
         #[command(flatten)]
         consent: Consent,
+    },
+    /// Compact a topic up to its present end, so that only the last record of each key stays.
+    #[command(after_help = "\
+Examples:
+  seam topic create users --cleanup compact
+  seam topic compact users
+Compaction also runs by itself. See docs/guides/compaction.md.")]
+    Compact {
+        topic: String,
+        /// Return as soon as metad has recorded the request.
+        #[arg(long)]
+        no_wait: bool,
     },
     /// Delete the oldest records of a range.
     #[command(after_help = "\
@@ -131,7 +144,17 @@ impl TopicCommand {
                 consent,
             } => {
                 consent.ask(&format!("send most keys of {topic} to other ranges"))?;
-                topic_view::settings(&admin().await?.add_ranges(&topic, total).await?, out)
+                let info = admin().await?.add_ranges(&topic, total).await?;
+                if info.config.cleanup.needs_keys() {
+                    eprintln!(
+                        "seam: a key that has moved keeps its last record in its old range; \
+                         only a tombstone with `seam produce --range` deletes it there"
+                    );
+                }
+                topic_view::settings(&info, out)
+            }
+            TopicCommand::Compact { topic, no_wait } => {
+                topic_compact::run(&admin().await?, &topic, no_wait, out).await
             }
             TopicCommand::DeleteRecords {
                 topic,
@@ -173,6 +196,11 @@ fn deleted_by(changes: &AlterTopic, now: &TopicConfig) -> Option<&'static str> {
     let (new, old) = (retention(&changes.applied_to(now)), retention(now));
     if lowers(Some(new.0), old.0) || lowers(Some(new.1), old.1) {
         return Some("the records beyond the new retention");
+    }
+    let new = changes.applied_to(now);
+    let lag = |it: &TopicConfig| it.is_compacted().then_some(it.min_compaction_lag_ms);
+    if lag(&new).is_some_and(|new| lag(now).is_none_or(|old| new < old)) {
+        return Some("the older records of each key");
     }
     (changes.replicas? < now.replicas).then_some("copies of all records")
 }

@@ -5,6 +5,7 @@ use anyhow::{Result, ensure};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use seam_wire::topic::{SettingUnit, TopicSetting};
+use seam_wire::units::{FOREVER, FOREVER_MS};
 use seamlog::{AlterTopic, TopicConfig};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -51,7 +52,10 @@ fn flag(setting: &'static TopicSetting) -> Arg {
     let (placeholder, parse): (_, fn(&str) -> Result<u64>) = match setting.unit {
         SettingUnit::Count => ("N", |text| Ok(text.parse()?)),
         SettingUnit::Bytes => ("SIZE", |text| Ok(units::parse_bytes(text)?)),
-        SettingUnit::Millis => ("TIME", |text| Ok(units::parse_millis(text)?)),
+        SettingUnit::Millis => ("TIME", |text| match text {
+            FOREVER => Ok(FOREVER_MS),
+            _ => Ok(units::parse_millis(text)?),
+        }),
         SettingUnit::Word(words) => {
             let choice = |(word, meaning)| PossibleValue::new(word).help(meaning);
             let parser = PossibleValuesParser::new(words().into_iter().map(choice));

@@ -5,7 +5,7 @@ use crate::units;
 use anyhow::Result;
 use seam_ops::copies_view;
 use seam_wire::topic::{SettingUnit, kafka};
-use seamlog::{HealthState, RangeInfo, SegmentInfo, TopicConfig, TopicInfo};
+use seamlog::{CompactionInfo, HealthState, RangeInfo, SegmentInfo, TopicConfig, TopicInfo};
 
 /// Prints a table with one row for each topic.
 pub fn list(topics: &[TopicInfo], out: &mut Out) -> Result<()> {
@@ -71,12 +71,16 @@ pub fn describe(topic: &TopicInfo, out: &mut Out) -> Result<()> {
         } else if let Some(why) = &range.unserved {
             out.line(format!("  NOT SERVED: {why}"))?;
         }
+        for line in range.compaction.iter().flat_map(compaction_lines) {
+            out.line(format!("  {line}"))?;
+        }
+        let counted = range.compaction.as_ref().map_or("RECORDS", |_| "OFFSETS");
         let headings = [
             "  SEGMENT",
             "STATE",
             "START",
             "END",
-            "RECORDS",
+            counted,
             "BYTES",
             "NODES, PRIMARY FIRST WHILE OPEN",
         ];
@@ -98,7 +102,7 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
             bytes if matches!(setting.unit, SettingUnit::Bytes) => units::bytes_rough(bytes),
             value => setting.unit.format(value),
         };
-        out.line(format!("  {:<16} {value}", setting.flag.replace('-', " ")))?;
+        out.line(format!("  {:<19} {value}", setting.flag.replace('-', " ")))?;
     }
     if !topic.config.kafka.is_empty() {
         out.line("set by Kafka's clients")?;
@@ -107,13 +111,38 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
         let remark = kafka::remark(&topic.config, key).map(|it| format!(" ({it})"));
         out.line(format!("  {key}={value}{}", remark.unwrap_or_default()))?;
     }
-    if !topic.config.cleanup.applies_retention() {
-        out.line("this topic grows without bound: Seamlog compacts nothing, and retention is off")?;
+    if topic.config.cleanup.needs_keys() && !topic.config.is_compacted() {
+        let command = format!("seam topic alter {} --min-compaction-lag 0", topic.name);
+        out.line(format!(
+            "this topic keeps its history: `{command}` starts its compaction"
+        ))?;
     }
     if topic.config.replicas == 1 {
         out.line("unprotected: each record has a single copy, and is lost with its disk")?;
     }
     Ok(())
+}
+
+fn compaction_lines(state: &CompactionInfo) -> impl Iterator<Item = String> {
+    let running = if state.is_running {
+        ", and a pass is running"
+    } else {
+        ""
+    };
+    let replaced = (state.replaced_bytes > 0).then(|| units::bytes_rough(state.replaced_bytes));
+    let lines = [
+        Some(format!("compacted below offset {}{running}", state.clean)),
+        state
+            .waits
+            .as_ref()
+            .map(|why| format!("the next pass waits: {why}")),
+        state
+            .failure
+            .as_ref()
+            .map(|why| format!("the last pass FAILED: {why}")),
+        replaced.map(|size| format!("{size} in replaced segments wait for a backup of metad")),
+    ];
+    lines.into_iter().flatten()
 }
 
 fn segment_row(segment: &SegmentInfo) -> [String; 7] {

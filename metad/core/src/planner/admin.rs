@@ -104,6 +104,7 @@ impl Planner {
             AdminChange::DeleteRecords { name, id, starts } => {
                 delete_records(cx.meta, &name, id, &starts)?
             }
+            AdminChange::CompactTopic { name } => compaction_request(cx.meta, &name)?,
             AdminChange::DeleteTopic { name, id } => {
                 let topic = find_topic(cx.meta, &name)?.id;
                 if id.is_some_and(|id| id != topic) && !traps::active(Trap::DeletionByName) {
@@ -320,6 +321,26 @@ fn delete_records(
         *floor = start.max(*floor);
     }
     Ok(Command::DeleteRecords(highest.into_iter().collect()))
+}
+
+/// Returns the command that has passes compact the topic up to its present end.
+fn compaction_request(meta: &Meta, name: &str) -> Result<Command, WireError> {
+    validate_user_name(name).map_err(invalid)?;
+    let config = find_topic(meta, name)?.config;
+    let remedy = if meta.format_level().number < LEVEL_OF_0_3 {
+        "seam cluster finish-upgrade".to_owned()
+    } else if !config.cleanup.needs_keys() {
+        format!("seam topic alter {name} --cleanup compact")
+    } else if !config.is_compacted() {
+        format!("seam topic alter {name} --min-compaction-lag 0")
+    } else {
+        let heads = find_heads(meta, name, None)?.into_iter();
+        let heads = heads.map(|id| (meta.record(id).range, id));
+        return Ok(Command::RequestCompaction(heads.collect()));
+    };
+    Err(invalid(format!(
+        "compaction is off for topic {name:?}: `{remedy}` switches it on"
+    )))
 }
 
 /// Returns the topic's settings with `patch` applied. An ack quorum that was a majority stays one,

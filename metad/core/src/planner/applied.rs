@@ -19,6 +19,8 @@ impl Planner {
         let proposed_at = token.and_then(|token| self.out.finish_proposal(cx, token, outcome));
         if outcome.refusal().is_none() {
             self.note_effect(cx, command, outcome, proposed_at);
+            let (nodes, copies, out) = (&self.nodes, &self.copies, &mut self.out);
+            self.compaction.on_applied(cx, nodes, copies, out, command);
         }
         let ranges = match command {
             Command::CreateTopic { id: topic, .. }
@@ -30,6 +32,7 @@ impl Planner {
             Command::RegisterNode(_) | Command::SetNodeState { .. } | Command::Depart { .. } => {
                 return self.out.schedule.mark_all();
             }
+            Command::RequestCompaction(heads) => heads.iter().map(|(range, _)| *range).collect(),
             _ => Vec::from_iter(command.range(cx.meta)),
         };
         for range in &ranges {
@@ -75,8 +78,10 @@ impl Planner {
                 self.recoveries.end_recovery(segment);
             }
             (Command::DeleteTopic { .. }, _) => self.forget_finished_segments(cx.meta),
-            // New retention settings take effect immediately.
-            (Command::AlterTopic { .. }, _) => self.next_sweep = now,
+            // New retention settings take effect immediately, and so does a request.
+            (Command::AlterTopic { .. } | Command::RequestCompaction(_), _) => {
+                self.next_sweep = now
+            }
             _ => {}
         }
     }

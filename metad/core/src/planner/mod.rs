@@ -7,15 +7,16 @@
 //! that the range should have, and proposes the next missing step. Periodic sweeps go round all
 //! ranges, so a lost event delays a roll but never blocks it.
 //!
-//! Six parts make the decisions: `nodes`, `rolls`, `recoveries`, `copies`, `balance` and
-//! `retention`. A part keeps its fields private. It gets a `Context` to read, the `Outbox` to act,
-//! and shared references to the parts that it reads. Only this file, `admin`, `applied`, `reports`,
-//! `queries` and `waits` have the whole planner, and they pass each event to the parts.
+//! Seven parts make the decisions: `nodes`, `rolls`, `recoveries`, `copies`, `balance`, `retention`
+//! and `compaction`. A part keeps its fields private. It gets a `Context` to read, the `Outbox` to
+//! act, and shared references to the parts that it reads. Only this file, `admin`, `applied`,
+//! `reports`, `queries` and `waits` have the whole planner, and they pass each event to the parts.
 
 mod admin;
 mod applied;
 mod balance;
 mod clock;
+mod compaction;
 mod context;
 mod copies;
 mod io;
@@ -38,6 +39,7 @@ pub use queries::Backlog;
 use crate::{Command, Meta, PlannerTiming};
 use balance::Balance;
 use clock::Clock;
+use compaction::Compaction;
 use context::Context;
 use copies::Copies;
 use nodes::Nodes;
@@ -61,6 +63,7 @@ pub struct Planner {
     recoveries: Recoveries,
     copies: Copies,
     balance: Balance,
+    compaction: Compaction,
     /// When the planner sweeps next.
     next_sweep: Tick,
     /// When the planner goes on with the ranges that its last step has left, if any.
@@ -236,8 +239,8 @@ impl Planner {
         };
     }
 
-    /// Does the periodic work: marks ranges as dirty, trims them, moves heads for load, and
-    /// proposes waiting measurements.
+    /// Does the periodic work: marks ranges as dirty, trims and compacts them, moves heads for
+    /// load, and proposes waiting measurements.
     fn sweep(&mut self, cx: Context<'_>) {
         self.next_sweep = cx.now.after_ms(cx.timing.sweep_ms);
         self.commit_uptime(cx);
@@ -251,7 +254,10 @@ impl Planner {
         }
         for range in &ranges {
             retention::sweep(cx, &mut self.out, *range);
+            self.compaction.sweep(cx, &mut self.out, *range);
         }
+        self.compaction
+            .advance(cx, &self.nodes, &self.copies, &mut self.out);
         if self.balance.starts_round(cx) {
             let movable = self.nodes.refresh_loads(cx);
             let (nodes, rolls, out) = (&self.nodes, &mut self.rolls, &mut self.out);
@@ -342,11 +348,16 @@ impl Planner {
             let lagging = inventory.lagging.iter().map(|(_, follower)| *follower);
             self.nodes.on_load(cx, node, &report, lagging);
         }
+        if let Some(report) = inventory.builder.take() {
+            self.compaction.note_report(node, page.incarnation, report);
+        }
         self.copies.note_inventory(cx, node, inventory);
         self.nodes
             .note_silent_peers(cx, &mut self.out, node, page.number == 0, silent);
         self.count_copies(cx);
-        let orders = self.copies.orders_for(cx, &self.nodes, node, &filling);
+        let mut orders = self.copies.orders_for(cx, &self.nodes, node, &filling);
+        let (nodes, copies, out) = (&self.nodes, &self.copies, &mut self.out);
+        orders.extend(self.compaction.answer(cx, nodes, copies, out, node));
         self.out.reply(reply, Answer::Orders(orders));
     }
 
@@ -354,6 +365,7 @@ impl Planner {
     fn count_copies(&mut self, cx: Context<'_>) {
         for node in self.copies.update_standings(cx, &self.nodes) {
             self.nodes.forget(node);
+            self.compaction.forget(node);
         }
         self.copies.assess_step(cx);
     }

@@ -5,6 +5,7 @@ use super::nodes::NodeReport;
 use super::requests::invalid;
 use crate::Meta;
 use seam_wire::admin::NodeOrphans;
+use seam_wire::compaction::CompactionInfo;
 use seam_wire::error::WireError;
 use seam_wire::health::{
     CheckFor, CopyHealth, HealthState, NodeCheck, NodeCopies, RangeHealth, SegmentCopies,
@@ -59,6 +60,16 @@ impl Planner {
     pub fn unserved(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<String> {
         let cx = self.context(now, meta);
         self.write_wait(cx, range).map(|wait| wait.why)
+    }
+
+    /// Describes the compaction of a range. `None` if no passes run for its topic.
+    pub fn compaction(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<CompactionInfo> {
+        self.compaction.describe(self.context(now, meta), range)
+    }
+
+    /// Returns the number of ranges that wait for a pass of compaction. 0 on other members.
+    pub fn compactions_waiting(&self) -> usize {
+        self.compaction.waiting()
     }
 
     /// Returns how many more heads the leader may move for load now. 0 on other members.

@@ -53,7 +53,8 @@ impl Planner {
         let (working, mut by_reason) = (self.working_nodes(cx), BTreeMap::new());
         for topic in meta.topics() {
             for (index, range) in topic.ranges.iter().enumerate() {
-                for wait in self.range_waits(cx, &working, *range).into_iter().flatten() {
+                let own = self.range_waits(cx, &working, *range).into_iter();
+                for wait in own.chain([self.compaction_wait(cx, *range)]).flatten() {
                     let first = || (format!("{} range {index}", topic.name), 0u64);
                     by_reason.entry(wait).or_insert_with(first).1 += 1;
                 }
@@ -223,6 +224,14 @@ impl Planner {
             vec![to.clone()],
             format!("{to} does not answer {from}: repair the network between them"),
         ))
+    }
+
+    /// Returns why the range's compaction is overdue. That puts no record at risk, so it does not
+    /// count for the state of the copies.
+    fn compaction_wait(&self, cx: Context<'_>, range: RangeId) -> Option<Wait> {
+        let why = self.compaction.overdue(cx, range)?;
+        let why = format!("compaction is overdue ({why}): remove the cause, and metad tries again");
+        Some(passing(CompactionOverdue, Vec::new(), why))
     }
 
     /// Returns for how long the repairs of an absent node's sealed segments wait for it.

@@ -45,7 +45,7 @@ pub enum CopyStep {
 }
 
 impl Meta {
-    /// Returns the record of a segment that is sealed and not trimmed.
+    /// Returns the record of a segment that is sealed and in its chain.
     pub(crate) fn sealed(&self, id: SegmentId) -> Option<&SegmentRecord> {
         self.segments.get(&id).filter(|s| s.is_sealed())
     }

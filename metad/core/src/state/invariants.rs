@@ -113,7 +113,8 @@ impl Meta {
         let holders = s.holders();
         let distinct = !holders.is_empty() && BTreeSet::from_iter(holders).len() == holders.len();
         check(distinct, "H3: a segment keeps holders, on distinct nodes")?;
-        let known = s.state.is_discarded() || holders.iter().all(|n| self.nodes.contains_key(n));
+        let is_unneeded = s.state.is_discarded() || s.off_chain;
+        let known = is_unneeded || holders.iter().all(|n| self.nodes.contains_key(n));
         check(known, "H10: no segment names a removed node as a holder")?;
         let fits = (replicas.clamp(1, 2)..=replicas).contains(&ack_quorum);
         check(fits, "R1: 2 <= ack quorum <= replicas, or both are 1")?;
@@ -143,11 +144,13 @@ impl Meta {
                 check(is_head, "R4: only the head of a range is open")?;
                 check(opened, "R1: a head was ready before it was chosen")?;
             }
+            SegmentState::Sealed { .. } if s.off_chain => {}
             SegmentState::Sealed { start, end, next } => {
                 let ordered = s.chosen && start <= end;
                 check(ordered, "R2: a segment's end is not below its start")?;
                 let next = self.record(next);
-                let linked = next.chosen && next.prior == Some(id);
+                let linked =
+                    next.chosen && !next.off_chain && (s.is_output || next.prior == Some(id));
                 let adjacent = next.state.retained_start() == Some(end);
                 checker((id, s, next))(linked && adjacent, "R3: next.start == prev.end")?;
             }
@@ -163,8 +166,8 @@ impl Meta {
                 check(below, "R2: a trimmed segment lies below the log start")?;
             }
             SegmentState::Reclaiming => {
-                let unused = !s.chosen || deleted;
-                check(unused, "R10: no chosen segment is reclaimed")?;
+                let unused = !s.chosen || s.off_chain || deleted;
+                check(unused, "R10: no segment of a chain is reclaimed")?;
             }
             SegmentState::Reclaimed => check(false, "R10: a reclaimed segment is removed")?,
         }
@@ -210,7 +213,7 @@ impl Meta {
     fn check_totals(&self) -> Result<(), BrokenInvariant> {
         let mut loads: BTreeMap<NodeId, (u32, u32)> = BTreeMap::new();
         let mut holdings = Holdings::default();
-        let mut discarded = BTreeSet::new();
+        let (mut discarded, mut off_chain) = (BTreeSet::new(), BTreeSet::new());
         let mut counts = CandidateCounts {
             made: self.removed_chosen + self.removed_unchosen,
             used: self.removed_chosen,
@@ -219,8 +222,9 @@ impl Meta {
         };
         for (id, s) in self.segments.iter() {
             holdings.add(s);
-            counts.made += 1;
-            counts.used += u64::from(s.chosen);
+            off_chain.extend((s.off_chain && !s.state.is_discarded()).then_some(*id));
+            counts.made += u64::from(!s.is_output);
+            counts.used += u64::from(s.chosen && !s.is_output);
             counts.open += u64::from(!s.chosen);
             discarded.extend(s.state.is_discarded().then_some(*id));
             for node in s.replicas.iter().filter(|_| s.state.is_unsealed()) {
@@ -231,6 +235,9 @@ impl Meta {
         }
         let (scanned, stored) = ((counts, &discarded), (self.counters, &self.discarded));
         checker((scanned, stored))(scanned == stored, "R10: the totals match the segments")?;
+        let listed = BTreeSet::from_iter(self.compaction.off_chain());
+        let rule = "C3: a segment off the chain belongs to a pass or a swap";
+        checker((&off_chain, &listed))(off_chain == listed, rule)?;
         let check = checker((&holdings, &self.holdings));
         check(holdings == self.holdings, "the holdings match the segments")?;
         self.nodes.iter().try_for_each(|(id, node)| {

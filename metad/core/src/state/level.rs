@@ -2,6 +2,8 @@
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
+use seam_wire::codec::LEVEL_OF_0_3;
+use seam_wire::units::FOREVER_MS;
 use serde::{Deserialize, Serialize};
 
 /// A format level, and a release that knows it.
@@ -30,8 +32,23 @@ impl Meta {
 
     pub(super) fn raise_level(&mut self, level: &FormatLevel) -> CommandResult {
         if level.number > self.format_level.number {
+            if self.format_level.number < LEVEL_OF_0_3 && level.number >= LEVEL_OF_0_3 {
+                self.keep_histories();
+            }
             self.format_level = level.clone();
         }
         Ok(Outcome::Done)
+    }
+
+    /// Gives each topic that asks for compaction an endless minimal lag, because release 0.2
+    /// promised to compact nothing (ADR 101). Older versions of the settings get it too, so that
+    /// metad rolls a head of that time when the lag ends.
+    fn keep_histories(&mut self) {
+        for (id, topic) in self.topics.iter_mut().filter(|(_, topic)| !topic.deleted) {
+            for config in topic.configs.iter_mut().filter(|it| it.is_compacted()) {
+                config.min_compaction_lag_ms = FOREVER_MS;
+                self.changed.topics.insert(*id);
+            }
+        }
     }
 }

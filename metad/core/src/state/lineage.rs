@@ -3,6 +3,7 @@
 //!
 //! A lineage is the cluster's history from one founding on.
 
+use super::compaction::Pass;
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
 use seam_wire::identity::Lineage;
@@ -27,6 +28,10 @@ impl Meta {
         }
         for range in Vec::from_iter(self.ranges.keys().copied()) {
             self.orphan_candidates(range);
+            // The pass may have been swapped in since, and its inputs deleted.
+            for output in self.drop_pass(range).iter().flat_map(Pass::outputs) {
+                self.add_orphan(output);
+            }
         }
         for node in Vec::from_iter(self.nodes().cloned()) {
             self.set_node_state(node.id, node.incarnation, NodeState::Dead)?;

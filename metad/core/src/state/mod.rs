@@ -4,6 +4,7 @@
 //! Each command's handler checks first and changes afterwards, so a refused command changes only
 //! the version.
 
+pub(crate) mod compaction;
 mod departures;
 mod disks;
 mod history;
@@ -30,6 +31,7 @@ mod topics;
 mod transitions;
 mod trim;
 
+pub use compaction::{CompactionStep, PassFailure, PassPlan};
 pub use departures::{Departure, Reservation};
 pub use history::HistoryMismatch;
 pub use holders::{CopyChange, CopyStep};
@@ -52,7 +54,7 @@ use table::SegmentTable;
 /// What became of all candidates so far. `made == used + reclaimed + open` (invariant R10).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct CandidateCounts {
-    /// Candidates ever created. Every segment starts as one.
+    /// Candidates ever created. Every segment starts as one, except an output of compaction.
     pub made: u64,
     /// Candidates that entered a chain.
     pub used: u64,
@@ -106,6 +108,8 @@ pub struct Meta {
     routers: routers::Routers,
     #[serde(default, skip_serializing_if = "policy::PolicyRecord::is_unused")]
     policy: policy::PolicyRecord,
+    #[serde(default, skip_serializing_if = "compaction::Compaction::is_unused")]
+    pub(crate) compaction: compaction::Compaction,
     /// The views that the current command has changed. Empty except during [`Meta::apply`].
     #[serde(skip)]
     changed: ChangedViews,
@@ -141,7 +145,7 @@ struct ChangedViews {
     node: Option<NodeId>,
     /// The final view of a node that was removed.
     forgotten_node: Option<NodeView>,
-    topic: Option<TopicId>,
+    topics: BTreeSet<TopicId>,
     /// The ranges whose floors have risen.
     floors: BTreeSet<RangeId>,
     /// The value is the final view of a segment that was removed, and `None` for all others.
@@ -182,6 +186,7 @@ impl Meta {
             removed_unchosen: 0,
             routers: Default::default(),
             policy: Default::default(),
+            compaction: Default::default(),
             changed: ChangedViews::default(),
         }
     }
@@ -205,7 +210,7 @@ impl Meta {
         let node = changed.node.and_then(|id| self.node(id).cloned());
         let node = node.or(changed.forgotten_node);
         let mut items = Vec::from_iter(node.map(MetaItem::Node));
-        items.extend(changed.topic.and_then(|id| self.topic_item(id)));
+        items.extend(changed.topics.iter().filter_map(|id| self.topic_item(*id)));
         items.extend(changed.floors.iter().filter_map(|id| self.floor_item(*id)));
         for (id, final_view) in changed.segments {
             let view = self.segment(id).or(final_view.map(|view| *view));
@@ -291,6 +296,8 @@ impl Meta {
             Recover(appointment) => self.recover(appointment),
             CommitRoll(roll) => self.commit_roll(roll),
             Trim { range, first, keep } => self.trim(*range, *first, *keep),
+            Compact { range, step } => self.compact(*range, step),
+            RequestCompaction(heads) => self.request_compaction(heads),
             AdvanceUptime { uptime_ms } => {
                 self.uptime_ms = self.uptime_ms.max(*uptime_ms);
                 Ok(Outcome::Done)

@@ -163,6 +163,7 @@ impl Meta {
             state: s.state.clone(),
             holders: s.holders().to_vec(),
             holders_version: s.holders_version,
+            off_chain: s.off_chain,
             primary_incarnation: s.primary_incarnation,
             recovery: s.recovery.as_deref().cloned(),
             release_asked: s.release_asked,
@@ -190,6 +191,12 @@ impl Meta {
         };
         let mut ids = Vec::from_iter(std::iter::successors(head, prior).take(count));
         ids.reverse();
+        // No segment names an output as its prior.
+        if let Some(&oldest) = ids.first().filter(|_| ids.len() < count) {
+            let outputs = Vec::from_iter(self.chain(range).take_while(|id| *id != oldest));
+            let skipped = outputs.len().saturating_sub(count - ids.len());
+            ids.splice(..0, outputs.into_iter().skip(skipped));
+        }
         ids
     }
 

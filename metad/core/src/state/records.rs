@@ -3,6 +3,7 @@
 
 use super::disks::DiskRecord;
 use super::recent_rolls::RecentRolls;
+use seam_wire::codec::is_default;
 use seam_wire::copies::Digest;
 use seam_wire::meta::{BeginRight, NodeState, NodeView, Recovery, RollReason, SegmentState};
 use seam_wire::report::GateStats;
@@ -116,7 +117,7 @@ pub(crate) struct SegmentRecord {
     pub topic: TopicId,
     pub range: RangeId,
     /// The segment that this one follows, or is prepared to follow. `None` for a range's first
-    /// segment.
+    /// segment and for an output. Compaction may have replaced it since.
     pub prior: Option<SegmentId>,
     /// The segment's number among the candidates of `prior`, or among those for the range's first
     /// segment, from 1.
@@ -139,9 +140,15 @@ pub(crate) struct SegmentRecord {
     /// The index in [`TopicRecord::configs`] of the settings that the segment was prepared with.
     pub config_index: u32,
     pub state: SegmentState,
-    /// The segment is or was in the chain. Only retention or the deletion of its topic may delete
-    /// it.
+    /// The segment is or was in the chain, or is an output. Only retention, compaction or the
+    /// deletion of its topic may delete it.
     pub chosen: bool,
+    /// A pass of compaction has made the segment. It was never a candidate.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_output: bool,
+    /// The segment is an output before its swap, or an input after it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub off_chain: bool,
     /// Total size of the segment's batches. 0 until it is sealed.
     pub bytes: u64,
     /// Unix time on the leader that recorded the seal. 0 until the segment is sealed.
@@ -198,9 +205,9 @@ impl SegmentRecord {
         self.moved_to.as_deref().unwrap_or(&self.replicas)
     }
 
-    /// Returns whether the segment is sealed and not trimmed.
+    /// Returns whether the segment is sealed, and neither trimmed nor off the chain.
     pub fn is_sealed(&self) -> bool {
-        matches!(self.state, SegmentState::Sealed { .. })
+        matches!(self.state, SegmentState::Sealed { .. }) && !self.off_chain
     }
 
     pub fn primary(&self) -> NodeId {
@@ -235,9 +242,9 @@ impl SegmentRecord {
         self.state.start().filter(|_| self.state.is_unsealed())
     }
 
-    /// Returns the successor if the segment is sealed and not trimmed.
+    /// Returns the successor if the segment is sealed, and neither trimmed nor off the chain.
     pub fn next_in_chain(&self) -> Option<SegmentId> {
         let next = self.state.decision()?.next;
-        (!self.state.is_discarded()).then_some(next)
+        self.is_sealed().then_some(next)
     }
 }

@@ -31,6 +31,11 @@ impl Meta {
         &self.topics[&segment.topic].configs[segment.config_index as usize]
     }
 
+    /// Returns the version of the topic's current settings. It rises with each change of them.
+    pub(crate) fn config_index(&self, topic: TopicId) -> u32 {
+        self.topics[&topic].configs.len() as u32 - 1
+    }
+
     /// Returns the principal whose quota the topic counts against, if any.
     pub(crate) fn owner_of(&self, topic: TopicId) -> Option<&str> {
         self.topics.get(&topic)?.owner.as_deref()
@@ -124,7 +129,7 @@ impl Meta {
 
     /// Appends a range with its first candidate to the topic for each of the `placements`.
     fn create_ranges(&mut self, id: TopicId, placements: &[Vec<NodeId>]) {
-        self.changed.topic = Some(id);
+        self.changed.topics.insert(id);
         for replicas in placements {
             let range = RangeId(self.next_range);
             self.next_range += 1;
@@ -163,7 +168,7 @@ impl Meta {
         }
         config.validate().map_err(bad_config)?;
         topic.set_config(config.clone());
-        self.changed.topic = Some(id);
+        self.changed.topics.insert(id);
         Ok(Outcome::Done)
     }
 
@@ -177,8 +182,9 @@ impl Meta {
         topic.deleted = true;
         topic.forget_kafka_keys();
         self.names.remove(&topic.name);
-        self.changed.topic = Some(id);
+        self.changed.topics.insert(id);
         for range in topic.ranges.clone() {
+            self.forget_compaction(range);
             let range = self.range_mut(range);
             range.head = None;
             range.sealed_bytes = 0;

@@ -32,8 +32,28 @@ impl Meta {
             None => &mut self.range_mut(range).root_attempts,
         };
         *attempts += 1;
-        let (attempt, topic) = (*attempts, self.ranges[&range].topic);
-        let segment = SegmentRecord {
+        let attempt = *attempts;
+        let segment = self.new_record(range, prior, attempt, replicas, begin_right);
+        self.segments.insert(id, segment);
+        self.changed.segments.insert(id, None);
+        self.candidate_list_of(id).push(id);
+        self.update_loads(id, |count| *count += 1);
+        self.counters.made += 1;
+        self.counters.open += 1;
+        id
+    }
+
+    /// Returns the record of a planned segment with the topic's current settings.
+    pub(super) fn new_record(
+        &self,
+        range: RangeId,
+        prior: Option<SegmentId>,
+        attempt: u32,
+        replicas: Vec<NodeId>,
+        begin_right: BeginRight,
+    ) -> SegmentRecord {
+        let topic = self.ranges[&range].topic;
+        SegmentRecord {
             topic,
             range,
             prior,
@@ -45,9 +65,11 @@ impl Meta {
             holes: Vec::new(),
             ack_quorum: self.topics[&topic].config().ack_quorum,
             begin_right,
-            config_index: self.topics[&topic].configs.len() as u32 - 1,
+            config_index: self.config_index(topic),
             state: SegmentState::Planned,
             chosen: false,
+            is_output: false,
+            off_chain: false,
             bytes: 0,
             sealed_at_ms: 0,
             sealed_uptime_ms: 0,
@@ -62,18 +84,11 @@ impl Meta {
             unconfirmed: Vec::new(),
             opening: Default::default(),
             gate: Default::default(),
-        };
-        self.segments.insert(id, segment);
-        self.changed.segments.insert(id, None);
-        self.candidate_list_of(id).push(id);
-        self.update_loads(id, |count| *count += 1);
-        self.counters.made += 1;
-        self.counters.open += 1;
-        id
+        }
     }
 
     /// Returns a segment id that was never used.
-    fn allocate_id(&mut self) -> SegmentId {
+    pub(super) fn allocate_id(&mut self) -> SegmentId {
         if traps::active(Trap::IdReused)
             && let Some(id) = (1..self.next_segment).find(|id| self.was_removed(SegmentId(*id)))
         {
@@ -173,8 +188,9 @@ impl Meta {
         }
         segment.state = SegmentState::Reclaimed;
         let waiting_prior = segment.prior.filter(|_| !segment.chosen);
-        if segment.chosen {
-            self.removed_chosen += 1;
+        let (is_chosen, was_candidate) = (segment.chosen, !segment.is_output);
+        if is_chosen {
+            self.removed_chosen += u64::from(was_candidate);
         } else {
             self.candidate_list_of(id).retain(|other| *other != id);
             self.removed_unchosen += 1;

@@ -131,6 +131,9 @@ pub enum AdminChange {
         name: String,
         edits: crate::topic::kafka::KafkaEdits,
     },
+    /// Has passes compact each range up to its present end. metad answers as soon as the request is
+    /// recorded. It needs format level 4.
+    CompactTopic { name: String },
 }
 
 impl From<AdminChange> for AdminRequest {
@@ -217,6 +220,9 @@ pub struct RangeInfo {
     pub segments: Vec<SegmentInfo>,
     /// `segments` lacks the oldest of the chain, because of metad's `limits.listed_segments`.
     pub truncated: bool,
+    /// `None` unless the topic is compacted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compaction: Option<crate::compaction::CompactionInfo>,
 }
 
 impl RangeInfo {
@@ -246,7 +252,8 @@ pub struct SegmentInfo {
     pub end: Option<Offset>,
     /// The id of the successor; `None` until the segment is sealed.
     pub next: Option<u64>,
-    /// The id of the segment that this one was prepared to follow; `None` for a range's first.
+    /// The id of the segment that this one was prepared to follow; `None` for a range's first, and
+    /// for one that compaction has made.
     pub prior: Option<u64>,
     /// The ids of the nodes that the segment was written to. The first one is the primary.
     pub replicas: Vec<u32>,

@@ -74,6 +74,7 @@ requests! {
         = Self::Change(AdminChange::DeleteRecords { name, id, starts });
     RollTopic { name: String, range_index: Option<u32> } -> Vec<u64>
         = Self::Change(AdminChange::RollTopic { name, range_index });
+    CompactTopic { name: String } -> () = Self::Change(AdminChange::CompactTopic { name });
     RollHistory { name: String, last: u32 } -> Vec<TracedRoll> = Self::RollHistory { name, last };
     EnsureGroup { needs: GroupNeeds } -> () = Self::EnsureGroup(needs);
 

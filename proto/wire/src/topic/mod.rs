@@ -15,6 +15,7 @@ use crate::Quorum;
 use crate::batch::MAX_RECORD_BYTES;
 use crate::choice::Choice;
 use crate::codec::{LEVEL_OF_0_2, LEVEL_OF_0_3};
+use crate::units::FOREVER_MS;
 use SettingUnit::{Bytes, Count, Millis, Word};
 use serde::{Deserialize, Serialize};
 use setting::topic_settings;
@@ -27,6 +28,11 @@ pub const MAX_RANGES: u32 = 1024;
 pub const MAX_RANGES_OF_0_2: u32 = 256;
 /// The most characters in a topic's name.
 pub const MAX_NAME_LEN: usize = 249;
+
+const DAY_MS: u64 = 24 * 3_600_000;
+
+/// Retention and compaction make no segment roll that is younger than this.
+const MIN_ROLL_AGE_MS: u64 = 5_000;
 
 // name: type = default, flag, unit, bounds[, the format level that added it];
 topic_settings! {
@@ -69,12 +75,22 @@ topic_settings! {
         /// it limits the whole batch, after compression. A router's limits for batches apply too.
         max_record_bytes: u32 = MAX_RECORD_BYTES as u32,
             "max-record-bytes", Bytes, 1..=i32::MAX as u64, LEVEL_OF_0_2;
-        /// Whether retention applies, and whether records need a key. Seamlog compacts nothing.
+        /// Whether retention or compaction removes old records, or both.
         cleanup: Cleanup = Cleanup::default(),
             "cleanup", Word(Cleanup::words), ANY, LEVEL_OF_0_2;
         /// Whose clock gives a record its timestamp. A change applies at once, to new records.
         timestamps: Timestamps = Timestamps::default(),
             "timestamps", Word(Timestamps::words), ANY, LEVEL_OF_0_3;
+        /// Compaction is due when this share of a range's sealed bytes is not compacted yet.
+        min_dirty_percent: u8 = 50, "min-dirty-percent", Count, 0..=100, LEVEL_OF_0_3;
+        /// Compaction leaves a segment alone until it has been sealed for this long.
+        min_compaction_lag_ms: u64 = 0,
+            "min-compaction-lag", Millis, 0..=FOREVER_MS, LEVEL_OF_0_3;
+        /// Compaction is due when a record is this old, or 10s if that is more; 0 means no limit.
+        max_compaction_lag_ms: u64 = 7 * DAY_MS, "max-compaction-lag", Millis, ANY, LEVEL_OF_0_3;
+        /// How long readers get a tombstone after compaction has removed its key's older records.
+        tombstone_retention_ms: u64 = DAY_MS,
+            "tombstone-retention", Millis, 0..=FOREVER_MS, LEVEL_OF_0_3;
     }
 }
 
@@ -88,9 +104,9 @@ pub enum Cleanup {
     /// Retention deletes old records.
     #[default]
     Delete,
-    /// Each record needs a key. Retention does not apply, so the topic grows without bound.
+    /// Compaction keeps the last record of each key. Records need keys, and retention is off.
     Compact,
-    /// Each record needs a key, and retention deletes old records.
+    /// Like compact, but retention deletes old records too.
     CompactDelete,
 }
 
@@ -99,7 +115,7 @@ impl Choice for Cleanup {
 }
 
 impl Cleanup {
-    /// Returns whether routers refuse a record without a key.
+    /// Returns whether the topic asks for compaction. Routers then refuse a record without a key.
     pub fn needs_keys(self) -> bool {
         self != Cleanup::Delete
     }
@@ -226,11 +242,35 @@ impl TopicConfig {
     /// whole segments, so none spans more than a tenth of `retention_ms`, or 5 s if that is more.
     #[doc(hidden)]
     pub fn roll_age_ms(&self) -> u64 {
-        let for_retention = (self.retention_ms / 10).max(5_000);
-        match (self.max_age_ms, self.retention_ms) {
-            (max_age_ms, 0) => max_age_ms,
-            (0, _) => for_retention,
-            (max_age_ms, _) => max_age_ms.min(for_retention),
+        let own = (self.max_age_ms > 0).then_some(self.max_age_ms);
+        let tenth = (self.retention_ms > 0).then(|| (self.retention_ms / 10).max(MIN_ROLL_AGE_MS));
+        let limits = [own, tenth, self.half_compaction_lag_ms()];
+        limits.into_iter().flatten().min().unwrap_or(0)
+    }
+
+    /// Returns whether passes of compaction run for the topic, from format level 4 on.
+    pub fn is_compacted(&self) -> bool {
+        self.cleanup.needs_keys() && self.min_compaction_lag_ms < FOREVER_MS
+    }
+
+    /// Returns half of the maximal lag, if one applies. A head with records rolls at this age, and
+    /// a pass is due this long after the roll.
+    #[doc(hidden)]
+    pub fn half_compaction_lag_ms(&self) -> Option<u64> {
+        let applies = self.is_compacted() && self.max_compaction_lag_ms > 0;
+        applies.then(|| (self.max_compaction_lag_ms / 2).max(MIN_ROLL_AGE_MS))
+    }
+
+    /// Returns a copy in which the four settings of compaction have their defaults.
+    #[doc(hidden)]
+    pub fn with_default_compaction(&self) -> TopicConfig {
+        let default = TopicConfig::default();
+        TopicConfig {
+            min_dirty_percent: default.min_dirty_percent,
+            min_compaction_lag_ms: default.min_compaction_lag_ms,
+            max_compaction_lag_ms: default.max_compaction_lag_ms,
+            tombstone_retention_ms: default.tombstone_retention_ms,
+            ..self.clone()
         }
     }
 
@@ -251,6 +291,20 @@ impl TopicConfig {
             return Err(TopicConfigError::CannotExpire);
         }
         Ok(())
+    }
+}
+
+impl AlterTopic {
+    /// Returns a copy that changes none of the four settings of compaction.
+    #[doc(hidden)]
+    pub fn without_compaction(self) -> AlterTopic {
+        AlterTopic {
+            min_dirty_percent: None,
+            min_compaction_lag_ms: None,
+            max_compaction_lag_ms: None,
+            tombstone_retention_ms: None,
+            ..self
+        }
     }
 }
 

@@ -21,6 +21,7 @@ impl SettingUnit {
         match self {
             Self::Count => value.to_string(),
             Self::Bytes => units::bytes(value),
+            Self::Millis if value == units::FOREVER_MS => units::FOREVER.to_owned(),
             Self::Millis => units::millis(value),
             Self::Word(words) => words()[value as usize].0.to_owned(),
         }
@@ -183,8 +184,9 @@ macro_rules! topic_settings {
         }
     };
     (@alter $($(#[$doc:meta])+ $name:ident: $type:ty = $($rest:expr),+;)*) => {
-        /// Changes to a topic's settings; `None` keeps the value. Retention, cleanup, the record
-        /// size and the replica count apply at once, the others from the next prepared segment.
+        /// Changes to a topic's settings; `None` keeps the value. Retention, compaction, the
+        /// record size and the replica count apply at once, the others from the next prepared
+        /// segment.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
         pub struct AlterTopic {
             $($(#[$doc])+ pub $name: Option<$type>,)*

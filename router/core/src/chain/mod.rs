@@ -51,7 +51,7 @@ pub struct Chains {
     topics: BTreeMap<TopicId, TopicView>,
     /// The ids of the topics that are not deleted.
     by_name: BTreeMap<String, TopicId>,
-    /// All segments but those that metad reported as reclaimed.
+    /// All segments but those that metad reported as reclaimed or off the chain.
     segments: BTreeMap<SegmentId, SegmentView>,
     ranges: BTreeMap<RangeId, RangeIndex>,
     /// metad has assigned all ids below this one. Such an id that `segments` lacks is deleted.
@@ -137,6 +137,11 @@ impl Chains {
         let old = self.segments.get(&id);
         if let Some(old) = old {
             index.remove(old);
+        }
+        // Such a segment counts as deleted. Appends to it may have committed, as to a trimmed one.
+        if view.off_chain {
+            self.segments.remove(&id);
+            return;
         }
         if view.state == SegmentState::Reclaimed {
             // Without its previous state we cannot tell whether the segment was in the chain.

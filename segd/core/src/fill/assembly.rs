@@ -172,6 +172,14 @@ impl Assembly {
         self.set(node, SourceState::Failed);
     }
 
+    /// Continues after [`FillStep::Interrupted`], and asks the sources that have failed again.
+    pub fn retry(&mut self) {
+        let sources = self.sources.iter_mut();
+        for (_, state) in sources.filter(|it| it.1 == SourceState::Failed) {
+            *state = SourceState::UsefulFrom(self.missing.start);
+        }
+    }
+
     /// Returns the missing offsets up to the next accepted hole.
     fn wanted(&self) -> Range<Offset> {
         let hole = self.order.holes.first();

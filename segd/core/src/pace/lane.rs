@@ -5,7 +5,7 @@
 pub enum Lane {
     /// Clients read uncached records.
     Reads,
-    /// The node fills its own copies.
+    /// The node fills its own copies, or reads the inputs of a pass of compaction.
     Fills,
     /// The node sends batches for the fills of other nodes.
     Serves,

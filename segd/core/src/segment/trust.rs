@@ -109,8 +109,9 @@ impl Segment {
         })
     }
 
-    /// Returns whether the segment is decided, and so may be reclaimed only with its topic, or if
-    /// an accepted loss overruled what cut-off nodes had decided among themselves.
+    /// Returns whether the segment is decided, and so may be reclaimed only with its topic, by
+    /// compaction, or if an accepted loss overruled what cut-off nodes had decided among
+    /// themselves.
     fn is_in_chain(&self, view: &SegmentView, cx: &Context<'_>) -> bool {
         let decided = self
             .role
@@ -118,6 +119,7 @@ impl Segment {
             .is_some_and(|r| r.state.decision().is_some());
         let loss_in_range = |v: &SegmentView| v.spec.range == view.spec.range && v.lost();
         (decided || cx.copies.closed(cx.segment).is_some())
+            && !view.off_chain
             && !cx.metadata.deleted_topics.contains(&view.spec.topic)
             && !cx.metadata.views.values().any(loss_in_range)
     }

@@ -8,6 +8,7 @@
 
 mod bad_input;
 mod certificates;
+mod compaction;
 mod credentials;
 mod disk_space;
 mod docs;

@@ -154,7 +154,10 @@ async fn old_segments_go_from_every_disk_and_readers_go_on() {
     assert_contains(&stderr, &[&format!("deleted offsets 5 to {start}")]);
     let printed = String::from_utf8_lossy(&output.stdout).lines().count();
     assert_eq!(printed as u64, end - start);
-    let expected = [&format!("from offset {start}"), "retention bytes  192 KiB"];
+    let expected = [
+        &format!("from offset {start}"),
+        "retention bytes     192 KiB",
+    ];
     assert_contains(&cluster.seam("topic describe events"), &expected);
 
     // A new limit applies without a roll. A size limit spares the newest two segments.

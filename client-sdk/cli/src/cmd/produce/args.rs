@@ -11,6 +11,7 @@ Examples:
   seq 100000 | seam produce events
   echo hello | seam produce events --key greeting --header lang=en
   echo user-7:hello | seam produce events --key-separator :
+  echo user-7 | seam produce events --tombstones
   seam produce events --range 0 < access.log
   tail -F app.log | seam produce events --wait forever      outlast any outage
   seam consume events --json | seam produce backup --json   copy a topic exactly
@@ -28,6 +29,10 @@ pub struct Produce {
     /// Split each line into key and value at the first occurrence of this text. `\t` is a tab.
     #[arg(long, value_name = "TEXT", conflicts_with = "key", value_parser = separator)]
     pub key_separator: Option<String>,
+    /// Take each line for a key, and write a record without a value. It deletes the key from a
+    /// compacted topic.
+    #[arg(long, conflicts_with_all = ["key", "key_separator", "input"])]
+    pub tombstones: bool,
     /// A header of every record; may be given more than once.
     #[arg(long = "header", value_name = "NAME=VALUE", value_parser = parse_header)]
     pub headers: Vec<(String, String)>,

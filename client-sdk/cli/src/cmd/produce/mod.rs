@@ -34,7 +34,9 @@ impl Produce {
     /// Writes the input and prints a summary. If a record fails or a signal arrives, it still
     /// prints the summary and then returns an error. Fails before reading if no router answers.
     pub async fn run(mut self, global: &Global, out: &mut Out) -> Result<()> {
-        self.input = self.input.or(global.json.then_some(Input::Json));
+        self.input = self
+            .input
+            .or((global.json && !self.tombstones).then_some(Input::Json));
         ensure!(
             self.input != Some(Input::Json) || self.key_separator.is_none(),
             "records in JSON have their own keys: leave out --key-separator, or add --input lines"

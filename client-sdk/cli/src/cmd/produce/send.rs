@@ -107,6 +107,7 @@ impl Produce {
                     Record::new(line.slice(at + separator.len()..)).key(line.slice(..at)),
                 )
             }
+            None if self.tombstones => (None, Record::tombstone(line)),
             None => (None, Record::new(line)),
         };
         record.key = self.key.clone().map(Bytes::from).or(record.key);

@@ -14,6 +14,7 @@
 //! A holder is a node that should have a copy. In a fill, it fetches the records from other nodes.
 
 mod assess;
+mod builders;
 mod changes;
 mod check;
 mod copy_map;

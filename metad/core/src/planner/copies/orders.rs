@@ -119,7 +119,7 @@ impl Copies {
                     };
                     self.inventory_mut(node).ordered.insert(segment, order);
                 }
-                CopyOrder::Verify(_) => {}
+                CopyOrder::Verify(_) | CopyOrder::Build(_) => {}
                 // From now on the copy may vanish at any time. A node that keeps it lists it again.
                 CopyOrder::DeleteSpare { segment, .. } | CopyOrder::DeleteDiscarded { segment } => {
                     self.note_copy(cx, node, segment, CopyState::Absent);

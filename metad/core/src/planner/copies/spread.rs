@@ -34,11 +34,11 @@ struct Disk {
 }
 
 /// The disks of all nodes, as they will be after the changes that are planned so far.
-pub(super) struct Spread(BTreeMap<NodeId, Disk>);
+pub(in crate::planner) struct Spread(BTreeMap<NodeId, Disk>);
 
 impl Copies {
     /// Returns the disks as the committed holders fill them, with no change planned yet.
-    pub(super) fn spread(&self, cx: Context<'_>, nodes: &Nodes) -> Spread {
+    pub fn spread(&self, cx: Context<'_>, nodes: &Nodes) -> Spread {
         let disks = cx.meta.nodes.iter().map(|(&id, node)| {
             let disk_bytes = self.present_inventory(id).map_or(0, |i| i.disk_bytes);
 
@@ -106,6 +106,31 @@ impl Spread {
                 self.fill(id, 0),
             )
         })
+    }
+
+    /// Chooses up to `count` of `nodes` for a new segment, each with how badly it fits. A
+    /// `last_choice` or `shunned` node comes last. Among equals, a `preferred` one comes first.
+    pub fn best_set(
+        &self,
+        count: usize,
+        nodes: &[NodeId],
+        preferred: &[NodeId],
+        shunned: Option<NodeId>,
+    ) -> Vec<((bool, Neighbours), NodeId)> {
+        let (mut chosen, mut fits) = (Vec::new(), Vec::new());
+        while chosen.len() < count {
+            let ranked = nodes.iter().filter(|id| !chosen.contains(*id)).map(|&id| {
+                let is_last = self.0[&id].last_choice || shunned == Some(id);
+                let fit = (is_last, self.neighbours(id, &chosen));
+                (fit, !preferred.contains(&id), self.fill(id, 0), id)
+            });
+            let Some((fit, _, _, id)) = ranked.min() else {
+                break;
+            };
+            chosen.push(id);
+            fits.push(fit);
+        }
+        fits.into_iter().zip(chosen).collect()
     }
 
     /// Returns the fullest of the `holders` with the most neighbours among them.

@@ -35,6 +35,9 @@ pub(in crate::planner) enum Subject {
     Released(SegmentId),
     CommitRoll(SegmentId),
     Trim(RangeId),
+    Compact(RangeId),
+    /// Requests only rise, so different commands for one range do not conflict.
+    RequestCompaction(Vec<(RangeId, SegmentId)>),
     /// Floors only rise, so different commands for one range do not conflict.
     DeleteRecords(Vec<(RangeId, Offset)>),
     ChangeCopies,
@@ -77,6 +80,8 @@ impl Subject {
             CommitRoll(roll) => Subject::CommitRoll(roll.segment),
             DeleteRecords(starts) => Subject::DeleteRecords(starts.clone()),
             Trim { range, .. } => Subject::Trim(*range),
+            Compact { range, .. } => Subject::Compact(*range),
+            RequestCompaction(heads) => Subject::RequestCompaction(heads.clone()),
             ChangeCopies(_) => Subject::ChangeCopies,
             AcceptHoles(_) => Subject::AcceptHoles,
             Depart { node, .. } => Subject::Depart(*node),
@@ -315,6 +320,7 @@ fn success_answer(cx: Context<'_>, command: &Command, outcome: &Outcome) -> Answ
             | Command::RegisterRouter(_)
             | Command::RemoveRouter { .. }
             | Command::DeleteRecords(_)
+            | Command::RequestCompaction(_)
             | Command::SetNodeState { .. },
             _,
         ) => Answer::Recorded,

@@ -15,6 +15,9 @@ use seam_wire::traps::{self, Trap};
 /// Limits the work of one log entry. The next sweep trims the rest.
 const MAX_SEGMENTS_PER_TRIM: usize = 64;
 
+/// How long a trim waits for a pass of compaction, if the topic has no retention age.
+const PASS_PATIENCE_MS: u64 = 600_000;
+
 /// Returns the request to roll the head of `range`, if its primary goes by an outdated age
 /// limit, or if records that are too old stay only for their producer table.
 pub(super) fn due_retention_roll(cx: Context<'_>, range: RangeId) -> Option<Command> {
@@ -43,6 +46,14 @@ pub(super) fn due_trim(cx: Context<'_>, range: RangeId) -> Option<Command> {
     let config = cx.meta.live_config(range).ok()?;
     let record = &cx.meta.ranges[&range];
     let (first, last_filled) = (record.first?, record.last_filled?);
+    // A trim makes the running pass fail, and frequent trims would let none finish.
+    if let Some(pass) = cx.meta.compaction.passes.get(&range) {
+        let has_age = config.cleanup.applies_retention() && config.retention_ms > 0;
+        let tenth_ms = has_age.then_some(config.retention_ms / 10);
+        if cx.uptime_ms().saturating_sub(pass.began_ms) < tenth_ms.unwrap_or(PASS_PATIENCE_MS) {
+            return None;
+        }
+    }
     let mut newer_bytes = record.sealed_bytes;
     let mut keep = first;
     for _ in 0..MAX_SEGMENTS_PER_TRIM {

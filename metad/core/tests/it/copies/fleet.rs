@@ -3,9 +3,10 @@
 //! A holder is a node that should have a copy. In a fill, it fetches that copy from other nodes.
 
 use crate::common::registration;
-use crate::rig::Rig;
+use crate::rig::{Rig, SEGMENT_BYTES};
 use metad_core::*;
 use seam_wire::admin::AdminChange;
+use seam_wire::compaction::{Build, BuildState, BuilderReport, Built};
 use seam_wire::copies::{CopyOrder, CopyState, Digest, FailedFill, Fill, Inventory};
 use seam_wire::health::{CopyHealth, HealthState};
 use seam_wire::meta::{SegmentState, SegmentView};
@@ -52,6 +53,12 @@ pub struct Disk {
     pub rotten: Vec<SegmentId>,
     /// What the node reports about its followers and peers.
     pub links: Inventory,
+    /// The order of the node's latest pass. The node carries it out in its next step.
+    pub build: Option<Build>,
+    /// If set, the node reports this in place of the right result.
+    pub build_state: Option<BuildState>,
+    /// If set, the node's backup of metad stays at this version.
+    pub backup_version: Option<u64>,
     /// The session, its next page, and what its pages have listed.
     told: (SessionId, u64, BTreeMap<SegmentId, CopyState>),
 }
@@ -169,7 +176,7 @@ impl Fleet {
     pub fn sealed(&self) -> Vec<SegmentView> {
         let segments = self.rig.meta.segments();
         segments
-            .filter(|view| matches!(view.state, SegmentState::Sealed { .. }))
+            .filter(|view| matches!(view.state, SegmentState::Sealed { .. }) && !view.off_chain)
             .collect()
     }
 
@@ -321,6 +328,35 @@ impl Fleet {
         })
     }
 
+    /// Makes the outputs of the node's pass, each with a tombstone and a tenth of a segment's size.
+    fn builder_report(&mut self, node: u32) -> BuilderReport {
+        let (meta, disk) = (&self.rig.meta, self.disks.entry(node).or_default());
+        let runs = |view: SegmentView| view.off_chain && !view.state.is_discarded();
+        disk.build
+            .take_if(|order| !meta.segment(order.pass).is_some_and(runs));
+        let build = disk.build.as_ref().map(|order| {
+            let ids = Vec::from_iter(order.outputs.iter().map(|(id, _)| *id));
+            let last = meta.segment(ids[ids.len() - 1]).unwrap();
+            for id in &ids {
+                disk.copies.entry(*id).or_insert(GOOD);
+            }
+            let built = Built {
+                outputs: vec![(Digest(7), SEGMENT_BYTES / 10); ids.len()],
+                clean: last.state.decision().unwrap().end,
+                has_new_tombstones: order.rules.clean < last.state.decision().unwrap().end,
+            };
+            (
+                order.pass,
+                disk.build_state.clone().unwrap_or(BuildState::Built(built)),
+            )
+        });
+        BuilderReport {
+            max_keys: 1000 + u64::from(node),
+            backup_version: disk.backup_version.unwrap_or(meta.version()),
+            build,
+        }
+    }
+
     /// Sends a heartbeat, ends at most one fill, lists the node's changes, and obeys the answer.
     /// Drops the session if the leader refuses. Panics if an order deletes a copy that is needed.
     pub fn exchange(&mut self, node: u32) {
@@ -329,6 +365,7 @@ impl Fleet {
             return;
         }
         let failed = Vec::from_iter(self.fill_one(node));
+        let builder = Some(self.builder_report(node));
         let (session, disk) = (self.rig.sessions[&node], self.disk(node));
         if disk.told.0 != session {
             disk.told = (session, 0, BTreeMap::new());
@@ -345,6 +382,7 @@ impl Fleet {
             filling: disk.fills.iter().map(|fill| fill.segment).collect(),
             failed,
             repair_bytes_per_s: 1000,
+            builder,
             disk_bytes: disk.bytes.unwrap_or(1 << 41),
             ..disk.links.clone()
         };
@@ -369,6 +407,7 @@ impl Fleet {
                 self.disk(node).fills.push(fill);
                 self.disk(node).ordered += 1;
             }
+            CopyOrder::Build(order) => self.disk(node).build = Some(order),
             CopyOrder::Verify(ids) => {
                 let disk = self.disk(node);
                 let found = disk.rotten.extract_if(.., |id| ids.contains(id));

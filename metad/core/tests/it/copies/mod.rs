@@ -1,6 +1,7 @@
 //! Tests of repairs, moves and checks, with fake nodes that keep copies and obey orders.
 
 mod checks;
+mod compaction;
 mod evidence;
 mod fleet;
 mod holes;

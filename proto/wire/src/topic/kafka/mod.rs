@@ -13,16 +13,20 @@ pub use value::{ValueType, words};
 use super::{AlterTopic, TopicConfig};
 use crate::batch::MAX_BATCH_BYTES;
 use unused::{COMPRESSION, UNUSED};
-use value::{cleanup, limit, policy, positive, timestamp_type, timestamps};
+use value::{cleanup, limit, percent, policy, positive, time, timestamp_type, timestamps};
 
 const CLEANUP: &str = "cleanup.policy";
+const DIRTY_RATIO: &str = "min.cleanable.dirty.ratio";
+const MAX_LAG: &str = "max.compaction.lag.ms";
 const MAX_MESSAGE: &str = "max.message.bytes";
 const MIN_IN_SYNC: &str = "min.insync.replicas";
+const MIN_LAG: &str = "min.compaction.lag.ms";
 const RETENTION_BYTES: &str = "retention.bytes";
 const RETENTION_MS: &str = "retention.ms";
 const SEGMENT_BYTES: &str = "segment.bytes";
 const SEGMENT_MS: &str = "segment.ms";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
+const TOMBSTONES: &str = "delete.retention.ms";
 
 /// The largest of Kafka's numbers. It stands for no limit where -1 does not.
 const UNLIMITED: &str = "9223372036854775807";
@@ -40,8 +44,8 @@ pub fn with_replicas(replicas: u8) -> TopicConfig {
 
 /// Returns the keys that every topic shows. Each has the broker's key for its default, its type,
 /// and the value in effect.
-pub fn rows(config: &TopicConfig) -> [(&'static str, &'static str, ValueType, String); 9] {
-    use ValueType::{Int, List, Long, Text};
+pub fn rows(config: &TopicConfig) -> [(&'static str, &'static str, ValueType, String); 13] {
+    use ValueType::{Double, Int, List, Long, Text};
     let limit = |value: u64, none: &str| match i64::try_from(value) {
         Ok(1..) => value.to_string(),
         Ok(_) | Err(_) => none.to_owned(),
@@ -56,6 +60,10 @@ pub fn rows(config: &TopicConfig) -> [(&'static str, &'static str, ValueType, St
         limit(config.max_age_ms, UNLIMITED),
     );
     let (policy, quorum) = (policy(config.cleanup), config.ack_quorum);
+    let ratio = format!("{:?}", f64::from(config.min_dirty_percent) / 100.0);
+    let min_lag = config.min_compaction_lag_ms.to_string();
+    let max_lag = limit(config.max_compaction_lag_ms, UNLIMITED);
+    let tombstones = config.tombstone_retention_ms.to_string();
     [
         (CLEANUP, "log.cleanup.policy", List, policy.to_owned()),
         (COMPRESSION, COMPRESSION, Text, "producer".to_owned()),
@@ -71,6 +79,20 @@ pub fn rows(config: &TopicConfig) -> [(&'static str, &'static str, ValueType, St
         (RETENTION_MS, "log.retention.ms", Long, ms),
         (SEGMENT_BYTES, "log.segment.bytes", Long, size),
         (SEGMENT_MS, "log.roll.ms", Long, age),
+        (
+            DIRTY_RATIO,
+            "log.cleaner.min.cleanable.ratio",
+            Double,
+            ratio,
+        ),
+        (MIN_LAG, "log.cleaner.min.compaction.lag.ms", Long, min_lag),
+        (MAX_LAG, "log.cleaner.max.compaction.lag.ms", Long, max_lag),
+        (
+            TOMBSTONES,
+            "log.cleaner.delete.retention.ms",
+            Long,
+            tombstones,
+        ),
     ]
 }
 
@@ -131,6 +153,10 @@ fn set(patch: &mut AlterTopic, replicas: u8, key: &str, value: &str) -> Result<(
         SEGMENT_BYTES => patch.segment_bytes = Some(positive(value)?),
         SEGMENT_MS => patch.max_age_ms = Some(positive::<u64>(value).and(limit(value))?),
         TIMESTAMP_TYPE => patch.timestamps = Some(timestamps(value)?),
+        DIRTY_RATIO => patch.min_dirty_percent = Some(percent(value)?),
+        MIN_LAG => patch.min_compaction_lag_ms = Some(time(value)?),
+        MAX_LAG => patch.max_compaction_lag_ms = Some(positive::<u64>(value).and(limit(value))?),
+        TOMBSTONES => patch.tombstone_retention_ms = Some(time(value)?),
         _ => unused::check(key, value)?,
     }
     Ok(())
@@ -176,8 +202,11 @@ pub fn remark(config: &TopicConfig, key: &str) -> Option<String> {
     let number = value.parse::<u64>().unwrap_or_default();
     Some(match key {
         COMPRESSION if value == "producer" => return None,
-        CLEANUP if config.cleanup.needs_keys() => {
-            "little effect: records need keys, but Seamlog compacts nothing".to_owned()
+        CLEANUP if config.cleanup.needs_keys() && !config.is_compacted() => {
+            format!("little effect: {MIN_LAG} has no end")
+        }
+        DIRTY_RATIO | MIN_LAG | MAX_LAG | TOMBSTONES if !config.cleanup.needs_keys() => {
+            "no effect: cleanup.policy lacks compact".to_owned()
         }
         MIN_IN_SYNC if number < quorum.into() => {
             format!("stricter: an ack needs {quorum} replicas")
@@ -193,7 +222,7 @@ pub fn remark(config: &TopicConfig, key: &str) -> Option<String> {
         }
         SEGMENT_MS if config.roll_age_ms() != config.max_age_ms => {
             let age = crate::units::millis(config.roll_age_ms());
-            format!("stricter: the retention makes segments roll after {age}")
+            format!("stricter: retention or compaction makes segments roll after {age}")
         }
         _ => format!("no effect: {}", unused::find(key)?.1),
     })

@@ -29,12 +29,23 @@ fn a_retention_of_0_keeps_nothing() {
 }
 
 #[test]
+fn the_keys_of_compaction_have_an_effect() {
+    let set = |key, value| with(key, value).expect(key);
+    assert_eq!(set(DIRTY_RATIO, "0.014").min_dirty_percent, 1);
+    assert_eq!(set(MIN_LAG, "9").min_compaction_lag_ms, 9);
+    assert_eq!(set(MAX_LAG, UNLIMITED).max_compaction_lag_ms, 0);
+    assert_eq!(set(TOMBSTONES, "0").tombstone_retention_ms, 0);
+}
+
+#[test]
 fn a_refusal_gives_its_reason() {
     for (key, value, reason) in [
         ("retention", "1", "no such setting"),
         (RETENTION_MS, "-2", "-1 for no limit"),
         (SEGMENT_BYTES, "1", "must be 16KiB"),
         (COMPRESSION, "rar", "zstd"),
+        (DIRTY_RATIO, "NaN", "from 0 to 1"),
+        (TOMBSTONES, "-1", "0 or more"),
         ("flush.ms", "soon", "a whole number"),
         ("remote.storage.enable", "TRUE", "give false"),
         ("message.format.version", "\x1b[2J", "printable"),

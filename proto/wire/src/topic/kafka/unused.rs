@@ -1,12 +1,11 @@
 //! Lists the keys of Kafka that a topic stores although they have no effect, each with the reason.
 
-use super::value::ValueType::{self, Boolean, Double, Int, List, Long, Text};
+use super::value::ValueType::{self, Boolean, Int, List, Long, Text};
 
 pub const COMPRESSION: &str = "compression.type";
 const REMOTE: &str = "remote.storage.enable";
 
 const KEEPS_CODEC: &str = "a batch keeps its producer's compression";
-const NO_COMPACTION: &str = "Seamlog compacts nothing";
 const SYNCS: &str = "the topic's ack mode decides when nodes sync";
 const PACED: &str = "nodes pace their repairs themselves";
 const NO_TIERS: &str = "all records stay on the nodes";
@@ -21,7 +20,6 @@ pub const UNUSED: &[(&str, ValueType, &str)] = &[
     ("compression.lz4.level", Int, KEEPS_CODEC),
     (COMPRESSION, Text, KEEPS_CODEC),
     ("compression.zstd.level", Int, KEEPS_CODEC),
-    ("delete.retention.ms", Long, NO_COMPACTION),
     ("errors.deadletterqueue.group.enable", Boolean, NO_SHARES),
     ("file.delete.delay.ms", Long, BROKERS),
     ("flush.messages", Long, SYNCS),
@@ -31,15 +29,12 @@ pub const UNUSED: &[(&str, ValueType, &str)] = &[
     ("leader.replication.throttled.replicas", List, PACED),
     ("local.retention.bytes", Long, NO_TIERS),
     ("local.retention.ms", Long, NO_TIERS),
-    ("max.compaction.lag.ms", Long, NO_COMPACTION),
     ("max.decompressed.message.bytes", Int, OWN_LIMIT),
     ("message.downconversion.enable", Boolean, BROKERS),
     ("message.format.version", Text, BROKERS),
     ("message.timestamp.after.max.ms", Long, ANY_TIME),
     ("message.timestamp.before.max.ms", Long, ANY_TIME),
     ("message.timestamp.difference.max.ms", Long, ANY_TIME),
-    ("min.cleanable.dirty.ratio", Double, NO_COMPACTION),
-    ("min.compaction.lag.ms", Long, NO_COMPACTION),
     ("preallocate", Boolean, BROKERS),
     ("remote.copy.lag.bytes", Long, NO_TIERS),
     ("remote.copy.lag.ms", Long, NO_TIERS),

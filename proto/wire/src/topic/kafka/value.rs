@@ -45,6 +45,22 @@ pub fn limit(value: &str) -> Result<u64, String> {
     }
 }
 
+/// Parses a time for which 0 means none.
+pub fn time(value: &str) -> Result<u64, String> {
+    let number = value.parse::<i64>().ok().and_then(|it| it.try_into().ok());
+    number.ok_or_else(|| format!("give a number of 0 or more, not {value:.30}"))
+}
+
+/// Parses a ratio, and returns the nearest whole percentage.
+pub fn percent(value: &str) -> Result<u8, String> {
+    let ratio = value
+        .parse::<f64>()
+        .ok()
+        .filter(|it| (0.0..=1.0).contains(it));
+    let ratio = ratio.ok_or_else(|| format!("give a number from 0 to 1, not {value:.30}"))?;
+    Ok((ratio * 100.0).round() as u8)
+}
+
 /// Splits a list at its commas.
 pub fn words(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|it| !it.is_empty())

@@ -109,6 +109,7 @@ async fn alter(
     }
     let altered = if session.format_level() < LEVEL_OF_0_3 {
         let patch = edits.patch(topic.config.replicas).map_err(invalid)?;
+        let patch = patch.without_compaction();
         session.alter_topic(&topic.name, patch, by.left()).await
     } else {
         session

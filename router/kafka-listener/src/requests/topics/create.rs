@@ -68,7 +68,8 @@ async fn create(
     }
     let mut config = config?;
     if session.format_level() < LEVEL_OF_0_3 {
-        config = config.without_kafka();
+        // Release 0.2 drops the keys of compaction too. The topic then keeps its history.
+        config = config.without_kafka().with_default_compaction();
     }
     if only_checks {
         return Ok((Uuid::nil(), config));

@@ -1,0 +1,185 @@
+//! Decides whether a range needs a pass, with which inputs, and how the outputs divide them.
+//!
+//! A segment is dirty if it has records at or above the range's clean offset. The newest sealed
+//! segment with records is no input, because it keeps the producer table. If a pass needs it, a
+//! roll seals another segment in its place. Ages count in uptime (invariant H14).
+
+use crate::planner::Context;
+use crate::state::records::SegmentRecord;
+use seam_wire::codec::LEVEL_OF_0_3;
+use seam_wire::meta::RollReason;
+use seam_wire::topic::{TopicConfig, is_internal};
+use seam_wire::{Offset, RangeId, SegmentId};
+
+/// A pass is due after this many new segments, whatever their size.
+const DUE_SEGMENTS: usize = 64;
+/// A pass takes at most this many new segments.
+const MAX_NEW_INPUTS: usize = 1024;
+/// A pass takes new segments until they have the size of the compacted ones, or this size if that
+/// is more. This bounds the room that its outputs need.
+const NEW_BYTES: u64 = 4 << 30;
+
+/// What a range needs next.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Need {
+    /// The head must roll, so that a pass can take more.
+    Roll(SegmentId),
+    /// A pass must replace these segments.
+    Pass(Vec<SegmentId>),
+}
+
+pub(super) struct Due {
+    pub need: Need,
+    /// An operator's request waits for this.
+    pub is_requested: bool,
+}
+
+/// Sums up some segments at the front of a chain.
+#[derive(Clone, Copy, Default)]
+struct Front {
+    clean_bytes: u64,
+    dirty_bytes: u64,
+    /// The number of segments that no pass has made.
+    new_segments: usize,
+    has_offsets: bool,
+    /// A pass is due whatever the sizes are.
+    is_urgent: bool,
+    is_requested: bool,
+}
+
+impl Front {
+    fn add(&mut self, cx: Context<'_>, id: SegmentId, segment: &SegmentRecord) {
+        let state = cx.meta.compaction.of(segment.range);
+        let end = segment.state.decision().map(|it| it.end);
+        self.new_segments += usize::from(!segment.is_output);
+        self.has_offsets |= segment.has_sealed_records();
+        if !segment.has_sealed_records() || end <= Some(state.clean) {
+            self.clean_bytes += segment.bytes;
+            return;
+        }
+        self.dirty_bytes += segment.bytes;
+        let half_lag_ms = cx.meta.config_of(segment).half_compaction_lag_ms();
+        let is_old = half_lag_ms.is_some_and(|ms| age_ms(cx, segment) >= ms);
+        // A dirty output is left from a pass whose key map was full.
+        self.is_urgent |= is_old || segment.is_output;
+        self.is_requested |= state
+            .requested
+            .is_some_and(|it| segment.is_output || id <= it);
+    }
+
+    fn is_due(&self, config: &TopicConfig) -> bool {
+        let [dirty, clean] = [self.dirty_bytes, self.clean_bytes].map(u128::from);
+        let least = (dirty + clean) * u128::from(config.min_dirty_percent);
+        let has_enough = (dirty > 0 && dirty * 100 >= least) || self.new_segments >= DUE_SEGMENTS;
+        self.has_offsets && (self.is_urgent || self.is_requested || has_enough)
+    }
+
+    fn is_full(&self) -> bool {
+        let has_enough = self.dirty_bytes >= self.clean_bytes.max(NEW_BYTES);
+        self.has_offsets && (has_enough || self.new_segments >= MAX_NEW_INPUTS)
+    }
+}
+
+fn age_ms(cx: Context<'_>, segment: &SegmentRecord) -> u64 {
+    cx.uptime_ms().saturating_sub(segment.sealed_uptime_ms)
+}
+
+/// Returns the settings of the range's topic, if passes run for it.
+pub(super) fn compacted_config(cx: Context<'_>, range: RangeId) -> Option<&TopicConfig> {
+    let config = cx.meta.live_config(range).ok()?;
+    let applies = config.is_compacted()
+        && cx.meta.format_level().number >= LEVEL_OF_0_3
+        && !is_internal(cx.meta.topic_name_of(range));
+    applies.then_some(config)
+}
+
+/// Returns the offset below which the range's tombstones have expired.
+pub(super) fn horizon(cx: Context<'_>, range: RangeId, config: &TopicConfig) -> Offset {
+    let state = cx.meta.compaction.of(range);
+    let has_expired =
+        |kept_ms| cx.uptime_ms().saturating_sub(kept_ms) >= config.tombstone_retention_ms;
+    let expired = state.tombstones.iter().rfind(|(_, at)| has_expired(*at));
+    expired.map_or(state.horizon, |(below, _)| *below)
+}
+
+/// Returns what the range needs by its topic's settings, even while a pass runs or it rests.
+pub(super) fn due(cx: Context<'_>, range: RangeId) -> Option<Due> {
+    let config = compacted_config(cx, range)?;
+    let (record, state) = (&cx.meta.ranges[&range], cx.meta.compaction.of(range));
+    let head = record.head?;
+    let answer = |need, is_requested| Some(Due { need, is_requested });
+    if Some(head) <= state.requested {
+        return answer(Need::Roll(head), true);
+    }
+    let kept = record.last_filled?;
+    let (mut front, mut inputs, mut is_full) = (Front::default(), Vec::new(), false);
+    front.is_urgent = horizon(cx, range, config) > state.horizon;
+    for id in cx.meta.chain(range) {
+        let segment = cx.meta.record(id);
+        if age_ms(cx, segment) < config.min_compaction_lag_ms {
+            // A pass takes all outputs of the one before, or none.
+            if segment.is_output {
+                return None;
+            }
+            break;
+        }
+        if id == kept {
+            let mut all = front;
+            all.add(cx, id, segment);
+            // If the roll for one pass made the next one due, the range would never rest.
+            if segment.roll_reason == Some(RollReason::Retention) {
+                (all.dirty_bytes, all.new_segments) = (front.dirty_bytes, front.new_segments);
+            }
+            // One pass serves a request sooner than two.
+            let waits = front.is_due(config) && Some(id) > state.requested;
+            if segment.has_sealed_records() && all.is_due(config) && !waits {
+                return answer(Need::Roll(head), all.is_requested);
+            }
+            break;
+        }
+        is_full |= !segment.is_output && front.new_segments > 0 && front.is_full();
+        if is_full && front.is_due(config) {
+            break;
+        }
+        front.add(cx, id, segment);
+        inputs.extend((!is_full).then_some(id));
+    }
+    answer(Need::Pass(inputs), front.is_requested).filter(|_| front.is_due(config))
+}
+
+/// Divides the inputs among outputs, each of which gets some offsets.
+///
+/// The inputs of one output have at most a segment's size together. Only a topic with very many
+/// segments gets larger outputs. Where retention applies, an output spans at most a tenth of the
+/// retention age, because all its records count as young as the newest.
+pub(super) fn divide(
+    cx: Context<'_>,
+    config: &TopicConfig,
+    inputs: &[SegmentId],
+) -> Vec<Vec<SegmentId>> {
+    let total: u64 = inputs.iter().map(|id| cx.meta.record(*id).bytes).sum();
+    let least_bytes = (total / 16).min(64 << 20).max(total / 1024);
+    let max_bytes = config.segment_bytes.max(least_bytes);
+    let has_age = config.cleanup.applies_retention() && config.retention_ms > 0;
+    let tenth_ms = has_age.then(|| (config.retention_ms / 10).max(1));
+
+    let (mut outputs, mut output) = (Vec::new(), Vec::new());
+    let (mut bytes, mut period) = (0, None);
+    for &id in inputs {
+        let segment = cx.meta.record(id);
+        if segment.has_sealed_records() {
+            let own = tenth_ms.map_or(0, |ms| segment.sealed_uptime_ms / ms);
+            if period
+                .replace(own)
+                .is_some_and(|it| it != own || bytes + segment.bytes > max_bytes)
+            {
+                outputs.push(std::mem::take(&mut output));
+                bytes = 0;
+            }
+            bytes += segment.bytes;
+        }
+        output.push(id);
+    }
+    outputs.push(output);
+    outputs
+}

@@ -1,0 +1,145 @@
+//! Ends passes, and has their inputs deleted.
+//!
+//! A pass is swapped in only if all its builders report the same result, and each lists a sound
+//! copy of each output. One node's bad memory therefore costs a pass, and no record.
+
+use super::Compaction;
+use crate::planner::{Context, Copies, Nodes, Outbox};
+use crate::state::compaction::Pass;
+use crate::{Command, CompactionStep, PassFailure};
+use seam_wire::compaction::{BuildState, Built};
+use seam_wire::copies::CopyState;
+use seam_wire::traps::{self, Trap};
+use seam_wire::{NodeId, RangeId};
+
+/// The state keeps this many characters of a builder's reason.
+const MAX_REASON_CHARS: usize = 300;
+
+impl Compaction {
+    /// Proposes the swap or the failure of the range's pass, if either is due.
+    pub(super) fn finish_pass(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        copies: &Copies,
+        out: &mut Outbox,
+        range: RangeId,
+    ) {
+        let running = &cx.meta.compaction.passes[&range];
+        let outcome = match cx.meta.pass_obstacle(range) {
+            Some(failure) => Err(failure),
+            None => self.agreed_result(cx, nodes, copies, running),
+        };
+        let (pass, uptime_ms) = (running.order.pass, cx.uptime_ms());
+        let step = match outcome {
+            Ok(None) => return,
+            Ok(Some(built)) => CompactionStep::Swap {
+                pass,
+                built: built.clone(),
+                uptime_ms,
+            },
+            Err(failure) => CompactionStep::Fail {
+                pass,
+                failure,
+                uptime_ms,
+            },
+        };
+        out.propose(cx, Command::Compact { range, step });
+    }
+
+    /// Returns what all builders have built, or `None` while one of them is still at work.
+    fn agreed_result(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        copies: &Copies,
+        pass: &Pass,
+    ) -> Result<Option<&Built>, PassFailure> {
+        let mut results = Vec::new();
+        for &(node, _) in &pass.builders {
+            let result = self.result_of(cx, nodes, copies, pass, node);
+            results.push(result.map_err(|why| PassFailure {
+                why: format!("the builder {node} {why}"),
+                node: Some(node),
+            })?);
+        }
+        if traps::active(Trap::OneBuilderDecides) {
+            return Ok(results.into_iter().flatten().next());
+        }
+        if results.contains(&None) {
+            return Ok(None);
+        }
+        let votes = |one| results.iter().filter(|other| **other == one).count();
+        let odd = (0..results.len()).min_by_key(|at| votes(results[*at]));
+        match odd.filter(|at| votes(results[*at]) < results.len()) {
+            None => Ok(results[0]),
+            Some(at) => Err(PassFailure {
+                why: format!(
+                    "the result of {} differs from another builder's, by bad memory or another \
+                     release",
+                    pass.builders[at].0
+                ),
+                node: Some(pass.builders[at].0),
+            }),
+        }
+    }
+
+    /// Returns what `node` has built and still has. An error continues "the builder NODE".
+    fn result_of(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        copies: &Copies,
+        pass: &Pass,
+        node: NodeId,
+    ) -> Result<Option<&Built>, String> {
+        if nodes.is_lost(cx, node) || copies.is_gone(node) {
+            return Err("is away, or its disk has failed".to_owned());
+        }
+        let build = self
+            .report(cx, node)
+            .and_then(|it| it.report.build.as_ref());
+        let built = match build.filter(|(id, _)| *id == pass.order.pass) {
+            None | Some((_, BuildState::Running)) => return Ok(None),
+            Some((_, BuildState::Failed(why))) => {
+                return Err(format!("failed, as {why:.MAX_REASON_CHARS$}"));
+            }
+            Some((_, BuildState::Built(built))) => built,
+        };
+        if built.outputs.len() != pass.order.outputs.len() {
+            return Err("reports another number of outputs".to_owned());
+        }
+        for (id, (digest, _)) in pass.outputs().zip(&built.outputs) {
+            match copies.listed(node, id) {
+                None => return Ok(None),
+                Some(state) if state == CopyState::Closed(*digest) => {}
+                Some(_) => return Err(format!("has no sound copy of {id}")),
+            }
+        }
+        Ok(Some(built))
+    }
+
+    /// Has the inputs deleted of each swap that the backups of most nodes contain. If metad is
+    /// founded again from an older backup, its chains need them (invariant C3).
+    pub(super) fn delete_inputs(&self, cx: Context<'_>, out: &mut Outbox) {
+        if cx.meta.compaction.replaced.is_empty() {
+            return;
+        }
+        let version_at = |id: &NodeId| {
+            self.report(cx, *id)
+                .map_or(0, |it| it.report.backup_version)
+        };
+        let mut versions = Vec::from_iter(cx.meta.nodes.keys().map(version_at));
+        versions.sort_unstable_by(|a, b| b.cmp(a));
+        let mut through_version = versions.get(versions.len() / 2).copied().unwrap_or(0);
+        if traps::active(Trap::DeleteBeforeBackup) {
+            through_version = cx.meta.version();
+        }
+        for (&range, swaps) in &cx.meta.compaction.replaced {
+            if swaps.iter().any(|(version, _)| *version <= through_version) {
+                let step = CompactionStep::DeleteInputs { through_version };
+                out.propose(cx, Command::Compact { range, step });
+            }
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Starts passes for the ranges whose turn it is, while enough nodes are free.
+
+use super::Compaction;
+use super::due::{Need, compacted_config, divide, due, horizon};
+use crate::planner::outbox::Subject;
+use crate::planner::{Context, Copies, Nodes, Outbox};
+use crate::{Command, CompactionStep, PassPlan};
+use seam_wire::topic::TopicConfig;
+use seam_wire::units::count;
+use seam_wire::{NodeId, RangeId, SegmentId};
+use std::collections::BTreeSet;
+
+/// A range starts no pass while the inputs of this many swaps wait for backups.
+const MAX_UNDELETED_SWAPS: usize = 3;
+/// The leader tries this many ranges at a time.
+const MAX_TURNS: usize = 64;
+
+/// Why a pass that is due cannot start.
+enum Obstacle {
+    /// Its builders have other passes. It keeps its turn, or smaller ones could starve it.
+    Busy,
+    Other(String),
+}
+
+impl Compaction {
+    pub(super) fn start_passes(
+        &mut self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        copies: &Copies,
+        out: &mut Outbox,
+    ) {
+        for _ in 0..self.turns.waiting.len().min(MAX_TURNS) {
+            let Some(range) = self.turns.next() else {
+                return;
+            };
+            let is_idle = !out.is_proposed(&Subject::Compact(range)) && Self::is_idle(cx, range);
+            let need = is_idle.then(|| due(cx, range)).flatten().map(|it| it.need);
+            let (Some(Need::Pass(inputs)), Some(config)) = (need, compacted_config(cx, range))
+            else {
+                self.turns.end_turn(None);
+                continue;
+            };
+            match self.plan(cx, nodes, copies, &busy_nodes(cx, out), config, &inputs) {
+                Ok(plan) => {
+                    let step = CompactionStep::Plan(plan);
+                    out.propose(cx, Command::Compact { range, step });
+                    self.turns.end_turn(None);
+                }
+                Err(Obstacle::Busy) => {
+                    self.turns
+                        .waiting
+                        .entry(range)
+                        .and_modify(|it| it.why = None);
+                    return;
+                }
+                Err(Obstacle::Other(why)) => self.turns.end_turn(Some(why)),
+            }
+        }
+    }
+
+    /// Returns whether the range has no pass, and has rested.
+    pub(super) fn is_idle(cx: Context<'_>, range: RangeId) -> bool {
+        let state = &cx.meta.compaction;
+        !state.passes.contains_key(&range) && cx.uptime_ms() >= state.of(range).rests_until_ms
+    }
+
+    fn plan(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        copies: &Copies,
+        busy: &BTreeSet<NodeId>,
+        config: &TopicConfig,
+        inputs: &[SegmentId],
+    ) -> Result<PassPlan, Obstacle> {
+        let first = cx.meta.record(inputs[0]);
+        let (range, state) = (first.range, &cx.meta.compaction);
+        if state.replaced.get(&range).map_or(0, Vec::len) >= MAX_UNDELETED_SWAPS {
+            let why = "most nodes lack a backup of metad from after the last passes";
+            return Err(Obstacle::Other(why.to_owned()));
+        }
+        if let Some(id) = inputs.iter().find(|id| !copies.has_confirmed(cx, **id)) {
+            return Err(Obstacle::Other(format!("{id} has no confirmed copy")));
+        }
+
+        let (wanted, ids) = (usize::from(config.replicas), cx.meta.nodes.keys().copied());
+        let is_able =
+            |id: &NodeId| self.report(cx, *id).is_some() && copies.can_build(cx, nodes, *id);
+        let mut able = Vec::from_iter(ids.filter(is_able));
+        if able.len() < wanted {
+            let (wanted, able) = (count(wanted as u64, "node"), able.len());
+            let why = format!("a pass needs {wanted} in service with room, and has {able}");
+            return Err(Obstacle::Other(why));
+        }
+        let shunned = state.of(range).failure.as_ref().and_then(|it| it.node);
+        let spread = copies.spread(cx, nodes);
+        let best = spread.best_set(wanted, &able, first.holders(), shunned);
+        able.retain(|id| !busy.contains(id));
+        let free = spread.best_set(wanted, &able, first.holders(), shunned);
+        if !free.iter().map(|it| it.0).eq(best.iter().map(|it| it.0)) {
+            return Err(Obstacle::Busy);
+        }
+
+        let reports = Vec::from_iter(
+            free.iter()
+                .filter_map(|it| Some((it.1, self.report(cx, it.1)?))),
+        );
+        let max_keys = reports.iter().map(|(_, it)| it.report.max_keys).min();
+        Ok(PassPlan {
+            inputs: divide(cx, config, inputs),
+            builders: reports
+                .iter()
+                .map(|(id, it)| (*id, it.incarnation))
+                .collect(),
+            max_keys: max_keys.unwrap_or(0).max(1),
+            horizon: horizon(cx, range, config),
+            config_index: cx.meta.config_index(first.topic),
+            uptime_ms: cx.uptime_ms(),
+        })
+    }
+}
+
+/// Returns the builders of the running and the proposed passes.
+fn busy_nodes(cx: Context<'_>, out: &Outbox) -> BTreeSet<NodeId> {
+    let proposed = out.proposed_commands().filter_map(|command| {
+        let Command::Compact {
+            step: CompactionStep::Plan(plan),
+            ..
+        } = command
+        else {
+            return None;
+        };
+        Some(&plan.builders)
+    });
+    let running = cx
+        .meta
+        .compaction
+        .passes
+        .values()
+        .map(|pass| &pass.builders);
+    running
+        .chain(proposed)
+        .flatten()
+        .map(|(id, _)| *id)
+        .collect()
+}

@@ -1,0 +1,36 @@
+//! Tells compaction which nodes can build outputs, and which copies they have.
+
+use super::Copies;
+use super::standing::Presence;
+use crate::planner::{Context, Nodes};
+use seam_wire::copies::CopyState;
+use seam_wire::health::CopyCondition::Confirmed;
+use seam_wire::space::SpaceLevel;
+use seam_wire::{NodeId, SegmentId};
+
+impl Copies {
+    /// Returns whether the node is present, is neither leaving nor reserved, and has room.
+    pub fn can_build(&self, cx: Context<'_>, nodes: &Nodes, node: NodeId) -> bool {
+        self.standing(node).is_dependable() && nodes.space_level(cx, node) != SpaceLevel::Full
+    }
+
+    /// Returns whether the leader has stopped waiting for an absent node.
+    pub fn is_gone(&self, node: NodeId) -> bool {
+        match self.standing(node).presence {
+            Presence::Gone | Presence::InOutage => true,
+            Presence::Present(_) | Presence::Unknown | Presence::Away => false,
+        }
+    }
+
+    /// Returns what the node has of a segment. `None` unless it has listed all its copies.
+    pub fn listed(&self, node: NodeId, id: SegmentId) -> Option<CopyState> {
+        let inventory = self.present_inventory(node).filter(|it| it.complete)?;
+        Some(inventory.copies.get(id))
+    }
+
+    /// Returns whether a sealed segment has its digest, and a holder has a copy with that digest.
+    pub fn has_confirmed(&self, cx: Context<'_>, id: SegmentId) -> bool {
+        self.survey(cx, id)
+            .is_some_and(|it| it.segment.digest.is_some() && it.count(Confirmed) > 0)
+    }
+}

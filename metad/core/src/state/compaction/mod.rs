@@ -1,0 +1,197 @@
+//! What the state knows about compaction (ADR 100): how far each range is compacted, the running
+//! passes, and the segments that passes have replaced.
+//!
+//! A pass replaces the sealed segments at the front of a chain, its inputs, with new ones, its
+//! outputs. An output is off the chain until the swap, and an input after it. Nobody reads or
+//! repairs a segment that is off the chain.
+
+mod plan;
+mod swap;
+
+pub use plan::PassPlan;
+
+use super::{CommandResult, Meta};
+use crate::Outcome;
+use seam_wire::compaction::{Build, Built};
+use seam_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// What a [`Command::Compact`](crate::Command::Compact) does to its range. `pass` is the id of the
+/// pass's first output, and `uptime_ms` is the cluster's uptime at the proposal.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum CompactionStep {
+    /// Starts a pass, and creates its outputs off the chain.
+    Plan(PassPlan),
+    /// Puts the outputs in the place of the inputs. All builders have reported `built`. Refused if
+    /// the topic's settings, an input or a builder has changed since the plan.
+    Swap {
+        pass: SegmentId,
+        built: Built,
+        uptime_ms: u64,
+    },
+    /// Ends the pass without a swap, and reclaims its outputs.
+    Fail {
+        pass: SegmentId,
+        failure: PassFailure,
+        uptime_ms: u64,
+    },
+    /// Reclaims the inputs of the swaps up to this version of the state. Most nodes have a backup
+    /// of that version or a later one (invariant C3).
+    DeleteInputs { through_version: u64 },
+}
+
+/// Why a pass has ended without a swap.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct PassFailure {
+    pub why: String,
+    /// The builder at fault, if one is. The next pass avoids it.
+    pub node: Option<NodeId>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Compaction {
+    /// The ranges that have had a pass or a request.
+    ranges: BTreeMap<RangeId, CompactedRange>,
+    pub passes: BTreeMap<RangeId, Pass>,
+    /// The inputs of each range's swaps that are not reclaimed yet, oldest first, each with the
+    /// version of the state that the swap made.
+    pub replaced: BTreeMap<RangeId, Vec<(u64, Vec<SegmentId>)>>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct CompactedRange {
+    /// The chain has at most one record of each key below this offset.
+    pub clean: Offset,
+    /// The tombstones below this offset have expired.
+    pub horizon: Offset,
+    /// The clean offset and the uptime of each swap that kept new tombstones above `horizon`.
+    pub tombstones: Vec<(Offset, u64)>,
+    /// The head at the latest request for compaction.
+    pub requested: Option<SegmentId>,
+    /// The next pass starts at this uptime at the earliest.
+    pub rests_until_ms: u64,
+    /// Number of passes that have failed since the last swap.
+    pub failures: u32,
+    /// Why the latest of them has.
+    pub failure: Option<PassFailure>,
+}
+
+static NEVER_COMPACTED: CompactedRange = CompactedRange {
+    clean: Offset(0),
+    horizon: Offset(0),
+    tombstones: Vec::new(),
+    requested: None,
+    rests_until_ms: 0,
+    failures: 0,
+    failure: None,
+};
+
+/// A running pass.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Pass {
+    /// What each builder must do.
+    pub order: Build,
+    pub builders: Vec<(NodeId, Incarnation)>,
+    /// The cluster's uptime at the plan.
+    pub began_ms: u64,
+}
+
+impl Pass {
+    pub fn outputs(&self) -> impl Iterator<Item = SegmentId> {
+        self.order.outputs.iter().map(|(id, _)| *id)
+    }
+}
+
+impl Compaction {
+    /// Returns whether a snapshot can leave this out, so that release 0.2 reads the same state.
+    pub(super) fn is_unused(&self) -> bool {
+        self.ranges.is_empty() && self.passes.is_empty() && self.replaced.is_empty()
+    }
+
+    pub fn of(&self, range: RangeId) -> &CompactedRange {
+        self.ranges.get(&range).unwrap_or(&NEVER_COMPACTED)
+    }
+
+    /// Returns the running pass that `node` builds, and its range.
+    pub fn built_by(&self, node: NodeId) -> Option<(RangeId, &Pass)> {
+        let mut passes = self.passes.iter().map(|(range, pass)| (*range, pass));
+        passes.find(|(_, pass)| pass.builders.iter().any(|(id, _)| *id == node))
+    }
+
+    /// Iterates over the segments that the swaps of `range` have replaced, and nodes still keep.
+    pub fn replaced_in(&self, range: RangeId) -> impl Iterator<Item = SegmentId> {
+        let swaps = self.replaced.get(&range).into_iter().flatten();
+        swaps.flat_map(|(_, inputs)| inputs).copied()
+    }
+
+    /// Iterates over all segments that are off the chain and not being deleted.
+    pub(super) fn off_chain(&self) -> impl Iterator<Item = SegmentId> {
+        let replaced = self.replaced.keys().flat_map(|id| self.replaced_in(*id));
+        replaced.chain(self.passes.values().flat_map(Pass::outputs))
+    }
+}
+
+impl Meta {
+    /// Returns the offset below which the range has at most one record of each key.
+    pub fn clean_offset(&self, range: RangeId) -> Offset {
+        self.compaction.of(range).clean
+    }
+
+    pub(super) fn compact(&mut self, range: RangeId, step: &CompactionStep) -> CommandResult {
+        self.live_config(range)?;
+        match step {
+            CompactionStep::Plan(plan) => self.plan_pass(range, plan),
+            CompactionStep::Swap {
+                pass,
+                built,
+                uptime_ms,
+            } => self.swap(range, *pass, built, *uptime_ms),
+            CompactionStep::Fail {
+                pass,
+                failure,
+                uptime_ms,
+            } => self.fail_pass(range, *pass, failure, *uptime_ms),
+            CompactionStep::DeleteInputs { through_version } => {
+                self.delete_inputs(range, *through_version);
+                Ok(Outcome::Done)
+            }
+        }
+    }
+
+    /// Records that passes must compact each range through this segment of it.
+    pub(super) fn request_compaction(&mut self, heads: &[(RangeId, SegmentId)]) -> CommandResult {
+        for (range, _) in heads {
+            self.live_config(*range)?;
+        }
+        for &(range, head) in heads {
+            let requested = &mut self.compaction.ranges.entry(range).or_default().requested;
+            *requested = Some(head).max(*requested);
+        }
+        Ok(Outcome::Done)
+    }
+
+    /// Reclaims all that compaction has of a range whose topic is deleted.
+    pub(super) fn forget_compaction(&mut self, range: RangeId) {
+        self.drop_pass(range);
+        self.delete_inputs(range, u64::MAX);
+        self.compaction.ranges.remove(&range);
+    }
+
+    /// Ends the range's pass, if it has one, and reclaims its outputs.
+    pub(super) fn drop_pass(&mut self, range: RangeId) -> Option<Pass> {
+        let pass = self.compaction.passes.remove(&range)?;
+        self.reclaim_trees(pass.outputs().collect());
+        Some(pass)
+    }
+
+    fn delete_inputs(&mut self, range: RangeId, through_version: u64) {
+        let mut swaps = self.compaction.replaced.remove(&range).unwrap_or_default();
+        for (_, inputs) in swaps.extract_if(.., |(version, _)| *version <= through_version) {
+            self.reclaim_trees(inputs);
+        }
+        if !swaps.is_empty() {
+            self.compaction.replaced.insert(range, swaps);
+        }
+    }
+}

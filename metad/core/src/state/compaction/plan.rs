@@ -1,0 +1,151 @@
+//! Applies the command that starts a pass.
+//!
+//! The inputs begin at the front of the chain, because a segment's footer names its successor, and
+//! only the front has no predecessor. They end before the segment that keeps the producer table.
+
+use super::Pass;
+use crate::state::records::SegmentRecord;
+use crate::state::{CommandResult, Meta};
+use crate::{Outcome, Refusal};
+use seam_wire::compaction::{Build, BuildInput, PassRules};
+use seam_wire::meta::{BeginRight, SegmentState};
+use seam_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId};
+use serde::{Deserialize, Serialize};
+
+/// The leader's choices for a pass.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct PassPlan {
+    /// The inputs of each output, in offset order.
+    pub inputs: Vec<Vec<SegmentId>>,
+    /// The nodes that build the outputs and then hold them, as many as the topic has replicas.
+    pub builders: Vec<(NodeId, Incarnation)>,
+    /// The most keys for which each builder has memory.
+    pub max_keys: u64,
+    /// The tombstones below this offset have expired.
+    pub horizon: Offset,
+    /// The version of the topic's settings by which the leader has planned.
+    pub config_index: u32,
+    /// The cluster's uptime at the proposal.
+    pub uptime_ms: u64,
+}
+
+impl Meta {
+    /// Starts a pass. A repetition succeeds without effect.
+    pub(super) fn plan_pass(&mut self, range: RangeId, plan: &PassPlan) -> CommandResult {
+        if let Some(pass) = self.compaction.passes.get(&range) {
+            let is_same = (&pass.builders, pass.began_ms) == (&plan.builders, plan.uptime_ms);
+            let refusal = Refusal::StalePass("another pass is running");
+            return is_same.then_some(Outcome::Done).ok_or(refusal);
+        }
+        let builders = Vec::from_iter(plan.builders.iter().map(|(node, _)| *node));
+        let config = self.live_config(range)?;
+        self.check_replicas(&builders, config, builders.len())?;
+        self.check_plan(range, plan).map_err(Refusal::StalePass)?;
+
+        let ids = Vec::from_iter(plan.inputs.iter().map(|_| self.allocate_id()));
+        let mut outputs = Vec::new();
+        for (index, (&id, inputs)) in ids.iter().zip(&plan.inputs).enumerate() {
+            let output = self.new_output(range, inputs, ids.get(index + 1).copied(), &builders);
+            self.segments.insert(id, output);
+            self.changed.segments.insert(id, None);
+            let inputs = inputs.iter().filter_map(|input| self.as_input(*input));
+            outputs.push((id, inputs.collect()));
+        }
+        let rules = PassRules {
+            floor: self.ranges[&range].log_start(),
+            clean: self.clean_offset(range),
+            horizon: plan.horizon,
+            max_keys: plan.max_keys,
+        };
+        let pass = Pass {
+            order: Build {
+                pass: ids[0],
+                rules,
+                outputs,
+            },
+            builders: plan.builders.clone(),
+            began_ms: plan.uptime_ms,
+        };
+        self.compaction.passes.insert(range, pass);
+        Ok(Outcome::Done)
+    }
+
+    fn check_plan(&self, range: RangeId, plan: &PassPlan) -> Result<(), &'static str> {
+        let require = |holds: bool, otherwise| holds.then_some(()).ok_or(otherwise);
+        let record = &self.ranges[&range];
+        let is_current = plan.config_index == self.config_index(record.topic);
+        require(is_current, "the topic's settings have changed")?;
+
+        let mut chain = self.chain(range);
+        let is_next = |id: &SegmentId| {
+            chain.next() == Some(*id) && record.last_filled.is_some_and(|kept| kept != *id)
+        };
+        let is_front = plan.inputs.iter().flatten().all(is_next);
+        let covers_outputs = chain.next().is_some_and(|id| !self.record(id).is_output);
+        require(is_front && covers_outputs, "the chain has changed")?;
+
+        let has_offsets = |ids: &Vec<_>| ids.iter().any(|id| self.record(*id).has_sealed_records());
+        let is_valid = !plan.inputs.is_empty()
+            && plan.inputs.iter().all(has_offsets)
+            && plan
+                .inputs
+                .iter()
+                .flatten()
+                .all(|id| self.digest(*id).is_some())
+            && plan.horizon <= self.clean_offset(range)
+            && plan.max_keys > 0;
+        require(is_valid, "the plan is invalid")?;
+
+        let is_free = |&(node, incarnation): &(NodeId, Incarnation)| {
+            self.check_alive(node, incarnation).is_ok()
+                && !self.is_departing(node)
+                && self.compaction.built_by(node).is_none()
+        };
+        require(plan.builders.iter().all(is_free), "a builder is not free")
+    }
+
+    /// Describes a segment for the builders. `None` unless it is sealed in a chain, with a digest.
+    pub(super) fn as_input(&self, segment: SegmentId) -> Option<BuildInput> {
+        Some(BuildInput {
+            segment,
+            digest: self.digest(segment)?,
+            holes: self.holes(segment),
+        })
+    }
+
+    /// Returns the record of an output that covers `inputs`. `next` is the output after it, if
+    /// there is one. The output is as old as its newest records, so retention deletes none early.
+    fn new_output(
+        &self,
+        range: RangeId,
+        inputs: &[SegmentId],
+        next: Option<SegmentId>,
+        builders: &[NodeId],
+    ) -> SegmentRecord {
+        const CHECKED: &str = "an output has sealed inputs with records";
+        let mut records = inputs.iter().map(|id| self.record(*id));
+        let start = records
+            .clone()
+            .find_map(|it| it.state.start())
+            .expect(CHECKED);
+        let last = records
+            .clone()
+            .next_back()
+            .and_then(|it| it.state.decision());
+        let newest = records.rfind(|it| it.has_sealed_records()).expect(CHECKED);
+        let last = last.expect(CHECKED);
+        SegmentRecord {
+            state: SegmentState::Sealed {
+                start,
+                end: last.end,
+                next: next.unwrap_or(last.next),
+            },
+            chosen: true,
+            is_output: true,
+            off_chain: true,
+            sealed_at_ms: newest.sealed_at_ms,
+            sealed_uptime_ms: newest.sealed_uptime_ms,
+            ..self.new_record(range, None, 1, builders.to_vec(), BeginRight::Root)
+        }
+    }
+}

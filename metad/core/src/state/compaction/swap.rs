@@ -1,0 +1,135 @@
+//! Applies the two commands that end a pass: its swap, or its failure.
+//!
+//! A swap leaves the log start where it is, and deletes nothing (invariant C3).
+
+use super::{CompactedRange, PassFailure};
+use crate::state::{CommandResult, Meta};
+use crate::{Outcome, Refusal};
+use seam_wire::compaction::Built;
+use seam_wire::{RangeId, SegmentId, backoff};
+
+/// A range remembers this many swaps that kept new tombstones.
+const MAX_TOMBSTONE_MARKS: usize = 16;
+/// The rest after a failed pass doubles from the first of these times to the second.
+const RETRY_MS: (u64, u64) = (1_000, 600_000);
+
+impl Meta {
+    /// Returns why the range's running pass can never be swapped in, if it cannot.
+    pub(crate) fn pass_obstacle(&self, range: RangeId) -> Option<PassFailure> {
+        let pass = self.compaction.passes.get(&range)?;
+        let failure = |why, node| Some(PassFailure { why, node });
+        let output = self.record(pass.order.pass);
+        if output.config_index != self.config_index(output.topic) {
+            return failure("the topic's settings changed".to_owned(), None);
+        }
+        let mut inputs = pass.order.outputs.iter().flat_map(|(_, inputs)| inputs);
+        if let Some(input) = inputs.find(|it| self.as_input(it.segment).as_ref() != Some(it)) {
+            let why = format!("retention or an accepted loss changed {}", input.segment);
+            return failure(why, None);
+        }
+        pass.builders.iter().find_map(|&(node, incarnation)| {
+            if self.check_alive(node, incarnation).is_err() {
+                failure(format!("the builder {node} stopped"), Some(node))
+            } else if self.is_departing(node) {
+                let why = format!("the builder {node} is leaving or reserved");
+                failure(why, Some(node))
+            } else {
+                None
+            }
+        })
+    }
+
+    /// Moves the outputs into the chain and the inputs off it. A repetition succeeds.
+    pub(super) fn swap(
+        &mut self,
+        range: RangeId,
+        id: SegmentId,
+        built: &Built,
+        uptime_ms: u64,
+    ) -> CommandResult {
+        if self.ranges[&range].first == Some(id) {
+            return Ok(Outcome::Done);
+        }
+        let pass = self.compaction.passes.get(&range);
+        let pass = pass.filter(|pass| pass.order.pass == id && self.pass_obstacle(range).is_none());
+        let pass = pass.ok_or(Refusal::StalePass("the pass has ended, or must fail"))?;
+        let last = pass.outputs().last().map(|id| &self.record(id).state);
+        let end = last.and_then(|state| state.decision()).map(|it| it.end);
+        if built.outputs.len() != pass.order.outputs.len()
+            || built.clean < pass.order.rules.clean
+            || Some(built.clean) > end
+        {
+            return Err(Refusal::StalePass("the result does not fit the pass"));
+        }
+
+        let pass = self.compaction.passes.remove(&range).expect("found above");
+        let inputs = pass.order.outputs.iter().flat_map(|(_, inputs)| inputs);
+        let inputs = Vec::from_iter(inputs.map(|input| input.segment));
+        let mut sealed_bytes = self.ranges[&range].sealed_bytes;
+        for &input in &inputs {
+            self.holdings.remove(&self.segments[&input]);
+            let segment = self.change(input);
+            segment.off_chain = true;
+            sealed_bytes -= segment.bytes;
+        }
+        for (output, &(digest, bytes)) in pass.outputs().zip(&built.outputs) {
+            let segment = self.change(output);
+            (segment.off_chain, segment.digest, segment.bytes) = (false, Some(digest), bytes);
+            self.holdings.add(&self.segments[&output]);
+            sealed_bytes += bytes;
+        }
+        let record = self.range_mut(range);
+        (record.first, record.sealed_bytes) = (Some(id), sealed_bytes);
+        let swaps = self.compaction.replaced.entry(range).or_default();
+        swaps.push((self.version, inputs));
+
+        // Without this, the next leader could continue from an uptime before the swap.
+        self.uptime_ms = self.uptime_ms.max(uptime_ms);
+        let state = self.compaction.ranges.entry(range).or_default();
+        state.clean = built.clean;
+        state.horizon = state.horizon.max(pass.order.rules.horizon);
+        state.tombstones.retain(|(below, _)| *below > state.horizon);
+        if built.has_new_tombstones {
+            state.note_tombstones(self.uptime_ms);
+        }
+        state.rests_until_ms = uptime_ms + uptime_ms.saturating_sub(pass.began_ms);
+        (state.failures, state.failure) = (0, None);
+        Ok(Outcome::Done)
+    }
+
+    /// Ends the pass and reclaims its outputs. Succeeds without effect if it has ended already.
+    pub(super) fn fail_pass(
+        &mut self,
+        range: RangeId,
+        id: SegmentId,
+        failure: &PassFailure,
+        uptime_ms: u64,
+    ) -> CommandResult {
+        let running = self.compaction.passes.get(&range).map(|it| it.order.pass);
+        if running == Some(id)
+            && let Some(pass) = self.drop_pass(range)
+        {
+            self.uptime_ms = self.uptime_ms.max(uptime_ms);
+            let state = self.compaction.ranges.entry(range).or_default();
+            let rest_ms = backoff(RETRY_MS.0, RETRY_MS.1, state.failures);
+            state.rests_until_ms = uptime_ms + uptime_ms.saturating_sub(pass.began_ms).max(rest_ms);
+            state.failures = state.failures.saturating_add(1);
+            state.failure = Some(failure.clone());
+        }
+        Ok(Outcome::Done)
+    }
+}
+
+impl CompactedRange {
+    /// Starts the retention of the new tombstones below `clean`. If the list is full, the two
+    /// closest marks become the later of them, so that no tombstone expires early.
+    fn note_tombstones(&mut self, uptime_ms: u64) {
+        let marks = &mut self.tombstones;
+        marks.push((self.clean, uptime_ms));
+        if marks.len() > MAX_TOMBSTONE_MARKS
+            && let Some(at) = (1..marks.len()).min_by_key(|at| marks[*at].1 - marks[at - 1].1)
+        {
+            marks.remove(at - 1);
+        }
+    }
+}

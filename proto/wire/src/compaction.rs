@@ -1,0 +1,94 @@
+//! What metad's leader and the builders of a pass tell each other, and what operators see of it
+//! (ADR 100).
+//!
+//! A pass replaces the sealed segments at the front of a chain, its inputs, with new ones, its
+//! outputs. Each node that will hold the outputs builds them. The order alone decides the result,
+//! so all builders must report the same.
+
+use crate::copies::Digest;
+use crate::{Offset, SegmentId};
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+
+/// Which records a pass removes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct PassRules {
+    /// The log start. The pass removes everything below it.
+    pub floor: Offset,
+    /// Earlier passes have left at most one record of each key below this offset.
+    pub clean: Offset,
+    /// The tombstones below this offset have expired. It is at most `clean`.
+    pub horizon: Offset,
+    /// The most keys in the key map; at least 1.
+    pub max_keys: u64,
+}
+
+/// An order to build the outputs of a pass.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Build {
+    /// Identifies the pass: it is the id of the first output.
+    pub pass: SegmentId,
+    pub rules: PassRules,
+    /// The outputs in offset order, each with the inputs whose offsets it covers.
+    pub outputs: Vec<(SegmentId, Vec<BuildInput>)>,
+}
+
+/// A sealed segment that a pass reads.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct BuildInput {
+    pub segment: SegmentId,
+    pub digest: Digest,
+    /// The offsets whose loss an operator accepted.
+    pub holes: Vec<Range<Offset>>,
+}
+
+/// What a builder has made.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Built {
+    /// The digest and the size of each output.
+    pub outputs: Vec<(Digest, u64)>,
+    /// The outputs have at most one record of each key below this offset.
+    pub clean: Offset,
+    /// The outputs have a tombstone between the old clean offset and the new one.
+    pub has_new_tombstones: bool,
+}
+
+/// How far a node is with a [`Build`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BuildState {
+    Running,
+    /// The node has installed all outputs, and has read them back from its disk.
+    Built(Built),
+    /// The node has given up, for this reason.
+    Failed(String),
+}
+
+/// The part of a heartbeat that concerns compaction.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BuilderReport {
+    /// The most keys for which the node has memory.
+    pub max_keys: u64,
+    /// The version of metad's state in the node's backup; 0 if it has none.
+    pub backup_version: u64,
+    /// The node's latest pass, until the watch shows that it has ended.
+    pub build: Option<(SegmentId, BuildState)>,
+}
+
+/// The compaction of one range.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CompactionInfo {
+    /// The range has at most one record of each key below this offset.
+    pub clean: Offset,
+    /// A pass is running.
+    pub is_running: bool,
+    /// Passes have yet to reach the end that the range had at the last `seam topic compact`.
+    pub is_requested: bool,
+    /// Why a pass is due and does not run.
+    pub waits: Option<String>,
+    /// Why the latest pass ended without effect, if it did.
+    pub failure: Option<String>,
+    /// The number of passes in a row that ended so.
+    pub failures: u32,
+    /// The size of the segments that passes have replaced, and that the nodes still keep.
+    pub replaced_bytes: u64,
+}

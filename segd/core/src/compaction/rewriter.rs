@@ -1,0 +1,115 @@
+//! Turns the entries of a pass's inputs into those of its outputs.
+//!
+//! The outputs cover exactly the inputs' offsets (invariant C1). Below the new clean offset they
+//! keep each key's last record, records without a key, and gap entries. From there on they keep
+//! everything, also tombstones, whose keys may still have older records (invariant C2).
+//!
+//! The record just below the clean offset stays even if it is an expired tombstone. So no log ends
+//! in an empty entry, and a reader's last record tells it that it has reached the end.
+
+use super::KeyMap;
+use crate::traps::{self, Trap};
+use bytes::Bytes;
+use seam_wire::Offset;
+use seam_wire::batch::{self, BatchError, BatchHeader, EntryKind, RecordKey};
+
+#[derive(Debug)]
+pub struct Rewriter {
+    map: KeyMap,
+    /// The offset of each mapped key's last record, in order.
+    last_offsets: Vec<Offset>,
+    /// The clean offset after the pass.
+    clean: Offset,
+    /// The outputs so far cover the offsets below this one.
+    covered: Offset,
+    has_new_tombstones: bool,
+}
+
+impl Rewriter {
+    /// `map` has seen all that it needs of the inputs, which have the offsets `start..end`.
+    pub fn new(map: KeyMap, start: Offset, end: Offset) -> Self {
+        Rewriter {
+            last_offsets: map.last_offsets(),
+            clean: map.end(end).max(map.rules.clean),
+            covered: start,
+            has_new_tombstones: false,
+            map,
+        }
+    }
+
+    /// Returns the offset below which the outputs have at most one record of each key.
+    pub fn clean(&self) -> Offset {
+        self.clean
+    }
+
+    /// Returns whether the outputs so far have a tombstone that this pass has mapped.
+    pub fn has_new_tombstones(&self) -> bool {
+        self.has_new_tombstones
+    }
+
+    /// Takes the next entries of the inputs, and returns the next ones of the output, if any.
+    pub fn rewrite(&mut self, entries: Bytes) -> Result<Bytes, BatchError> {
+        let mut out = Vec::new();
+        for entry in batch::split(entries) {
+            for kept in self.kept_of(entry?)? {
+                let header = BatchHeader::parse(&kept)?;
+                out.extend_from_slice(&self.cover_until(header.base_offset)?);
+                out.extend_from_slice(&kept);
+                self.covered = header.next_offset();
+            }
+        }
+        Ok(out.into())
+    }
+
+    /// Returns the empty entry that the outputs need to reach `end`, or no bytes if they need none.
+    /// The builder calls it at the end of each output.
+    pub fn cover_until(&mut self, end: Offset) -> Result<Bytes, BatchError> {
+        let base = std::mem::replace(&mut self.covered, end);
+        assert!(base <= end, "C1: the outputs reach {base}, beyond {end}");
+        if base == end {
+            return Ok(Bytes::new());
+        }
+        batch::empty(base, base.until(end))
+    }
+
+    fn kept_of(&mut self, entry: Bytes) -> Result<Vec<Bytes>, BatchError> {
+        let header = BatchHeader::parse(&entry)?;
+        let (base, next) = (header.base_offset, header.next_offset());
+        let is_unmapped = base >= self.clean && !traps::active(Trap::TombstoneAboveClean);
+        match header.kind {
+            EntryKind::Empty => Ok(Vec::new()),
+            EntryKind::Records | EntryKind::Gap if next <= self.map.rules.floor => Ok(Vec::new()),
+            EntryKind::Gap => Ok(vec![entry]),
+            EntryKind::Records if is_unmapped => Ok(vec![entry]),
+            EntryKind::Records if self.is_superseded(base, next) => Ok(Vec::new()),
+            EntryKind::Records => batch::thin(&entry, |record| self.keeps(record)),
+        }
+    }
+
+    /// Returns whether the map shows that each record in `base..next` has a later one. The builder
+    /// then need not unpack the batch again.
+    fn is_superseded(&self, base: Offset, next: Offset) -> bool {
+        let is_mapped = self.map.start() <= base && next <= self.clean;
+        let below = |offset| self.last_offsets.partition_point(|last| *last < offset);
+        is_mapped && !self.map.has_keyless && below(base) == below(next)
+    }
+
+    fn keeps(&mut self, record: RecordKey<'_>) -> bool {
+        let (offset, rules) = (record.offset, self.map.rules);
+        if offset < rules.floor {
+            return false;
+        }
+        if offset >= self.clean {
+            return !(record.is_tombstone && traps::active(Trap::TombstoneAboveClean));
+        }
+        if record
+            .key
+            .is_some_and(|key| self.map.has_later(key, offset))
+        {
+            return false;
+        }
+        self.has_new_tombstones |= record.is_tombstone && offset >= rules.clean;
+        let has_expired = record.is_tombstone && offset < rules.horizon;
+        !has_expired || offset.plus(1) == self.clean
+    }
+}

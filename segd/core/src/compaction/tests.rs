@@ -1,0 +1,160 @@
+//! Compares passes over random logs with a plain model of compaction.
+
+use super::*;
+use bytes::Bytes;
+use seam_wire::Offset;
+use seam_wire::batch::{self, BatchBuilder, BatchError, Compression, DecodedRecord, EntryKind};
+use seam_wire::compaction::PassRules;
+use seam_wire::mix::SplitMix64;
+
+type Outcome<T = ()> = Result<T, BatchError>;
+
+/// The entries of a range from offset 0 on, and what metad knows about them.
+#[derive(Default)]
+struct Log {
+    entries: Vec<Bytes>,
+    end: Offset,
+    clean: Offset,
+}
+
+impl Log {
+    /// Appends one batch. Each pair is a key and a value.
+    fn append(&mut self, pairs: &[(Option<u8>, Option<u8>)], compression: Compression) -> Outcome {
+        let mut builder = BatchBuilder::new(compression, None);
+        for (at, (key, value)) in (0..).zip(pairs) {
+            let [key, value] = [key, value].map(|it| it.as_ref().map(std::slice::from_ref));
+            builder.push(at * 7 % 5, key, value, &[])?;
+        }
+        self.entries
+            .push(batch::stamped(builder.build()?, self.end)?);
+        self.end = self.end.plus(pairs.len() as u64);
+        Ok(())
+    }
+
+    /// Runs a pass over all entries, and returns whether it has kept new tombstones.
+    fn compact(&mut self, floor: Offset, horizon: Offset, max_keys: u64) -> Outcome<bool> {
+        let clean = self.clean;
+        let mut map = KeyMap::new(PassRules {
+            floor,
+            clean,
+            horizon,
+            max_keys,
+        });
+        map.add(self.entries.concat().into())?;
+        let (mut rewriter, mut out) = (Rewriter::new(map, Offset(0), self.end), Vec::new());
+        for step in self.entries.chunks(3) {
+            out.extend(rewriter.rewrite(step.concat().into())?);
+        }
+        out.extend(rewriter.cover_until(self.end)?);
+        self.entries = batch::split(out.into()).collect::<Outcome<_>>()?;
+        self.clean = rewriter.clean();
+        Ok(rewriter.has_new_tombstones())
+    }
+
+    /// Returns the records and the kinds of the entries. Asserts that they cover all offsets.
+    fn read(&self) -> Outcome<(Vec<DecodedRecord>, Vec<EntryKind>)> {
+        let (mut records, mut kinds, mut next) = (Vec::new(), Vec::new(), Offset(0));
+        for entry in &self.entries {
+            let header = batch::BatchHeader::parse(entry)?;
+            assert_eq!(header.base_offset, next);
+            if header.kind == EntryKind::Records {
+                records.extend(batch::records(entry)?);
+            }
+            kinds.push(header.kind);
+            next = header.next_offset();
+        }
+        assert_eq!(next, self.end);
+        Ok((records, kinds))
+    }
+
+    fn offsets(&self) -> Outcome<Vec<u64>> {
+        Ok(self.read()?.0.iter().map(|it| it.offset.0).collect())
+    }
+}
+
+#[test]
+fn a_pass_keeps_exactly_what_the_model_keeps() -> Outcome {
+    for seed in 0..200 {
+        let (mut rng, mut log) = (SplitMix64(seed), Log::default());
+        let mut below = |bound: u64| rng.next_u64() % bound;
+        let (mut floor, mut gaps) = (Offset(0), Vec::new());
+        for _ in 0..6 {
+            for _ in 0..1 + below(6) {
+                let pairs = Vec::from_iter((0..1 + below(5)).map(|_| {
+                    let has_key = seed % 4 > 0 || below(8) > 0;
+                    let key = has_key.then(|| below(9) as u8);
+                    (key, (below(4) > 0).then(|| below(256) as u8))
+                }));
+                log.append(
+                    &pairs,
+                    [Compression::None, Compression::Lz4][below(2) as usize],
+                )?;
+                if below(20) == 0 {
+                    log.entries.push(batch::gap(log.end, 100)?);
+                    log.end = log.end.plus(100);
+                    gaps.push(log.end);
+                }
+            }
+            if below(5) == 0 {
+                floor = floor.max(Offset(below(log.end.0)));
+            }
+            let (old, old_clean) = (log.read()?.0, log.clean);
+            let horizon = Offset(below(old_clean.0 + 1));
+            let has_new = log.compact(floor, horizon, 1 + below(12))?;
+
+            let is_tombstone = |it: &DecodedRecord| it.key.is_some() && it.value.is_none();
+            let stays = |it: &&DecodedRecord| {
+                let mut later = old.iter().filter(|other| other.offset > it.offset);
+                let is_replaced =
+                    later.any(|other| other.key == it.key && other.offset < log.clean);
+                let has_expired = is_tombstone(it) && it.offset < horizon;
+                it.offset >= floor
+                    && (it.key.is_none() || !is_replaced)
+                    && (!has_expired || it.offset.plus(1) == log.clean)
+            };
+            let (new, kinds) = log.read()?;
+            assert_eq!(
+                new,
+                Vec::from_iter(old.iter().filter(stays).cloned()),
+                "{seed}"
+            );
+            assert!(log.clean > old_clean, "{seed}");
+            let is_new = |it: &DecodedRecord| (old_clean..log.clean).contains(&it.offset);
+            assert_eq!(has_new, new.iter().any(|it| is_tombstone(it) && is_new(it)));
+
+            gaps.retain(|end| *end > floor);
+            let count = |kind| kinds.iter().filter(|it| **it == kind).count();
+            assert_eq!(count(EntryKind::Gap), gaps.len());
+            assert_ne!(kinds.last(), Some(&EntryKind::Empty), "{seed}");
+            assert!(kinds.windows(2).all(|two| two != [EntryKind::Empty; 2]));
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn a_full_map_ends_inside_a_batch_and_the_next_pass_goes_on() -> Outcome {
+    let (mut log, zero) = (Log::default(), Offset(0));
+    let pairs = [
+        (1, Some(0)),
+        (2, Some(0)),
+        (1, Some(1)),
+        (3, Some(0)),
+        (2, None),
+        (4, Some(0)),
+    ];
+    log.append(
+        &pairs.map(|(key, value)| (Some(key), value)),
+        Compression::None,
+    )?;
+    assert!(!log.compact(zero, zero, 2)?);
+    assert_eq!(
+        (log.clean, log.offsets()?),
+        (Offset(3), vec![1, 2, 3, 4, 5])
+    );
+    assert!(log.compact(zero, log.clean, 2)?);
+    assert_eq!((log.clean, log.offsets()?), (Offset(5), vec![2, 3, 4, 5]));
+    log.compact(zero, log.clean, 2)?;
+    assert_eq!((log.clean, log.offsets()?), (Offset(6), vec![2, 3, 5]));
+    Ok(())
+}

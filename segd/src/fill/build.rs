@@ -1,0 +1,276 @@
+//! Builds the outputs of a pass of compaction: the shell around [`segd_core::compaction`].
+//!
+//! The node reads the inputs as a fill does, from its own disk or from other holders, and in the
+//! same lane of the pace. It writes each output as a part, installs it, and reads it back. metad
+//! reclaims the outputs of a pass that fails, so the node need not clean up what it has installed.
+
+use super::Fills;
+use super::copy::RunningFill;
+use crate::store::{CopyCheck, Part};
+use anyhow::{Context, Result, bail};
+use bytes::Bytes;
+use seam_wire::compaction::{Build, BuildInput, BuildState, Built};
+use seam_wire::copies::{Digest, Fill};
+use seam_wire::meta::{SegmentState, SegmentView};
+use seam_wire::msg::Decision;
+use seam_wire::table::TableSnapshot;
+use seam_wire::{Offset, SegmentId};
+use seam_work::blocking;
+use segd_core::compaction::{KeyMap, Rewriter};
+use segd_core::fill::{Assembly, FillStep, source_rankings};
+use segd_core::pace::Lane;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// How often a builder looks whether its pass has begun or ended.
+const VIEW_POLL: Duration = Duration::from_millis(100);
+
+/// A builder asks silent holders this many more times before it gives up. One broken connection
+/// must not cost a pass, because a pass cannot continue where it has stopped.
+const READ_RETRIES: u32 = 3;
+
+/// The node's latest pass.
+#[derive(Default)]
+pub struct Builds {
+    /// The id of that pass. Ids rise, so an order with a lower one is from a deposed leader.
+    pass: SegmentId,
+    /// The order, until [`Fills::run_builds`] takes it.
+    order: Option<Build>,
+    /// `None` once the watch has shown that the pass has ended.
+    state: Option<BuildState>,
+}
+
+impl Fills {
+    /// Makes the node give up its pass for this one, unless it has had that order before.
+    pub fn order_build(&self, order: Build) {
+        let mut builds = self.builds.lock();
+        if order.pass > builds.pass {
+            (builds.pass, builds.state) = (order.pass, Some(BuildState::Running));
+            builds.order = Some(order);
+            self.build_ordered.notify_one();
+        }
+    }
+
+    /// Returns what the next heartbeat says about the node's pass.
+    pub fn build_report(&self) -> Option<(SegmentId, BuildState)> {
+        let builds = self.builds.lock();
+        Some((builds.pass, builds.state.clone()?))
+    }
+
+    /// Carries out the orders to build, one at a time. Never returns.
+    pub async fn run_builds(self: Arc<Self>) {
+        loop {
+            let Some(order) = self.builds.lock().order.take() else {
+                self.build_ordered.notified().await;
+                continue;
+            };
+            let is_replaced = async {
+                while self.builds.lock().order.is_none() {
+                    self.build_ordered.notified().await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = is_replaced => {}
+                () = self.follow_pass(&order) => {}
+            }
+            for (output, _) in &order.outputs {
+                self.store.cancel_part(*output);
+            }
+        }
+    }
+
+    /// Builds the outputs and reports the result, until the watch shows that the pass has ended.
+    async fn follow_pass(&self, order: &Build) {
+        let set_state = |state| {
+            let mut builds = self.builds.lock();
+            if builds.pass == order.pass {
+                builds.state = state;
+            }
+        };
+        let fail = |error: anyhow::Error| {
+            tracing::warn!(pass = %order.pass, "cannot compact a range: {error:#}");
+            self.counters.builds_failed.inc();
+            set_state(Some(BuildState::Failed(format!("{error:#}"))));
+        };
+        // The order may have overtaken the watch.
+        let deadline = self.clock.now().after_ms(self.limits.repair_timeout_ms);
+        while self.view(order.pass).await.is_none() {
+            if self.clock.now() >= deadline {
+                return fail(anyhow::anyhow!("metad's watch does not show the pass"));
+            }
+            sleep(VIEW_POLL).await;
+        }
+        let has_ended = async {
+            let runs = |view: SegmentView| view.off_chain && !view.state.is_discarded();
+            while self.view(order.pass).await.is_some_and(runs) {
+                sleep(VIEW_POLL).await;
+            }
+        };
+        let work = async {
+            match self.build(order).await {
+                Ok(built) => set_state(Some(BuildState::Built(built))),
+                Err(error) => fail(error),
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            () = has_ended => set_state(None),
+            () = work => {}
+        }
+    }
+
+    async fn build(&self, order: &Build) -> Result<Built> {
+        let (mut map, mut offsets) = (KeyMap::new(order.rules), None);
+        for input in order.outputs.iter().flat_map(|(_, inputs)| inputs) {
+            let (_, start, Decision { end, .. }) = self.sealed_view(input.segment).await?;
+            offsets.get_or_insert(start..end).end = end;
+            if map.needs(end) {
+                let add = |map: &mut KeyMap, entries| Ok(map.add(entries)?);
+                map = self.read_input(input, map, add).await?;
+            }
+        }
+        let offsets = offsets.context("the pass has no input")?;
+        let mut rewriter = blocking(move || Rewriter::new(map, offsets.start, offsets.end)).await?;
+        let mut outputs = Vec::new();
+        for (id, inputs) in &order.outputs {
+            let written;
+            (rewriter, written) = self.build_output(*id, inputs, rewriter).await?;
+            outputs.push(written);
+        }
+        let (clean, has_new_tombstones) = (rewriter.clean(), rewriter.has_new_tombstones());
+        // Freeing a large map takes long.
+        blocking(move || drop(rewriter)).await?;
+        // The inventory must have the copies, and any damage, before it has the result.
+        self.inbox.flush().await;
+        Ok(Built {
+            outputs,
+            clean,
+            has_new_tombstones,
+        })
+    }
+
+    /// Writes, installs and checks one output. Returns its digest and size.
+    async fn build_output(
+        &self,
+        id: SegmentId,
+        inputs: &[BuildInput],
+        rewriter: Rewriter,
+    ) -> Result<(Rewriter, (Digest, u64))> {
+        let (view, start, decision) = self.sealed_view(id).await?;
+        let (store, room) = (Arc::clone(&self.store), self.disk_room());
+        let part = blocking(move || store.open_part(view.spec, start, decision)).await??;
+        let append = move |part: &mut Part, entries: Bytes| {
+            if !entries.is_empty() {
+                room.check(entries.len())?;
+                part.append(entries)?;
+            }
+            anyhow::Ok(())
+        };
+        let mut state = (rewriter, part);
+        for input in inputs {
+            let append = append.clone();
+            let rewrite = move |(rewriter, part): &mut (Rewriter, Part), entries| {
+                append(part, rewriter.rewrite(entries)?)
+            };
+            state = self.read_input(input, state, rewrite).await?;
+        }
+        let close = move || {
+            let (mut rewriter, mut part) = state;
+            append(&mut part, rewriter.cover_until(decision.end)?)?;
+            let written = (part.digest(), part.bytes());
+            // No successor takes its producer table from an output.
+            let table = (decision.end, TableSnapshot::default());
+            anyhow::Ok((rewriter, written, part.close(None, Some(table))?))
+        };
+        let (rewriter, written, closed) = blocking(close).await??;
+        closed.install(false).await?;
+        self.counters.build_written_bytes.inc_by(written.1);
+
+        let log = self.store.log(id).context("its output is deleted")?;
+        let check = CopyCheck::new(log).without_cache();
+        check
+            .run(Lane::Verifications, u64::MAX, &self.background)
+            .await?;
+        Ok((rewriter, written))
+    }
+
+    /// Passes all entries of `input` to `step`, off the network's threads. Fails at the end if they
+    /// do not have the input's digest.
+    async fn read_input<S: Send + 'static>(
+        &self,
+        input: &BuildInput,
+        mut state: S,
+        step: impl Fn(&mut S, Bytes) -> Result<()> + Clone + Send + 'static,
+    ) -> Result<S> {
+        let segment = input.segment;
+        let (view, start, decision) = self.sealed_view(segment).await?;
+        let order = Fill {
+            segment,
+            sources: view.holders,
+            digest: Some(input.digest),
+            holes: input.holes.clone(),
+        };
+        let reader = RunningFill {
+            fills: self,
+            order: &order,
+            spec: view.spec,
+            start,
+            decision,
+            keeps_old: false,
+            sources: self.facts(&order).await?.sources,
+        };
+        let rankings = source_rankings(self.me, &order, |node| self.links.is_silent(node));
+        let mut assembly = Assembly::new(&order, &rankings[0], start..decision.end, Digest::EMPTY);
+        let (mut retries, mut why) = (0, String::new());
+        loop {
+            match assembly.step() {
+                FillStep::Read { node, offsets } => {
+                    why = reader
+                        .read(&mut assembly, node, offsets)
+                        .await
+                        .unwrap_or(why);
+                }
+                FillStep::Write(entries) => {
+                    self.counters.build_read_bytes.inc_by(entries.len() as u64);
+                    retries = 0;
+                    let step = step.clone();
+                    state = blocking(move || step(&mut state, entries).map(|()| state)).await??;
+                }
+                FillStep::Close => return Ok(state),
+                FillStep::Mismatch => bail!("a copy of {segment} has other records than metad's"),
+                FillStep::Interrupted if retries < READ_RETRIES => {
+                    retries += 1;
+                    sleep(VIEW_POLL).await;
+                    assembly.retry();
+                }
+                FillStep::Interrupted => bail!("it {why}"),
+                FillStep::Unreadable { .. } | FillStep::TooManyHoles => {
+                    bail!("no holder can read all of {segment}")
+                }
+            }
+        }
+    }
+
+    async fn view(&self, segment: SegmentId) -> Option<SegmentView> {
+        let question = Fill {
+            segment,
+            sources: Vec::new(),
+            digest: None,
+            holes: Vec::new(),
+        };
+        self.facts(&question).await.ok()?.view
+    }
+
+    async fn sealed_view(&self, id: SegmentId) -> Result<(SegmentView, Offset, Decision)> {
+        let view = self.view(id).await;
+        match view.as_ref().map(|view| view.state.clone()).zip(view) {
+            Some((SegmentState::Sealed { start, end, next }, view)) => {
+                Ok((view, start, Decision { end, next }))
+            }
+            Some(_) | None => bail!("{id} is deleted"),
+        }
+    }
+}
