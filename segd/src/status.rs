@@ -93,6 +93,7 @@ pub fn json(name: String, store: &Arc<Store>) -> impl Fn() -> String + Send + Sy
             "file_waits": stats.journal_file_waits,
             "files_made": stats.files_made,
             "files_recycled": stats.files_recycled,
+            "files_wiped": stats.files_wiped,
             "files_ready": stats.files_ready,
             "queued_bytes": stats.queued_bytes,
             "pinned_bytes": stats.pinned_bytes,

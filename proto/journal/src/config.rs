@@ -50,6 +50,9 @@ pub struct JournalConfig {
     /// Shortest pause between the 1 MiB steps of zero-filling a spare file, so that filling does
     /// not delay the writer's syncs. Skipped while no spare is ready. Default 5 ms.
     pub fill_pause: Duration,
+    /// If set, the journal overwrites released entries with zeroes, about this long after it wrote
+    /// them or after the open. Default: they stay until their file is used again.
+    pub wipe_after: Option<Duration>,
 }
 
 impl JournalConfig {
@@ -67,6 +70,7 @@ impl JournalConfig {
             lazy_sync_delay: Duration::from_millis(5),
             lazy_sync_bytes: 4 << 20,
             fill_pause: Duration::from_millis(5),
+            wipe_after: None,
         }
     }
 

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use crate::pool::{JournalFile, Pool};
 use crate::{Disk, Lsn, end_file};
 
-/// A live file that gets no more writes: it is full, or was written before this open.
+/// A live file that gets no more writes: it is full or old, or was written before this open.
 pub(crate) struct ClosedFile {
     pub handle: JournalFile,
     /// The number after its last entry.
@@ -74,7 +74,7 @@ impl Ledger {
         live.next_lsn = next_lsn;
     }
 
-    /// Records that the file being written is full, and recycles the files that are due.
+    /// Records that the writer has left its file, and recycles the files that are due.
     pub fn note_closed(&self, file: ClosedFile) {
         let mut live = self.live.lock();
         live.active = None;

@@ -38,6 +38,7 @@ mod real;
 mod recover;
 mod stats;
 mod watched;
+mod wipe;
 mod write_loop;
 mod writer;
 

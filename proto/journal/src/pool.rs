@@ -19,9 +19,10 @@ use crate::format::{FileHeader, OpenCount};
 use crate::health::FailureFlag;
 use crate::stats::JournalCounters;
 use crate::watched::WatchedDir;
+use crate::wipe::Wipe;
 use crate::{JournalError, Lsn, OpenError, whole};
 
-const FILL_STEP_BYTES: usize = 1 << 20;
+pub(crate) const FILL_STEP_BYTES: usize = 1 << 20;
 /// While a spare is ready, the loop rests this many times as long as each step of zeroes took.
 const PAUSE_PER_STEP: u32 = 9;
 /// How often a journal that lacks a file looks whether the disk has room again.
@@ -33,6 +34,8 @@ pub(crate) struct JournalFile {
     pub file: Arc<dyn DiskFile>,
     /// The fixed length of the file.
     pub file_bytes: u64,
+    /// `None` if the file has only its header, or the journal wipes nothing.
+    pub wipe: Option<Wipe>,
 }
 
 impl JournalFile {
@@ -270,7 +273,7 @@ impl Pool {
         Ok(())
     }
 
-    fn fail(&self, action: &str, name: &str, error: &io::Error) -> JournalError {
+    pub fn fail(&self, action: &str, name: &str, error: &io::Error) -> JournalError {
         self.health
             .fail(format!("could not {action} file {name}: {error}"))
     }
@@ -331,6 +334,7 @@ impl Pool {
             name: filling.name.clone(),
             file: file.clone(),
             file_bytes,
+            wipe: None,
         };
         handle.write_header(&self.free_header(&handle, self.floor, Lsn(0)))?;
         self.counters.lock().stats.files_made += 1;
@@ -338,17 +342,37 @@ impl Pool {
     }
 }
 
-/// The background loop that recycles, deletes and creates files until the journal stops or fails.
+/// The background loop that recycles, deletes, creates and wipes files until the journal ends.
 pub(crate) struct SpareFileLoop {
     pool: Arc<Pool>,
     /// The spare file under construction, if any.
     filling: Option<Filling>,
+    /// The earliest time for the next step of a wipe.
+    wipe_at: Instant,
 }
 
 impl SpareFileLoop {
     pub fn new(pool: Arc<Pool>) -> Self {
-        let filling = None;
-        SpareFileLoop { pool, filling }
+        SpareFileLoop {
+            pool,
+            filling: None,
+            wipe_at: Instant::now(),
+        }
+    }
+
+    /// Takes a step of a wipe if one is due. Otherwise waits for one, or until `poll_at`.
+    fn wipe_or_wait(&mut self, poll_at: Option<Instant>) -> Next {
+        let (due, began) = (self.pool.next_wipe(), Instant::now());
+        let due = due.map(|due| due.max(self.wipe_at));
+        if due.is_none_or(|due| due > began) {
+            return Next::Wait(due.into_iter().chain(poll_at).min());
+        }
+        if self.pool.wipe_step().is_err() {
+            return Next::End;
+        }
+        let pause = began.elapsed() * PAUSE_PER_STEP;
+        self.wipe_at = Instant::now() + pause.max(self.pool.config.fill_pause);
+        Next::Wait(Some(self.wipe_at))
     }
 }
 
@@ -366,7 +390,7 @@ impl Work for SpareFileLoop {
                 match task {
                     None => {
                         let was_full = std::mem::take(&mut pool.free.lock().is_full);
-                        return Next::Wait(was_full.then(|| Instant::now() + ROOM_POLL));
+                        return self.wipe_or_wait(was_full.then(|| Instant::now() + ROOM_POLL));
                     }
                     Some(PoolTask::Make(name)) => match pool.begin(name.clone()) {
                         Ok(filling) => filling,

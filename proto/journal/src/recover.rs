@@ -16,6 +16,7 @@ use seam_wire::traps::{self, Trap};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
+use std::time::Instant;
 
 const SCAN_STEP_BYTES: u64 = 1 << 20;
 
@@ -89,7 +90,8 @@ pub(crate) fn recover(
         .map_err(OpenError::io("open", end_file::NAME))?;
     let recorded = recorded.filter(|_| !traps::active(Trap::LostJournalEndUnnoticed));
     let disk = Arc::new(WatchedDir::new(disk));
-    let listing = list_files(&*disk)?;
+    let wipe_deadline = config.wipe_after.map(|after| Instant::now() + after);
+    let listing = list_files(&*disk, wipe_deadline)?;
     let files = listing.live.iter().chain(&listing.free);
     let headers = || files.clone().map(|file| file.header);
     let floor = headers().map(|header| header.floor).max();
@@ -230,7 +232,7 @@ fn clear_from(handle: &JournalFile, start: u64) -> io::Result<()> {
     handle.file.sync_data()
 }
 
-fn list_files(disk: &dyn Disk) -> Result<Listing, OpenError> {
+fn list_files(disk: &dyn Disk, wipe_deadline: Option<Instant>) -> Result<Listing, OpenError> {
     let mut listing = Listing::default();
     let mut names = disk.list().map_err(OpenError::io("list", "directory"))?;
     names.sort_by_key(|name| file_number(name));
@@ -244,11 +246,13 @@ fn list_files(disk: &dyn Disk) -> Result<Listing, OpenError> {
         listing.last_number = number;
         let file = disk.open(&name).map_err(OpenError::io("open", &name))?;
         let file_bytes = file.bytes().map_err(OpenError::io("measure", &name))?;
-        let handle = JournalFile {
+        let mut handle = JournalFile {
             name,
             file,
             file_bytes,
+            wipe: None,
         };
+        handle.note_used(wipe_deadline);
         let mut sector = [0; SECTOR_BYTES];
         if file_bytes >= SECTOR_BYTES as u64 {
             read(&handle, &mut sector, 0)?;

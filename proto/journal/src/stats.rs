@@ -35,6 +35,8 @@ pub struct JournalStats {
     pub files_made: u64,
     /// Released files made ready for reuse.
     pub files_recycled: u64,
+    /// Free files whose old entries were overwritten with zeroes.
+    pub files_wiped: u64,
     /// Spare files that are ready for the writer now.
     pub files_ready: u64,
     /// Bytes that wait to be written, including 64 bytes of overhead for each entry.

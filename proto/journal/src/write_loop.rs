@@ -38,6 +38,7 @@ impl Work for WriteLoop {
         if self.paused_until.is_some() {
             return Next::Wait(self.paused_until);
         }
+        let leave_at = self.writer.leave_old_file();
         let pace = JournalPace::of(
             self.writer.ledger.pinned_bytes(),
             self.queue.config.limit_bytes(),
@@ -52,7 +53,7 @@ impl Work for WriteLoop {
         let next = match batch {
             Some(batch) if !batch.is_empty() => self.write(batch, pace).unwrap_or(Next::End),
             Some(_) if self.is_sync_due() => Next::Sync,
-            Some(_) => return Next::Wait(self.sync_due),
+            Some(_) => return Next::Wait(self.sync_due.or(leave_at)),
             None => {
                 if !self.health().is_failed()
                     && let Err(error) = self.writer.close()

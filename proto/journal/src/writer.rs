@@ -23,13 +23,16 @@ struct ActiveFile {
     position: u64,
     /// Marks the file's groups, so that stale bytes of an earlier use are never replayed.
     generation: u64,
+    /// When the writer leaves the file even if it has room, so that it can be wiped.
+    leave_at: Option<Instant>,
 }
 
 pub(crate) struct GroupWriter {
     /// The shared list of files with entries. The writer reports its writes and syncs there, and
     /// takes free files from its pool.
     pub ledger: Arc<Ledger>,
-    /// `None` until the first write after the open, and while the writer waits for a file.
+    /// `None` until the first write after the open or after it has left an old file, and while the
+    /// writer waits for a file.
     active: Option<ActiveFile>,
     /// The generation of the last file that this open began. Each new file gets the next number.
     generation: u64,
@@ -77,6 +80,7 @@ impl GroupWriter {
             first_lsn,
             position,
             generation,
+            leave_at: self.ledger.pool.wipe_deadline(),
         });
     }
 
@@ -117,19 +121,38 @@ impl GroupWriter {
         Some(limit.saturating_sub(self.active.as_ref()?.position) as usize)
     }
 
-    /// Closes the active file and starts the next. The new header is synced with the first group.
-    /// Returns false if there is no room for a file.
-    fn rotate(&mut self) -> io::Result<bool> {
-        if let Some(full) = self.active.take() {
+    /// Closes the active file if it is due for a wipe and the next one is ready. Returns the time
+    /// for the next call, unless that waits for a write or a ready file.
+    pub fn leave_old_file(&mut self) -> Option<Instant> {
+        let leave_at = self.active.as_ref()?.leave_at?;
+        if leave_at > Instant::now() {
+            return Some(leave_at);
+        }
+        if self.ledger.pool.ready_count() > 0 {
+            self.close_active();
+        }
+        None
+    }
+
+    fn close_active(&mut self) {
+        if let Some(file) = self.active.take() {
             self.ledger.note_closed(ClosedFile {
-                handle: full.handle,
-                first_lsn: full.first_lsn,
+                handle: file.handle,
+                first_lsn: file.first_lsn,
                 end_lsn: self.next_lsn,
             });
         }
-        let Some(handle) = self.ledger.pool.take()? else {
+    }
+
+    /// Closes the active file and starts the next. The new header is synced with the first group.
+    /// Returns false if there is no room for a file.
+    fn rotate(&mut self) -> io::Result<bool> {
+        self.close_active();
+        let Some(mut handle) = self.ledger.pool.take()? else {
             return Ok(false);
         };
+        let leave_at = self.ledger.pool.wipe_deadline();
+        handle.note_used(leave_at);
         self.generation += 1;
         self.has_new_file = true;
         self.ledger
@@ -152,6 +175,7 @@ impl GroupWriter {
             first_lsn: self.next_lsn,
             position: BLOCK_BYTES,
             generation: self.generation,
+            leave_at,
         });
         Ok(true)
     }

@@ -105,6 +105,11 @@ fn check_limits(limits: &SegdLimits, mistakes: &mut Mistakes) {
         MIN_MEMORY_BYTES..=1 << 50,
     );
     mistakes.within("limits.journal_files", limits.journal_files, 3..=1 << 20);
+    mistakes.within(
+        "limits.journal_wipe_ms",
+        limits.journal_wipe_ms,
+        100..=1 << 40,
+    );
     mistakes.positive("limits.stop_ms", limits.stop_ms);
     mistakes.positive("limits.reach_wait_ms", limits.reach_wait_ms);
 }

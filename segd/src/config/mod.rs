@@ -78,6 +78,9 @@ pub struct SegdLimits {
     /// The most journal files; fewer if they would take more than an eighth of the disk, but never
     /// fewer than 3. Writers slow down while more than half of them hold unsynced records.
     pub journal_files: usize,
+    /// A journal file is due to be overwritten with zeroes this many milliseconds after its first
+    /// use, so that deleted records leave the disk.
+    pub journal_wipe_ms: u64,
     /// The most segment files that stay open between writes. The node opens others for each write.
     pub open_files: usize,
     /// With less free space than this, and less than a tenth of the disk, the node gets new
@@ -170,6 +173,7 @@ impl Default for SegdLimits {
         SegdLimits {
             journal_file_bytes: 64 << 20,
             journal_files: 16,
+            journal_wipe_ms: 3_600_000,
             open_files: 256,
             disk_low_bytes: 4 << 30,
             disk_full_bytes: 256 << 20,

@@ -127,6 +127,7 @@ impl Store {
         config.file_bytes = limits.journal_file_bytes;
         config.max_files = room::max_files(&config, &*disk, limits.journal_files)?;
         config.keep_files = config.max_files;
+        config.wipe_after = Some(std::time::Duration::from_millis(limits.journal_wipe_ms));
         // The core cannot take a write back, so the node loop applies the backpressure
         // (`is_behind`).
         config.queue_bytes = usize::MAX;

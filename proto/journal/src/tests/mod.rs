@@ -8,3 +8,4 @@ mod engine;
 mod full;
 mod growth;
 mod tampering;
+mod wipe;

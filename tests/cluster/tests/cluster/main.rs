@@ -12,6 +12,7 @@ mod compaction;
 mod credentials;
 mod disk_space;
 mod docs;
+mod erasure;
 mod explain;
 mod faults;
 mod full_disks;
