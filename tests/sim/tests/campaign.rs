@@ -46,7 +46,7 @@ fn seeds_that_once_failed_now_pass() {
         let seed: u64 = seed.parse().expect("a seed is a number");
         let plan = match mode {
             FaultMode::None | FaultMode::All => Plan::draw_without_kafka(seed, mode),
-            FaultMode::Kafka => Plan::draw(seed, mode),
+            FaultMode::Kafka => Plan::draw_uncompacted(seed, mode),
         };
         campaign::run_plan(plan, TraceMode::Off)
             .unwrap_or_else(|violation| panic!("{line}: {}", violation.what));

@@ -20,7 +20,8 @@ fn the_campaign_catches_a_sample_of_the_traps() {
                   early-reclaim,id-reused,table-dropped,off-by-one-start,retried-as-new,\
                   placement-in-apply,trim-before-start,short-quorum,stranger-served,\
                   empty-below-watermark,watermark-ignores-acks,\
-                  fetch-skips,commit-confirmed-early,superseded-confirms";
+                  fetch-skips,commit-confirmed-early,superseded-confirms,\
+                  delete-before-backup,one-builder-decides,tombstone-above-clean";
     let output = sim(&format!(
         "traps --only {sample} --seeds 600 --jobs 1 --campaign-only --json"
     ));

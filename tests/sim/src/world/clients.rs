@@ -10,7 +10,7 @@ use super::trace::trace;
 use super::{MS, TOPIC, World, operator, plan, world};
 use crate::host;
 use seam_wire::{Certainty, Offset};
-use seamlog::{Client, ClientConfig, ConsumeError, ConsumedRecord, ReadFrom, Record, SendHandle};
+use seamlog::{Client, ClientConfig, ConsumeError, ConsumedRecord, ReadFrom, SendHandle};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
@@ -111,7 +111,7 @@ async fn produce(
                 let (now, is_probe) = (host::now_us(), world.stage == Stage::Probing);
                 world.oracle.records.sent(id, range, now, is_probe);
             });
-            let handle = producer.submit(Record::new(id.encode(load.value_bytes)));
+            let handle = producer.submit(plan.record(id));
             outcomes.spawn(report_outcome(id, handle));
         }
     };
@@ -217,7 +217,8 @@ impl World {
         );
         let next = match item {
             Ok(record) => {
-                let id = RecordId::decode(record.value.as_deref().unwrap_or_default());
+                let header = record.headers.first().map(|it| &it.1);
+                let id = RecordId::of(record.value.as_ref(), header);
                 let (now, offset) = (host::now_us(), record.offset);
                 self.stats.deliveries += 1;
                 self.consumers[usize::from(n)].first.get_or_insert(offset);

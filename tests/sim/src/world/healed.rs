@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 impl World {
     /// Describes the first thing that keeps the cluster from being healed; empty if nothing does.
     /// The leader must say healthy, and each sealed segment must be whole on as many holders as the
-    /// topic asks for. No partial copy may be left, and a spare only after an accepted loss.
+    /// topic asks for. No partial copy and no segment off the chain may be left, and a spare only
+    /// after an accepted loss.
     pub(super) fn unhealed(&self) -> String {
         let health = &self.oracle.health;
         if !self.looks_healthy(health.log_changed_at) {
@@ -30,7 +31,13 @@ impl World {
         }
         let leftover = || (0..self.plan.sizes.segds).find_map(|n| self.find_leftover(n));
         let flaw = self.sealed().find_map(|view| self.find_flaw(&view));
-        flaw.or_else(leftover).unwrap_or_default()
+        let off_chain = || {
+            let view = self.meta.segments().find(|view| view.off_chain)?;
+            Some(format!("{} is still off the chain", view.spec.id))
+        };
+        flaw.or_else(off_chain)
+            .or_else(leftover)
+            .unwrap_or_default()
     }
 
     /// Describes one segment in metad or one file that is left of the deleted topic; empty if none

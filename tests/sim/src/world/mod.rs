@@ -10,6 +10,7 @@
 //! microseconds since the start of the run.
 
 mod clients;
+mod compaction;
 pub mod coverage;
 mod damage;
 mod draw_episodes;

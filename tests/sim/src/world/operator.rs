@@ -8,7 +8,7 @@ use super::kafka::{GROUP_LOG, progress};
 use super::rng::Rng;
 use super::settle::Stage;
 use super::trace::trace;
-use super::{MS, TOPIC, plan, world};
+use super::{MS, TOPIC, compaction, plan, world};
 use crate::host;
 use seamlog::{Client, Offset};
 use std::collections::BTreeMap;
@@ -23,6 +23,9 @@ pub async fn start(client: Client) {
     let mut config = plan.topic.clone();
     if plan.reshape_every_us.is_some() {
         config.ranges = 1;
+    }
+    if plan.upgrade_at_us.is_some() {
+        config = compaction::before_upgrade(config);
     }
     while world(|world| world.ranges().is_empty()) {
         host::sleep_us(120 * MS).await;
@@ -77,6 +80,9 @@ async fn finish_upgrade(client: Client, at: u64) {
         host::sleep_us(200 * MS).await;
     }
     world(|world| world.reached(Situation::LevelRises, true));
+    if plan().compaction.is_some() {
+        compaction::start_after_upgrade(&client).await;
+    }
 }
 
 /// The clients of a range that does not exist yet wait for it.

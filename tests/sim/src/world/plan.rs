@@ -4,6 +4,7 @@
 //! microseconds, and those that end in `_ppm` are chances per million.
 
 use super::MS;
+use super::compaction::{self, CompactionPlan};
 use super::fault::Fault;
 use super::kafka::{self, plan::KafkaPlan};
 use super::process::Proc;
@@ -205,6 +206,9 @@ pub struct Plan {
     /// If set, the routers serve Kafka clients, and `sizes` has at least one member of a group.
     #[serde(default)]
     pub kafka: Option<KafkaPlan>,
+    /// If set, the topic is compacted.
+    #[serde(default)]
+    pub compaction: Option<CompactionPlan>,
     pub net: NetPlan,
     pub disk: DiskPlan,
     pub metad: MetadPlan,
@@ -255,6 +259,15 @@ pub struct Plan {
 impl Plan {
     /// Derives the plan of `seed`.
     pub fn draw(seed: u64, mode: FaultMode) -> Plan {
+        let (mut plan, mut rng) = (Plan::draw_uncompacted(seed, mode), Rng::new(seed, 100));
+        if rng.below(3) == 0 {
+            compaction::draw(&mut plan, &mut rng);
+        }
+        plan
+    }
+
+    /// Derives the plan of `seed` with a topic that is not compacted.
+    pub fn draw_uncompacted(seed: u64, mode: FaultMode) -> Plan {
         let mut plan = Plan::draw_without_kafka(seed, mode);
         if seed % 7 == 3 {
             draw_growth::draw(&mut plan, mode, &mut Rng::new(seed, 91));
@@ -285,6 +298,7 @@ impl Plan {
             topic: draw_topic(&mut rng, &load, mode),
             load,
             kafka: None,
+            compaction: None,
             net: draw_net(&mut rng),
             disk: DiskPlan {
                 sync_min_us: 50,

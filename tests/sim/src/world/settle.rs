@@ -5,7 +5,7 @@
 use super::coverage::Situation;
 use super::files::segments_on;
 use super::servers::replace_disk;
-use super::{World, inject, log, maintenance, plan, world};
+use super::{World, compaction, inject, log, maintenance, plan, world};
 use crate::host;
 use seam_wire::meta::SegmentState;
 use seam_wire::{NodeId, Offset, RangeId, SegmentId};
@@ -50,6 +50,10 @@ pub async fn settle() {
     if let Some(left_us) = world(|world| world.abandoned_until_us).checked_sub(host::now_us()) {
         host::sleep_us(left_us).await;
         wait_for(World::unsettled).await;
+    }
+    if plan().compaction.is_some() {
+        maintenance::start(compaction::request);
+        wait_for(World::uncompacted).await;
     }
     world(|world| {
         world.stage = Stage::FinalRead;
@@ -139,7 +143,7 @@ impl World {
     }
 
     /// Returns the committed end of `head` if its primary is open and has nothing uncommitted.
-    fn committed_end(&self, head: SegmentId) -> Option<Offset> {
+    pub(super) fn committed_end(&self, head: SegmentId) -> Option<Offset> {
         let view = self.meta.segment(head)?;
         let primary = self.primary_of(&view)?;
         let at_rest =

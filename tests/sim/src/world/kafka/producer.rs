@@ -227,8 +227,9 @@ impl Producer {
         let number = i64::from(batch.records[0].record);
         let timestamp_ms = (1 << 42) + number + number * 7 % 10;
         for id in &batch.records {
-            let value = id.encode(plan().load.value_bytes);
-            let pushed = builder.push(timestamp_ms, None, Some(&value), &[]);
+            let record = plan().record(*id);
+            let (key, value) = (record.key.as_deref(), record.value.as_deref());
+            let pushed = builder.push(timestamp_ms, key, value, &record.headers);
             pushed.expect("the record is small");
         }
         let partition = PartitionProduceData::default()

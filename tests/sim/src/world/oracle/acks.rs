@@ -43,6 +43,10 @@ impl World {
         if range.is_some_and(|range| offset < range.start) {
             return;
         }
+        // Once a pass has replaced the record's segment, other checks count its copies.
+        if Some(&offset) < self.oracle.passes.ends.get(&view.spec.range) {
+            return;
+        }
         let mut best = None;
         let mut id = Some(segment);
         while let Some(view) = id.and_then(|id| self.meta.segment(id)) {

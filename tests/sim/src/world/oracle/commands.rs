@@ -8,7 +8,7 @@ use crate::world::fault::Moment;
 use crate::world::files::sound_batches;
 use crate::world::process::index_of;
 use crate::world::{MS, TOPIC, World, after, maintenance};
-use metad_core::{Applied, Command, Departure, Meta};
+use metad_core::{Applied, Command, CompactionStep, Departure, Meta};
 use seam_wire::meta::{MetaItem, SegmentState, SegmentView};
 use seam_wire::{NodeId, SegmentId};
 
@@ -26,13 +26,24 @@ impl World {
             return;
         }
         for item in &applied.items {
-            if let MetaItem::Segment(new) = item
-                && let Some(old) = before.segment(new.spec.id)
-            {
-                self.check_change(before, command, &old, new);
+            let MetaItem::Segment(new) = item else {
+                continue;
+            };
+            match before.segment(new.spec.id) {
+                Some(old) if !old.off_chain => self.check_change(before, command, &old, new),
+                None if new.off_chain => {
+                    let times = &mut self.oracle.health.changed_at;
+                    times.insert(new.spec.id, host::now_us());
+                }
+                Some(_) | None => {}
             }
         }
         match command {
+            Command::Compact { range, step } => {
+                let has_failed = matches!(step, CompactionStep::Fail { .. });
+                self.reached(Situation::PassFailed, has_failed);
+                self.check_pass(before, *range);
+            }
             Command::RegisterNode(new) => {
                 self.check_not_foreign(new);
                 let reach = &mut self.node(index_of(new.id)).committed_reach;
@@ -158,7 +169,7 @@ impl World {
         for view in self
             .meta
             .segments()
-            .filter(|view| !view.state.is_discarded())
+            .filter(|view| !view.state.is_discarded() && !view.off_chain)
         {
             assert!(
                 !view.holders.contains(&node),

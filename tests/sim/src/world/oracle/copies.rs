@@ -78,6 +78,9 @@ impl World {
     pub(in crate::world) fn check_listed(&mut self, n: u8, segment: SegmentId, state: CopyState) {
         let (node, incarnation) = (id_of(n), self.node(n).process.incarnation);
         self.reached(Situation::DamageFound, state == CopyState::Damaged);
+        if let CopyState::Closed(digest) = state {
+            self.note_entries(node, segment, digest);
+        }
         if let CopyState::Closed(digest) = state
             && self
                 .oracle

@@ -21,17 +21,19 @@ impl World {
         // The first batch may start below the offset that the client asks for.
         for record in records.iter().skip_while(|it| it.offset < from.0 as i64) {
             let offset = Offset(record.offset as u64);
+            let due = self.oracle.readers.first_kept(range, next);
             if record.control {
-                self.oracle
-                    .readers
-                    .stepped_over(range, next..offset.plus(1));
+                let skipped = due.min(offset)..offset.plus(1);
+                self.oracle.readers.stepped_over(range, skipped);
                 self.reached(Situation::KafkaLossFetched, true);
             } else {
                 assert!(
-                    offset == next,
+                    (next..=due).contains(&offset),
                     "fetch: a member was due {next} of range {range} and got {offset}"
                 );
-                let id = RecordId::decode(record.value.as_deref().unwrap_or_default());
+                self.reached(Situation::KafkaRemovedFetched, offset > next);
+                let header = record.headers.values().flatten().next();
+                let id = RecordId::of(record.value.as_ref(), header);
                 self.oracle.readers.shown(range, offset, id);
                 self.stats.deliveries += 1;
             }

@@ -144,7 +144,7 @@ impl World {
                 self.check_delete_order(node, segment);
                 self.reach_moment(node, Moment::DeleteOrdered);
             }
-            CopyOrder::Build(_) => {}
+            CopyOrder::Build(_) => self.reach_moment(node, Moment::FillOrdered),
             CopyOrder::Verify(ref segments) => self.note_reading(node, segments),
             CopyOrder::DeleteDiscarded { segment } => {
                 let is_gone =

@@ -38,10 +38,7 @@ impl SeenLog {
 
     /// Returns whether `offset` lies in a gap.
     pub fn is_in_gap(&self, offset: Offset) -> bool {
-        self.gaps
-            .range(..=offset)
-            .next_back()
-            .is_some_and(|(_, next)| offset < *next)
+        self.gaps.range(..=offset).any(|(_, next)| offset < *next)
     }
 
     /// Returns the offset after the last record or gap, or 0 if the log is empty.
@@ -62,11 +59,17 @@ impl SeenLog {
             next: base.plus(1),
             value: Some(*value),
         });
-        let gaps = self.gaps.iter().map(|(base, next)| Entry {
-            base: *base,
-            next: *next,
-            value: None,
-        });
+        // A hole in an output can contain an earlier gap.
+        let is_outer = |base: &Offset| self.gaps.range(..*base).all(|(_, next)| next <= base);
+        let gaps = self
+            .gaps
+            .iter()
+            .filter(|(base, _)| is_outer(base))
+            .map(|(base, next)| Entry {
+                base: *base,
+                next: *next,
+                value: None,
+            });
         let mut entries: Vec<Entry> = records.chain(gaps).collect();
         entries.sort_by_key(|entry| entry.base);
         entries

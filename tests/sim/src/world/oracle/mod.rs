@@ -10,6 +10,7 @@ mod decided;
 mod fetches;
 mod health;
 mod log;
+mod passes;
 mod precautions;
 mod promises;
 mod readers;
@@ -46,6 +47,8 @@ pub struct Oracle {
     pub copies: copies::Copies,
     /// What metad's leader says about copies.
     pub health: health::Health,
+    /// What the passes of compaction have read and replaced.
+    pub passes: passes::Passes,
     /// The outcome of each record that a producer sent.
     pub records: Records,
     /// What each consumer has received.
@@ -65,6 +68,7 @@ impl Oracle {
             commits: Default::default(),
             copies: Default::default(),
             health: Default::default(),
+            passes: Default::default(),
             records: Records::default(),
             // The last range is the log of the Kafka group.
             readers: Readers::new(plan.topic.ranges + 1, plan.sizes.consumers),

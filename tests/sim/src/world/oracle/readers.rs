@@ -1,6 +1,6 @@
 //! Checks that each consumer receives consecutive offsets (invariant R6), and that all consumers
 //! receive the same record at an offset (invariant R7). A consumer may skip only offsets whose
-//! deletion or loss metad has committed. Ranges and consumers are named by their index.
+//! deletion, compaction or loss metad has committed. Ranges and consumers are named by their index.
 
 use super::{RecordId, SeenLog};
 use seam_wire::Offset;
@@ -16,6 +16,8 @@ pub struct Readers {
     starts: Vec<Offset>,
     /// For each range, the first offset of each accepted loss.
     losses: Vec<BTreeSet<Offset>>,
+    /// The records that passes have removed, each with its range.
+    removed: BTreeSet<(u32, Offset)>,
     /// The accepted holes in sealed segments, each with its range.
     holes: Vec<(u32, Range<Offset>)>,
 }
@@ -37,6 +39,7 @@ impl Readers {
             shown: vec![SeenLog::default(); ranges as usize],
             next: vec![Expected::Any; usize::from(consumers)],
             starts: vec![Offset(0); ranges as usize],
+            removed: BTreeSet::new(),
             holes: Vec::new(),
             losses: vec![BTreeSet::new(); ranges as usize],
         }
@@ -74,15 +77,39 @@ impl Readers {
     pub fn missed(&mut self, consumer: u8, range: u32, deleted: Range<Offset>) {
         let (from, start) = (deleted.start, deleted.end);
         self.check_log_start(range, start);
-        let next = &mut self.next[usize::from(consumer)];
-        let due = *next == Expected::Any
-            || *next == Expected::At(from)
-            || (*next == Expected::Earliest && from == Offset(0));
+        let next = self.next[usize::from(consumer)];
+        let due = match next {
+            Expected::Any => true,
+            Expected::Earliest => from == Offset(0) || self.is_removed(range, Offset(from.0 - 1)),
+            Expected::At(due) => (due..=self.first_kept(range, due)).contains(&from),
+        };
         assert!(
             due && from < start,
             "R6: consumer {consumer} was due {next:?} and misses {from} to {start}"
         );
-        *next = Expected::At(start);
+        self.next[usize::from(consumer)] = Expected::At(start);
+    }
+
+    /// Records that metad has swapped in a pass that removes the record at `offset`.
+    pub fn removed(&mut self, range: u32, offset: Offset) {
+        self.removed.insert((range, offset));
+    }
+
+    fn is_removed(&self, range: u32, offset: Offset) -> bool {
+        self.removed.contains(&(range, offset))
+    }
+
+    /// Returns the first offset from `from` on that no pass has removed.
+    pub fn first_kept(&self, range: u32, mut from: Offset) -> Offset {
+        while self.is_removed(range, from) {
+            from = from.plus(1);
+        }
+        from
+    }
+
+    /// Records a gap entry in the input of a pass.
+    pub fn gap_shown(&mut self, range: u32, gap: Range<Offset>) {
+        self.shown[range as usize].add_gap(gap.start, gap.end);
     }
 
     /// Records that metad has committed an accepted loss of the offsets from `end` on.
@@ -113,13 +140,16 @@ impl Readers {
         self.shown[range as usize].add_gap(base, lost.end);
     }
 
-    /// Returns whether no deletion and no accepted loss can have taken the record at `offset`.
+    /// Returns whether no deletion, pass or accepted loss can have taken the record at `offset`.
     pub fn keeps(&self, range: u32, offset: Offset) -> bool {
         let is_in_hole = self
             .holes
             .iter()
             .any(|(of, hole)| *of == range && hole.contains(&offset));
-        !is_in_hole && !self.has_loss(range) && self.log_start(range) <= offset
+        !is_in_hole
+            && !self.is_removed(range, offset)
+            && !self.has_loss(range)
+            && self.log_start(range) <= offset
     }
 
     pub fn has_loss(&self, range: u32) -> bool {
@@ -138,17 +168,17 @@ impl Readers {
     }
 
     fn advance(&mut self, consumer: u8, range: u32, from: Offset, to: Offset) {
-        let next = &mut self.next[usize::from(consumer)];
-        let due = match *next {
+        let next = self.next[usize::from(consumer)];
+        let due = match next {
             Expected::Any => true,
-            Expected::Earliest => from <= self.starts[range as usize],
-            Expected::At(due) => due == from,
+            Expected::Earliest => from <= self.first_kept(range, self.log_start(range)),
+            Expected::At(due) => (due..=self.first_kept(range, due)).contains(&from),
         };
         assert!(
             due,
             "R6: consumer {consumer} was due {next:?} and got {from}"
         );
-        *next = Expected::At(to);
+        self.next[usize::from(consumer)] = Expected::At(to);
     }
 
     /// Checks and records the delivery of one record.
@@ -207,6 +237,16 @@ mod tests {
     #[should_panic(expected = "R6")]
     fn a_skipped_offset_is_detected() {
         readers().delivered(0, 0, Offset(2), value(1));
+    }
+
+    #[test]
+    #[should_panic(expected = "was due At(Offset(3)) and got")]
+    fn a_consumer_may_skip_only_the_records_that_a_pass_has_removed() {
+        let mut readers = readers();
+        readers.removed(0, Offset(1));
+        readers.removed(0, Offset(3));
+        readers.delivered(0, 0, Offset(2), value(2));
+        readers.delivered(0, 0, Offset(5), value(5));
     }
 
     #[test]

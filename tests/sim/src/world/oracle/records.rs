@@ -8,6 +8,7 @@
 //! A Kafka producer without idempotence weakens these rules only for the records that it resends.
 
 use super::SeenLog;
+use bytes::Bytes;
 use seam_wire::Offset;
 use seam_wire::batch::LOSS_GAP;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +31,9 @@ impl RecordId {
         out
     }
 
-    pub fn decode(bytes: &[u8]) -> RecordId {
+    /// Decodes the id from a record's value, or from the header of a tombstone.
+    pub fn of(value: Option<&Bytes>, header: Option<&Bytes>) -> RecordId {
+        let bytes = value.or(header).map_or(&[][..], |bytes| bytes);
         assert!(bytes.len() >= 5, "a record that nobody sent: {bytes:?}");
         RecordId {
             producer: bytes[0],
