@@ -59,7 +59,7 @@ impl MetadLink {
         inventory.verifying |= is_full;
         // It may also have left out an output, which the leader would take for lost.
         if let Some((_, state @ BuildState::Built(_))) = build.as_mut().filter(|_| is_full) {
-            *state = BuildState::Running;
+            *state = BuildState::Running { percent: 100 };
         }
         inventory.builder = (*self.marked.borrow() >= LEVEL_OF_0_3).then(|| BuilderReport {
             max_keys: max_keys(self.config.limits.memory_bytes as u64),

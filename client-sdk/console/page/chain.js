@@ -94,7 +94,7 @@ function caption(head, gauge) {
 
 function compacted(state) {
   if (!state) return '';
-  const next = state.is_running ? 'a pass is running' : state.waits;
+  const next = state.running == null ? state.waits : `a pass is at ${state.running} %`;
   return ` · compacted below offset ${number(state.clean)}${next ? ` · ${next}` : ''}`;
 }
 

@@ -1,4 +1,4 @@
-//! Overwrites released entries with zeroes, so that deleted records leave the disk (ADR 102).
+//! Overwrites released entries with zeroes, so that deleted records leave the disk (ADR 100).
 //!
 //! A file is due some time after its first use since its last wipe, and is wiped when it is free.
 //! The writer leaves its file after the same time, so that a quiet journal frees it too. A wipe

@@ -1,5 +1,5 @@
 //! What metad's leader and the builders of a pass tell each other, and what operators see of it
-//! (ADR 100).
+//! (ADR 98).
 //!
 //! A pass replaces the sealed segments at the front of a chain, its inputs, with new ones, its
 //! outputs. Each node that will hold the outputs builds them. The order alone decides the result,
@@ -19,7 +19,7 @@ pub struct PassRules {
     pub clean: Offset,
     /// The tombstones below this offset have expired. It is at most `clean`.
     pub horizon: Offset,
-    /// The most keys in the key map; at least 1.
+    /// The most keys in the key map. With 0, the pass removes only what lies below the floor.
     pub max_keys: u64,
 }
 
@@ -56,7 +56,8 @@ pub struct Built {
 /// How far a node is with a [`Build`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BuildState {
-    Running,
+    /// The node has done about this much of its work.
+    Running { percent: u8 },
     /// The node has installed all outputs, and has read them back from its disk.
     Built(Built),
     /// The node has given up, for this reason.
@@ -79,8 +80,8 @@ pub struct BuilderReport {
 pub struct CompactionInfo {
     /// The range has at most one record of each key below this offset.
     pub clean: Offset,
-    /// A pass is running.
-    pub is_running: bool,
+    /// The percentage of the running pass that its slowest builder has done; `None` if none runs.
+    pub running: Option<u8>,
     /// Passes have yet to reach the end that the range had at the last `seam topic compact`.
     pub is_requested: bool,
     /// Why a pass is due and does not run.

@@ -3,7 +3,7 @@
 //! [`seam_wire::topic::kafka`] says what each key means.
 
 use seam_wire::topic::TopicConfig;
-use seam_wire::topic::kafka::{KafkaEdits, ValueType, keys, rows, with_replicas, words};
+use seam_wire::topic::kafka::{KafkaEdits, ValueType, defaults_of, keys, rows, words};
 use std::collections::BTreeSet;
 
 /// The release of Kafka whose requests come closest to those that a router offers. Consoles choose
@@ -41,7 +41,7 @@ pub enum Edit<'a> {
 
 /// Returns the settings of a topic, sorted by key.
 pub fn of_topic(config: &TopicConfig) -> Vec<Entry> {
-    let (shown, defaults) = (rows(config), rows(&with_replicas(config.replicas)));
+    let (shown, defaults) = (rows(config), rows(&defaults_of(config)));
     Vec::from_iter(keys().into_iter().filter_map(|(key, value_type)| {
         let (value, source) = match (config.kafka.get(key), shown.iter().find(|row| row.0 == key)) {
             (Some(stored), _) => (stored.to_owned(), Source::Topic),
@@ -183,6 +183,20 @@ mod tests {
             (new.retention_ms, new.segment_records, new.max_age_ms),
             (0, 6, 7)
         );
+    }
+
+    #[test]
+    fn only_a_new_value_ends_the_history_that_an_operator_keeps() {
+        let key = "min.compaction.lag.ms";
+        let mut kept = edited(&TopicConfig::default(), "cleanup.policy", Set("compact")).unwrap();
+        kept.min_compaction_lag_ms = seam_wire::units::FOREVER_MS;
+        assert_eq!(own(&kept), ["cleanup.policy=compact"]);
+        let replacement = resolve(&kept, &[("cleanup.policy", Set("compact"))], true).unwrap();
+        assert_eq!(replacement.applied_to(&kept).as_ref(), Ok(&kept));
+        assert_eq!(edited(&kept, key, Reset).as_ref(), Ok(&kept));
+        assert!(edited(&kept, key, Set("0")).unwrap().is_compacted());
+        let stored = edited(&kept, key, Set("9223372036854775807")).unwrap();
+        assert!(edited(&stored, key, Reset).unwrap().is_compacted());
     }
 
     #[test]

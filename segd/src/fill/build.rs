@@ -30,6 +30,13 @@ const VIEW_POLL: Duration = Duration::from_millis(100);
 /// must not cost a pass, because a pass cannot continue where it has stopped.
 const READ_RETRIES: u32 = 3;
 
+/// Returns the first 128 bits of the key's SHA-256.
+fn hash_key(key: &[u8]) -> u128 {
+    let digest = ring::digest::digest(&ring::digest::SHA256, key);
+    let front = digest.as_ref().first_chunk();
+    u128::from_be_bytes(*front.expect("a digest has 32 bytes"))
+}
+
 /// The node's latest pass.
 #[derive(Default)]
 pub struct Builds {
@@ -46,7 +53,8 @@ impl Fills {
     pub fn order_build(&self, order: Build) {
         let mut builds = self.builds.lock();
         if order.pass > builds.pass {
-            (builds.pass, builds.state) = (order.pass, Some(BuildState::Running));
+            builds.pass = order.pass;
+            builds.state = Some(BuildState::Running { percent: 0 });
             builds.order = Some(order);
             self.build_ordered.notify_one();
         }
@@ -109,7 +117,8 @@ impl Fills {
             }
         };
         let work = async {
-            match self.build(order).await {
+            let on_progress = |percent| set_state(Some(BuildState::Running { percent }));
+            match self.build(order, on_progress).await {
                 Ok(built) => set_state(Some(BuildState::Built(built))),
                 Err(error) => fail(error),
             }
@@ -122,22 +131,31 @@ impl Fills {
         }
     }
 
-    async fn build(&self, order: &Build) -> Result<Built> {
-        let (mut map, mut offsets) = (KeyMap::new(order.rules), None);
-        for input in order.outputs.iter().flat_map(|(_, inputs)| inputs) {
+    /// Builds all outputs. `on_progress` gets the percentage of the work that is done.
+    async fn build(&self, order: &Build, on_progress: impl Fn(u8)) -> Result<Built> {
+        let inputs = || order.outputs.iter().flat_map(|(_, inputs)| inputs);
+        let (steps, mut done) = (2 * inputs().count(), 0);
+        let mut count_step = || {
+            done += 1;
+            on_progress((100 * done / steps) as u8);
+        };
+        let (mut map, mut offsets) = (KeyMap::new(order.rules, hash_key), None);
+        for input in inputs() {
             let (_, start, Decision { end, .. }) = self.sealed_view(input.segment).await?;
             offsets.get_or_insert(start..end).end = end;
             if map.needs(end) {
                 let add = |map: &mut KeyMap, entries| Ok(map.add(entries)?);
                 map = self.read_input(input, map, add).await?;
             }
+            count_step();
         }
         let offsets = offsets.context("the pass has no input")?;
         let mut rewriter = blocking(move || Rewriter::new(map, offsets.start, offsets.end)).await?;
         let mut outputs = Vec::new();
         for (id, inputs) in &order.outputs {
             let written;
-            (rewriter, written) = self.build_output(*id, inputs, rewriter).await?;
+            let output = self.build_output(*id, inputs, rewriter, &mut count_step);
+            (rewriter, written) = output.await?;
             outputs.push(written);
         }
         let (clean, has_new_tombstones) = (rewriter.clean(), rewriter.has_new_tombstones());
@@ -158,6 +176,7 @@ impl Fills {
         id: SegmentId,
         inputs: &[BuildInput],
         rewriter: Rewriter,
+        mut count_step: impl FnMut(),
     ) -> Result<(Rewriter, (Digest, u64))> {
         let (view, start, decision) = self.sealed_view(id).await?;
         let (store, room) = (Arc::clone(&self.store), self.disk_room());
@@ -171,11 +190,15 @@ impl Fills {
         };
         let mut state = (rewriter, part);
         for input in inputs {
-            let append = append.clone();
-            let rewrite = move |(rewriter, part): &mut (Rewriter, Part), entries| {
-                append(part, rewriter.rewrite(entries)?)
-            };
-            state = self.read_input(input, state, rewrite).await?;
+            let (_, start, Decision { end, .. }) = self.sealed_view(input.segment).await?;
+            if !state.0.is_superseded(start..end) {
+                let append = append.clone();
+                let rewrite = move |(rewriter, part): &mut (Rewriter, Part), entries| {
+                    append(part, rewriter.rewrite(entries)?)
+                };
+                state = self.read_input(input, state, rewrite).await?;
+            }
+            count_step();
         }
         let close = move || {
             let (mut rewriter, mut part) = state;

@@ -1,5 +1,5 @@
 //! `seam cluster finish-upgrade`: raises the format level, and asks what becomes of the topics that
-//! were marked for compaction while Seamlog compacted nothing (ADR 101).
+//! were marked for compaction while Seamlog compacted nothing (ADR 99).
 
 use crate::advice;
 use crate::consent::Consent;

@@ -65,11 +65,16 @@ async fn wait(admin: &Admin, topic: &str, progress: &Progress) -> Result<TopicIn
             }
             pending.extend(state.is_requested.then_some((index, *state)));
         }
-        let Some((index, state)) = pending.iter().min_by_key(|(_, it)| !it.is_running) else {
+        let shown = pending.iter().min_by_key(|(_, it)| it.running.is_none());
+        let Some((index, state)) = shown else {
             return Ok(info);
         };
-        let (left, doing) = (count(pending.len() as u64, "range"), state.waits.as_deref());
-        let doing = doing.unwrap_or("a pass is running");
+        let (left, clean) = (count(pending.len() as u64, "range"), state.clean);
+        // A log file gets a line for each change, so the percentage goes in tens.
+        let percent = state.running.unwrap_or(0) / 10 * 10;
+        let doing = state.waits.clone();
+        let doing =
+            doing.unwrap_or_else(|| format!("a pass from offset {clean} is at {percent} %"));
         progress.show(&format!("{left} left; range {index}: {doing}"));
         tokio::time::sleep(POLL_INTERVAL).await;
     }

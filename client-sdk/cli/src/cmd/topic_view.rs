@@ -124,11 +124,8 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
 }
 
 fn compaction_lines(state: &CompactionInfo) -> impl Iterator<Item = String> {
-    let running = if state.is_running {
-        ", and a pass is running"
-    } else {
-        ""
-    };
+    let running = state.running.map(|it| format!(", and a pass is at {it} %"));
+    let running = running.unwrap_or_default();
     let replaced = (state.replaced_bytes > 0).then(|| units::bytes_rough(state.replaced_bytes));
     let lines = [
         Some(format!("compacted below offset {}{running}", state.clean)),

@@ -41,7 +41,7 @@ impl Meta {
     }
 
     /// Gives each topic that asks for compaction an endless minimal lag, because release 0.2
-    /// promised to compact nothing (ADR 101). Older versions of the settings get it too, so that
+    /// promised to compact nothing (ADR 99). Older versions of the settings get it too, so that
     /// metad rolls a head of that time when the lag ends.
     fn keep_histories(&mut self) {
         for (id, topic) in self.topics.iter_mut().filter(|(_, topic)| !topic.deleted) {

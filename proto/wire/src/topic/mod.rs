@@ -87,6 +87,7 @@ topic_settings! {
         min_compaction_lag_ms: u64 = 0,
             "min-compaction-lag", Millis, 0..=FOREVER_MS, LEVEL_OF_0_3;
         /// Compaction is due when a record is this old, or 10s if that is more; 0 means no limit.
+        /// In any topic, the records that `delete-records` removes leave the disks after this time.
         max_compaction_lag_ms: u64 = 7 * DAY_MS, "max-compaction-lag", Millis, ANY, LEVEL_OF_0_3;
         /// How long readers get a tombstone after compaction has removed its key's older records.
         tombstone_retention_ms: u64 = DAY_MS,

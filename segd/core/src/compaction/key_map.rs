@@ -1,7 +1,7 @@
 //! Maps each key in the dirty part of a range to the offset of its last record.
 //!
-//! The map holds 128 bits of each key's SHA-256, so nobody can make two keys collide. When it is
-//! full, it ends at the first record with another key, and the next pass goes on from there.
+//! The map holds only a hash of each key. When it is full, it ends at the first record with another
+//! key, and the next pass goes on from there.
 
 use bytes::Bytes;
 use seam_wire::Offset;
@@ -17,29 +17,28 @@ pub fn max_keys(memory_bytes: u64) -> u64 {
     (memory_bytes / 8 / KEY_BYTES).max(1)
 }
 
-type KeyHash = [u8; 16];
-
-fn hash(key: &[u8]) -> KeyHash {
-    let digest = hmac_sha256::Hash::hash(key);
-    std::array::from_fn(|at| digest[at])
-}
+/// Hashes a key. Two keys with one hash count as one key, so the function must be a cryptographic
+/// one, and the same on all builders.
+pub type KeyHasher = fn(&[u8]) -> u128;
 
 #[derive(Debug)]
 pub struct KeyMap {
     pub(super) rules: PassRules,
-    last: BTreeMap<KeyHash, Offset>,
+    hash: KeyHasher,
+    last: BTreeMap<u128, Offset>,
     /// The offset of the first record whose key did not fit.
     full_at: Option<Offset>,
-    /// A record without a key lies among the mapped ones.
+    /// A record without a key, or a gap entry, lies among the mapped records.
     pub(super) has_keyless: bool,
 }
 
 impl KeyMap {
-    pub fn new(rules: PassRules) -> Self {
+    pub fn new(rules: PassRules, hash: KeyHasher) -> Self {
         KeyMap {
             rules,
+            hash,
             last: BTreeMap::new(),
-            full_at: None,
+            full_at: (rules.max_keys == 0).then_some(rules.clean.max(rules.floor)),
             has_keyless: false,
         }
     }
@@ -63,7 +62,8 @@ impl KeyMap {
                 EntryKind::Records if self.needs(header.next_offset()) => {
                     batch::keys(&entry, |record| self.add_record(record))?
                 }
-                EntryKind::Records | EntryKind::Gap | EntryKind::Empty => {}
+                EntryKind::Gap => self.has_keyless = true,
+                EntryKind::Records | EntryKind::Empty => {}
             }
         }
         Ok(())
@@ -73,7 +73,7 @@ impl KeyMap {
         if !self.needs(record.offset.plus(1)) {
             return;
         }
-        let Some(hash) = record.key.map(hash) else {
+        let Some(hash) = record.key.map(self.hash) else {
             self.has_keyless = true;
             return;
         };
@@ -86,12 +86,13 @@ impl KeyMap {
 
     /// Returns the offset up to which the map has looked, if the inputs end at `end`.
     pub(super) fn end(&self, end: Offset) -> Offset {
-        self.full_at.unwrap_or(end)
+        self.full_at.map_or(end, |at| at.min(end))
     }
 
     /// Returns whether the map knows a record with this key after `offset`.
     pub(super) fn has_later(&self, key: &[u8], offset: Offset) -> bool {
-        !self.last.is_empty() && self.last.get(&hash(key)).is_some_and(|last| *last > offset)
+        let last = || self.last.get(&(self.hash)(key));
+        !self.last.is_empty() && last().is_some_and(|last| *last > offset)
     }
 
     /// Returns the offset of each key's last record, in order.

@@ -12,6 +12,7 @@ use crate::traps::{self, Trap};
 use bytes::Bytes;
 use seam_wire::Offset;
 use seam_wire::batch::{self, BatchError, BatchHeader, EntryKind, RecordKey};
+use std::ops::Range;
 
 #[derive(Debug)]
 pub struct Rewriter {
@@ -81,17 +82,17 @@ impl Rewriter {
             EntryKind::Records | EntryKind::Gap if next <= self.map.rules.floor => Ok(Vec::new()),
             EntryKind::Gap => Ok(vec![entry]),
             EntryKind::Records if is_unmapped => Ok(vec![entry]),
-            EntryKind::Records if self.is_superseded(base, next) => Ok(Vec::new()),
+            EntryKind::Records if self.is_superseded(base..next) => Ok(Vec::new()),
             EntryKind::Records => batch::thin(&entry, |record| self.keeps(record)),
         }
     }
 
-    /// Returns whether the map shows that each record in `base..next` has a later one. The builder
-    /// then need not unpack the batch again.
-    fn is_superseded(&self, base: Offset, next: Offset) -> bool {
-        let is_mapped = self.map.start() <= base && next <= self.clean;
+    /// Returns whether the map shows that each record at these offsets has a later one. The builder
+    /// then need not read or unpack them again.
+    pub fn is_superseded(&self, offsets: Range<Offset>) -> bool {
+        let is_mapped = self.map.start() <= offsets.start && offsets.end <= self.clean;
         let below = |offset| self.last_offsets.partition_point(|last| *last < offset);
-        is_mapped && !self.map.has_keyless && below(base) == below(next)
+        is_mapped && !self.map.has_keyless && below(offsets.start) == below(offsets.end)
     }
 
     fn keeps(&mut self, record: RecordKey<'_>) -> bool {

@@ -34,16 +34,21 @@ impl Log {
     /// Runs a pass over all entries, and returns whether it has kept new tombstones.
     fn compact(&mut self, floor: Offset, horizon: Offset, max_keys: u64) -> Outcome<bool> {
         let clean = self.clean;
-        let mut map = KeyMap::new(PassRules {
+        let rules = PassRules {
             floor,
             clean,
             horizon,
             max_keys,
-        });
+        };
+        let mut map = KeyMap::new(rules, |key| key[0].into());
         map.add(self.entries.concat().into())?;
         let (mut rewriter, mut out) = (Rewriter::new(map, Offset(0), self.end), Vec::new());
         for step in self.entries.chunks(3) {
-            out.extend(rewriter.rewrite(step.concat().into())?);
+            let header = |entry| batch::BatchHeader::parse(entry);
+            let (first, last) = (header(&step[0])?, header(&step[step.len() - 1])?);
+            if !rewriter.is_superseded(first.base_offset..last.next_offset()) {
+                out.extend(rewriter.rewrite(step.concat().into())?);
+            }
         }
         out.extend(rewriter.cover_until(self.end)?);
         self.entries = batch::split(out.into()).collect::<Outcome<_>>()?;
@@ -156,5 +161,22 @@ fn a_full_map_ends_inside_a_batch_and_the_next_pass_goes_on() -> Outcome {
     assert_eq!((log.clean, log.offsets()?), (Offset(5), vec![2, 3, 4, 5]));
     log.compact(zero, log.clean, 2)?;
     assert_eq!((log.clean, log.offsets()?), (Offset(6), vec![2, 3, 5]));
+    Ok(())
+}
+
+#[test]
+fn a_pass_without_a_map_removes_only_what_lies_below_the_floor() -> Outcome {
+    let mut log = Log::default();
+    for _ in 0..3 {
+        log.append(&[(Some(1), None), (None, Some(0))], Compression::Lz4)?;
+    }
+    log.compact(Offset(3), Offset(0), 0)?;
+    assert_eq!((log.clean, log.offsets()?), (Offset(3), vec![3, 4, 5]));
+    // The SDK of 0.2.0 can still read the range, because it starts at the floor.
+    for entry in &log.entries[1..] {
+        assert!(!batch::BatchHeader::parse(entry)?.is_compacted());
+    }
+    log.compact(Offset(9), Offset(0), 0)?;
+    assert_eq!((log.clean, log.offsets()?), (Offset(6), vec![]));
     Ok(())
 }

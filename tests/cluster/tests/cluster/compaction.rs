@@ -153,7 +153,9 @@ async fn a_killed_builder_costs_only_its_pass_and_an_idle_topic_is_compacted_by_
     cluster.seam(&format!("{switch_on} --yes"));
 
     let state = |range: &seamlog::RangeInfo| range.compaction.clone().expect("it is compacted");
-    topic.await_range("a pass", |it| state(it).is_running).await;
+    topic
+        .await_range("a pass", |it| state(it).running.is_some())
+        .await;
     cluster.kill("segd-2");
     topic
         .await_range("a failure", |it| state(it).failure.is_some())

@@ -19,6 +19,7 @@ fn removed_values_leave_the_segment_files_and_the_journals() {
         ("compacted", "--cleanup compact"),
         ("trimmed", "--retention-age 1s"),
         ("deleted", ""),
+        ("cut", "--max-compaction-lag 1s"),
     ];
     for (name, flags) in topics {
         cluster.seam(&format!("topic create {name} --ranges 1 {flags}"));
@@ -28,13 +29,16 @@ fn removed_values_leave_the_segment_files_and_the_journals() {
         );
     }
     cluster.feed("produce compacted --key k", "public\n");
+    cluster.feed("produce cut", "secret-in-a-batch\nold\nold\n");
     until("the value in a file", || {
         is_on_a_node(&cluster, "secret-compacted")
     });
 
     cluster.seam("topic compact compacted");
     cluster.seam("topic delete deleted --yes");
+    cluster.seam("topic delete-records cut --range 0 --before 2 --yes");
     until("the values to go", || !is_on_a_node(&cluster, "secret-"));
     assert!(is_on_a_node(&cluster, "public"));
     assert_eq!(cluster.seam("consume compacted"), "public\n");
+    assert_eq!(cluster.seam("consume cut"), "old\nold\n");
 }

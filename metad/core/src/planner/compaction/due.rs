@@ -4,6 +4,7 @@
 //! segment with records is no input, because it keeps the producer table. If a pass needs it, a
 //! roll seals another segment in its place. Ages count in uptime (invariant H14).
 
+use super::erasure::due_erasure;
 use crate::planner::Context;
 use crate::state::records::SegmentRecord;
 use seam_wire::codec::LEVEL_OF_0_3;
@@ -24,14 +25,29 @@ const NEW_BYTES: u64 = 4 << 30;
 pub(super) enum Need {
     /// The head must roll, so that a pass can take more.
     Roll(SegmentId),
-    /// A pass must replace these segments.
-    Pass(Vec<SegmentId>),
+    /// A pass must replace these segments. Unless it `compacts`, it removes only deleted records.
+    Pass {
+        inputs: Vec<SegmentId>,
+        compacts: bool,
+    },
 }
 
 pub(super) struct Due {
     pub need: Need,
     /// An operator's request waits for this.
     pub is_requested: bool,
+    /// The range has more dirty records than one pass can take, or had at the last pass.
+    pub is_behind: bool,
+}
+
+impl Due {
+    /// Returns whether the range must rest first. The rest keeps a busy range from rewriting its
+    /// compacted part all the time, and would only prolong a request or a backlog.
+    pub fn rests(&self, cx: Context<'_>, range: RangeId) -> bool {
+        let state = cx.meta.compaction.of(range);
+        let may_hurry = state.failures == 0 && (self.is_requested || self.is_behind);
+        cx.uptime_ms() < state.rests_until_ms && !may_hurry
+    }
 }
 
 /// Sums up some segments at the front of a chain.
@@ -45,6 +61,8 @@ struct Front {
     /// A pass is due whatever the sizes are.
     is_urgent: bool,
     is_requested: bool,
+    /// An output is dirty, because the key map of its pass was full.
+    has_dirty_output: bool,
 }
 
 impl Front {
@@ -60,8 +78,8 @@ impl Front {
         self.dirty_bytes += segment.bytes;
         let half_lag_ms = cx.meta.config_of(segment).half_compaction_lag_ms();
         let is_old = half_lag_ms.is_some_and(|ms| age_ms(cx, segment) >= ms);
-        // A dirty output is left from a pass whose key map was full.
         self.is_urgent |= is_old || segment.is_output;
+        self.has_dirty_output |= segment.is_output;
         self.is_requested |= state
             .requested
             .is_some_and(|it| segment.is_output || id <= it);
@@ -84,13 +102,17 @@ fn age_ms(cx: Context<'_>, segment: &SegmentRecord) -> u64 {
     cx.uptime_ms().saturating_sub(segment.sealed_uptime_ms)
 }
 
-/// Returns the settings of the range's topic, if passes run for it.
-pub(super) fn compacted_config(cx: Context<'_>, range: RangeId) -> Option<&TopicConfig> {
+/// Returns the settings of the range's topic, if passes may run for it.
+pub(super) fn config(cx: Context<'_>, range: RangeId) -> Option<&TopicConfig> {
     let config = cx.meta.live_config(range).ok()?;
-    let applies = config.is_compacted()
-        && cx.meta.format_level().number >= LEVEL_OF_0_3
-        && !is_internal(cx.meta.topic_name_of(range));
+    let applies =
+        cx.meta.format_level().number >= LEVEL_OF_0_3 && !is_internal(cx.meta.topic_name_of(range));
     applies.then_some(config)
+}
+
+/// Returns the settings of the range's topic, if passes compact it.
+pub(super) fn compacted_config(cx: Context<'_>, range: RangeId) -> Option<&TopicConfig> {
+    config(cx, range).filter(|it| it.is_compacted())
 }
 
 /// Returns the offset below which the range's tombstones have expired.
@@ -102,14 +124,37 @@ pub(super) fn horizon(cx: Context<'_>, range: RangeId, config: &TopicConfig) -> 
     expired.map_or(state.horizon, |(below, _)| *below)
 }
 
+/// Returns what the range needs, unless a pass runs or the range rests.
+pub(super) fn ready(cx: Context<'_>, range: RangeId) -> Option<Need> {
+    if cx.meta.compaction.passes.contains_key(&range) {
+        return None;
+    }
+    let due = due(cx, range).filter(|due| !due.rests(cx, range))?;
+    Some(due.need)
+}
+
 /// Returns what the range needs by its topic's settings, even while a pass runs or it rests.
 pub(super) fn due(cx: Context<'_>, range: RangeId) -> Option<Due> {
+    due_compaction(cx, range).or_else(|| {
+        Some(Due {
+            need: due_erasure(cx, range)?,
+            is_requested: false,
+            is_behind: false,
+        })
+    })
+}
+
+fn due_compaction(cx: Context<'_>, range: RangeId) -> Option<Due> {
     let config = compacted_config(cx, range)?;
     let (record, state) = (&cx.meta.ranges[&range], cx.meta.compaction.of(range));
     let head = record.head?;
-    let answer = |need, is_requested| Some(Due { need, is_requested });
+    let roll = |is_requested| Due {
+        need: Need::Roll(head),
+        is_requested,
+        is_behind: false,
+    };
     if Some(head) <= state.requested {
-        return answer(Need::Roll(head), true);
+        return Some(roll(true));
     }
     let kept = record.last_filled?;
     let (mut front, mut inputs, mut is_full) = (Front::default(), Vec::new(), false);
@@ -133,7 +178,7 @@ pub(super) fn due(cx: Context<'_>, range: RangeId) -> Option<Due> {
             // One pass serves a request sooner than two.
             let waits = front.is_due(config) && Some(id) > state.requested;
             if segment.has_sealed_records() && all.is_due(config) && !waits {
-                return answer(Need::Roll(head), all.is_requested);
+                return Some(roll(all.is_requested));
             }
             break;
         }
@@ -144,7 +189,12 @@ pub(super) fn due(cx: Context<'_>, range: RangeId) -> Option<Due> {
         front.add(cx, id, segment);
         inputs.extend((!is_full).then_some(id));
     }
-    answer(Need::Pass(inputs), front.is_requested).filter(|_| front.is_due(config))
+    let compacts = true;
+    front.is_due(config).then_some(Due {
+        need: Need::Pass { inputs, compacts },
+        is_requested: front.is_requested,
+        is_behind: is_full || front.has_dirty_output,
+    })
 }
 
 /// Divides the inputs among outputs, each of which gets some offsets.

@@ -96,15 +96,12 @@ impl Compaction {
         if nodes.is_lost(cx, node) || copies.is_gone(node) {
             return Err("is away, or its disk has failed".to_owned());
         }
-        let build = self
-            .report(cx, node)
-            .and_then(|it| it.report.build.as_ref());
-        let built = match build.filter(|(id, _)| *id == pass.order.pass) {
-            None | Some((_, BuildState::Running)) => return Ok(None),
-            Some((_, BuildState::Failed(why))) => {
+        let built = match self.build_state(cx, pass, node) {
+            None | Some(BuildState::Running { .. }) => return Ok(None),
+            Some(BuildState::Failed(why)) => {
                 return Err(format!("failed, as {why:.MAX_REASON_CHARS$}"));
             }
-            Some((_, BuildState::Built(built))) => built,
+            Some(BuildState::Built(built)) => built,
         };
         if built.outputs.len() != pass.order.outputs.len() {
             return Err("reports another number of outputs".to_owned());

@@ -1,13 +1,15 @@
-//! This part runs the passes of compaction (ADR 100). It reads the nodes and the copies.
+//! This part runs the passes of compaction (ADR 98). It reads the nodes and the copies.
 //!
-//! A sweep finds the ranges that are `due`. They wait for their `turns`, and `start` plans a pass
-//! when its builders are free. The builders get their order and report with their heartbeats.
-//! `finish` swaps the outputs in, and later has the inputs deleted.
+//! A sweep finds the ranges that are `due`, for compaction or for the `erasure` of deleted records.
+//! They wait for their `turns`, and `start` plans a pass when its builders are free. The builders
+//! get their order and report with their heartbeats. `finish` swaps the outputs in, and later has
+//! the inputs deleted.
 //!
 //! The state holds each pass, and the builders repeat their reports, so a new leader goes on with
 //! it.
 
 mod due;
+mod erasure;
 mod finish;
 mod start;
 mod turns;
@@ -15,7 +17,8 @@ mod turns;
 use super::rolls::roll_request;
 use super::{Context, Copies, Nodes, Outbox};
 use crate::Command;
-use due::{Need, compacted_config, due};
+use crate::state::compaction::Pass;
+use due::{Need, compacted_config, due, ready};
 use seam_wire::compaction::{BuildState, BuilderReport, CompactionInfo};
 use seam_wire::copies::CopyOrder;
 use seam_wire::meta::RollReason;
@@ -50,6 +53,12 @@ impl Compaction {
         (cx.meta.incarnation(node) == Some(known.incarnation)).then_some(known)
     }
 
+    /// Returns how far `node` is with the pass; `None` if it has not begun.
+    fn build_state(&self, cx: Context<'_>, pass: &Pass, node: NodeId) -> Option<&BuildState> {
+        let (id, state) = self.report(cx, node)?.report.build.as_ref()?;
+        (*id == pass.order.pass).then_some(state)
+    }
+
     pub fn note_report(&mut self, node: NodeId, incarnation: Incarnation, report: BuilderReport) {
         let known = NodeReport {
             incarnation,
@@ -73,14 +82,9 @@ impl Compaction {
     ) -> Option<CopyOrder> {
         let (range, pass) = cx.meta.compaction.built_by(node)?;
         let known = self.report(cx, node)?;
-        match known
-            .report
-            .build
-            .as_ref()
-            .filter(|it| it.0 == pass.order.pass)
-        {
-            Some((_, BuildState::Running)) => None,
-            Some((_, BuildState::Built(_) | BuildState::Failed(_))) => {
+        match self.build_state(cx, pass, node) {
+            Some(BuildState::Running { .. }) => None,
+            Some(BuildState::Built(_) | BuildState::Failed(_)) => {
                 self.finish_pass(cx, nodes, copies, out, range);
                 None
             }
@@ -93,12 +97,11 @@ impl Compaction {
 
     /// Queues the range if a pass is due, or asks for the roll that must come first.
     pub fn sweep(&mut self, cx: Context<'_>, out: &mut Outbox, range: RangeId) {
-        let need = Self::is_idle(cx, range).then(|| due(cx, range)).flatten();
-        match need.map(|it| it.need) {
+        match ready(cx, range) {
             Some(Need::Roll(head)) if cx.meta.record(head).roll_requested == 0 => {
                 out.propose(cx, roll_request(cx.meta, head, RollReason::Retention));
             }
-            Some(Need::Pass(_)) => {
+            Some(Need::Pass { .. }) => {
                 let owner = cx.meta.owner_of(cx.meta.ranges[&range].topic);
                 self.turns.add(cx.now, range, owner);
             }
@@ -138,25 +141,32 @@ impl Compaction {
     pub fn describe(&self, cx: Context<'_>, range: RangeId) -> Option<CompactionInfo> {
         compacted_config(cx, range)?;
         let (all, due) = (&cx.meta.compaction, due(cx, range));
-        let (state, is_running) = (all.of(range), all.passes.contains_key(&range));
-        let waits = due
-            .as_ref()
-            .filter(|_| !is_running)
-            .map(|due| match due.need {
-                _ if !Self::is_idle(cx, range) => "the range rests after its last pass",
-                Need::Roll(_) => "the head rolls first",
-                Need::Pass(_) => self.obstacle(range),
-            });
+        let (state, pass) = (all.of(range), all.passes.get(&range));
+        let waits = due.as_ref().filter(|_| pass.is_none());
+        let waits = waits.map(|due| match due.need {
+            _ if due.rests(cx, range) => "the range rests after its last pass",
+            Need::Roll(_) => "the head rolls first",
+            Need::Pass { .. } => self.obstacle(range),
+        });
         let sizes = all.replaced_in(range).map(|id| cx.meta.record(id).bytes);
         Some(CompactionInfo {
             clean: state.clean,
-            is_running,
+            running: pass.map(|pass| self.percent_done(cx, pass)),
             is_requested: due.as_ref().is_some_and(|due| due.is_requested),
             waits: waits.map(str::to_owned),
             failure: state.failure.as_ref().map(|it| it.why.clone()),
             failures: state.failures,
             replaced_bytes: sizes.sum(),
         })
+    }
+
+    fn percent_done(&self, cx: Context<'_>, pass: &Pass) -> u8 {
+        let percent = |&(node, _): &(NodeId, _)| match self.build_state(cx, pass, node) {
+            Some(BuildState::Running { percent }) => *percent,
+            Some(BuildState::Built(_)) => 100,
+            Some(BuildState::Failed(_)) | None => 0,
+        };
+        pass.builders.iter().map(percent).min().unwrap_or(0)
     }
 
     fn obstacle(&self, range: RangeId) -> &str {

@@ -1,13 +1,12 @@
 //! Starts passes for the ranges whose turn it is, while enough nodes are free.
 
 use super::Compaction;
-use super::due::{Need, compacted_config, divide, due, horizon};
+use super::due::{Need, divide, horizon, ready};
 use crate::planner::outbox::Subject;
 use crate::planner::{Context, Copies, Nodes, Outbox};
 use crate::{Command, CompactionStep, PassPlan};
-use seam_wire::topic::TopicConfig;
 use seam_wire::units::count;
-use seam_wire::{NodeId, RangeId, SegmentId};
+use seam_wire::{NodeId, SegmentId};
 use std::collections::BTreeSet;
 
 /// A range starts no pass while the inputs of this many swaps wait for backups.
@@ -34,14 +33,12 @@ impl Compaction {
             let Some(range) = self.turns.next() else {
                 return;
             };
-            let is_idle = !out.is_proposed(&Subject::Compact(range)) && Self::is_idle(cx, range);
-            let need = is_idle.then(|| due(cx, range)).flatten().map(|it| it.need);
-            let (Some(Need::Pass(inputs)), Some(config)) = (need, compacted_config(cx, range))
-            else {
+            let need = ready(cx, range).filter(|_| !out.is_proposed(&Subject::Compact(range)));
+            let Some(Need::Pass { inputs, compacts }) = need else {
                 self.turns.end_turn(None);
                 continue;
             };
-            match self.plan(cx, nodes, copies, &busy_nodes(cx, out), config, &inputs) {
+            match self.plan(cx, nodes, copies, &busy_nodes(cx, out), &inputs, compacts) {
                 Ok(plan) => {
                     let step = CompactionStep::Plan(plan);
                     out.propose(cx, Command::Compact { range, step });
@@ -59,23 +56,17 @@ impl Compaction {
         }
     }
 
-    /// Returns whether the range has no pass, and has rested.
-    pub(super) fn is_idle(cx: Context<'_>, range: RangeId) -> bool {
-        let state = &cx.meta.compaction;
-        !state.passes.contains_key(&range) && cx.uptime_ms() >= state.of(range).rests_until_ms
-    }
-
     fn plan(
         &self,
         cx: Context<'_>,
         nodes: &Nodes,
         copies: &Copies,
         busy: &BTreeSet<NodeId>,
-        config: &TopicConfig,
         inputs: &[SegmentId],
+        compacts: bool,
     ) -> Result<PassPlan, Obstacle> {
         let first = cx.meta.record(inputs[0]);
-        let (range, state) = (first.range, &cx.meta.compaction);
+        let (range, config, state) = (first.range, cx.meta.config_of(first), &cx.meta.compaction);
         if state.replaced.get(&range).map_or(0, Vec::len) >= MAX_UNDELETED_SWAPS {
             let why = "most nodes lack a backup of metad from after the last passes";
             return Err(Obstacle::Other(why.to_owned()));
@@ -107,14 +98,19 @@ impl Compaction {
                 .filter_map(|it| Some((it.1, self.report(cx, it.1)?))),
         );
         let max_keys = reports.iter().map(|(_, it)| it.report.max_keys).min();
+        let (max_keys, horizon) = if compacts {
+            (max_keys.unwrap_or(0).max(1), horizon(cx, range, config))
+        } else {
+            (0, state.of(range).horizon)
+        };
         Ok(PassPlan {
             inputs: divide(cx, config, inputs),
             builders: reports
                 .iter()
                 .map(|(id, it)| (*id, it.incarnation))
                 .collect(),
-            max_keys: max_keys.unwrap_or(0).max(1),
-            horizon: horizon(cx, range, config),
+            max_keys,
+            horizon,
             config_index: cx.meta.config_index(first.topic),
             uptime_ms: cx.uptime_ms(),
         })

@@ -1,4 +1,4 @@
-//! What the state knows about compaction (ADR 100): how far each range is compacted, the running
+//! What the state knows about compaction (ADR 98): how far each range is compacted, the running
 //! passes, and the segments that passes have replaced.
 //!
 //! A pass replaces the sealed segments at the front of a chain, its inputs, with new ones, its
@@ -67,6 +67,9 @@ pub(crate) struct CompactedRange {
     pub horizon: Offset,
     /// The clean offset and the uptime of each swap that kept new tombstones above `horizon`.
     pub tombstones: Vec<(Offset, u64)>,
+    /// The offset below which the outputs of the last swap have no records, and the uptime at the
+    /// plan of that pass.
+    pub erased: (Offset, u64),
     /// The head at the latest request for compaction.
     pub requested: Option<SegmentId>,
     /// The next pass starts at this uptime at the earliest.
@@ -81,6 +84,7 @@ static NEVER_COMPACTED: CompactedRange = CompactedRange {
     clean: Offset(0),
     horizon: Offset(0),
     tombstones: Vec::new(),
+    erased: (Offset(0), 0),
     requested: None,
     rests_until_ms: 0,
     failures: 0,

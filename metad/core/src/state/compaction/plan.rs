@@ -19,7 +19,7 @@ pub struct PassPlan {
     pub inputs: Vec<Vec<SegmentId>>,
     /// The nodes that build the outputs and then hold them, as many as the topic has replicas.
     pub builders: Vec<(NodeId, Incarnation)>,
-    /// The most keys for which each builder has memory.
+    /// The most keys for which each builder has memory; 0 if the pass only erases deleted records.
     pub max_keys: u64,
     /// The tombstones below this offset have expired.
     pub horizon: Offset,
@@ -92,8 +92,7 @@ impl Meta {
                 .iter()
                 .flatten()
                 .all(|id| self.digest(*id).is_some())
-            && plan.horizon <= self.clean_offset(range)
-            && plan.max_keys > 0;
+            && plan.horizon <= self.clean_offset(range);
         require(is_valid, "the plan is invalid")?;
 
         let is_free = |&(node, incarnation): &(NodeId, Incarnation)| {

@@ -57,10 +57,10 @@ fn due_fleet(nodes: u32) -> Fleet {
 /// Returns a fleet of three nodes with a running pass, which waits for node 3.
 fn held_pass() -> Fleet {
     let mut fleet = due_fleet(3);
-    fleet.disk(3).build_state = Some(BuildState::Running);
-    fleet.until(10_000, |fleet| info(fleet).is_running);
+    fleet.disk(3).build_state = Some(BuildState::Running { percent: 40 });
+    fleet.until(10_000, |fleet| info(fleet).running.is_some());
     fleet.run(3_000);
-    assert_eq!((info(&fleet).is_running, chain(&fleet)[0]), (true, FIRST));
+    assert_eq!((info(&fleet).running, chain(&fleet)[0]), (Some(40), FIRST));
     fleet
 }
 
@@ -228,11 +228,11 @@ fn the_maximal_lag_makes_a_pass_due_whatever_the_ratio_is() {
 fn a_trim_waits_a_tenth_of_the_retention_and_then_ends_the_pass() {
     let mut fleet = Fleet::new(3, 3, 5);
     raise_level(&mut fleet);
-    fleet.disk(3).build_state = Some(BuildState::Running);
+    fleet.disk(3).build_state = Some(BuildState::Running { percent: 40 });
     alter(&mut fleet, |it| {
         (it.cleanup, it.retention_ms) = (Some(Cleanup::CompactDelete), Some(100_000))
     });
-    fleet.until(10_000, |fleet| info(fleet).is_running);
+    fleet.until(10_000, |fleet| info(fleet).running.is_some());
     fleet
         .rig
         .commit(None, Command::DeleteRecords(vec![(RANGE, Offset(3))]));
@@ -272,4 +272,41 @@ fn a_topic_from_before_the_upgrade_keeps_its_history_until_its_lag_is_lowered() 
 
     alter(&mut fleet, |it| it.min_compaction_lag_ms = Some(0));
     fleet.until(10_000, |fleet| info(fleet).clean > Offset(0));
+}
+
+#[test]
+fn a_pass_erases_deleted_records_in_any_topic_once_in_each_maximal_lag() {
+    let mut fleet = Fleet::new(3, 3, 5);
+    raise_level(&mut fleet);
+    alter(&mut fleet, |it| it.max_compaction_lag_ms = Some(60_000));
+    let plans = |fleet: &Fleet| {
+        let steps = fleet.rig.log.iter().filter_map(|it| match it {
+            Command::Compact {
+                step: CompactionStep::Plan(plan),
+                ..
+            } => Some((plan.max_keys, plan.inputs.concat().len())),
+            _ => None,
+        });
+        Vec::from_iter(steps)
+    };
+    let delete = |fleet: &mut Fleet, floor| {
+        let starts = vec![(RANGE, Offset(floor))];
+        fleet.rig.commit(None, Command::DeleteRecords(starts));
+    };
+    delete(&mut fleet, 3);
+    fleet.run(70_000);
+    assert_eq!(plans(&fleet), [], "a trim is enough at a segment's end");
+
+    delete(&mut fleet, 7);
+    fleet.run(10_000);
+    assert_eq!(plans(&fleet), [(0, 1)]);
+
+    // This floor lies in the segment that keeps the producer table, so the head must roll first.
+    let kept = chain(&fleet)[2];
+    delete(&mut fleet, 13);
+    fleet.run(40_000);
+    assert_eq!((plans(&fleet).len(), chain(&fleet)[0]), (1, kept));
+    fleet.run(200_000);
+    assert_eq!((plans(&fleet), off_chain(&fleet)), (vec![(0, 1); 2], 0));
+    assert_eq!(fleet.copies(kept), [0; 0]);
 }

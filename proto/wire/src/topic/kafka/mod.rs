@@ -12,6 +12,7 @@ pub use value::{ValueType, words};
 
 use super::{AlterTopic, TopicConfig};
 use crate::batch::MAX_BATCH_BYTES;
+use crate::units::FOREVER_MS;
 use unused::{COMPRESSION, UNUSED};
 use value::{cleanup, limit, percent, policy, positive, time, timestamp_type, timestamps};
 
@@ -103,6 +104,21 @@ pub fn keys() -> std::collections::BTreeMap<&'static str, ValueType> {
     unused.chain(shown).collect()
 }
 
+/// Returns whether the topic has an endless minimal lag that no Kafka client has set. That lag is
+/// then the key's default, because Kafka's tools reset each key that they do not manage (ADR 99).
+fn keeps_history(config: &TopicConfig) -> bool {
+    config.min_compaction_lag_ms == FOREVER_MS && config.kafka.get(MIN_LAG).is_none()
+}
+
+/// Returns the settings that the topic would have if a Kafka client reset all keys.
+pub fn defaults_of(config: &TopicConfig) -> TopicConfig {
+    let mut defaults = with_replicas(config.replicas);
+    if keeps_history(config) {
+        defaults.min_compaction_lag_ms = FOREVER_MS;
+    }
+    defaults
+}
+
 impl KafkaEdits {
     /// Returns what these edits change in the settings that have an effect.
     ///
@@ -126,6 +142,9 @@ impl KafkaEdits {
     /// Says which key or value is wrong, or which bound the result breaks.
     pub fn applied_to(&self, config: &TopicConfig) -> Result<TopicConfig, String> {
         let mut new = self.patch(config.replicas)?.applied_to(config);
+        if self.0.get(MIN_LAG) == Some(&None) && keeps_history(config) {
+            new.min_compaction_lag_ms = FOREVER_MS;
+        }
         let mut values = config.kafka.to_map();
         for (key, value) in self.0.clone() {
             match value {
@@ -205,7 +224,7 @@ pub fn remark(config: &TopicConfig, key: &str) -> Option<String> {
         CLEANUP if config.cleanup.needs_keys() && !config.is_compacted() => {
             format!("little effect: {MIN_LAG} has no end")
         }
-        DIRTY_RATIO | MIN_LAG | MAX_LAG | TOMBSTONES if !config.cleanup.needs_keys() => {
+        DIRTY_RATIO | MIN_LAG | TOMBSTONES if !config.cleanup.needs_keys() => {
             "no effect: cleanup.policy lacks compact".to_owned()
         }
         MIN_IN_SYNC if number < quorum.into() => {
