@@ -3,7 +3,7 @@
 
 use crate::health::NodeHealth;
 use crate::store::Store;
-use seam_service::metrics::Registry;
+use seam_service::metrics::{Registry, raise_to};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +18,8 @@ seam_service::metric_struct! {
         journal_sync_max_seconds: FloatGauge,
         /// Times the journal had no file ready and made one itself
         journal_file_waits: Counter,
+        /// Journal files whose old entries the node has overwritten with zeroes
+        journal_files_wiped: Counter,
         /// Bytes that wait for the journal
         journal_queued_bytes: Gauge,
         /// Bytes of journal files that cannot be recycled yet
@@ -42,11 +44,8 @@ pub fn register(registry: &Registry, store: &Arc<Store>) {
             .set(stats.sync_p99.as_secs_f64());
         disk.journal_sync_max_seconds
             .set(stats.sync_max.as_secs_f64());
-        disk.journal_file_waits.inc_by(
-            stats
-                .journal_file_waits
-                .saturating_sub(disk.journal_file_waits.get()),
-        );
+        raise_to(&disk.journal_file_waits, stats.journal_file_waits);
+        raise_to(&disk.journal_files_wiped, stats.files_wiped);
         disk.journal_queued_bytes
             .set(gauge_value(stats.queued_bytes));
         disk.journal_pinned_bytes

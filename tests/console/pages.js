@@ -106,6 +106,19 @@ exports.tests = {
     await tab.sees('.notice', 'leaves out 1 of 2 ranges');
   },
 
+  async 'a compacted topic shows its clean offset, and the records that are left'(tab, cluster) {
+    cluster.seam('topic create state --ranges 1 --cleanup compact');
+    cluster.seam('produce state --key-separator =', 'a=1\nb=2\na=3\na=4\n');
+    cluster.seam('topic compact state');
+    await tab.open('topic?topic=state');
+    await tab.sees('.range header', 'compacted below offset 4');
+    await tab.shoot('compacted');
+    await tab.open('records?topic=state&from=offset&at=0');
+    await tab.sees('h2', '2 records');
+    assert.deepEqual(await tab.texts('.records > a > :nth-child(5)'), ['2', '4']);
+    cluster.seam('topic delete state --yes');
+  },
+
   async 'a group has no lag in a deleted topic'(tab, cluster) {
     cluster.seam('consume uneven --group orphans --count 1');
     cluster.seam('topic delete uneven --yes');

@@ -2,11 +2,12 @@
 
 import http.client
 import json
+import os
 import re
 from pathlib import Path
 
 from rig import (CLIENTS, Background, check, free_port, java, kcat_read, kcat_write, new_topic,
-                 numbers, run, unique, until)
+                 numbers, run, seam, unique, until)
 
 
 def events(text, name):
@@ -67,6 +68,23 @@ def tools(bootstrap):
     shows("topics deletes the topic", topics, "--list", topic, 0)
 
 
+def compact_own_topics(bootstrap, name):
+    """Compacts the topics in which the application `name` keeps its state."""
+    if os.environ.get("BOOTSTRAP"):
+        return print("The test compacts nothing, because `seam` does not reach this server.")
+    topics = [it["name"] for it in json.loads(seam("topic", "list", "--json"))
+              if name in it["name"] and it["config"].get("cleanup") == "compact"]
+
+    def records():
+        return sum(len(kcat_read(bootstrap, it, "-f", "%o\n").splitlines()) for it in topics)
+
+    before = records()
+    for topic in topics:
+        seam("topic", "compact", topic)
+    after = records()
+    check("compaction shrinks its state", 0 < after < before, f"from {before} to {after} records")
+
+
 def streams(bootstrap):
     words, counts = new_topic(bootstrap, "words", 4), new_topic(bootstrap, "counts", 4)
 
@@ -76,12 +94,16 @@ def streams(bootstrap):
 
     claims = ["Streams counts each record", "Streams restores its state from the changelog"]
     for turn, claim in enumerate(claims, 1):
-        kcat_write(bootstrap, words, numbers(100) * 200)
         command = java(CLIENTS / "Count.java", bootstrap, words, counts, f"state-{turn}")
         with Background(f"streams-{turn}", *command) as application:
-            application.until("all counts", lambda: sum(totals()) >= 20_000 * turn)
+            # Each round changes each count, and so writes each key to the changelog again.
+            for due in range(20_000 * (turn - 1) + 5000, 20_000 * turn + 1, 5000):
+                kcat_write(bootstrap, words, numbers(100) * 50)
+                application.until("all counts", lambda: sum(totals()) >= due)
             application.finish()
         check(claim, totals() == [200 * turn] * 100)
+        if turn == 1:
+            compact_own_topics(bootstrap, words)
 
 
 def put_connector(port, name, settings):
@@ -124,3 +146,5 @@ def connect(bootstrap):
             worker.process.terminate()
             until("the worker's end", lambda: not worker.runs())
         check(claim, sink.read_text() == source.read_text())
+        if turn == 1:
+            compact_own_topics(bootstrap, name)

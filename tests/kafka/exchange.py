@@ -1,10 +1,11 @@
 """Lets clients read what each of them wrote with each compression, and share work in groups.
 
-A client is a program in clients/ with three verbs. A record is a line of JSON with the key `k`, the
+A client is a program in clients/ with four verbs. A record is a line of JSON with the key `k`, the
 value `v` and the headers `h`. A reader adds the partition `p` and the offset `o`.
 
     write BOOTSTRAP TOPIC CODEC    writes its input, and ends when all of it is acked
     read BOOTSTRAP TOPIC COUNT     prints that many records, from the start of all partitions
+    seek BOOTSTRAP TOPIC COUNT AT  prints them from partition 0, from an offset or from @MS on
     member BOOTSTRAP TOPIC GROUP   prints and commits records until its input closes
 """
 
@@ -53,8 +54,8 @@ def cell(claim):
         check(claim, False, str(error))
 
 
-def write(client, bootstrap, topic, codec):
-    lines = "".join(json.dumps(record) + "\n" for record in RECORDS)
+def write(client, bootstrap, topic, codec, records=RECORDS):
+    lines = "".join(json.dumps(record) + "\n" for record in records)
     run(*program(client), "write", bootstrap, topic, codec, stdin=lines, timeout_s=90)
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import access
 import apache
+import compacted
 import differential
 import exchange
 import faults
@@ -23,15 +24,18 @@ import upgrade
 from cluster import Cluster, rolling
 from rig import check, installed, tally
 
-# A judge knows only an address. Beside it stands what it needs installed.
+# A judge gets an address, and some also run `seam`. Beside each stands what it needs installed.
 JUDGES = {
     "clients": (exchange.clients, "clients"),
     "librdkafka": (own_tests.librdkafka, "librdkafka"),
     "librdkafka-idempotent": (partial(own_tests.librdkafka, flags=["-P"]), "librdkafka"),
+    "librdkafka-compaction": (own_tests.librdkafka_compaction, "librdkafka"),
     "kafka-python": (own_tests.kafka_python, "kafka-python"),
     "franz-go": (own_tests.franz_go, "franz-go"),
     "sarama": (partial(exchange.with_go, "sarama"), "sarama"),
     "kafka-go": (partial(exchange.with_go, "kafka-go"), "kafka-go"),
+    "compacted": (partial(compacted.judge, exchange.COMMANDS), "clients"),
+    "compacted-go": (partial(compacted.judge, ["sarama", "kafka-go"]), "sarama"),
     "tools": (apache.tools, "kafka"),
     "streams": (apache.streams, "kafka"),
     "connect": (apache.connect, "connect"),

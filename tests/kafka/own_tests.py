@@ -2,11 +2,12 @@
 
 import os
 import re
+import shlex
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from xml.etree import ElementTree
 
-from rig import attempt, check, installed
+from rig import attempt, check, installed, java
 
 ONLY = os.environ.get("ONLY", "").split()
 
@@ -34,11 +35,12 @@ def logged(name, limit_s, folder, variables, *command):
     return done.returncode, text
 
 
-def librdkafka(bootstrap, flags=()):
+def librdkafka(bootstrap, flags=(), tests=ONLY or LIBRDKAFKA_TESTS, variables=None):
     settings = Path("test.conf").resolve()
     settings.write_text(f"bootstrap.servers={bootstrap}\n")
     folder = installed("librdkafka") / "src/tests"
-    variables = {"RDKAFKA_TEST_CONF": str(settings), "LD_LIBRARY_PATH": "../src:../src-cpp"}
+    variables = {"RDKAFKA_TEST_CONF": str(settings), "LD_LIBRARY_PATH": "../src:../src-cpp",
+                 **(variables or {})}
 
     def fault(test):
         code, text = logged(test, 900, folder, variables | {"TESTS": test},
@@ -50,10 +52,20 @@ def librdkafka(bootstrap, flags=()):
         times_s = re.findall(rf"(?m)^\|.* {test}_.*PASSED.* ([0-9.]+)s", text)
         return None if any(float(it) >= 0.005 for it in times_s) else "it did nothing"
 
-    tests = ONLY or LIBRDKAFKA_TESTS
     with ThreadPoolExecutor(2) as pool:
         for test, why in zip(tests, pool.map(fault, tests)):
             check(test, why is None, why)
+
+
+def librdkafka_compaction(bootstrap):
+    """Runs the test 0077, which creates its topics with Kafka's script."""
+    script = Path("bin/kafka-topics.sh").resolve()
+    script.parent.mkdir()
+    command = shlex.join(map(str, java("org.apache.kafka.tools.TopicCommand")))
+    script.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+    script.chmod(0o755)
+    variables = {"TEST_KAFKA_VERSION": "4.2.0", "BROKERS": bootstrap, "KAFKA_PATH": str(Path.cwd())}
+    librdkafka(bootstrap, tests=["0077"], variables=variables)
 
 
 def kafka_python(bootstrap):

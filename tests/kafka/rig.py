@@ -102,6 +102,11 @@ def go_client(name):
     return program
 
 
+def seam(*arguments):
+    """Runs `seam` on the cluster of the running test."""
+    return run(PROGRAMS / "seam", *arguments)
+
+
 def kcat_write(bootstrap, topic, text, *flags):
     run("kcat", "-P", "-b", bootstrap, "-t", topic, "-X", "enable.idempotence=true", *flags,
         stdin=text)
@@ -125,11 +130,11 @@ def admin_client(bootstrap):
     return AdminClient({"bootstrap.servers": bootstrap})
 
 
-def new_topic(bootstrap, name, partitions):
+def new_topic(bootstrap, name, partitions, settings=None):
     """Creates a topic through the Kafka protocol, and returns its full name."""
     from confluent_kafka.admin import NewTopic
     admin, topic = admin_client(bootstrap), unique(name)
-    admin.create_topics([NewTopic(topic, partitions, -1)])[topic].result(60)
+    admin.create_topics([NewTopic(topic, partitions, -1, config=settings or {})])[topic].result(60)
     return topic
 
 

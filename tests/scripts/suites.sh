@@ -23,6 +23,7 @@ compare         8           that the comparison runs, also with TLS   Python, Ja
 network        15           speed and rolls with delays and loss      root, Python, a quiet machine
 scale          45           that new nodes and routers take load      root, Python, a quiet machine
 crowd          18           acks beside 10,000 ranges that roll       Python, a quiet machine
+compaction     25           its speed, disk, memory and acks          Python, Java**, 40 GiB
 
 The minutes are rough, and for 2 cores: `default` in a fresh clone, and the others after it.
 * The suite installs this.  ** The suite installs this only if you are root.
@@ -153,7 +154,7 @@ suite_kafka() {
     if [ "$length" = short ]; then
         build && PROGRAMS=$bin step tests count_summary tests/kafka/run \
             file tls transactions mistakes login-librdkafka revocation clients-rolling \
-            differences-page
+            compacted differences-page
     else
         step tests count_summary tests/kafka/run
     fi
@@ -187,3 +188,5 @@ suite_scale() {
 }
 
 suite_crowd() { step claims count_summary tests/speed/crowd; }
+
+suite_compaction() { step claims count_summary tests/speed/compaction; }

@@ -32,7 +32,8 @@ impl Admin {
     }
 
     /// Deletes the records below the offset `before` in the range with this index, and returns the
-    /// new log start. The disk space is freed with whole segments, except the newest sealed one.
+    /// new log start. Whole segments leave the disks at once, except the newest sealed one. The
+    /// other records leave within about the topic's `max_compaction_lag_ms`.
     /// Fails with `OffsetOutOfRange` if `before` lies beyond the range's committed end.
     pub async fn delete_records(
         &self,

@@ -58,6 +58,18 @@ func startReaders(records chan<- record) {
 	}
 }
 
+func readFrom(at int64, isTime bool, records chan<- record) {
+	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: brokers, Topic: topic})
+	if isTime {
+		check(reader.SetOffsetAt(forever, time.UnixMilli(at)))
+	} else {
+		check(reader.SetOffset(at))
+	}
+	for {
+		records <- toRecord(must(reader.ReadMessage(forever)))
+	}
+}
+
 func member(ctx context.Context, group string) {
 	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: brokers, Topic: topic, GroupID: group,
 		CommitInterval: time.Second})

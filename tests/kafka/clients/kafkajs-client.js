@@ -4,7 +4,7 @@ const readline = require('node:readline')
 
 CompressionCodecs[CompressionTypes.Snappy] = require('kafkajs-snappy')
 
-const [verb, bootstrap, topic, rest] = process.argv.slice(2)
+const [verb, bootstrap, topic, rest, at] = process.argv.slice(2)
 // kafkajs would log to standard output, between the records.
 const kafka = new Kafka({ brokers: bootstrap.split(','), logLevel: logLevel.NOTHING })
 const text = (data) => (data === null || data === undefined ? null : data.toString())
@@ -31,34 +31,41 @@ function show({ partition, message }) {
   process.stdout.write(JSON.stringify(record) + '\n')
 }
 
+async function startOffset() {
+  if (!at.startsWith('@')) return at
+  const admin = kafka.admin()
+  await admin.connect()
+  return (await admin.fetchTopicOffsetsByTimestamp(topic, Number(at.slice(1))))[0].offset
+}
+
 // kafkajs reads only in groups. It stops after `over.count` records, or at `over.promise`.
 async function consume(groupId, over) {
+  const offset = at && await startOffset()
   const consumer = kafka.consumer({ groupId })
   await consumer.connect()
   await consumer.subscribe({ topics: [topic], fromBeginning: true })
   let seen = 0
   let enough
   const done = new Promise((resolve) => { enough = resolve })
-  await consumer.run({
+  const running = consumer.run({
     eachMessage: async (read) => {
       show(read)
       seen += 1
       if (over.count === seen) enough()
     },
   })
+  if (offset) consumer.seek({ topic, partition: 0, offset })
+  await running
   await Promise.race([done, over.promise])
   await consumer.disconnect()
 }
 
 const closed = () => new Promise((resolve) => process.stdin.resume().on('end', resolve))
-const verbs = {
-  write,
-  read: () => consume(`smoke-read-${process.pid}-${Date.now()}`, {
-    count: Number(rest),
-    promise: new Promise((resolve) => setTimeout(resolve, 60000)),
-  }),
-  member: () => consume(rest, { promise: closed() }),
-}
+const read = () => consume(`smoke-read-${process.pid}-${Date.now()}`, {
+  count: Number(rest),
+  promise: new Promise((resolve) => setTimeout(resolve, 60000)),
+})
+const verbs = { write, read, seek: read, member: () => consume(rest, { promise: closed() }) }
 verbs[verb]().then(() => process.stdout.write('', () => process.exit(0)), (error) => {
   console.error(error.message)
   process.exit(1)

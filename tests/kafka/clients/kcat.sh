@@ -20,6 +20,10 @@ case $verb in
     read)
         kcat -C -b "$bootstrap" -t "$topic" -o beginning -c "$rest" -q -J | python3 -c "$as_records"
         ;;
+    seek)
+        kcat -C -b "$bootstrap" -t "$topic" -p 0 -o "${5/@/s@}" -c "$rest" -q -J |
+            python3 -c "$as_records"
+        ;;
     member)
         kcat -b "$bootstrap" -G "$rest" -q -u -J -X auto.offset.reset=earliest "$topic" \
             > >(python3 -c "$as_records") &

@@ -64,6 +64,16 @@ class Confluent:
         self.print_until(consumer, has_read(count))
         consumer.close()
 
+    def seek(self, bootstrap, topic, count, at):
+        from confluent_kafka import Consumer, TopicPartition
+
+        consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "unused",
+                             "enable.auto.commit": False})
+        places = [TopicPartition(topic, 0, int(at.lstrip("@")))]
+        consumer.assign(consumer.offsets_for_times(places, 60) if "@" in at else places)
+        self.print_until(consumer, has_read(count))
+        consumer.close()
+
     def member(self, bootstrap, topic, group):
         from confluent_kafka import Consumer
 
@@ -109,6 +119,18 @@ class KafkaPython:
         self.print_until(consumer, has_read(count))
         consumer.close()
 
+    def seek(self, bootstrap, topic, count, at):
+        from kafka import KafkaConsumer, TopicPartition
+
+        consumer = KafkaConsumer(bootstrap_servers=bootstrap, enable_auto_commit=False)
+        place, number = TopicPartition(topic, 0), int(at.lstrip("@"))
+        consumer.assign([place])
+        if "@" in at:
+            number = consumer.offsets_for_times({place: number})[place].offset
+        consumer.seek(place, number)
+        self.print_until(consumer, has_read(count))
+        consumer.close()
+
     def member(self, bootstrap, topic, group):
         from kafka import KafkaConsumer
 
@@ -135,6 +157,9 @@ class AioKafka:
     def read(self, *args):
         asyncio.run(self.read_all(*args))
 
+    def seek(self, *args):
+        asyncio.run(self.read_from(*args))
+
     def member(self, *args):
         asyncio.run(self.live(*args))
 
@@ -157,6 +182,17 @@ class AioKafka:
             partitions = await consumer._client._wait_on_metadata(topic)
             consumer.assign([TopicPartition(topic, n) for n in partitions])
             await consumer.seek_to_beginning()
+            await self.print_until(consumer, has_read(count))
+
+    async def read_from(self, bootstrap, topic, count, at):
+        from aiokafka import AIOKafkaConsumer, TopicPartition
+
+        place, number = TopicPartition(topic, 0), int(at.lstrip("@"))
+        async with AIOKafkaConsumer(bootstrap_servers=bootstrap) as consumer:
+            consumer.assign([place])
+            if "@" in at:
+                number = (await consumer.offsets_for_times({place: number}))[place].offset
+            consumer.seek(place, number)
             await self.print_until(consumer, has_read(count))
 
     async def live(self, bootstrap, topic, group):

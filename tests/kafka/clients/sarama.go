@@ -61,6 +61,17 @@ func startReaders(records chan<- record) {
 	}
 }
 
+func readFrom(at int64, isTime bool, records chan<- record) {
+	client := must(sarama.NewClient(brokers, newConfig()))
+	if isTime {
+		at = must(client.GetOffset(topic, 0, at))
+	}
+	reader := must(must(sarama.NewConsumerFromClient(client)).ConsumePartition(topic, 0, at))
+	for message := range reader.Messages() {
+		records <- toRecord(message)
+	}
+}
+
 type handler func(record)
 type session = sarama.ConsumerGroupSession
 

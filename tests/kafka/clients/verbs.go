@@ -88,9 +88,14 @@ func main() {
 			records = append(records, it)
 		}
 		write(rest[0], records)
-	case "read":
+	case "read", "seek":
 		records := make(chan record)
-		startReaders(records)
+		if os.Args[1] == "read" {
+			startReaders(records)
+		} else {
+			number, isTime := strings.CutPrefix(rest[1], "@")
+			go readFrom(must(strconv.ParseInt(number, 10, 64)), isTime, records)
+		}
 		for range must(strconv.Atoi(rest[0])) {
 			show(<-records)
 		}

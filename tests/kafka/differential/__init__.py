@@ -1,7 +1,8 @@
 """Sends the same random requests to Seamlog and to Apache Kafka, and compares each answer.
 
-A seed decides a sequence of steps, which come from records.py, commits.py and admin.py. Every field
-of every answer must agree, except where differences.py names the difference.
+A seed decides a sequence of steps, which come from records.py, commits.py and admin.py. The last
+is that of compaction.py. Every field of every answer must agree, except where differences.py names
+the difference.
 """
 
 import os
@@ -15,17 +16,18 @@ import brokers
 from cluster import Cluster
 from rig import HERE, check, java
 
-from . import admin, commits, records
+from . import admin, commits, compaction, records
 from .differences import DIFFERENCES
 from .sequence import Diverged, Sequence
 from .server import Server
 
 SEEDS, STEPS_OF_A_SEED = "1-20", 200
 STEPS = records.STEPS | commits.STEPS | admin.STEPS
-# Kafka's retention, compaction and balancing act at times that no seed decides, so they stay off.
+# Kafka's retention and balancing act at times that no seed decides, so they stay off.
 KAFKA_SETTINGS = """\
 log.retention.check.interval.ms=86400000
-log.cleaner.enable=false
+log.cleaner.backoff.ms=200
+log.cleaner.dedupe.buffer.size=16777216
 offsets.retention.check.interval.ms=86400000
 auto.leader.rebalance.enable=false
 num.partitions=4
@@ -53,6 +55,7 @@ def run_seed(seed, cluster, ours, kafka):
         for step in run.random.choices(list(STEPS), STEPS.values(), k=STEPS_OF_A_SEED):
             run.take(step if run.topics() else admin.create_topics)
         run.take(records.read_everything)
+        run.take(compaction.compact)
     except Diverged:
         run.note("The two servers now hold different things, so the sequence ends.")
     except Exception:
@@ -72,7 +75,8 @@ def sequences():
         ours, kafka, counts = Server(cluster.bootstrap), Server(address), Counter()
         for seed in seeds(chosen or SEEDS):
             counts += run_seed(seed, cluster, ours, kafka)
-    print(f"The test has compared {sum(counts[it] for it in ours.versions)} answers.")
+    print(f"The test has compared {sum(counts[it] for it in ours.versions)} answers, and "
+          f"{counts['kept records']} records of compacted topics.")
     if not chosen:
         missed = set(ours.versions) - set(counts) - NOT_COMPARED
         check("the seeds send each request that routers offer", not missed, missed)

@@ -25,8 +25,8 @@ SETTINGS = {
     "segment.ms": ["604800000"],
     "unclean.leader.election.enable": ["false", "true"],
 }
-# Each change sets this too, so that no pass of compaction runs during a sequence.
-LONG_LAG = dict(name="min.compaction.lag.ms", value="86400000")
+# Each change sets this too, because no seed decides when a server would compact the topic.
+LONG_LAG = dict(name="min.compaction.lag.ms", value="604800000")
 WRONG_SETTINGS = [("no.such.key", "1"), ("retention.ms", "soon"), ("retention.ms", "-2"),
                   ("cleanup.policy", "never"), ("min.insync.replicas", "0"), ("flush.ms", "x"),
                   ("message.timestamp.type", "Now"), ("compression.type", "zip")]

@@ -72,7 +72,8 @@ async fn wait(admin: &Admin, topic: &str, progress: &Progress) -> Result<TopicIn
         let (left, clean) = (count(pending.len() as u64, "range"), state.clean);
         // A log file gets a line for each change, so the percentage goes in tens.
         let percent = state.running.unwrap_or(0) / 10 * 10;
-        let doing = state.waits.clone();
+        let waits = state.waits.as_ref();
+        let doing = waits.map(|why| format!("the next pass waits, as {why}"));
         let doing =
             doing.unwrap_or_else(|| format!("a pass from offset {clean} is at {percent} %"));
         progress.show(&format!("{left} left; range {index}: {doing}"));

@@ -21,7 +21,8 @@ pub type FloatGauge = Gauge<f64, std::sync::atomic::AtomicU64>;
 /// The label of all topics or groups beyond the limit, together. It is no valid name.
 pub const OTHER: &str = "(other)";
 
-fn raise_to(counter: &Counter, count: u64) {
+/// Raises `counter` to `count`, unless it is that high already.
+pub fn raise_to(counter: &Counter, count: u64) {
     counter.inc_by(count.saturating_sub(counter.get()));
 }
 

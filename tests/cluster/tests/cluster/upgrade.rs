@@ -63,6 +63,8 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
         .unwrap_or_else(|| same_programs_elsewhere(&cluster, new));
     seam(&cluster, old, "dev up --segd 3", "");
     seam(&cluster, old, "topic create notes", "");
+    seam(&cluster, old, "topic create state --cleanup compact", "");
+    seam(&cluster, old, "produce state --key k", "old\nnew\n");
     let level = || cluster.json("status")["format_level"].to_string();
     let first_level = if release.is_some() {
         OLDEST_LEVEL
@@ -94,10 +96,11 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
         let acked_before = load.acked();
         let lab = cluster.lab.with_programs(programs).expect("the programs");
         if step == "finish" {
-            assert_contains(
-                &cluster.seam("cluster finish-upgrade --yes"),
-                &["format level"],
-            );
+            if release.is_some() {
+                cluster.refuses("cluster finish-upgrade --yes", &["state", "--keep-history"]);
+            }
+            let said = cluster.seam("cluster finish-upgrade --yes --compact");
+            assert_contains(&said, &["format level"]);
         } else {
             // The way back has the same order, so each tier is once ahead and once behind.
             for process in lab.select("all").expect("a cluster") {
@@ -139,7 +142,15 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
     println!(
         "\n{table}{sent} records were acked, and read once and in order; no client saw an error"
     );
+    cluster.seam("topic compact state");
+    assert_eq!(cluster.seam("consume state"), "new\n");
+    if release.is_some() {
+        let mut read = cluster.program(old.join("seam"), "consume state");
+        let said = read.output().expect("it runs").stderr;
+        assert_contains(&String::from_utf8_lossy(&said), &["update this client"]);
+    }
     for line in [
+        "topic describe state",
         "topic create late",
         "topic list",
         "topic describe late",

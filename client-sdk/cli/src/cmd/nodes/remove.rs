@@ -63,6 +63,7 @@ impl RemoveArgs {
 }
 
 fn print_removed(name: &str, out: &mut Out) -> Result<()> {
-    let text = format!("{name} is removed: you can switch it off and wipe its disk");
+    let text =
+        format!("{name} is removed: switch it off, and wipe its disk, which still has records");
     out.json_or_line(&json!({ "node": name, "state": "removed" }), text)
 }

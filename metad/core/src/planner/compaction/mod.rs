@@ -30,9 +30,6 @@ use turns::Turns;
 const OVERDUE_MS: u64 = 3_600_000;
 const OVERDUE_FAILURES: u32 = 3;
 
-/// What a range waits for that has no other obstacle.
-const OTHER_PASSES: &str = "the nodes build the passes of other ranges first";
-
 #[derive(Debug)]
 struct NodeReport {
     incarnation: Incarnation,
@@ -170,10 +167,11 @@ impl Compaction {
     }
 
     fn obstacle(&self, range: RangeId) -> &str {
-        let waiting = self.turns.waiting.get(&range);
-        waiting
-            .and_then(|it| it.why.as_deref())
-            .unwrap_or(OTHER_PASSES)
+        match self.turns.waiting.get(&range).map(|it| &it.why) {
+            Some(Some(why)) => why,
+            Some(None) => "the nodes build the passes of other ranges first",
+            None => "metad is about to plan it",
+        }
     }
 
     /// Returns why the range's compaction is overdue, if it is.
