@@ -69,7 +69,7 @@ def compact(run):
             ours, theirs = (read(it, topic, offset) for it in run.servers)
             run.counts["kept records"] += len(theirs)
             if ours != theirs:
-                run.fail("compaction", f"from {offset}: Seamlog {ours!r:.600}, Kafka {theirs!r:.600}")
+                run.fail("compaction", f"at {offset}: Seamlog {ours!r:.600}, Kafka {theirs!r:.600}")
         some_time = run.starts_ms[0] - run.random.randrange(3000) * MINUTE_MS
         for timestamp in [EARLIEST, LATEST, LARGEST, some_time]:
             list_offsets(run, {topic: [0]}, timestamp)

@@ -83,6 +83,8 @@ async fn wait(admin: &Admin, topic: &str, progress: &Progress) -> Result<TopicIn
 
 fn states(info: &TopicInfo) -> Result<Vec<&CompactionInfo>> {
     let states = info.ranges.iter().map(|range| range.compaction.as_ref());
-    let states = states.collect::<Option<_>>();
+    let states = states
+        .collect::<Option<_>>()
+        .filter(|_| info.config.is_compacted());
     states.with_context(|| format!("somebody has switched compaction off for {}", info.name))
 }

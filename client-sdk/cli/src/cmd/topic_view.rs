@@ -71,7 +71,8 @@ pub fn describe(topic: &TopicInfo, out: &mut Out) -> Result<()> {
         } else if let Some(why) = &range.unserved {
             out.line(format!("  NOT SERVED: {why}"))?;
         }
-        for line in range.compaction.iter().flat_map(compaction_lines) {
+        let lines = |state| compaction_lines(state, topic.config.is_compacted());
+        for line in range.compaction.iter().flat_map(lines) {
             out.line(format!("  {line}"))?;
         }
         let counted = range.compaction.as_ref().map_or("RECORDS", |_| "OFFSETS");
@@ -123,12 +124,16 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
     Ok(())
 }
 
-fn compaction_lines(state: &CompactionInfo) -> impl Iterator<Item = String> {
+fn compaction_lines(state: &CompactionInfo, is_compacted: bool) -> impl Iterator<Item = String> {
     let running = state.running.map(|it| format!(", and a pass is at {it} %"));
     let running = running.unwrap_or_default();
     let replaced = (state.replaced_bytes > 0).then(|| units::bytes_rough(state.replaced_bytes));
     let lines = [
-        Some(format!("compacted below offset {}{running}", state.clean)),
+        Some(if is_compacted {
+            format!("compacted below offset {}{running}", state.clean)
+        } else {
+            format!("deleted records are still on the disks{running}")
+        }),
         state
             .waits
             .as_ref()

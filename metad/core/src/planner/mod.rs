@@ -349,7 +349,8 @@ impl Planner {
             self.nodes.on_load(cx, node, &report, lagging);
         }
         if let Some(report) = inventory.builder.take() {
-            self.compaction.note_report(node, page.incarnation, report);
+            self.compaction
+                .note_report(cx.now, node, page.incarnation, report);
         }
         self.copies.note_inventory(cx, node, inventory);
         self.nodes

@@ -62,7 +62,7 @@ impl Planner {
         self.write_wait(cx, range).map(|wait| wait.why)
     }
 
-    /// Describes the compaction of a range. `None` if no passes run for its topic.
+    /// Describes the compaction of a range. `None` if it needs no passes.
     pub fn compaction(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<CompactionInfo> {
         self.compaction.describe(self.context(now, meta), range)
     }

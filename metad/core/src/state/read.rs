@@ -191,7 +191,7 @@ impl Meta {
         };
         let mut ids = Vec::from_iter(std::iter::successors(head, prior).take(count));
         ids.reverse();
-        // No segment names an output as its prior.
+        // The walk back has stopped at the outputs, because no segment names one as its prior.
         if let Some(&oldest) = ids.first().filter(|_| ids.len() < count) {
             let outputs = Vec::from_iter(self.chain(range).take_while(|id| *id != oldest));
             let skipped = outputs.len().saturating_sub(count - ids.len());

@@ -220,7 +220,7 @@ pub struct RangeInfo {
     pub segments: Vec<SegmentInfo>,
     /// `segments` lacks the oldest of the chain, because of metad's `limits.listed_segments`.
     pub truncated: bool,
-    /// `None` unless the topic is compacted.
+    /// `None` unless the topic is compacted, or a pass is due to erase deleted records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compaction: Option<crate::compaction::CompactionInfo>,
 }

@@ -54,8 +54,8 @@ pub fn keys(batch: &[u8], mut each: impl FnMut(RecordKey<'_>)) -> Result<(), Bat
 /// Verifies exactly one stored batch, and returns batches with those of its records that `keeps`
 /// accepts. If it accepts all, that is the batch itself.
 ///
-/// A thinned batch has the old one's compression and arrival, and no producer. It may compress
-/// worse than the old one, and becomes several if it would then be too large.
+/// A thinned batch has the old one's compression and arrival, and no producer. It becomes
+/// several if it would be too large, before or after its compression.
 pub fn thin(
     batch: &Bytes,
     mut keeps: impl FnMut(RecordKey<'_>) -> bool,
@@ -88,13 +88,20 @@ fn build_within(
     let (Some(first), Some(last)) = (kept.first(), kept.last()) else {
         return Ok(Vec::new());
     };
-    let old_header = old[..BATCH_HEADER_LEN].to_vec();
-    let mut batch = header.compression.compress(&encode(kept), old_header)?;
-    if batch.len() > max_bytes && kept.len() > 1 {
-        drop(batch);
+    let halve = || {
         let (front, back) = kept.split_at(kept.len() / 2);
         let halves = [front, back].map(|half| build_within(old, header, half, max_bytes));
-        return Ok(halves.into_iter().collect::<Result<Vec<_>, _>>()?.concat());
+        Ok(halves.into_iter().collect::<Result<Vec<_>, _>>()?.concat())
+    };
+    // This bounds the second copy of the unpacked records, which may have 64 MiB.
+    if kept.len() > 1 && kept.iter().map(|it| it.body.len()).sum::<usize>() > max_bytes {
+        return halve();
+    }
+    let old_header = old[..BATCH_HEADER_LEN].to_vec();
+    let mut batch = header.compression.compress(&encode(kept), old_header)?;
+    if kept.len() > 1 && batch.len() > max_bytes {
+        drop(batch);
+        return halve();
     }
     check_limit("bytes of a compacted batch", batch.len(), max_bytes)?;
 

@@ -32,7 +32,7 @@ pub const MAX_NAME_LEN: usize = 249;
 const DAY_MS: u64 = 24 * 3_600_000;
 
 /// Retention and compaction make no segment roll that is younger than this.
-const MIN_ROLL_AGE_MS: u64 = 5_000;
+pub const MIN_ROLL_AGE_MS: u64 = 5_000;
 
 // name: type = default, flag, unit, bounds[, the format level that added it];
 topic_settings! {

@@ -80,9 +80,11 @@ impl Front {
         let is_old = half_lag_ms.is_some_and(|ms| age_ms(cx, segment) >= ms);
         self.is_urgent |= is_old || segment.is_output;
         self.has_dirty_output |= segment.is_output;
-        self.is_requested |= state
-            .requested
-            .is_some_and(|it| segment.is_output || id <= it);
+        self.is_requested |= if segment.is_output {
+            state.clean < state.requested_end
+        } else {
+            Some(id) <= state.requested
+        };
     }
 
     fn is_due(&self, config: &TopicConfig) -> bool {
@@ -92,9 +94,12 @@ impl Front {
         self.has_offsets && (self.is_urgent || self.is_requested || has_enough)
     }
 
+    /// Returns whether a pass should take no further segment. Behind a dirty output it would
+    /// mostly copy it, because the key map is likely to fill again.
     fn is_full(&self) -> bool {
-        let has_enough = self.dirty_bytes >= self.clean_bytes.max(NEW_BYTES);
-        self.has_offsets && (has_enough || self.new_segments >= MAX_NEW_INPUTS)
+        let has_enough = self.dirty_bytes >= self.clean_bytes.max(NEW_BYTES)
+            || self.new_segments >= MAX_NEW_INPUTS;
+        self.has_dirty_output || (self.has_offsets && self.new_segments > 0 && has_enough)
     }
 }
 
@@ -182,7 +187,7 @@ fn due_compaction(cx: Context<'_>, range: RangeId) -> Option<Due> {
             }
             break;
         }
-        is_full |= !segment.is_output && front.new_segments > 0 && front.is_full();
+        is_full |= !segment.is_output && front.is_full();
         if is_full && front.is_due(config) {
             break;
         }
@@ -200,8 +205,8 @@ fn due_compaction(cx: Context<'_>, range: RangeId) -> Option<Due> {
 /// Divides the inputs among outputs, each of which gets some offsets.
 ///
 /// The inputs of one output have at most a segment's size together. Only a topic with very many
-/// segments gets larger outputs. Where retention applies, an output spans at most a tenth of the
-/// retention age, because all its records count as young as the newest.
+/// segments gets larger outputs. Where retention applies, they were sealed within one tenth of the
+/// retention age, because all records of an output count as young as its newest.
 pub(super) fn divide(
     cx: Context<'_>,
     config: &TopicConfig,

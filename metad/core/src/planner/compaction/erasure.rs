@@ -1,12 +1,13 @@
 //! Decides when a pass erases the records that `DeleteRecords` has removed, in any topic.
 //!
 //! A trim frees only whole segments, and never the newest sealed one. So the records just below a
-//! floor would stay on the disks. A range gets at most one such pass within its topic's maximal
-//! lag, because some applications raise their floors twice a minute.
+//! floor would stay on the disks. Some applications raise their floors twice a minute, so a range
+//! gets at most one such pass and two rolls within its topic's maximal lag.
 
 use super::due::{Need, config};
 use crate::planner::Context;
 use seam_wire::RangeId;
+use seam_wire::topic::MIN_ROLL_AGE_MS;
 
 /// Returns what the range needs, if its segments have kept deleted records for long enough.
 pub(super) fn due_erasure(cx: Context<'_>, range: RangeId) -> Option<Need> {
@@ -15,10 +16,8 @@ pub(super) fn due_erasure(cx: Context<'_>, range: RangeId) -> Option<Need> {
     let floor = record
         .floor
         .filter(|it| *it > record.start.max(erased_below))?;
-    let lag_ms = config(cx, range)?.max_compaction_lag_ms;
-    if !(1..=cx.uptime_ms().saturating_sub(erased_ms)).contains(&lag_ms) {
-        return None;
-    }
+    let lag_ms = Some(config(cx, range)?.max_compaction_lag_ms).filter(|it| *it > 0)?;
+    let since = |uptime_ms| cx.uptime_ms().saturating_sub(uptime_ms);
     let (head, mut inputs) = (record.head?, Vec::new());
     for id in cx.meta.chain(range) {
         let segment = cx.meta.record(id);
@@ -27,7 +26,11 @@ pub(super) fn due_erasure(cx: Context<'_>, range: RangeId) -> Option<Need> {
             break;
         }
         if id == head || Some(id) == record.last_filled {
-            return Some(Need::Roll(head));
+            let rolled_ms = record
+                .last_filled
+                .map(|it| cx.meta.record(it).sealed_uptime_ms);
+            let may_roll = since(rolled_ms.unwrap_or(0)) >= (lag_ms / 2).max(MIN_ROLL_AGE_MS);
+            return may_roll.then_some(Need::Roll(head));
         }
         // A trim deletes such a segment without any reading.
         if segment.state.decision().is_some_and(|it| it.end <= floor) {
@@ -36,5 +39,5 @@ pub(super) fn due_erasure(cx: Context<'_>, range: RangeId) -> Option<Need> {
         inputs.push(id);
     }
     let compacts = false;
-    Some(Need::Pass { inputs, compacts })
+    (since(erased_ms) >= lag_ms).then_some(Need::Pass { inputs, compacts })
 }

@@ -22,11 +22,12 @@ use due::{Need, compacted_config, due, ready};
 use seam_wire::compaction::{BuildState, BuilderReport, CompactionInfo};
 use seam_wire::copies::CopyOrder;
 use seam_wire::meta::RollReason;
-use seam_wire::{Incarnation, NodeId, RangeId};
+use seam_wire::{Incarnation, NodeId, RangeId, Tick};
 use std::collections::BTreeMap;
 use turns::Turns;
 
-/// A range is overdue when it has waited this long for a pass, or this many have failed in a row.
+/// A range is overdue when it has waited this long for a pass or for its progress, or this many
+/// passes have failed in a row.
 const OVERDUE_MS: u64 = 3_600_000;
 const OVERDUE_FAILURES: u32 = 3;
 
@@ -34,6 +35,8 @@ const OVERDUE_FAILURES: u32 = 3;
 struct NodeReport {
     incarnation: Incarnation,
     report: BuilderReport,
+    /// Since when the node has reported the same about its pass.
+    since: Tick,
 }
 
 #[derive(Debug, Default)]
@@ -56,8 +59,17 @@ impl Compaction {
         (*id == pass.order.pass).then_some(state)
     }
 
-    pub fn note_report(&mut self, node: NodeId, incarnation: Incarnation, report: BuilderReport) {
+    pub fn note_report(
+        &mut self,
+        now: Tick,
+        node: NodeId,
+        incarnation: Incarnation,
+        report: BuilderReport,
+    ) {
+        let old = self.reports.get(&node);
+        let same = old.filter(|old| old.report.build == report.build);
         let known = NodeReport {
+            since: same.map_or(now, |old| old.since),
             incarnation,
             report,
         };
@@ -134,10 +146,13 @@ impl Compaction {
         }
     }
 
-    /// Describes the compaction of a range. `None` if no passes run for its topic.
+    /// Describes the compaction of a range. `None` if its topic is not compacted, and no pass is
+    /// due to erase deleted records.
     pub fn describe(&self, cx: Context<'_>, range: RangeId) -> Option<CompactionInfo> {
-        compacted_config(cx, range)?;
         let (all, due) = (&cx.meta.compaction, due(cx, range));
+        if due.is_none() && compacted_config(cx, range).is_none() {
+            return None;
+        }
         let (state, pass) = (all.of(range), all.passes.get(&range));
         let waits = due.as_ref().filter(|_| pass.is_none());
         let waits = waits.map(|due| match due.need {
@@ -176,6 +191,9 @@ impl Compaction {
 
     /// Returns why the range's compaction is overdue, if it is.
     pub fn overdue(&self, cx: Context<'_>, range: RangeId) -> Option<String> {
+        if let Some(node) = self.stalled_builder(cx, range) {
+            return Some(format!("the builder {node} makes no progress"));
+        }
         let state = cx.meta.compaction.of(range);
         let since = self.turns.waiting.get(&range).map(|it| it.since);
         let why = if since.is_some_and(|since| cx.now >= since.after_ms(OVERDUE_MS)) {
@@ -185,6 +203,16 @@ impl Compaction {
             &state.failure.as_ref().filter(|_| fails)?.why
         };
         due(cx, range).map(|_| why.to_owned())
+    }
+
+    fn stalled_builder(&self, cx: Context<'_>, range: RangeId) -> Option<NodeId> {
+        let pass = cx.meta.compaction.passes.get(&range)?;
+        pass.builders.iter().map(|it| it.0).find(|node| {
+            let is_old = |it: &NodeReport| cx.now >= it.since.after_ms(OVERDUE_MS);
+            let state = self.build_state(cx, pass, *node);
+            matches!(state, Some(BuildState::Running { .. }))
+                && self.report(cx, *node).is_some_and(is_old)
+        })
     }
 
     /// Returns the number of ranges that wait for their turn.

@@ -8,15 +8,16 @@
 use crate::Command;
 use crate::planner::Context;
 use crate::planner::rolls::roll_request;
-use seam_wire::RangeId;
 use seam_wire::meta::RollReason;
 use seam_wire::traps::{self, Trap};
+use seam_wire::{RangeId, backoff};
 
 /// Limits the work of one log entry. The next sweep trims the rest.
 const MAX_SEGMENTS_PER_TRIM: usize = 64;
 
-/// How long a trim waits for a pass of compaction, if the topic has no retention age.
-const PASS_PATIENCE_MS: u64 = 600_000;
+/// A trim waits this long for a pass of compaction, or a tenth of the retention age if that is
+/// less. The wait doubles with each failed pass, up to the second time.
+const PASS_PATIENCE_MS: (u64, u64) = (600_000, 24 * 3_600_000);
 
 /// Returns the request to roll the head of `range`, if its primary goes by an outdated age
 /// limit, or if records that are too old stay only for their producer table.
@@ -50,7 +51,10 @@ pub(super) fn due_trim(cx: Context<'_>, range: RangeId) -> Option<Command> {
     if let Some(pass) = cx.meta.compaction.passes.get(&range) {
         let has_age = config.cleanup.applies_retention() && config.retention_ms > 0;
         let tenth_ms = has_age.then_some(config.retention_ms / 10);
-        if cx.uptime_ms().saturating_sub(pass.began_ms) < tenth_ms.unwrap_or(PASS_PATIENCE_MS) {
+        let first_ms = tenth_ms.unwrap_or(u64::MAX).min(PASS_PATIENCE_MS.0);
+        let failures = cx.meta.compaction.of(range).failures;
+        let patience_ms = backoff(first_ms, PASS_PATIENCE_MS.1, failures);
+        if cx.uptime_ms().saturating_sub(pass.began_ms) < patience_ms {
             return None;
         }
     }

@@ -2,8 +2,8 @@
 //! passes, and the segments that passes have replaced.
 //!
 //! A pass replaces the sealed segments at the front of a chain, its inputs, with new ones, its
-//! outputs. An output is off the chain until the swap, and an input after it. Nobody reads or
-//! repairs a segment that is off the chain.
+//! outputs. An output is off the chain until the swap, and an input after it. No new read
+//! goes to a segment that is off the chain, and nobody repairs it.
 
 mod plan;
 mod swap;
@@ -72,6 +72,8 @@ pub(crate) struct CompactedRange {
     pub erased: (Offset, u64),
     /// The head at the latest request for compaction.
     pub requested: Option<SegmentId>,
+    /// The request covers the offsets below this one, and the rest of the segment `requested`.
+    pub requested_end: Offset,
     /// The next pass starts at this uptime at the earliest.
     pub rests_until_ms: u64,
     /// Number of passes that have failed since the last swap.
@@ -86,6 +88,7 @@ static NEVER_COMPACTED: CompactedRange = CompactedRange {
     tombstones: Vec::new(),
     erased: (Offset(0), 0),
     requested: None,
+    requested_end: Offset(0),
     rests_until_ms: 0,
     failures: 0,
     failure: None,
@@ -171,8 +174,19 @@ impl Meta {
         for &(range, head) in heads {
             let requested = &mut self.compaction.ranges.entry(range).or_default().requested;
             *requested = Some(head).max(*requested);
+            self.note_requested_end(range);
         }
         Ok(Outcome::Done)
+    }
+
+    /// Remembers how far the requested segment is known to reach, because a swap replaces it.
+    fn note_requested_end(&mut self, range: RangeId) {
+        let state = self.compaction.ranges.entry(range).or_default();
+        if let Some(segment) = state.requested.and_then(|id| self.segments.get(&id)) {
+            let end = segment.state.decision().map(|it| it.end);
+            let end = end.or(segment.state.start()).unwrap_or_default();
+            state.requested_end = state.requested_end.max(end);
+        }
     }
 
     /// Reclaims all that compaction has of a range whose topic is deleted.

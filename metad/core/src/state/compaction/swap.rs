@@ -83,6 +83,8 @@ impl Meta {
         let swaps = self.compaction.replaced.entry(range).or_default();
         swaps.push((self.version, inputs));
 
+        self.note_requested_end(range);
+
         // Without this, the next leader could continue from an uptime before the swap.
         self.uptime_ms = self.uptime_ms.max(uptime_ms);
         let state = self.compaction.ranges.entry(range).or_default();
@@ -122,15 +124,24 @@ impl Meta {
 }
 
 impl CompactedRange {
-    /// Starts the retention of the new tombstones below `clean`. If the list is full, the two
-    /// closest marks become the later of them, so that no tombstone expires early.
+    /// Starts the retention of the new tombstones below `clean`. If the list is full, the mark with
+    /// the closest neighbours goes. Its tombstones then expire with the next mark, and none early.
     fn note_tombstones(&mut self, uptime_ms: u64) {
         let marks = &mut self.tombstones;
         marks.push((self.clean, uptime_ms));
         if marks.len() > MAX_TOMBSTONE_MARKS
-            && let Some(at) = (1..marks.len()).min_by_key(|at| marks[*at].1 - marks[at - 1].1)
+            && let Some(at) =
+                (1..marks.len() - 1).min_by_key(|at| marks[at + 1].1 - marks[at - 1].1)
         {
-            marks.remove(at - 1);
+            marks.remove(at);
         }
     }
+}
+
+#[test]
+fn the_marks_of_frequent_passes_stay_spread_over_time() {
+    let mut range = CompactedRange::default();
+    (0..1000).for_each(|uptime_ms| range.note_tombstones(uptime_ms));
+    let mut gaps = range.tombstones.windows(2).map(|two| two[1].1 - two[0].1);
+    assert!(gaps.all(|gap_ms| gap_ms <= 150), "{range:?}");
 }

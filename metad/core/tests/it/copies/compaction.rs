@@ -301,7 +301,7 @@ fn a_pass_erases_deleted_records_in_any_topic_once_in_each_maximal_lag() {
     fleet.run(10_000);
     assert_eq!(plans(&fleet), [(0, 1)]);
 
-    // This floor lies in the segment that keeps the producer table, so the head must roll first.
+    // This floor lies in the segment that keeps the producer table, so the head rolls first.
     let kept = chain(&fleet)[2];
     delete(&mut fleet, 13);
     fleet.run(40_000);
@@ -309,4 +309,48 @@ fn a_pass_erases_deleted_records_in_any_topic_once_in_each_maximal_lag() {
     fleet.run(200_000);
     assert_eq!((plans(&fleet), off_chain(&fleet)), (vec![(0, 1); 2], 0));
     assert_eq!(fleet.copies(kept), [0; 0]);
+}
+
+#[test]
+fn a_floor_beyond_the_end_causes_only_two_rolls_in_each_maximal_lag() {
+    let mut fleet = Fleet::new(3, 3, 5);
+    raise_level(&mut fleet);
+    alter(&mut fleet, |it| it.max_compaction_lag_ms = Some(60_000));
+    let (before, starts) = (fleet.rig.meta.counters().used, vec![(RANGE, Offset(999))]);
+    fleet.rig.commit(None, Command::DeleteRecords(starts));
+    fleet.run(125_000);
+    assert!((3..=5).contains(&(fleet.rig.meta.counters().used - before)));
+}
+
+#[test]
+fn a_request_ends_at_its_offset_although_later_passes_fill_their_maps() {
+    let mut fleet = due_fleet(3);
+    request(&mut fleet);
+    fleet.until(30_000, |fleet| !info(fleet).is_requested);
+    let clean = info(&fleet).clean;
+    (1..=3).for_each(|node| fleet.disk(node).map_ends_at = Some(clean.plus(1)));
+    alter(&mut fleet, |it| it.max_compaction_lag_ms = Some(1));
+    fleet.until(60_000, |fleet| info(fleet).clean > clean);
+    assert!(!info(&fleet).is_requested);
+
+    request(&mut fleet);
+    fleet.run(20_000);
+    assert!(info(&fleet).is_requested);
+    (1..=3).for_each(|node| fleet.disk(node).map_ends_at = None);
+    fleet.until(30_000, |fleet| !info(fleet).is_requested);
+}
+
+#[test]
+fn a_pass_without_progress_becomes_overdue() {
+    let mut fleet = held_pass();
+    let waits = |fleet: &Fleet, ms| {
+        let later = fleet.rig.now.after_ms(ms);
+        let all = fleet.rig.planner.waits(later, &fleet.rig.meta);
+        all.iter()
+            .any(|it| it.why.contains("segd-3 makes no progress"))
+    };
+    assert!(waits(&fleet, 3_599_000));
+    fleet.disk(3).build_state = Some(BuildState::Running { percent: 41 });
+    fleet.run(500);
+    assert!(!waits(&fleet, 3_599_000));
 }

@@ -12,7 +12,7 @@ use seam_wire::health::{CopyHealth, HealthState};
 use seam_wire::meta::{SegmentState, SegmentView};
 use seam_wire::report::Report;
 use seam_wire::topic::{AlterTopic, TopicConfig};
-use seam_wire::{Incarnation, NodeId, SegmentId};
+use seam_wire::{Incarnation, NodeId, Offset, SegmentId};
 use std::collections::BTreeMap;
 
 /// A finished copy with the digest that all intact segments have in these tests.
@@ -57,6 +57,8 @@ pub struct Disk {
     pub build: Option<Build>,
     /// If set, the node reports this in place of the right result.
     pub build_state: Option<BuildState>,
+    /// If set, the key map of each pass is full at this offset.
+    pub map_ends_at: Option<Offset>,
     /// If set, the node's backup of metad stays at this version.
     pub backup_version: Option<u64>,
     /// The session, its next page, and what its pages have listed.
@@ -340,10 +342,11 @@ impl Fleet {
             for id in &ids {
                 disk.copies.entry(*id).or_insert(GOOD);
             }
+            let end = last.state.decision().unwrap().end;
             let built = Built {
                 outputs: vec![(Digest(7), SEGMENT_BYTES / 10); ids.len()],
-                clean: last.state.decision().unwrap().end,
-                has_new_tombstones: order.rules.clean < last.state.decision().unwrap().end,
+                clean: disk.map_ends_at.map_or(end, |at| at.min(end)),
+                has_new_tombstones: order.rules.clean < end,
             };
             (
                 order.pass,
