@@ -50,7 +50,9 @@ def write(run, topic, index, records, acks=-1):
     """Writes one batch, and tells whether Kafka has taken it."""
     # With LogAppendTime, two batches must not share a millisecond on only one server.
     time.sleep(0.001)
-    _, answer = run.both("Produce", TO_WRITERS, **request(topic, index, records, acks))
+    is_zstd = isinstance(records, Batch) and records.codec == ZSTD
+    version = run.version("Produce", ZSTD_IN_PRODUCE if is_zstd else 0)
+    _, answer = run.both("Produce", TO_WRITERS, version, **request(topic, index, records, acks))
     return not answer["responses"][topic]["partition_responses"][index]["error_code"]
 
 
