@@ -26,6 +26,8 @@ KEYS, VALUE = 100_000, os.urandom(1024)
 LIVE_BYTES = KEYS * len(VALUE)
 TOPIC, SERVICES = "state", "--metad 1 --segd 3 --router 1"
 STEADY_GIB, BLOCK_S = 6, 5
+# Ten minutes of these loads would fill the disk, so nodes keep replaced segments for less.
+SHORT_KEEPING = ["metad.repair.spare_ms=10000"]
 BULK_TIME = "bulk: until all three copies are compacted, s"
 BULK_SIZE = "bulk: a copy's size over that of the live values"
 P50, P99 = "ack at 1,000 appends a second, p50 ms", "ack at 1,000 appends a second, p99 ms"
@@ -96,7 +98,7 @@ def filled(bootstrap, gib):
 
 
 def bulk_seamlog(options):
-    with Cluster(SERVICES, settings=options.set) as cluster:
+    with Cluster(SERVICES, settings=SHORT_KEEPING + options.set) as cluster:
         cluster.seam(f"topic create {TOPIC} --ranges 1")
         writer = filled(cluster.bootstrap, options.gib)
         cluster.seam(f"topic alter {TOPIC} --cleanup compact --yes")
@@ -160,7 +162,7 @@ def full_speed(cluster):
 
 
 def steady(options, results):
-    with Cluster(SERVICES, settings=options.set) as cluster:
+    with Cluster(SERVICES, settings=SHORT_KEEPING + options.set) as cluster:
         per_s = int(full_speed(cluster) / 4)
         cluster.seam(f"topic create {TOPIC} --ranges 1 --cleanup compact")
         writer, began, sizes = Writer(cluster.bootstrap), time.monotonic(), []
@@ -213,7 +215,8 @@ def block(name, goes_on=lambda: True):
 
 def writers(options, results):
     """No two records have the same key, so a pass writes as many bytes as a repair."""
-    with Cluster(SERVICES, settings=options.set) as cluster, ThreadPoolExecutor() as pool:
+    settings = SHORT_KEEPING + options.set
+    with Cluster(SERVICES, settings=settings) as cluster, ThreadPoolExecutor() as pool:
         cluster.seam(f"topic create {TOPIC} --ranges 1 --cleanup compact --segment-bytes 256MiB")
         writer = Writer(cluster.bootstrap)
         writer.write(range(4 * GIB // len(VALUE)))

@@ -43,8 +43,8 @@ pub enum PartError {
     Incomplete { end: Offset, expected: Offset },
     #[error("the copy has {found:x?}, but metad has {expected:x?}")]
     WrongDigest { found: Digest, expected: Digest },
-    #[error("cannot write {file}: {source}")]
-    Io { file: String, source: io::Error },
+    #[error("cannot write {file}: {cause}")]
+    Io { file: String, cause: io::Error },
 }
 
 /// A copy that is being filled. Dropping it keeps the file for `part_keep_ms`, so that a later fill

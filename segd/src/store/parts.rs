@@ -77,7 +77,10 @@ impl PartClaim {
     /// Adds the part's path to a disk error. Keeps the file.
     pub fn error(&self, source: io::Error) -> PartError {
         let file = self.store.folder.path(FileKind::Part, self.segment);
-        PartError::Io { file, source }
+        PartError::Io {
+            file,
+            cause: source,
+        }
     }
 
     /// Discards the part after a disk error, because it may read back well and yet not be on disk.

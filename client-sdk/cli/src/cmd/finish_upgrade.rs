@@ -83,7 +83,9 @@ fn question(marked: &[TopicInfo]) -> String {
     format!(
         "nothing was changed; these topics ask for compaction, which release 0.2.0 did not do:\n\
          {}Compaction removes the older records of each key for good, and the SDK of 0.2.0 cannot \
-         read a compacted topic.\nTo start it, run `{}`.\nTo keep all records, run `{}`.",
+         read a compacted topic.\nRelease 0.2.0 did not store min.compaction.lag.ms or \
+         delete.retention.ms, so these topics have the defaults.\nTo start compaction, run `{}`.\n\
+         To keep all records, run `{}`.",
         String::from_iter(rows),
         advice::rerun_with("--compact"),
         advice::rerun_with("--keep-history"),

@@ -142,7 +142,9 @@ fn compaction_lines(state: &CompactionInfo, is_compacted: bool) -> impl Iterator
             .failure
             .as_ref()
             .map(|why| format!("the last pass FAILED: {why}")),
-        replaced.map(|size| format!("{size} in replaced segments wait for a backup of metad")),
+        replaced.map(|size| {
+            format!("{size} in replaced segments stay on the disks while a backup may need them")
+        }),
     ];
     lines.into_iter().flatten()
 }

@@ -330,7 +330,11 @@ fn compaction_request(meta: &Meta, name: &str) -> Result<Command, WireError> {
     let remedy = if meta.format_level().number < LEVEL_OF_0_3 {
         "seam cluster finish-upgrade".to_owned()
     } else if !config.cleanup.needs_keys() {
-        format!("seam topic alter {name} --cleanup compact")
+        return Err(invalid(format!(
+            "topic {name:?} is not compacted: `seam topic alter {name} --cleanup compact` removes \
+             the older records of each key, and a lower --max-compaction-lag only erases deleted \
+             records sooner"
+        )));
     } else if !config.is_compacted() {
         format!("seam topic alter {name} --min-compaction-lag 0")
     } else {

@@ -13,7 +13,8 @@ fn is_on_a_node(cluster: &Cluster, value: &str) -> bool {
 
 #[test]
 fn removed_values_leave_the_segment_files_and_the_journals() {
-    let limits = "--set segd.limits.meta_backup_ms=100 --set segd.limits.journal_wipe_ms=1000";
+    let limits = "--set segd.limits.meta_backup_ms=100 --set segd.limits.journal_wipe_ms=1000 \
+                  --set metad.repair.spare_ms=0";
     let cluster = Cluster::up(&format!("{SMALL} {limits}"));
     let topics = [
         ("compacted", "--cleanup compact"),

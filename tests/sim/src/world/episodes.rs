@@ -25,7 +25,9 @@ pub async fn run() {
     }
     for (index, faults) in plan.episodes.iter().enumerate() {
         let since = host::now_us();
-        while !world(|world| world.looks_healthy(since)) {
+        // The leader counts a replica that an earlier episode has cost only once its segment opens.
+        let is_ready = |world: &World| index == 0 || world.all_ranges_have_heads();
+        while !world(|world| world.looks_healthy(since) && is_ready(world)) {
             if host::now_us() > since.max(plan.heal_at_us) + PATIENCE_US {
                 return world(|world| world.reached(Situation::EpisodeSkipped, true));
             }
@@ -58,6 +60,11 @@ pub fn track(fault: impl Future<Output = ()>) -> impl Future<Output = ()> {
 }
 
 impl World {
+    fn all_ranges_have_heads(&self) -> bool {
+        let mut ranges = self.meta.topics().flat_map(|topic| topic.ranges);
+        ranges.all(|id| self.meta.range(id).is_none_or(|range| range.head.is_some()))
+    }
+
     /// Returns whether the leader's latest answer came after the time `since` (in microseconds) and
     /// was "healthy", all nodes were admitted before it, and none is leaving. Until the faults end,
     /// no node may have a harmed copy either, because the leader may not know of that yet.

@@ -41,11 +41,16 @@ pub(super) struct Due {
 }
 
 impl Due {
+    /// Returns whether each wait would only prolong a request or a backlog.
+    pub fn hurries(&self) -> bool {
+        self.is_requested || self.is_behind
+    }
+
     /// Returns whether the range must rest first. The rest keeps a busy range from rewriting its
-    /// compacted part all the time, and would only prolong a request or a backlog.
+    /// compacted part all the time.
     pub fn rests(&self, cx: Context<'_>, range: RangeId) -> bool {
         let state = cx.meta.compaction.of(range);
-        let may_hurry = state.failures == 0 && (self.is_requested || self.is_behind);
+        let may_hurry = state.failures == 0 && self.hurries();
         cx.uptime_ms() < state.rests_until_ms && !may_hurry
     }
 }
@@ -130,12 +135,11 @@ pub(super) fn horizon(cx: Context<'_>, range: RangeId, config: &TopicConfig) -> 
 }
 
 /// Returns what the range needs, unless a pass runs or the range rests.
-pub(super) fn ready(cx: Context<'_>, range: RangeId) -> Option<Need> {
+pub(super) fn ready(cx: Context<'_>, range: RangeId) -> Option<Due> {
     if cx.meta.compaction.passes.contains_key(&range) {
         return None;
     }
-    let due = due(cx, range).filter(|due| !due.rests(cx, range))?;
-    Some(due.need)
+    due(cx, range).filter(|due| !due.rests(cx, range))
 }
 
 /// Returns what the range needs by its topic's settings, even while a pass runs or it rests.

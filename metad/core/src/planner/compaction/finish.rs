@@ -1,4 +1,4 @@
-//! Ends passes, and has their inputs deleted.
+//! Ends passes, by a swap or by a failure.
 //!
 //! A pass is swapped in only if all its builders report the same result, and each lists a sound
 //! copy of each output. One node's bad memory therefore costs a pass, and no record.
@@ -114,29 +114,5 @@ impl Compaction {
             }
         }
         Ok(Some(built))
-    }
-
-    /// Has the inputs deleted of each swap that the backups of most nodes contain. If metad is
-    /// founded again from an older backup, its chains need them (invariant C3).
-    pub(super) fn delete_inputs(&self, cx: Context<'_>, out: &mut Outbox) {
-        if cx.meta.compaction.replaced.is_empty() {
-            return;
-        }
-        let version_at = |id: &NodeId| {
-            self.report(cx, *id)
-                .map_or(0, |it| it.report.backup_version)
-        };
-        let mut versions = Vec::from_iter(cx.meta.nodes.keys().map(version_at));
-        versions.sort_unstable_by(|a, b| b.cmp(a));
-        let mut through_version = versions.get(versions.len() / 2).copied().unwrap_or(0);
-        if traps::active(Trap::DeleteBeforeBackup) {
-            through_version = cx.meta.version();
-        }
-        for (&range, swaps) in &cx.meta.compaction.replaced {
-            if swaps.iter().any(|(version, _)| *version <= through_version) {
-                let step = CompactionStep::DeleteInputs { through_version };
-                out.propose(cx, Command::Compact { range, step });
-            }
-        }
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! A sweep finds the ranges that are `due`, for compaction or for the `erasure` of deleted records.
 //! They wait for their `turns`, and `start` plans a pass when its builders are free. The builders
-//! get their order and report with their heartbeats. `finish` swaps the outputs in, and later has
-//! the inputs deleted.
+//! get their order and report with their heartbeats. `finish` swaps the outputs in, and `replaced`
+//! later has the inputs deleted.
 //!
 //! The state holds each pass, and the builders repeat their reports, so a new leader goes on with
 //! it.
@@ -11,6 +11,7 @@
 mod due;
 mod erasure;
 mod finish;
+mod replaced;
 mod start;
 mod turns;
 
@@ -106,7 +107,7 @@ impl Compaction {
 
     /// Queues the range if a pass is due, or asks for the roll that must come first.
     pub fn sweep(&mut self, cx: Context<'_>, out: &mut Outbox, range: RangeId) {
-        match ready(cx, range) {
+        match ready(cx, range).map(|due| due.need) {
             Some(Need::Roll(head)) if cx.meta.record(head).roll_requested == 0 => {
                 out.propose(cx, roll_request(cx.meta, head, RollReason::Retention));
             }

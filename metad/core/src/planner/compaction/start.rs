@@ -2,6 +2,7 @@
 
 use super::Compaction;
 use super::due::{Need, divide, horizon, ready};
+use super::replaced::has_room;
 use crate::planner::outbox::Subject;
 use crate::planner::{Context, Copies, Nodes, Outbox};
 use crate::{Command, CompactionStep, PassPlan};
@@ -9,8 +10,6 @@ use seam_wire::units::count;
 use seam_wire::{NodeId, SegmentId};
 use std::collections::BTreeSet;
 
-/// A range starts no pass while the inputs of this many swaps wait for backups.
-const MAX_UNDELETED_SWAPS: usize = 3;
 /// The leader tries this many ranges at a time.
 const MAX_TURNS: usize = 64;
 
@@ -33,11 +32,18 @@ impl Compaction {
             let Some(range) = self.turns.next() else {
                 return;
             };
-            let need = ready(cx, range).filter(|_| !out.is_proposed(&Subject::Compact(range)));
-            let Some(Need::Pass { inputs, compacts }) = need else {
+            let due = ready(cx, range).filter(|_| !out.is_proposed(&Subject::Compact(range)));
+            let Some((hurries, Need::Pass { inputs, compacts })) =
+                due.map(|it| (it.hurries(), it.need))
+            else {
                 self.turns.end_turn(None);
                 continue;
             };
+            if !has_room(cx, range, hurries) {
+                let why = "backups may still need the segments that earlier passes have replaced";
+                self.turns.end_turn(Some(why.to_owned()));
+                continue;
+            }
             match self.plan(cx, nodes, copies, &busy_nodes(cx, out), &inputs, compacts) {
                 Ok(plan) => {
                     let step = CompactionStep::Plan(plan);
@@ -67,12 +73,9 @@ impl Compaction {
     ) -> Result<PassPlan, Obstacle> {
         let first = cx.meta.record(inputs[0]);
         let (range, config, state) = (first.range, cx.meta.config_of(first), &cx.meta.compaction);
-        if state.replaced.get(&range).map_or(0, Vec::len) >= MAX_UNDELETED_SWAPS {
-            let why = "most nodes lack a backup of metad from after the last passes";
-            return Err(Obstacle::Other(why.to_owned()));
-        }
         if let Some(id) = inputs.iter().find(|id| !copies.has_confirmed(cx, **id)) {
-            return Err(Obstacle::Other(format!("{id} has no confirmed copy")));
+            let why = format!("{id} has no confirmed copy; see `seam status` if that lasts");
+            return Err(Obstacle::Other(why));
         }
 
         let (wanted, ids) = (usize::from(config.replicas), cx.meta.nodes.keys().copied());

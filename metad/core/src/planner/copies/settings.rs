@@ -20,7 +20,8 @@ pub struct RepairSettings {
     /// counts as absent.
     pub inventory_wait_ms: u64,
     /// Milliseconds that a node keeps a copy which has moved elsewhere. Until then, the copy can
-    /// take the place of a lost one.
+    /// take the place of a lost one. Nodes keep the segments that compaction has replaced for as
+    /// long. A backup from snapshots must be finished within this time.
     pub spare_ms: u64,
     /// Milliseconds before the leader repeats a failed fill. The time doubles with each failure, up
     /// to a factor of 32, or of 1024 while some records are readable nowhere.

@@ -54,9 +54,18 @@ pub(crate) struct Compaction {
     /// The ranges that have had a pass or a request.
     ranges: BTreeMap<RangeId, CompactedRange>,
     pub passes: BTreeMap<RangeId, Pass>,
-    /// The inputs of each range's swaps that are not reclaimed yet, oldest first, each with the
-    /// version of the state that the swap made.
-    pub replaced: BTreeMap<RangeId, Vec<(u64, Vec<SegmentId>)>>,
+    /// Each range's swaps whose inputs are not reclaimed yet, oldest first.
+    pub replaced: BTreeMap<RangeId, Vec<Replaced>>,
+}
+
+/// The inputs of one swap.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Replaced {
+    /// The version of the state that the swap made.
+    pub version: u64,
+    /// The cluster's uptime at the swap.
+    pub uptime_ms: u64,
+    pub inputs: Vec<SegmentId>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -129,7 +138,7 @@ impl Compaction {
     /// Iterates over the segments that the swaps of `range` have replaced, and nodes still keep.
     pub fn replaced_in(&self, range: RangeId) -> impl Iterator<Item = SegmentId> {
         let swaps = self.replaced.get(&range).into_iter().flatten();
-        swaps.flat_map(|(_, inputs)| inputs).copied()
+        swaps.flat_map(|swap| &swap.inputs).copied()
     }
 
     /// Iterates over all segments that are off the chain and not being deleted.
@@ -205,8 +214,8 @@ impl Meta {
 
     fn delete_inputs(&mut self, range: RangeId, through_version: u64) {
         let mut swaps = self.compaction.replaced.remove(&range).unwrap_or_default();
-        for (_, inputs) in swaps.extract_if(.., |(version, _)| *version <= through_version) {
-            self.reclaim_trees(inputs);
+        for swap in swaps.extract_if(.., |swap| swap.version <= through_version) {
+            self.reclaim_trees(swap.inputs);
         }
         if !swaps.is_empty() {
             self.compaction.replaced.insert(range, swaps);

@@ -2,7 +2,7 @@
 //!
 //! A swap leaves the log start where it is, and deletes nothing (invariant C3).
 
-use super::{CompactedRange, PassFailure};
+use super::{CompactedRange, PassFailure, Replaced};
 use crate::state::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
 use seam_wire::compaction::Built;
@@ -81,7 +81,11 @@ impl Meta {
         let record = self.range_mut(range);
         (record.first, record.sealed_bytes) = (Some(id), sealed_bytes);
         let swaps = self.compaction.replaced.entry(range).or_default();
-        swaps.push((self.version, inputs));
+        swaps.push(Replaced {
+            version: self.version,
+            uptime_ms,
+            inputs,
+        });
 
         self.note_requested_end(range);
 

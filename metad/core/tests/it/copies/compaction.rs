@@ -1,6 +1,6 @@
 //! When passes of compaction run, what ends them, and when their inputs go.
 
-use super::fleet::{FIRST, Fleet};
+use super::fleet::{FIRST, Fleet, SPARE_MS};
 use crate::common::RANGE;
 use metad_core::*;
 use seam_wire::admin::AdminChange;
@@ -62,6 +62,17 @@ fn held_pass() -> Fleet {
     fleet.run(3_000);
     assert_eq!((info(&fleet).running, chain(&fleet)[0]), (Some(40), FIRST));
     fleet
+}
+
+fn is_swap(command: &Command) -> bool {
+    use CompactionStep::Swap;
+    matches!(
+        command,
+        Command::Compact {
+            step: Swap { .. },
+            ..
+        }
+    )
 }
 
 #[track_caller]
@@ -172,20 +183,27 @@ fn failures_make_a_range_overdue_until_a_pass_succeeds() {
 }
 
 #[test]
-fn inputs_stay_until_most_nodes_have_a_backup_and_three_swaps_wait_at_most() {
+fn inputs_stay_until_most_nodes_have_a_backup_and_the_passes_stop_at_a_limit() {
     let mut fleet = due_fleet(3);
     let version = Some(fleet.rig.meta.version());
     (fleet.disk(1).backup_version, fleet.disk(2).backup_version) = (version, version);
-    for _ in 0..4 {
+    for _ in 0..128 {
         request(&mut fleet);
-        fleet.run(15_000);
+        fleet.until(15_000, |fleet| !info(fleet).is_requested);
+        if fleet.rig.log.iter().filter(|it| is_swap(it)).count() >= 128 {
+            break;
+        }
     }
+    request(&mut fleet);
+    fleet.run(15_000);
     assert!(info(&fleet).waits.unwrap().contains("backup"));
     assert!(info(&fleet).replaced_bytes > 0 && info(&fleet).is_requested);
     assert_eq!(fleet.disk(1).copies.get(&FIRST), Some(&super::fleet::GOOD));
 
     fleet.disk(2).backup_version = None;
-    fleet.until(20_000, |it| !info(it).is_requested && off_chain(it) == 0);
+    fleet.until(SPARE_MS + 20_000, |it| {
+        !info(it).is_requested && off_chain(it) == 0
+    });
     assert_eq!(fleet.disk(1).copies.get(&FIRST), None);
 }
 
@@ -353,4 +371,15 @@ fn a_pass_without_progress_becomes_overdue() {
     fleet.disk(3).build_state = Some(BuildState::Running { percent: 41 });
     fleet.run(500);
     assert!(!waits(&fleet, 3_599_000));
+}
+
+/// An operator takes a snapshot of metad before the swap, and those of the nodes up to `spare_ms`
+/// later.
+#[test]
+fn inputs_stay_for_as_long_as_a_backup_from_snapshots_may_take() {
+    let mut fleet = due_fleet(3);
+    fleet.until(10_000, |fleet| info(fleet).clean > Offset(0));
+    fleet.run(SPARE_MS - 1_000);
+    assert_eq!(fleet.copies(FIRST), [1, 2, 3]);
+    fleet.until(5_000, |fleet| fleet.copies(FIRST).is_empty());
 }
