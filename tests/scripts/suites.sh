@@ -14,7 +14,7 @@ cluster        15        2  what users and operators do to a cluster
 faults          7        2  kills, cut links and failing disks        root, FUSE, ip**, nft**
 upgrade        35           from the last release and back            git history, a quiet machine
 ship           50           the package, image, chart and alerts      root, Debian 12, micromamba
-kafka         120        7  Kafka's clients, their tests and tools    Python, Go, Java**, npm**
+kafka         145        8  Kafka's clients, their tests and tools    Python, Go, Java**, npm**
 console        11           its pages in a browser, and their cost    chromium**, npm**
 fuzz           25        5  the parsers of clients' bytes             g++**
 costs           2           instructions and allocations per append   valgrind**
@@ -23,7 +23,7 @@ compare         8           that the comparison runs, also with TLS   Python, Ja
 network        15           speed and rolls with delays and loss      root, Python, a quiet machine
 scale          45           that new nodes and routers take load      root, Python, a quiet machine
 crowd          18           acks beside 10,000 ranges that roll       Python, a quiet machine
-compaction     25           its speed, disk, memory and acks          Python, Java**, 40 GiB
+compaction     35           its speed, disk, memory and acks          Python, Java**, 40 GiB
 
 The minutes are rough, and for 2 cores: `default` in a fresh clone, and the others after it.
 * The suite installs this.  ** The suite installs this only if you are root.
