@@ -12,7 +12,7 @@ use crate::host;
 use crate::world::World;
 use crate::world::coverage::Situation;
 use crate::world::files::{digest_on, sealed_offsets};
-use crate::world::process::id_of;
+use crate::world::process::{id_of, index_of};
 use crate::world::servers::DELETE_ORDER_US;
 use seam_wire::copies::{CopyState, Digest};
 use seam_wire::meta::SegmentView;
@@ -221,8 +221,11 @@ impl World {
         }
         for view in self.sealed().filter(|view| view.holders.contains(&node)) {
             let is_wiped = |other: NodeId| {
-                view.spec.id < self.node_by_id(other).lost_below
-                    && digest_on(other, &view).is_none()
+                let (id, shadow) = (view.spec.id, self.node_by_id(other));
+                // A replica that is there and has never acked a record has lost nothing.
+                let only_lags = shadow.replicas.contains_key(&id)
+                    && Some(self.oracle.promises.acked(index_of(other), id)) <= view.state.start();
+                id < shadow.lost_below && !only_lags && digest_on(other, &view).is_none()
             };
             let left = view
                 .holders

@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "was due At(Offset(3)) and got")]
+    #[should_panic(expected = "was due At(3) and got 5")]
     fn a_consumer_may_skip_only_the_records_that_a_pass_has_removed() {
         let mut readers = readers();
         readers.removed(0, Offset(1));
