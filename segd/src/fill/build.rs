@@ -49,7 +49,8 @@ pub struct Builds {
 }
 
 impl Fills {
-    /// Makes the node give up its pass for this one, unless it has had that order before.
+    /// Starts to build the pass in `order`, and abandons any earlier pass. Ignores a repeated or
+    /// older order.
     pub fn order_build(&self, order: Build) {
         let mut builds = self.builds.lock();
         if order.pass > builds.pass {

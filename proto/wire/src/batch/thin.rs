@@ -51,8 +51,8 @@ pub fn keys(batch: &[u8], mut each: impl FnMut(RecordKey<'_>)) -> Result<(), Bat
     })
 }
 
-/// Verifies exactly one stored batch, and returns batches with those of its records that `keeps`
-/// accepts. If it accepts all, that is the batch itself.
+/// Verifies one stored batch, and removes the records for which `keeps` returns false. Returns the
+/// batch unchanged if all records stay, and no batch if none does.
 ///
 /// A thinned batch has the old one's compression and arrival, and no producer. It becomes
 /// several if it would be too large, before or after its compression.

@@ -206,7 +206,7 @@ fn due_compaction(cx: Context<'_>, range: RangeId) -> Option<Due> {
     })
 }
 
-/// Divides the inputs among outputs, each of which gets some offsets.
+/// Groups consecutive inputs. Each group becomes one output, and covers at least one offset.
 ///
 /// The inputs of one output have at most a segment's size together. Only a topic with very many
 /// segments gets larger outputs. Where retention applies, they were sealed within one tenth of the

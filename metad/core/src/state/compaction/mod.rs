@@ -23,8 +23,8 @@ use std::collections::BTreeMap;
 pub enum CompactionStep {
     /// Starts a pass, and creates its outputs off the chain.
     Plan(PassPlan),
-    /// Puts the outputs in the place of the inputs. All builders have reported `built`. Refused if
-    /// the topic's settings, an input or a builder has changed since the plan.
+    /// Puts the outputs in the place of the inputs. All builders have reported `built`. metad
+    /// refuses it if the topic's settings, an input or a builder has changed since the plan.
     Swap {
         pass: SegmentId,
         built: Built,
