@@ -42,6 +42,7 @@ services:
       --segd segd-1,segd-2,segd-3 --router router-1,router-2
       --first-rule "allow User:ANONYMOUS all topic:*"
       --first-rule "allow User:ANONYMOUS all group:*"
+      --first-rule "allow User:ANONYMOUS all transactional-id:*"
       --first-rule "allow User:ANONYMOUS describe cluster"
       --first-rule "allow User:ANONYMOUS describe-configs cluster"
     volumes: ["cluster:/data"]

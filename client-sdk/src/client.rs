@@ -10,6 +10,7 @@ use crate::linger::LingerTimer;
 use crate::metrics::{ClientMetrics, Counters};
 use crate::producer::ProducerBuilder;
 use crate::query::RangeQuery;
+use crate::transaction::{TransactionalBuilder, Transactions};
 use seam_transport::clock::Clock;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::grpc::GrpcConfig;
@@ -51,7 +52,7 @@ pub(crate) struct ClientShared {
 /// let producer = client.producer(topic).build().await?;
 /// producer.submit(Record::new("d")).await?;
 ///
-/// let Offsets { earliest, latest } = client.offsets(topic, 0).await?;
+/// let Offsets { earliest, latest, .. } = client.offsets(topic, 0).await?;
 /// assert_eq!((earliest.until(latest), earliest.plus(4)), (4, Offset(4)));
 /// let mut consumer = client.consumer(topic).build().await?;
 /// assert_eq!(consumer.next().await.unwrap()?.offset, earliest);
@@ -70,13 +71,15 @@ impl fmt::Debug for Client {
     }
 }
 
-/// The two ends of a range.
+/// The ends of a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Offsets {
     /// The log start: the first offset that the range still has.
     pub earliest: Offset,
     /// The offset after the last committed record.
     pub latest: Offset,
+    /// The stable end: where the oldest open transaction begins, or else `latest`.
+    pub stable: Offset,
 }
 
 impl Client {
@@ -155,6 +158,17 @@ impl Client {
         ProducerBuilder::new(self.clone(), topic.into())
     }
 
+    /// Starts to configure a producer that writes in transactions, under the transactional id `id`.
+    pub fn transactional(&self, id: impl Into<String>) -> TransactionalBuilder {
+        TransactionalBuilder::new(self.clone(), id.into())
+    }
+
+    /// Returns the handle that lists, describes and aborts transactions.
+    pub fn transactions(&self) -> Transactions {
+        let client = self.clone();
+        Transactions { client }
+    }
+
     /// Starts to configure a consumer of `topic`.
     pub fn consumer(&self, topic: impl Into<String>) -> ConsumerBuilder {
         ConsumerBuilder::new(self.clone(), topic.into())
@@ -170,7 +184,7 @@ impl Client {
             .map_err(Error::during("connect to a router"))
     }
 
-    /// Asks a router for both ends of the range with index `range`. Fails with `UnknownTopic` or
+    /// Asks a router for the ends of the range with index `range`. Fails with `UnknownTopic` or
     /// `UnknownRange` after retrying for 2 s, or with `Unavailable` or `DeadlineExceeded` after
     /// `request_timeout_ms`.
     pub async fn offsets(&self, topic: &str, range: u32) -> Result<Offsets, Error> {

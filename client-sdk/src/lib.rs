@@ -6,7 +6,7 @@
 //! cause and say whether a write may have taken effect.
 //!
 //! In the examples, `client` is a [`Client`], and `topic` names a topic whose only range holds the
-//! values `a`, `b` and `c`. The crate's folder `examples` has three whole programs.
+//! values `a`, `b` and `c`. The crate's folder `examples` has four whole programs.
 //!
 //! The crate `client-core` makes the decisions; this crate does the I/O.
 
@@ -29,6 +29,7 @@ mod producer;
 mod query;
 mod record;
 mod stall;
+mod transaction;
 
 pub use admin::{
     AcceptedLoss, Admin, AlterTopic, NodeInfo, NodeOrphans, NodeStatus, RangeInfo, RecoveryInfo,
@@ -101,7 +102,9 @@ pub use seam_wire::topic::kafka::KafkaSettings;
 pub use seam_wire::topic::{
     AckMode, Anticipation, Cleanup, Placement, Timestamps, TopicConfig, is_internal,
 };
+pub use seam_wire::txn::{Instance, Isolation, Status as TransactionStatus, TransactionInfo};
 pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};
+pub use transaction::{Transaction, TransactionalBuilder, TransactionalProducer, Transactions};
 
 /// Rules, users, quotas and the mode, for [`Admin::change_policy`].
 pub mod policy {
@@ -118,4 +121,5 @@ pub mod policy {
 #[doc = include_str!("../../README.md")]
 #[doc = include_str!("../../docs/guides/produce.md")]
 #[doc = include_str!("../../docs/guides/consume.md")]
+#[doc = include_str!("../../docs/guides/transactions.md")]
 struct DocPages;

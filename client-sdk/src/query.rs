@@ -67,7 +67,18 @@ impl RangeQuery {
                 range,
                 earliest,
                 latest,
-            } => Some((range, Offsets { earliest, latest })),
+                stable,
+            } => {
+                let stable = stable.unwrap_or(latest);
+                Some((
+                    range,
+                    Offsets {
+                        earliest,
+                        latest,
+                        stable,
+                    },
+                ))
+            }
             _ => None,
         };
         self.ask(routers, parse).await

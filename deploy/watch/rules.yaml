@@ -161,6 +161,14 @@ groups:
       summary: "Retention has deleted records before a reader got them."
       runbook_url: docs/operating/alerts.md#seamlogreadersovertaken
 
+  - alert: SeamlogTransactionOld
+    expr: max by (namespace) (router_oldest_transaction_seconds) > 15 * 60
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "A transaction has held its readers back for {{ $value | humanizeDuration }}."
+      runbook_url: docs/operating/alerts.md#seamlogtransactionold
+
   - alert: SeamlogCertificateExpiring
     expr: |
       {__name__=~"(segd|router|seam_metad)_tls_certificate_expires_in_seconds"} < 14 * 86400

@@ -201,7 +201,14 @@ impl Engine {
         if self.lock().meta().policy().mode() != Mode::Off {
             return Ok(());
         }
-        let changes = self.access.config.first_changes(mode);
+        let mut changes = self.access.config.first_changes(mode);
+        let level = self.lock().meta().format_level().number;
+        for change in changes.extract_if(.., |change| change.check_level(level).is_err()) {
+            tracing::warn!(
+                ?change,
+                "left a first rule out; add it after `finish-upgrade`"
+            );
+        }
         self.commit(Command::ChangePolicy(changes)).await?;
         let rules = &self.access.config.first_rules;
         tracing::info!(target: "audit", %mode, ?rules, "the cluster has got its first rules");

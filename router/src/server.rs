@@ -147,12 +147,18 @@ impl Server {
         }
         let kafka_connections = kafka_listener.as_ref().map(Listener::connections);
         if let Some(listener) = kafka_listener {
-            tasks.spawn(seam_work::task(listener.run(router.service())));
+            tasks.spawn(seam_work::task(
+                listener.run(router.service(), router.transactions()),
+            ));
         }
         let service = router.service();
         let greeter = Greeter::new(cluster, &acceptor, quic.handshake_timeout());
         tasks.spawn(seam_work::task(accept_loop(
-            acceptor, greeter, service, listening,
+            acceptor,
+            greeter,
+            service,
+            router.transactions(),
+            listening,
         )));
         let listen = endpoint.local_addr()?;
         tracing::info!(%listen, metrics = %metrics.local_addr(), "serving");

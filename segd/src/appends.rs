@@ -96,7 +96,10 @@ pub async fn serve(
 }
 
 fn check(payload: &[u8]) -> Result<batch::BatchHeader, WireError> {
-    let header = batch::BatchHeader::parse(payload)?.with_all_records()?;
+    let header = batch::BatchHeader::parse(payload)?;
+    if header.marker().is_none() {
+        header.with_all_records()?;
+    }
     if header.length as usize != payload.len() {
         let detail = "an append must carry exactly one batch";
         return Err(WireError::refused(seam_wire::ErrorCode::BadBatch, detail));

@@ -180,6 +180,7 @@ async fn router_stream(
             ToSegd::Committed => tails::committed(frame.segment, frame.form, send, shared).await,
             ToSegd::Ping => answer_ping(frame.form, send, &shared).await,
             ToSegd::Gauge => answer_gauge(frame.segment, frame.form, send, &shared).await,
+            ToSegd::Producers => answer_producers(frame.segment, frame.form, send, &shared).await,
             ToSegd::FindTime { offsets, target_ms } => {
                 let message = match times::find(frame.segment, offsets, target_ms, &shared).await {
                     Ok(hint) => FromSegd::TimeFound { hint },
@@ -213,6 +214,19 @@ async fn answer_gauge(segment: SegmentId, form: Form, send: SendStream, shared: 
     let (gauge, bytes) = gauge.await.ok().flatten().unzip();
     let bytes = bytes.filter(|_| form == Form::Named);
     answer(form, send, FromSegd::Gauge { gauge, bytes }).await;
+}
+
+async fn answer_producers(
+    segment: SegmentId,
+    form: Form,
+    send: SendStream,
+    shared: &StreamContext,
+) {
+    let (reply, all) = tokio::sync::oneshot::channel();
+    let question = NodeEvent::Producers(segment, reply);
+    let _ = shared.inbox.network.try_send(question);
+    let all = all.await.ok().flatten();
+    answer(form, send, FromSegd::Producers { all }).await;
 }
 
 async fn answer(form: Form, send: SendStream, message: FromSegd) {

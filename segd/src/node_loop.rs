@@ -24,6 +24,7 @@ use seam_wire::gauges::HeadGauge;
 use seam_wire::message::Form;
 use seam_wire::meta::{MetaItem, NodeState};
 use seam_wire::msg::{FromSegd, Peer};
+use seam_wire::txn::ProducerState;
 use seam_wire::{NodeId, Offset, SegmentId, Tick};
 use segd_core::io::{Effect, Input, StreamId};
 use segd_core::node::Node;
@@ -62,6 +63,8 @@ pub enum NodeEvent {
     Fill(Box<Fill>, oneshot::Sender<FillFacts>),
     /// A router asks how full this segment is.
     Gauge(SegmentId, oneshot::Sender<Option<(HeadGauge, u64)>>),
+    /// A router asks for the producers of this segment.
+    Producers(SegmentId, oneshot::Sender<Option<Vec<ProducerState>>>),
 }
 
 impl NodeEvent {
@@ -241,6 +244,9 @@ impl NodeLoop {
             },
             NodeEvent::Flush(_done) => return,
             NodeEvent::Fill(order, reply) => return drop(reply.send(self.fill_facts(&order))),
+            NodeEvent::Producers(segment, reply) => {
+                return drop(reply.send(self.runner.machine.producers(segment)));
+            }
             NodeEvent::Gauge(segment, reply) => {
                 let gauge = self.runner.machine.gauge(self.clock.now(), segment);
                 let _ = reply.send(gauge); // This fails only if the node stops.
@@ -378,6 +384,7 @@ impl NodeLoop {
                 start,
                 committed,
                 decision,
+                open_from,
                 serves,
             } => {
                 self.store.publish(segment, |published| {
@@ -387,7 +394,7 @@ impl NodeLoop {
                     // Only an accepted loss changes a decision or lowers the committed end.
                     published.committed = decision.map_or(reached, |decision| decision.end);
                     published.decision = decision.or(published.decision);
-                    published.serves = serves;
+                    (published.open_from, published.serves) = (open_from, serves);
                 });
             }
             Effect::Moving { segment } => self

@@ -251,6 +251,7 @@ pub async fn committed(segment: SegmentId, form: Form, send: SendStream, shared:
             start: published.start,
             committed: published.committed.max(published.start.unwrap_or_default()),
             end: published.decision.map(|decision| decision.end),
+            open_from: published.open_from,
         },
         Err(error) => FromSegd::Error { error },
     };

@@ -1,11 +1,11 @@
-"""Tries what a new user does first: a file both ways, the README's example, TLS, a transaction."""
+"""Tries what a new user does first: a file both ways, the README's example, and TLS."""
 
 import re
 import socket
 import sys
 import time
 
-from confluent_kafka import KafkaException, Producer
+from confluent_kafka import Producer
 
 from cluster import Cluster
 from rig import HERE, attempt, check, kcat_read, kcat_write, numbers, run
@@ -60,18 +60,6 @@ def tls():
             check(f"a client {who} stays out", "Failed to acquire metadata" in said)
         check("a client with its certificate writes and reads",
               kcat_read(cluster.bootstrap, "secret", *flags) == numbers(100_000))
-
-
-def transactions():
-    with Cluster() as cluster:
-        producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "one"})
-        began, error = time.monotonic(), None
-        try:
-            producer.init_transactions(30)
-        except KafkaException as refusal:
-            error = refusal.args[0]
-        check("a transactional producer stops at once, and learns why",
-              time.monotonic() - began < 10 and "not supported" in str(error), str(error))
 
 
 def mistakes():

@@ -20,6 +20,7 @@ import listener
 import own_tests
 import speed
 import spread
+import transactions
 import upgrade
 from cluster import Cluster, rolling
 from rig import check, installed, tally
@@ -39,6 +40,9 @@ JUDGES = {
     "tools": (apache.tools, "kafka"),
     "streams": (apache.streams, "kafka"),
     "connect": (apache.connect, "connect"),
+    "transactions": (transactions.outcomes, "clients"),
+    "copier": (transactions.copier, "kafka"),
+    "streams-once": (transactions.streams, "kafka"),
 }
 
 
@@ -53,7 +57,7 @@ def judged(judge, needs, variant):
             return judge(cluster.bootstrap)
 
 
-TESTS = {"file": listener.file, "tls": listener.tls, "transactions": listener.transactions}
+TESTS = {"file": listener.file, "tls": listener.tls}
 TESTS["mistakes"] = listener.mistakes
 TESTS |= {f"login-{name}": partial(access.logins, it) for name, it in access.VISITS.items()}
 TESTS |= {"revocation": access.revocation, "acls": access.acls, "users": access.users}
@@ -66,6 +70,7 @@ TESTS |= {"topics-spread": spread.topics_spread, "inversions": spread.inversions
 TESTS["kcat-restarts"] = spread.kcat_outlives_restarts
 TESTS |= {"differential": differential.sequences, "differences-page": differential.page}
 TESTS["coordinator-dies"] = groups.coordinator_dies
+TESTS["copier-routers-die"] = transactions.routers_die
 TESTS |= {"upgrade": upgrade.both_ways, "speed": speed.throughput, "idle": speed.idle}
 
 

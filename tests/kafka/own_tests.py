@@ -11,15 +11,15 @@ from rig import attempt, check, installed, java
 
 ONLY = os.environ.get("ONLY", "").split()
 
-# These cover metadata, produce, fetch, offsets, groups and idempotence. The last three add
-# partitions. None needs transactions, ACLs or Kafka's scripts. 0113 goes first, because it sleeps
-# for over seven minutes.
+# These cover metadata, produce, fetch, offsets, groups, idempotence and transactions. The last
+# three add partitions. None needs ACLs or Kafka's scripts. 0113 goes first, because it sleeps for
+# over seven minutes.
 LIBRDKAFKA_TESTS = """
     0113
     0001 0002 0003 0005 0007 0008 0011 0012 0013 0014 0015 0017 0018 0019 0020 0021 0022 0026 0029
     0030 0031 0033 0034 0035 0036 0039 0040 0041 0042 0045 0048 0050 0051 0054 0056 0057 0059 0060
     0063 0064 0065 0067 0070 0073 0082 0083 0084 0085 0086 0089 0090 0091 0093 0099 0102 0114
-    0118 0122 0123 0125 0127 0130 0132 0140 0044 0069 0112""".split()
+    0118 0122 0123 0125 0127 0130 0132 0140 0061 0103 0129 0137 0044 0069 0112""".split()
 
 # kafka-python's tests with these words need requests that routers do not offer.
 NOT_OFFERED = """transactional replica_log_dirs elect_leaders metadata_quorum
@@ -91,7 +91,7 @@ def franz_go(bootstrap):
     folder = installed("franz-go")
     variables = {"KGO_SEEDS": bootstrap, "KGO_TEST_RF": "1", "KGO_TEST_RECORDS": "10000"}
     code, text = logged("kgo", 1000, folder / "src/pkg/kgo", variables, folder / "kgo.test",
-                        "-test.v", "-test.timeout=900s", "-test.skip=Txn",
+                        "-test.v", "-test.timeout=900s",
                         "-test.run=" + "|".join(ONLY))
     results = re.findall(r"(?m)^--- (PASS|FAIL|SKIP): (\S+)", text)
     for verdict, test in results:

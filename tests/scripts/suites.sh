@@ -85,7 +85,7 @@ examples() (
     cluster=$(mktemp -d)/cluster
     trap '"$bin/seam" dev down --wipe --dir "$cluster" && rm -r "${cluster%/*}"' EXIT
     "$bin/seam" dev up --metad 1 --segd 4 --router 1 --dir "$cluster" || exit
-    for example in produce consume group; do
+    for example in produce consume group exactly_once; do
         SEAM_CONFIG=$cluster/client.toml timeout 120 "$bin/examples/$example" || exit
     done
     SEAM_EXAMPLES=$cluster/client.toml RUST_TEST_THREADS=1 \

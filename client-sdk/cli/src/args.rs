@@ -2,7 +2,7 @@
 
 use crate::cmd::{
     access, cluster, completion, console, consume, group, metad, nodes, observe, produce, quota,
-    range, ready, roll, routers, status, topic,
+    range, ready, roll, routers, status, topic, txn,
 };
 use crate::dev;
 use crate::global::Global;
@@ -41,6 +41,9 @@ pub enum CliCommand {
     /// List, describe, reset or delete consumer groups.
     #[command(subcommand)]
     Group(group::GroupCommand),
+    /// List, describe or abort transactions.
+    #[command(subcommand)]
+    Txn(txn::TxnCommand),
     /// Issue an application's credentials, or show and set whether the rules are enforced.
     #[command(subcommand)]
     Access(access::AccessCommand),

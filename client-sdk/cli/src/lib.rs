@@ -89,6 +89,7 @@ async fn run(cli: Cli) -> Result<()> {
         CliCommand::Produce(produce) => produce.run(global, &mut out).await,
         CliCommand::Consume(consume) => consume.run(global, &mut out).await,
         CliCommand::Group(group) => group.run(global, &mut out).await,
+        CliCommand::Txn(txn) => txn.run(global, &mut out).await,
         CliCommand::Access(access) => access.run(global, &mut out).await,
         CliCommand::Acl(acl) => acl.run(global, &mut out).await,
         CliCommand::User(user) => user.run(global, &mut out).await,

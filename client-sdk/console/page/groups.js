@@ -25,6 +25,12 @@ function lagOf(ranges) {
   return ranges.length && !known.length ? null : sum(known.map((range) => range.lag));
 }
 
+/** Names the open transactions at which the group's readers wait, if there are any. */
+function waitOf(group) {
+  const ids = [...new Set(rangesOf(group).flatMap((range) => range.blocked_by ?? []))];
+  return ids.length > 0 && `Readers wait for the open transactions of ${ids.join(', ')}.`;
+}
+
 /** Adds the group's lag to its history unless the reading is there already. Returns the history. */
 function remember(group, takenMs) {
   const at = takenMs / 1000;
@@ -79,6 +85,7 @@ export function Group({ place: { group: name, first = 0 } }) {
     <${Live} reading=${reading}>${() => html`
       ${deleted.map(({ topic }) => html`
         <${Notice} text="The topic ${topic} is deleted, so the group has no lag in it." />`)}
+      <${Notice} text=${waitOf(group)} />
       <${Lag} group=${group} history=${remember(group, reading.taken)} />
       <${Members} group=${group} />
       <${Progress} group=${group} first=${Number(first)} />`}

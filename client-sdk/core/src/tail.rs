@@ -74,7 +74,7 @@ pub enum TailInput {
     Damaged { detail: String },
     /// The answer to `AskEnd`: the committed end, or `None` if the query failed.
     EndKnown { end: Option<Offset> },
-    /// The router has records, and the client's quota holds them back.
+    /// The router has records, and the client's quota or an open transaction holds them back.
     Throttled,
     /// The timer fired.
     Tick,

@@ -5,6 +5,7 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::group::GroupConsumerBuilder;
 use seam_wire::Offset;
+use seam_wire::txn::Isolation;
 
 /// Where a consumer starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,6 +52,7 @@ pub struct ConsumerBuilder {
     pub(crate) range: Option<u32>,
     pub(crate) from: ReadFrom,
     pub(crate) follow: bool,
+    pub(crate) isolation: Isolation,
     pub(crate) max_buffer_bytes: u64,
     /// Uses the client's connection. Only for a consumer that never stops reading for long.
     pub(crate) shares_connection: bool,
@@ -66,6 +68,7 @@ impl ConsumerBuilder {
             range: None,
             from: ReadFrom::Earliest,
             follow: true,
+            isolation: Isolation::Committed,
             max_buffer_bytes: 16 << 20,
             shares_connection: false,
             ping_ms: None,
@@ -99,6 +102,14 @@ impl ConsumerBuilder {
     /// at most twice `request_timeout_ms` without a record.
     pub fn follow(mut self, follow: bool) -> Self {
         self.follow = follow;
+        self
+    }
+
+    /// Sets which records of transactions to read. Default: only those of committed ones. The
+    /// consumer then waits at an open transaction, and a range ends for it at the
+    /// [stable end](crate::Offsets::stable).
+    pub fn isolation(mut self, isolation: Isolation) -> Self {
+        self.isolation = isolation;
         self
     }
 

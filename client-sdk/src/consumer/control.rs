@@ -25,14 +25,12 @@ impl Positions {
         };
         *position = ReadFrom::Offset(match event {
             // Until its first record, a reader from the log start misses nothing by a trim.
-            ReadEvent::Opened(_) | ReadEvent::Compacted { .. }
-                if *position == ReadFrom::Earliest =>
-            {
+            ReadEvent::Opened(_) | ReadEvent::Skipped { .. } if *position == ReadFrom::Earliest => {
                 return;
             }
             ReadEvent::NoCopy(_) => return,
             ReadEvent::Opened(next)
-            | ReadEvent::Compacted { next }
+            | ReadEvent::Skipped { next }
             | ReadEvent::Lost { next, .. } => *next,
             ReadEvent::Trimmed { start, .. } => *start,
             ReadEvent::Chunk(chunk) => chunk.batch.next,

@@ -36,8 +36,8 @@ pub(super) enum ReadEvent {
     Trimmed { from: Offset, start: Offset },
     /// A gap entry: an operator accepted the loss of the offsets `from..next`.
     Lost { from: Offset, next: Offset },
-    /// An empty entry: compaction has removed the records from here up to `next`.
-    Compacted { next: Offset },
+    /// The offsets from here up to `next` are compacted, aborted, or a marker.
+    Skipped { next: Offset },
     /// No node serves the next record, and the reader keeps trying.
     NoCopy(WireError),
 }
@@ -190,6 +190,10 @@ impl RangeReader {
             };
             self.roll = frame.trace.map(|trace| (trace, Instant::now()));
             match frame.msg {
+                // The router reads ahead for the outcome of a transaction.
+                FromRouter::Records { .. } if frame.payload.is_empty() => {
+                    return TailInput::Throttled;
+                }
                 FromRouter::Records { next } => match split_batches(frame.payload, next) {
                     Ok(batches) => self.batches = batches,
                     Err(why) => return self.damaged(&*why),
@@ -225,7 +229,7 @@ impl RangeReader {
         match header.kind {
             EntryKind::Records => {}
             EntryKind::Gap => return ReadEvent::Lost { from, next },
-            EntryKind::Empty => return ReadEvent::Compacted { next },
+            EntryKind::Empty | EntryKind::Marker(_) => return ReadEvent::Skipped { next },
         }
         if let Some((roll, arrived)) = self.roll.take()
             && let Some(mut span) = OpenSpan::child("consumer.first_delivery", &roll, arrived)
@@ -251,7 +255,7 @@ impl RangeReader {
         let mut query = self.source.query(self.range, ATTEMPT_TIMEOUT);
         query.unknown_patience = Duration::ZERO;
         let found = query.run(&self.source.connector).await;
-        let end = found.ok().map(|(_, ends)| ends.latest);
+        let end = found.ok().map(|(_, ends)| self.source.end_of(ends));
         TailInput::EndKnown { end }
     }
 
@@ -306,6 +310,7 @@ fn open_request(source: &TopicSource, range_index: u32, from: TailFrom) -> ToRou
         range_index,
         from,
         follow: source.follow,
+        isolation: source.isolation,
     }
 }
 

@@ -3,10 +3,10 @@
 
 use super::ReadFrom;
 use super::topic::TopicSource;
-use crate::client::Offsets;
 use crate::query::{RangeQuery, is_passing};
 use seam_wire::msg::{FromRouter, TimeKind, ToRouter};
 use seam_wire::{Offset, WireError};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,9 +33,12 @@ async fn ask(source: &TopicSource, range: u32, from: ReadFrom) -> Result<Offset,
     let ends = query.run(&source.connector);
     let (by, target_ms) = match from {
         ReadFrom::Earliest => return Ok(ends.await?.1.earliest),
-        ReadFrom::Latest => return Ok(ends.await?.1.latest),
+        ReadFrom::Latest => return Ok(source.end_of(ends.await?.1)),
         ReadFrom::Offset(offset) => return Ok(offset),
-        ReadFrom::Last(count) => return Ok(last(ends.await?.1, count)),
+        ReadFrom::Last(count) => {
+            let (_, ends) = ends.await?;
+            return Ok(last(ends.earliest..source.end_of(ends), count));
+        }
         ReadFrom::Timestamp(target_ms) => (TimeKind::Arrival, target_ms),
         ReadFrom::RecordTime(target_ms) => (TimeKind::Record, target_ms),
     };
@@ -57,8 +60,8 @@ async fn ask(source: &TopicSource, range: u32, from: ReadFrom) -> Result<Offset,
 }
 
 /// Returns the offset `count` before the end, but at least the log start.
-fn last(ends: Offsets, count: u64) -> Offset {
-    Offset(ends.latest.0.saturating_sub(count)).max(ends.earliest)
+fn last(log: Range<Offset>, count: u64) -> Offset {
+    Offset(log.end.0.saturating_sub(count)).max(log.start)
 }
 
 #[cfg(test)]
@@ -67,12 +70,8 @@ mod tests {
 
     #[test]
     fn last_stops_at_the_log_start() {
-        let ends = Offsets {
-            earliest: Offset(90),
-            latest: Offset(100),
-        };
         assert_eq!(
-            [0, 3, 10, 11, u64::MAX].map(|count| last(ends, count).0),
+            [0, 3, 10, 11, u64::MAX].map(|count| last(Offset(90)..Offset(100), count).0),
             [100, 97, 90, 90, 90]
         );
     }

@@ -3,6 +3,7 @@
 use super::control::Positions;
 use super::range::{RangeReader, ReadEvent};
 use super::{BatchCursor, ConsumerBuilder, ReadFrom};
+use crate::client::Offsets;
 use crate::connection::RouterConnector;
 use crate::error::{ConsumeError, Error, require, require_range};
 use crate::metrics::Counters;
@@ -11,8 +12,10 @@ use client_core::tail::TailFailure;
 use futures::StreamExt;
 use futures::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use seam_transport::clock::Clock;
+use seam_wire::Offset;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::msg::TailFrom;
+use seam_wire::txn::Isolation;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -32,6 +35,7 @@ pub(crate) struct TopicSource {
     /// True: wait for new records and retry forever. False: stop at the committed end, and give up
     /// when failures last for `request_timeout`.
     pub follow: bool,
+    pub isolation: Isolation,
     /// Whether to decode the records of each batch, or only verify its checksum.
     pub decode: bool,
     /// The client's `request_timeout_ms`. It also limits each query for a range's ends.
@@ -43,6 +47,14 @@ impl TopicSource {
     /// Returns a query for the ends of the range with this index.
     pub fn query(&self, range: u32, timeout: Duration) -> RangeQuery {
         RangeQuery::new(&self.topic, Some(self.found.id), range, timeout)
+    }
+
+    /// Returns the offset up to which this consumer can read a range.
+    pub fn end_of(&self, ends: Offsets) -> Offset {
+        match self.isolation {
+            Isolation::Committed => ends.stable,
+            Isolation::Uncommitted => ends.latest,
+        }
     }
 }
 
@@ -117,6 +129,7 @@ impl TopicReader {
                 topic: settings.topic.as_str().into(),
                 found,
                 follow: settings.follow,
+                isolation: settings.isolation,
                 decode,
                 request_timeout,
                 counters: Arc::clone(&client.inner.counters),
@@ -188,7 +201,7 @@ impl TopicReader {
         while let Some((range, event)) = ready!(self.ranges.poll_next_unpin(cx)) {
             let event = event.inspect(|event| self.positions.advance(range, event));
             return Poll::Ready(Some(match event {
-                Ok(ReadEvent::Opened(_) | ReadEvent::Compacted { .. }) => continue,
+                Ok(ReadEvent::Opened(_) | ReadEvent::Skipped { .. }) => continue,
                 Ok(ReadEvent::Chunk(chunk)) => Ok(chunk),
                 Ok(ReadEvent::Trimmed { from, start }) => {
                     Err(ConsumeError::Trimmed { range, from, start })

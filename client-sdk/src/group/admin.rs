@@ -109,7 +109,9 @@ impl Groups {
             let failed = Error::during(format!("find the new offset of range {range}"));
             let offset = resolve(&reader.source, range, to).await.map_err(failed)?;
             if let ReadFrom::Offset(_) = to {
-                let Offsets { earliest, latest } = self.client.offsets(topic, range).await?;
+                let Offsets {
+                    earliest, latest, ..
+                } = self.client.offsets(topic, range).await?;
                 if offset < earliest || offset > latest {
                     return Err(GroupAdminError::OutOfRange {
                         topic: topic.to_owned(),

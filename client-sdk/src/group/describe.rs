@@ -137,6 +137,10 @@ impl Groups {
                 Some(_) => Some(self.client.offsets(&topic, range).await?),
                 None => None,
             };
+            let blocking = match ends.filter(|it| it.stable < it.latest) {
+                Some(_) => self.client.transactions().blocking(&topic, range).await?,
+                None => None,
+            };
             let committed = ownership.committed;
             let resume_at = |ends: Offsets| committed.unwrap_or_default().max(ends.earliest);
             ranges.push(GroupRange {
@@ -147,6 +151,7 @@ impl Groups {
                 earliest: ends.map(|ends| ends.earliest),
                 end: ends.map(|ends| ends.latest),
                 lag: ends.map(|ends| resume_at(ends).until(ends.latest)),
+                blocked_by: blocking.map(|it| it.id),
             });
         }
         Ok(GroupTopic { topic, ranges })

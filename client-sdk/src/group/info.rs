@@ -48,6 +48,10 @@ pub struct GroupRange {
     /// The number of offsets from `committed` to `end`. It counts from `earliest` if that is higher
     /// or nothing is committed. `None` as for `earliest`.
     pub lag: Option<u64>,
+    /// The transactional id at whose open transaction readers of committed records wait, if the
+    /// client may describe that id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blocked_by: Option<String>,
 }
 
 /// A topic that a group consumes or has consumed. A deleted one stays until the group gets a new

@@ -80,8 +80,12 @@ impl<'c> GroupLog<'c> {
         // The log may be so new that no router knows it yet.
         query.unknown_patience = client.request_timeout();
         let ends = query.run(&source.connector).await;
-        let (_, Offsets { earliest, latest }) =
-            ends.map_err(Error::during(format!("read group {group:?}")))?;
+        let (
+            _,
+            Offsets {
+                earliest, latest, ..
+            },
+        ) = ends.map_err(Error::during(format!("read group {group:?}")))?;
         let replay = Replay::new();
         let mut log = GroupLog {
             client,

@@ -6,6 +6,7 @@ use crate::error::{Error, require, require_in};
 use seam_wire::batch::{Compression, MAX_BATCH_BYTES};
 use seam_wire::table::REMEMBERED_BATCHES;
 use seam_wire::topic::validate_user_name;
+use seam_wire::txn::Instance;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,6 +48,8 @@ pub struct ProducerBuilder {
     pub(super) disk_full_wait: Duration,
     pub(super) on_complete: Option<Arc<dyn Fn(Completion) + Send + Sync>>,
     pub(super) trace_share: f64,
+    /// The transactional id and the instance whose transactions the records belong to.
+    pub(super) transactional: Option<(String, Instance)>,
 }
 
 impl fmt::Debug for ProducerBuilder {
@@ -71,6 +74,7 @@ impl ProducerBuilder {
             disk_full_wait: Duration::from_secs(5),
             on_complete: None,
             trace_share: 0.0,
+            transactional: None,
         }
     }
 
@@ -166,6 +170,12 @@ impl ProducerBuilder {
     pub fn on_complete(mut self, callback: impl Fn(Completion) + Send + Sync + 'static) -> Self {
         self.on_complete = Some(Arc::new(callback));
         self
+    }
+
+    /// Makes each record part of the open transaction of `instance`.
+    pub(crate) fn transactional(mut self, id: &str, instance: Instance) -> Self {
+        self.transactional = Some((id.to_owned(), instance));
+        self.stop_on_failure(true)
     }
 
     /// Looks up the number of ranges and starts the producer, which opens its streams to a router

@@ -108,7 +108,10 @@ impl ProducerShared {
         let new_inbox = || RangeInbox::new(batching, self.max_record_bytes);
         for range in self.inboxes.grow(total, new_inbox) {
             let id = ProducerId::of_principal(&principal.user, rand::random());
-            let mut machine = RangeProducer::new(id, sending);
+            let mut machine = match settings.transactional {
+                Some((_, instance)) => RangeProducer::transactional(instance, sending),
+                None => RangeProducer::new(id, sending),
+            };
             machine.router_names = routers.router_names();
             seam_work::spawn(ProducerLoop::new(Arc::clone(self), range as u32, machine).run());
         }
@@ -365,7 +368,7 @@ impl Producer {
     }
 
     /// Records without a key stay with one range for one batch, and then move to the next range.
-    fn choose_range(&self, record: &Record) -> usize {
+    pub(crate) fn choose_range(&self, record: &Record) -> usize {
         let by_key = || Some(range_of(record.key.as_ref()?, self.ranges()));
         if let Some(range) = self.shared.settings.range.or_else(by_key) {
             return range as usize;

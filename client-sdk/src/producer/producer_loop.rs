@@ -432,6 +432,7 @@ fn open_request(shared: &ProducerShared, range_index: u32) -> ToRouter {
         topic: shared.settings.topic.clone(),
         topic_id: Some(shared.topic_id),
         range_index,
+        transactional_id: shared.settings.transactional.clone().map(|(id, _)| id),
     }
 }
 

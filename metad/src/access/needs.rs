@@ -7,6 +7,7 @@ use seam_wire::members::MembersRequest;
 use seam_wire::policy::Operation::{self, Alter, AlterConfigs, Create, Delete, Describe, Read};
 use seam_wire::policy::{AccessRequest, PolicyChange};
 use seam_wire::topic::is_internal;
+use seam_wire::txn;
 
 /// What a caller needs. An admin that dials metad has all of these but `Role`.
 pub enum Need<'a> {
@@ -35,6 +36,11 @@ pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
         AdminRequest::Change(
             AdminChange::AlterTopic { name, .. } | AdminChange::DeleteTopic { name, .. },
         ) if role == Role::Router && is_internal(name) => Need::Role(Action::ActAsRouter, Cluster),
+        AdminRequest::Change(AdminChange::CreateTopic { name, .. })
+            if role == Role::Router && name == txn::LOG_TOPIC =>
+        {
+            Need::Role(Action::ActAsRouter, Cluster)
+        }
         AdminRequest::CheckIn(it) => Need::Role(Action::ActAsRouter, ProcessName(&it.router)),
         AdminRequest::EnsureGroup(needs) => needed_for_group(needs),
         AdminRequest::Change(change) => needed_for_change(change),

@@ -15,13 +15,17 @@ use std::sync::Arc;
 use tonic::Status;
 
 impl AdminService {
-    pub async fn serve_access(&self, request: AccessRequest) -> Result<AdminMessage, Status> {
+    pub async fn serve_access(
+        &self,
+        caller: &super::Caller,
+        request: AccessRequest,
+    ) -> Result<AdminMessage, Status> {
         let access = &self.engine.access;
         Ok(match request {
             AccessRequest::Change(changes) => {
                 answer_to::<request::ChangePolicy>(&self.change_policy(changes).await?)
             }
-            AccessRequest::ListRules(filter) => self.list_rules(filter).await?,
+            AccessRequest::ListRules(filter) => self.list_rules(filter, caller.level).await?,
             AccessRequest::ListUsers => {
                 let policy = self.current_policy().await?;
                 answer_to::<request::ListUsers>(&Vec::from_iter(policy.users().keys().cloned()))
@@ -63,13 +67,15 @@ impl AdminService {
     }
 
     /// Builds the list outside the engine's lock and off the network threads, because it may be
-    /// long. One list at a time bounds the memory.
-    async fn list_rules(&self, filter: RuleFilter) -> Result<AdminMessage, Status> {
+    /// long. One list at a time bounds the memory. The caller knows the format level `level`.
+    async fn list_rules(&self, filter: RuleFilter, level: u32) -> Result<AdminMessage, Status> {
         let turn = self.engine.access.listing.clone().lock_owned().await;
         let policy = self.current_policy().await?;
         let list = seam_work::blocking(move || {
             let _turn = turn;
-            let rules = policy.rules().filter(|rule| filter.matches(rule));
+            let rules = policy
+                .rules()
+                .filter(|rule| filter.matches(rule) && rule.is_known_at(level));
             answer_to::<request::ListRules>(&Vec::from_iter(rules))
         });
         list.await

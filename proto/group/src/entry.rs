@@ -8,6 +8,7 @@ use super::kafka::KafkaChange;
 use super::state::Group;
 use seam_wire::codec::{self, CodecError, STORAGE_VERSION};
 use seam_wire::topic::MAX_RANGES_OF_0_2;
+use seam_wire::txn::Marker;
 use seam_wire::{Offset, TopicId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -138,6 +139,8 @@ pub enum GroupEntry {
     /// Adds the ranges that a known topic has gained. They are committed at offset 0, because all
     /// their records are newer than the group.
     Grow { topic: Subscription },
+    /// Commits or drops a producer's pending offsets. Any router may write it.
+    Marker(Marker),
 }
 
 /// Why a record's value cannot be decoded as an entry.
@@ -157,7 +160,7 @@ impl GroupEntry {
         if self.needs_0_2() {
             bytes[0] = FORMAT_OF_0_2;
         }
-        if self.has_many_ranges() {
+        if self.has_many_ranges() || self.is_of_transactions() {
             bytes[0] = FORMAT_OF_0_3;
         }
         bytes
@@ -181,7 +184,21 @@ impl GroupEntry {
             GroupEntry::Member { .. }
             | GroupEntry::Kafka { .. }
             | GroupEntry::Evict { .. }
-            | GroupEntry::Forget { .. } => false,
+            | GroupEntry::Forget { .. }
+            | GroupEntry::Marker(_) => false,
+        }
+    }
+
+    fn is_of_transactions(&self) -> bool {
+        match self {
+            GroupEntry::Marker(_) => true,
+            GroupEntry::Kafka { change, .. } => matches!(change, KafkaChange::Pending(_)),
+            GroupEntry::Snapshot { group, .. } => group.has_slots(),
+            GroupEntry::Member { .. }
+            | GroupEntry::Evict { .. }
+            | GroupEntry::Reset { .. }
+            | GroupEntry::Forget { .. }
+            | GroupEntry::Grow { .. } => false,
         }
     }
 
@@ -193,7 +210,8 @@ impl GroupEntry {
             GroupEntry::Member { .. }
             | GroupEntry::Evict { .. }
             | GroupEntry::Reset { .. }
-            | GroupEntry::Forget { .. } => false,
+            | GroupEntry::Forget { .. }
+            | GroupEntry::Marker(_) => false,
         }
     }
 

@@ -6,6 +6,7 @@
 use crate::entry::Subscription;
 use bytes::{Buf, Bytes};
 use seam_wire::Offset;
+use seam_wire::txn::{Instance, Origin};
 use serde::{Deserialize, Serialize};
 
 /// The longest [`RangeCommit::metadata`]. The coordinator refuses a longer one.
@@ -33,6 +34,16 @@ pub enum KafkaChange {
     Alive,
     /// Records the name of a group whose log is named by a hash.
     Name(String),
+    /// Adds offsets to a transaction. It needs format level 4.
+    Pending(PendingCommits),
+}
+
+/// Offsets that count if their producer's next marker commits them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PendingCommits {
+    pub by: Instance,
+    pub origin: Origin,
+    pub topics: Vec<TopicCommits>,
 }
 
 /// The result of a rebalance. A group without members has a round without members.

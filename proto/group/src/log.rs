@@ -15,7 +15,7 @@ pub const SNAPSHOT_RECORDS: u64 = 1_000;
 pub const SNAPSHOT_BYTES: u64 = 256 << 10;
 /// The segment size of a group's log. Small segments let retention trim it early.
 const SEGMENT_BYTES: u64 = 1 << 20;
-/// The retention of a group's log. It is twice the largest snapshot.
+/// The retention of a group's log. It holds the largest snapshot, and the entries until the next.
 const RETENTION_BYTES: u64 = 8 << 20;
 
 /// Whether `group` is 1 to 117 of the characters `a-z A-Z 0-9 . _ -`. Only Kafka clients can join a

@@ -176,6 +176,8 @@ pub enum Resource<'a> {
     Topic(&'a str),
     /// The consumer group with this name. It need not exist.
     Group(&'a str),
+    /// The transactional id with this name. It need not exist.
+    TransactionalId(&'a str),
     /// The name of the node, router or metad member that the principal claims to be.
     ProcessName(&'a str),
 }
@@ -207,9 +209,11 @@ pub fn permit(principal: &Principal, action: Action, resource: Resource<'_>) -> 
         Resource::ProcessName(name) if !principal.has_name(name) => Err(Denied(format!(
             "{principal} may not act as {name:?}; that needs a certificate with this name"
         ))),
-        Resource::Cluster | Resource::Topic(_) | Resource::Group(_) | Resource::ProcessName(_) => {
-            Ok(())
-        }
+        Resource::Cluster
+        | Resource::Topic(_)
+        | Resource::Group(_)
+        | Resource::TransactionalId(_)
+        | Resource::ProcessName(_) => Ok(()),
     }
 }
 

@@ -51,6 +51,8 @@ pub struct Built {
     pub clean: Offset,
     /// The outputs have a tombstone between the old clean offset and the new one.
     pub has_new_tombstones: bool,
+    /// A transaction begins at the clean offset, and the inputs lack its marker.
+    pub awaits_marker: bool,
 }
 
 /// How far a node is with a [`Build`].

@@ -32,7 +32,7 @@ pub enum ErrorCode {
     ProducerFenced,
     /// The batch's sequence is neither the producer's next one nor that of a remembered batch.
     OutOfSequence,
-    /// Reserved for a full producer table. No server sends this code.
+    /// The range has as many open transactions as it can take.
     TooManyProducers,
     /// A queue or window is full; the request was not taken.
     Overloaded,
@@ -53,6 +53,8 @@ pub enum ErrorCode {
         from: Offset,
         end: Option<Offset>,
     },
+    /// The request does not fit the state of its producer's transaction.
+    TransactionState,
 }
 
 impl ErrorCode {
@@ -94,6 +96,7 @@ impl ErrorCode {
             ErrorCode::Internal => "Internal",
             ErrorCode::DiskFull => "DiskFull",
             ErrorCode::NoCopy { .. } => "NoCopy",
+            ErrorCode::TransactionState => "TransactionState",
         }
     }
 }

@@ -44,6 +44,7 @@ pub mod space;
 pub mod table;
 pub mod topic;
 pub mod traps;
+pub mod txn;
 mod typed_reader;
 pub mod units;
 

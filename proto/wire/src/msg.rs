@@ -15,6 +15,7 @@ use crate::gauges::{AckReport, HeadGauge, RangeSpan};
 use crate::meta::BeginRight;
 use crate::routers::RouterLoad;
 use crate::table::TableSnapshot;
+use crate::txn::{Isolation, ProducerState};
 use crate::{Epoch, Offset, RangeId, SegmentId, TopicId};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -58,17 +59,22 @@ pub enum ToRouter {
         topic: String,
         topic_id: Option<TopicId>,
         range_index: u32,
+        /// The transactional id of the stream's producer.
+        #[serde(default)]
+        transactional_id: Option<String>,
     },
     /// Payload: one record batch. `seq` counts the appends of this stream from 0.
     Append { seq: u64 },
     /// The only frame of a tail stream. With `follow` the stream waits for new records; without, it
-    /// ends at the committed end that the range had when the stream opened.
+    /// ends at the committed end that the range had when the stream opened, or at the stable end.
     TailOpen {
         topic: String,
         topic_id: Option<TopicId>,
         range_index: u32,
         from: TailFrom,
         follow: bool,
+        #[serde(default)]
+        isolation: Isolation,
     },
     /// The only frame of a query stream. Asks for the range's log start and committed end.
     Offsets {
@@ -102,6 +108,9 @@ pub enum ToRouter {
     /// The only frame of a query stream. Asks for the zones and loads of the routers. Needs a
     /// router that knows format level 4.
     Loads,
+    /// The only frame of a query stream. Payload: a [`TxnRequest`](crate::txn::TxnRequest). Needs a
+    /// router that knows format level 4.
+    Transaction,
 }
 
 /// A message from a router to a client.
@@ -119,7 +128,7 @@ pub enum FromRouter {
     /// Accepts `TailOpen`. The tail delivers records from `start` on.
     TailOpened { range: RangeId, start: Offset },
     /// Payload: whole batches; `next` is the offset after the last record. A first batch may begin
-    /// below the asked offset.
+    /// below the asked offset. Without a payload it says that the router still reads ahead.
     Records { next: Offset },
     /// A tail with `follow: false` reached its end.
     TailEnd { end: Offset },
@@ -128,12 +137,15 @@ pub enum FromRouter {
         range: RangeId,
         earliest: Offset,
         latest: Offset,
+        /// The stable end, if it is lower. Only a request in the named form gets it.
+        #[serde(default)]
+        stable: Option<Offset>,
     },
     /// The stream failed. This is its last frame.
     Error { error: WireError },
     /// Answers `FindTopic` with the topic's id and its number of ranges.
     TopicFound { id: TopicId, ranges: u32 },
-    /// Answers `Admin`, `MetadStatus` and `Group`. Payload: the encoded answer.
+    /// Answers `Admin`, `MetadStatus`, `Group` and `Transaction`. Payload: the encoded answer.
     AdminAnswer,
     /// The client's quota has held this produce stream or tail back for another `waited_ms`, and
     /// allows `bytes_per_s` (`None`: any rate).
@@ -194,6 +206,8 @@ pub enum ToSegd {
     /// A later frame of a read stream. Lets the node send `bytes` more of records. All records use
     /// up credit, but only uncached ones wait for it. Needs format level 4.
     TailCredit { bytes: u64 },
+    /// The only frame of a query stream. Asks the primary for its producers. Needs format level 4.
+    Producers,
 }
 
 /// A message from a segd node to a router.
@@ -231,6 +245,9 @@ pub enum FromSegd {
         start: Option<Offset>,
         committed: Offset,
         end: Option<Offset>,
+        /// The first offset of the range's oldest open transaction. Only the primary tells it.
+        #[serde(default)]
+        open_from: Option<Offset>,
     },
     /// The stream failed. This is its last frame.
     Error { error: WireError },
@@ -243,6 +260,8 @@ pub enum FromSegd {
     },
     /// Answers `FindTime`. `None` while the node builds the index; the router then asks it again.
     TimeFound { hint: Option<TimeHint> },
+    /// Answers `Producers`. `None` unless the segment is open, and the node is its primary.
+    Producers { all: Option<Vec<ProducerState>> },
 }
 
 /// The write rate and roll latency that the old primary passes on, so that the new primary can

@@ -2,6 +2,8 @@
 //!
 //! `segd-core` holds the table's logic.
 
+use crate::codec::is_default;
+use crate::txn::Slot;
 use crate::{Offset, ProducerId};
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +29,9 @@ pub struct ProducerEntry {
     pub id: ProducerId,
     pub epoch: i16,
     pub batches: Vec<RememberedBatch>,
+    /// Only a transactional producer uses it, which needs format level 4.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub slot: Slot,
 }
 
 /// A table, whole or in part, ordered by producer id.

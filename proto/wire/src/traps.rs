@@ -212,6 +212,20 @@ traps! {
     OneBuilderDecides = "one-builder-decides",
     /// A pass whose key map is full removes the tombstones that it has not mapped.
     TombstoneAboveClean = "tombstone-above-clean",
+    /// A coordinator answers an `Add` before the markers of the transaction before are committed.
+    AddBeforeMarkers = "add-before-markers",
+    /// A primary acknowledges a repeated marker before the first one is committed.
+    EarlyMarkerRetry = "early-marker-retry",
+    /// A log takes a marker whose number it has seen.
+    OldMarkerCounts = "old-marker-counts",
+    /// The abort of a stray counts although its producer has written again.
+    StrayAbortsLaterWrites = "stray-aborts-later-writes",
+    /// An `End` counts at once although it comes on another connection than the last `Add`.
+    LateEndCounts = "late-end-counts",
+    /// An entry of a coordinator counts although its transactional id has changed meanwhile.
+    StaleEntryCounts = "stale-entry-counts",
+    /// A filter goes on although a pass has removed the marker that it waits for.
+    FilterCrossesSwap = "filter-crosses-swap",
 }
 
 #[cfg(feature = "traps")]

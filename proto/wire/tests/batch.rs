@@ -51,6 +51,7 @@ fn reads_the_bytes_another_implementation_writes() {
         base_timestamp_ms: 1_700_000_000_000,
         max_timestamp_ms: 1_700_000_000_005,
         has_append_time: false,
+        is_transactional: false,
         producer: Some(PRODUCER),
         record_count: 3,
     };
@@ -256,7 +257,7 @@ fn an_append_time_counts_for_every_record_and_no_client_may_set_one() {
 }
 
 #[test]
-fn an_empty_entry_takes_offsets_and_reaches_no_kafka_client() {
+fn an_empty_entry_takes_offsets_and_reaches_a_kafka_client_at_most_as_a_marker() {
     let hole = |base, span| empty(Offset(base), span).unwrap();
     let header = BatchHeader::parse(&hole(7, 1 << 40)).unwrap();
     assert_eq!((header.kind, header.record_count), (EntryKind::Empty, 0));
@@ -281,7 +282,51 @@ fn an_empty_entry_takes_offsets_and_reaches_no_kafka_client() {
     let (first, second) = (entries[1].clone(), Bytes::from(entries[4..6].concat()));
     assert_eq!(
         without_empty(&log).unwrap(),
-        [(first.clone(), Offset(8)), (second.clone(), Offset(20))]
+        [(first, Offset(8)), (second, Offset(20))]
     );
-    assert_eq!(for_kafka(&[log]), for_kafka(&[first, second]));
+    assert_eq!(
+        for_kafka(&[hole(20, 3)]),
+        for_kafka(&[gap(Offset(22), 1).unwrap()])
+    );
+}
+
+#[test]
+fn a_marker_takes_one_offset_and_no_client_may_write_one() {
+    use seam_wire::txn::{Ending, Marker, Outcome};
+    let decided = |outcome| Ending::Decided {
+        number: u64::MAX,
+        outcome,
+    };
+    let stray = Ending::Stray { last: Offset(4) };
+    for (ending, body) in [
+        (decided(Outcome::Abort), "00ffffffffffffffff"),
+        (decided(Outcome::Commit), "01ffffffffffffffff"),
+        (stray, "020000000000000004"),
+    ] {
+        let written = Marker {
+            producer: PRODUCER.0,
+            epoch: 3,
+            ending,
+        };
+        let entry = stamped(marker(&written).unwrap(), Offset(9)).unwrap();
+        assert_eq!(entry[BATCH_HEADER_LEN..], hex(body));
+        let header = BatchHeader::parse(&entry).unwrap();
+        assert_eq!((header.marker(), header.producer), (Some(written), None));
+        assert_eq!(header.next_offset(), Offset(10));
+        assert!(!has_transactions(&entry) && without_empty(&entry).unwrap().is_empty());
+        verify_crc(&entry).unwrap();
+        assert_eq!(verify(&entry, 1 << 20), Err(BatchError::Attributes(0x30)));
+    }
+}
+
+#[test]
+fn a_transactional_batch_needs_a_producer_and_can_become_a_plain_one() {
+    let (plain, inside) = (hex(GOLDEN), in_transaction(hex(GOLDEN)));
+    assert!(check(&inside).unwrap().is_transactional);
+    assert!(has_transactions(&[&plain[..], &inside].concat()) && !has_transactions(&plain));
+    let committed = without_transaction(inside);
+    assert_eq!(records(&committed), records(&plain));
+    assert_eq!(check(&committed).unwrap().producer, None);
+    let nameless = in_transaction(committed);
+    assert_eq!(check(&nameless), Err(BatchError::Attributes(0x10)));
 }

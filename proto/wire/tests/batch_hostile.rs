@@ -102,7 +102,7 @@ fn each_bad_header_field_has_its_error() {
     for codec in 5..8 {
         assert_eq!(damage(22, [codec]), UnknownCodec(codec));
     }
-    for attributes in (4..16).map(|bit| 1u16 << bit) {
+    for attributes in (5..16).map(|bit| 1u16 << bit).chain([0x30]) {
         assert_eq!(damage(21, attributes.to_be_bytes()), Attributes(attributes));
     }
     for base_offset in [-1, i64::MIN, i64::MAX, i64::MAX - 2] {

@@ -100,6 +100,7 @@ fn limits_hold_when_writing() {
         topic,
         topic_id: None,
         range_index,
+        transactional_id: None,
     })
     .encode();
     assert!(is_too_large(above.unwrap_err(), "message"));
@@ -159,7 +160,12 @@ fn table() -> impl Strategy<Value = TableSnapshot> {
     });
     let id = any::<u64>().prop_map(ProducerId);
     let entry = (id, any::<i16>(), prop::collection::vec(batch, 0..5));
-    let entry = entry.prop_map(|(id, epoch, batches)| ProducerEntry { id, epoch, batches });
+    let entry = entry.prop_map(|(id, epoch, batches)| ProducerEntry {
+        id,
+        epoch,
+        batches,
+        slot: Default::default(),
+    });
     prop::collection::vec(entry, 0..5).prop_map(|entries| TableSnapshot { entries })
 }
 
@@ -168,11 +174,15 @@ proptest! {
     fn client_frames(parts: FrameParts, topic: String, range_index: u32, seq: u64, follow: bool) {
         let from = TailFrom::Offset(Offset(seq));
         let error = WireError::retry(ErrorCode::Overloaded, &topic);
-        check(&parts, ToRouter::ProduceOpen { topic: topic.clone(), topic_id: None, range_index });
+        check(&parts, ToRouter::ProduceOpen {
+            topic: topic.clone(), topic_id: None, range_index, transactional_id: None,
+        });
         check(&parts, ToRouter::Append { seq });
         let topic_id = Some(seam_wire::TopicId(seq));
-        let tail = ToRouter::TailOpen { topic: topic.clone(), topic_id, range_index, from, follow };
-        check(&parts, tail);
+        let isolation = Default::default();
+        check(&parts, ToRouter::TailOpen {
+            topic: topic.clone(), topic_id, range_index, from, follow, isolation,
+        });
         check(&parts, ToRouter::Offsets { topic, topic_id: None, range_index });
         check(&parts, FromRouter::AppendAck { seq, base_offset: Offset(!seq) });
         check(&parts, FromRouter::AppendError { seq, error });
@@ -188,7 +198,7 @@ proptest! {
         check(&parts, ToSegd::Committed);
         check(&parts, FromSegd::Moved { next, start: end, accepted_through: maybe, primary: None });
         check(&parts, FromSegd::End { end, next });
-        check(&parts, FromSegd::Committed { start, committed: end, end: None });
+        check(&parts, FromSegd::Committed { start, committed: end, end: None, open_from: None });
         check(&parts, Peer::Open);
         check(&parts, Peer::Ping { nonce: seq });
         check(&parts, Peer::Stored { epoch: Epoch(seq), durable_end: end, sealed: true });

@@ -4,10 +4,11 @@
 //! - [`forwarder`] sends the appends of one range to its head, in order, across rolls and failures.
 //! - [`seek`] chooses the batches that a search by arrival reads.
 //! - [`tail`] delivers one client's records without gap or duplicate, across segments.
+//! - [`txn`] folds the log in which routers coordinate transactions.
 //! - [`contacts`] and [`withdrawals`] decide which ranges a router leaves to the others.
 //!
-//! This crate is a pure core: it does no I/O and reads no clock. All its state is in memory, and a
-//! router that restarts loses nothing that clients cannot send again.
+//! This crate is a pure core: it does no I/O and reads no clock. A router that restarts loses
+//! nothing that clients cannot send again, or that it cannot read from a log.
 
 pub mod chain;
 pub mod contacts;
@@ -15,6 +16,7 @@ pub mod forwarder;
 pub mod reach;
 pub mod seek;
 pub mod tail;
+pub mod txn;
 pub mod withdrawals;
 
 pub use chain::{Chains, Changes};

@@ -12,6 +12,7 @@ use super::requests::Context;
 use super::{auth, connection, login};
 use anyhow::Context as _;
 use futures::future::BoxFuture;
+use router_service::TxnCoordinator;
 use router_service::kafka_groups::Groups;
 use router_service::{Service, Session};
 use seam_service::metrics::Registry;
@@ -19,6 +20,7 @@ use seam_transport::handshake_slots::{HandshakeSlot, HandshakeSlots, Queue};
 use seam_transport::net::port::{BoundPort, ByteStream, OpenPort};
 use seam_transport::tls::Lease;
 use seam_transport::{TlsMaterial, TlsPaths};
+use seam_wire::txn::Origin;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -68,6 +70,7 @@ struct Shared {
     tls: TlsMaterial,
     slots: HandshakeSlots,
     groups: Arc<Groups>,
+    transactions: Arc<TxnCoordinator>,
     metrics: KafkaMetrics,
     connections: Connections,
 }
@@ -102,11 +105,15 @@ impl Listener {
 
     /// Serves clients until it is dropped. The open connections go on until the router stops.
     /// The box keeps the listener's code in this crate.
-    pub fn run(self, service: Service) -> BoxFuture<'static, ()> {
-        Box::pin(self.accept_all(service))
+    pub fn run(
+        self,
+        service: Service,
+        transactions: Arc<TxnCoordinator>,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(self.accept_all(service, transactions))
     }
 
-    async fn accept_all(self, service: Service) {
+    async fn accept_all(self, service: Service, transactions: Arc<TxnCoordinator>) {
         let own = service.own_session();
         let metrics = KafkaMetrics::new(&self.registry);
         service.until_broker().await;
@@ -116,7 +123,9 @@ impl Listener {
         tracing::info!(%listen, %advertise, "serving Kafka clients");
         seam_work::spawn(warn_if_unresolved(advertise));
         let slots = (own.limits().memory_bytes / SLOT_BYTES).min(BACKLOG as usize);
+        transactions.adopt();
         let shared = Arc::new(Shared {
+            transactions,
             groups: Groups::start(own.clone(), default_topic(&self.config)),
             config: Arc::new(self.config),
             acceptor: self.acceptor,
@@ -221,6 +230,8 @@ impl Shared {
             session,
             config: self.config.clone(),
             groups: self.groups.clone(),
+            transactions: self.transactions.clone(),
+            origin: Origin::Connection(rand::random()),
             peer,
             version: 0,
             client_id: String::new(),

@@ -66,6 +66,10 @@ pub fn forbidden(error: WireError, resource: Resource<'_>) -> Refusal {
             Kafka::GroupAuthorizationFailed,
             Kafka::CoordinatorNotAvailable,
         ),
+        Resource::TransactionalId(_) => (
+            Kafka::TransactionalIdAuthorizationFailed,
+            Kafka::CoordinatorNotAvailable,
+        ),
         Resource::Cluster | Resource::ProcessName(_) => {
             (Kafka::ClusterAuthorizationFailed, Kafka::RequestTimedOut)
         }

@@ -43,7 +43,7 @@ macro_rules! numbered {
 }
 
 numbered! {
-    ResourceType { Topic = 2, Group = 3, Cluster = 4 }
+    ResourceType { Topic = 2, Group = 3, Cluster = 4, TransactionalId = 5 }
     Pattern { Literal = 3, Prefixed = 4 }
     Effect { Deny = 2, Allow = 3 }
     Operation {
@@ -62,7 +62,7 @@ pub fn rule_of(acl: &AclCreation) -> Result<Rule, String> {
         effect: Effect::from_number(acl.permission_type).ok_or("a rule must allow or deny")?,
         operation: Operation::from_number(acl.operation).ok_or("no rule has this operation")?,
         resource_type: ResourceType::from_number(acl.resource_type)
-            .ok_or("a rule must be about a topic, a group or the cluster")?,
+            .ok_or("a rule must be about a topic, a group, a transactional id or the cluster")?,
         pattern: Pattern::from_number(acl.resource_pattern_type)
             .ok_or("a rule's pattern must be literal or prefixed")?,
         name: acl.resource_name.to_string(),
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     const RULE: &str = "deny User:ann write topic:team-*";
-    const TRANSACTIONAL_ID: i8 = 5;
+    const DELEGATION_TOKEN: i8 = 6;
 
     #[test]
     fn a_binding_never_becomes_a_wider_rule() {
@@ -171,7 +171,7 @@ mod tests {
         assert_eq!(rule_of(&acl).unwrap().to_string(), RULE);
         for wrong in [
             acl.clone().with_host("10.0.0.1".into()),
-            acl.clone().with_resource_type(TRANSACTIONAL_ID),
+            acl.clone().with_resource_type(DELEGATION_TOKEN),
             acl.clone().with_resource_pattern_type(MATCH),
             acl.clone().with_operation(ANY),
             acl.with_resource_name("".into()),
@@ -196,7 +196,7 @@ mod tests {
         for other in [
             filter.clone().with_pattern_type_filter(ANY),
             filter.clone().with_host_filter(Some("10.0.0.1".into())),
-            filter.clone().with_resource_type_filter(TRANSACTIONAL_ID),
+            filter.clone().with_resource_type_filter(DELEGATION_TOKEN),
             filter.with_operation(0),
         ] {
             assert!(!selects(other));

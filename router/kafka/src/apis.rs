@@ -131,6 +131,15 @@ offer! {
     ];
     DeleteRecords(DeleteRecordsRequest), 0..=2, &[Structs(&[Text, Structs(&[I32, I64])]), I32];
     InitProducerId(InitProducerIdRequest), 0..=4, &[Text, I32, Since(3, &I64), Since(3, &I16)];
+    AddPartitionsToTxn(AddPartitionsToTxnRequest), 0..=3, &[
+        Text, I64, I16, Structs(&[Text, Array(&I32)]),
+    ];
+    AddOffsetsToTxn(AddOffsetsToTxnRequest), 0..=3, &[Text, I64, I16, Text];
+    EndTxn(EndTxnRequest), 0..=3, &[Text, I64, I16, I8];
+    TxnOffsetCommit(TxnOffsetCommitRequest), 0..=3, &[
+        Text, Text, I64, I16, Since(3, &I32), Since(3, &Text), Since(3, &Text),
+        Structs(&[Text, Structs(&[I32, I64, Since(2, &I32), Text])]),
+    ];
     DescribeAcls(DescribeAclsRequest), 1..=3, ACL;
     CreateAcls(CreateAclsRequest), 1..=3, &[Structs(ACL)];
     DeleteAcls(DeleteAclsRequest), 1..=3, &[Structs(ACL)];
@@ -168,6 +177,9 @@ offer! {
         Structs(&[Text, I8, I32, Blob, Blob]),
     ];
     DescribeCluster(DescribeClusterRequest), 0..=1, &[I8, Since(1, &I8)];
+    DescribeProducers(DescribeProducersRequest), 0..=0, &[Structs(&[Text, Array(&I32)])];
+    DescribeTransactions(DescribeTransactionsRequest), 0..=0, &[Array(&Text)];
+    ListTransactions(ListTransactionsRequest), 0..=1, &[Array(&Text), Array(&I64), Since(1, &I64)];
 }
 
 pub(crate) fn decode<M: Decodable>(bytes: &mut Bytes, version: i16) -> Result<M, BadRequest> {

@@ -11,6 +11,7 @@
 //! | `resume` | where a forgotten producer may go on |
 //! | `fetch` | what a fetch reads, and how long it waits |
 //! | `group` | how a group rebalances |
+//! | `txn` | which error a request about a transaction gets |
 //! | `configs` | which settings a client sees, and what its edits ask for |
 //! | `reassign` | how many replicas a reassignment asks for |
 //! | `quotas` | which quotas Kafka's entities and keys stand for |
@@ -31,3 +32,4 @@ pub mod reassign;
 pub mod resume;
 pub mod sasl;
 pub mod steering;
+pub mod txn;

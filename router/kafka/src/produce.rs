@@ -55,6 +55,7 @@ impl From<WireError> for Failure {
             ErrorCode::BatchTooLarge => ResponseError::MessageTooLarge,
             ErrorCode::BadBatch => ResponseError::InvalidRecord,
             ErrorCode::ProducerFenced => ResponseError::InvalidProducerEpoch,
+            ErrorCode::TransactionState => ResponseError::InvalidTxnState,
             ErrorCode::OutOfSequence if cause.is_unknown_producer() => {
                 ResponseError::UnknownProducerId
             }

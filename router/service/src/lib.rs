@@ -5,7 +5,7 @@
 //! knows no client's frames, and its calls run in the listener's task. A cursor has its own.
 //!
 //! Each folder uses only those before it: `process`, `cluster`, `tenants`, `append` and `read`,
-//! `session`, `groups`. [`Router`] assembles them.
+//! `session`, `state_log`, `groups`, `transactions`. [`Router`] assembles them.
 //!
 //! A large call that no batch passes returns a boxed future. Each crate that awaits an `async fn`
 //! would compile it again.
@@ -18,8 +18,10 @@ mod read;
 mod ready;
 mod router;
 mod session;
+mod state_log;
 mod status;
 mod tenants;
+mod transactions;
 
 pub use append::appender::{Appender, WritableRange};
 pub use append::range::{Answer, AnswerSink, SinkError};
@@ -40,3 +42,4 @@ pub use tenants::client::Client;
 pub use tenants::meter::{Meter, Notice};
 pub use tenants::quotas::REQUEST_BYTES;
 pub use tenants::shares::off_thread;
+pub use transactions::{Additions, TxnCoordinator};

@@ -16,6 +16,7 @@ use crate::session::service::Service;
 use crate::status;
 use crate::tenants::state::Tenants;
 use crate::tenants::{access_report, policy_age};
+use crate::transactions::TxnCoordinator;
 use futures::stream::{BoxStream, StreamExt};
 use seam_service::metrics::Registry;
 use seam_service::ready::Readiness;
@@ -49,6 +50,7 @@ pub struct Setup {
 /// The program's handle on a router without its listeners.
 pub struct Router {
     service: Service,
+    transactions: Arc<TxnCoordinator>,
     ready: ReadyCheck,
 }
 
@@ -73,6 +75,7 @@ impl Router {
             identity: identity.clone(),
             metadata: MetadataCache::new(process.zone.clone()),
             ends: Default::default(),
+            blocked: Default::default(),
             loads: Loads::new(setup.addr),
             awaited: Default::default(),
             metad: Default::default(),
@@ -81,13 +84,15 @@ impl Router {
             tail_nodes: connections(setup.tail_dialer),
             process,
         });
+        let service = Service {
+            tenants: tenants.clone(),
+            cluster: cluster.clone(),
+            ranges: Arc::new(ActiveRanges::new(cluster.clone())),
+            reads: Arc::new(Reads::new(cluster.clone())),
+        };
         let router = Arc::new(Router {
-            service: Service {
-                tenants: tenants.clone(),
-                cluster: cluster.clone(),
-                ranges: Arc::new(ActiveRanges::new(cluster.clone())),
-                reads: Arc::new(Reads::new(cluster.clone())),
-            },
+            transactions: TxnCoordinator::new(service.own_session()),
+            service,
             ready: ReadyCheck {
                 cluster,
                 tenants,
@@ -99,12 +104,14 @@ impl Router {
         registry.on_scrape(move || {
             if let Some(router) = weak.upgrade() {
                 status::refresh_gauges(&router.service.cluster, &router.service.ranges);
+                router.transactions.refresh_gauge();
             }
         });
         router
     }
 
-    /// Adds the tasks that apply `updates`, ping dead nodes, write the audit and close idle ranges.
+    /// Adds the tasks that apply `updates`, ping dead nodes, write the audit, close idle ranges and
+    /// abort strays.
     pub fn start(&self, updates: BoxStream<'static, MetaUpdate>, tasks: &mut JoinSet<()>) {
         let Service {
             tenants,
@@ -122,6 +129,7 @@ impl Router {
             async move { tenants.access.audit.run().await },
         ));
         tasks.spawn(seam_work::task(async move { ranges.sweep().await }));
+        tasks.spawn(seam_work::task(self.transactions().abort_strays()));
     }
 
     /// Adds the tasks that call `metad`, and the one that evicts. `max_age` is `access.max_age_ms`.
@@ -154,6 +162,10 @@ impl Router {
     /// Returns a handle for a listener.
     pub fn service(&self) -> Service {
         self.service.clone()
+    }
+
+    pub fn transactions(&self) -> Arc<TxnCoordinator> {
+        self.transactions.clone()
     }
 
     /// Returns `None` before [`Self::join_cluster`].

@@ -53,3 +53,10 @@ pub async fn serve<'s>(
         Err(error) => Some(error),
     }
 }
+
+/// Sends an encoded answer, and ends the stream.
+pub async fn answer(body: Bytes, form: Form, writer: &mut FrameWriter) -> Option<()> {
+    let frame = Frame::new(FromRouter::AdminAnswer).payload(body);
+    writer.write(&frame.form(form)).await.ok()?;
+    finish(writer).await
+}

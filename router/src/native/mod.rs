@@ -18,7 +18,7 @@ use bytes::Bytes;
 use finish::finish;
 use futures::FutureExt;
 use intake::{CONNECTION_BYTES, Intake, STREAM_BYTES};
-use router_service::{Paid, RangeName, Service, Session};
+use router_service::{Paid, RangeName, Service, Session, TxnCoordinator};
 use seam_grpc::MAX_REQUEST_BYTES;
 use seam_transport::net::IS_SIMULATED;
 use seam_transport::quic::{
@@ -30,6 +30,7 @@ use seam_wire::frame::Frame;
 use seam_wire::identity::Levels;
 use seam_wire::message::Form;
 use seam_wire::msg::{FromRouter, ToRouter};
+use seam_wire::txn::Isolation;
 use seam_wire::{ErrorCode, WireError};
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,6 +45,7 @@ pub async fn accept_loop(
     mut acceptor: Acceptor,
     greeter: Greeter,
     service: Service,
+    transactions: Arc<TxnCoordinator>,
     config: QuicConfig,
 ) {
     while let Some(accepted) = acceptor.accept().await {
@@ -64,8 +66,9 @@ pub async fn accept_loop(
             }
         };
         let (greeter, config) = (greeter.clone(), config.clone());
+        let transactions = transactions.clone();
         seam_work::spawn(async move {
-            serve_connection(&session, &connection, &greeter, &config).await
+            serve_connection(&session, &transactions, &connection, &greeter, &config).await
         });
     }
 }
@@ -73,6 +76,7 @@ pub async fn accept_loop(
 /// Serves a client until its connection ends. Closes it if its principal has no room.
 async fn serve_connection(
     session: &Session,
+    transactions: &Arc<TxnCoordinator>,
     connection: &Connection,
     greeter: &Greeter,
     config: &QuicConfig,
@@ -99,9 +103,11 @@ async fn serve_connection(
             match admitted {
                 Ok(held) => {
                     let (serving, intake) = (session.clone(), intake.clone());
+                    let transactions = transactions.clone();
                     session.tasks().spawn(seam_work::task(async move {
                         let received = send.stopped();
-                        serve_stream(&serving, paid, &intake, client, send, recv).await;
+                        serve_stream(&serving, &transactions, paid, &intake, client, send, recv)
+                            .await;
                         // QUIC keeps the stream until the client acknowledges all of it.
                         if !IS_SIMULATED {
                             let _ = serving.stop().run_until_cancelled(received).await;
@@ -139,6 +145,7 @@ async fn serve_connection(
 /// Serves one stream to its end. Returns `None` where the client needs no last message from here.
 async fn serve_stream(
     session: &Session,
+    transactions: &Arc<TxnCoordinator>,
     paid: Paid,
     intake: &Intake,
     client: Levels,
@@ -150,7 +157,7 @@ async fn serve_stream(
     let first = intake.read(session, &mut reader, MAX_REQUEST_BYTES as usize);
     let first = first.await.transpose()?.map(|(frame, _)| {
         // A stream may live long, so it keeps no payload that it does not need.
-        if let ToRouter::Admin { .. } | ToRouter::Group = frame.msg {
+        if let ToRouter::Admin { .. } | ToRouter::Group | ToRouter::Transaction = frame.msg {
             payload = frame.payload;
         }
         form = frame.form;
@@ -161,9 +168,11 @@ async fn serve_stream(
             topic,
             topic_id,
             range_index,
+            transactional_id,
         }) => match session.writable(RangeName::new(topic, topic_id, range_index)) {
             Ok(range) => {
-                produce::serve(session, intake, form, range, writer.into_inner(), reader).await;
+                let (id, send) = (transactional_id.as_deref(), writer.into_inner());
+                produce::serve(session, intake, form, range, id, send, reader).await;
                 return None;
             }
             Err(error) => Err(error),
@@ -174,9 +183,10 @@ async fn serve_stream(
             range_index,
             from,
             follow,
+            isolation,
         }) => {
             let name = RangeName::new(topic, topic_id, range_index);
-            match session.read(paid, name, from, follow).await {
+            match session.read(paid, name, from, follow, isolation).await {
                 Ok(tail) => tail::serve(session, form, client.known, tail, &mut writer).await?,
                 Err(error) => Err(error),
             }
@@ -187,11 +197,17 @@ async fn serve_stream(
             range_index,
         }) => {
             let name = RangeName::new(topic, topic_id, range_index);
-            let found = session.offsets(paid, name).await;
-            found.map(|(range, log)| FromRouter::Offsets {
-                range,
-                earliest: log.start,
-                latest: log.end,
+            // Release 0.2 cannot decode a stable end.
+            let isolation = match form {
+                Form::Named => Isolation::Committed,
+                Form::Positional => Isolation::Uncommitted,
+            };
+            let found = session.offsets(paid, name, isolation).await;
+            found.map(|it| FromRouter::Offsets {
+                range: it.range,
+                earliest: it.log.start,
+                latest: it.log.end,
+                stable: Some(it.limit).filter(|stable| *stable < it.log.end),
             })
         }
         Ok(ToRouter::FindTime {
@@ -235,13 +251,15 @@ async fn serve_stream(
             Err(error) => Err(error),
         },
         Ok(ToRouter::Group) => match session.manage_group(paid, payload).await {
-            Ok(answer) => {
-                let frame = Frame::new(FromRouter::AdminAnswer).payload(answer);
-                writer.write(&frame.form(form)).await.ok()?;
-                return finish(&mut writer).await;
-            }
+            Ok(answer) => return admin::answer(answer, form, &mut writer).await,
             Err(error) => Err(error),
         },
+        Ok(ToRouter::Transaction) => {
+            match transactions.serve_native(session, paid, payload).await {
+                Ok(answer) => return admin::answer(answer, form, &mut writer).await,
+                Err(error) => Err(error),
+            }
+        }
         Ok(ToRouter::MetadStatus { timeout_ms }) => {
             let call = session.metad_status(Duration::from_millis(timeout_ms));
             Err(admin::serve(call, form, &mut writer).await?)

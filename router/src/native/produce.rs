@@ -53,6 +53,7 @@ pub async fn serve(
     intake: &Intake,
     form: Form,
     target: WritableRange<'_>,
+    transactional_id: Option<&str>,
     send: SendStream,
     mut reader: FrameReader,
 ) {
@@ -72,7 +73,14 @@ pub async fn serve(
         too_slow: too_slow.clone(),
         _answered: answered.clone().drop_guard(),
     }));
-    let reading = read_appends(session, intake, &appender, &mut reader, &replies);
+    let reading = read_appends(
+        session,
+        intake,
+        &appender,
+        transactional_id,
+        &mut reader,
+        &replies,
+    );
     let (end, revocation) = tokio::select! {
         biased;
         end = too_slow.run_until_cancelled(reading) => (end, None),
@@ -109,6 +117,7 @@ async fn read_appends(
     session: &Session,
     intake: &Intake,
     appender: &Appender,
+    transactional_id: Option<&str>,
     reader: &mut FrameReader,
     replies: &FrameSender<FromRouter>,
 ) -> Result<(), Option<WireError>> {
@@ -138,7 +147,7 @@ async fn read_appends(
         }
         let taken = tokio::select! {
             biased;
-            taken = appender.append(seq, frame.payload, frame.trace) => taken,
+            taken = appender.append(seq, frame.payload, transactional_id, frame.trace) => taken,
             _ = replies.closed() => return Err(None),
         };
         if let Err(error) = taken {

@@ -81,8 +81,12 @@ fn unknown_to_0_2(records: &Records) -> Option<&'static str> {
     batch::headers(&records.payload)
         .flatten()
         .find_map(|header| {
+            let of_transaction = header.is_transactional || header.marker().is_some();
             let compacted = header.is_compacted().then_some("are compacted");
-            compacted.or(header.has_append_time.then_some("have append times"))
+            let newer = of_transaction
+                .then_some("are in transactions")
+                .or(compacted);
+            newer.or(header.has_append_time.then_some("have append times"))
         })
 }
 

@@ -33,6 +33,7 @@ impl TestStream {
             range_index: 0,
             from,
             follow,
+            isolation: Default::default(),
         };
         Self::open(connection, request).await
     }

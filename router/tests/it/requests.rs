@@ -37,6 +37,7 @@ async fn unknown_names_and_offsets_are_refused() {
         range: RangeId(7),
         earliest: Offset(0),
         latest: Offset(10),
+        stable: None,
     };
     assert_eq!(query.next().await.msg, offsets);
 }
@@ -196,6 +197,7 @@ async fn the_first_answer_has_the_form_of_the_request() {
                 topic: topic(),
                 topic_id,
                 range_index,
+                transactional_id: None,
             },
             ToRouter::TailOpen {
                 topic: topic(),
@@ -203,6 +205,7 @@ async fn the_first_answer_has_the_form_of_the_request() {
                 range_index,
                 from: TailFrom::Earliest,
                 follow: true,
+                isolation: Default::default(),
             },
         ] {
             let (mut send, recv) = open_bi(&world.client, TIMEOUT).await.unwrap();

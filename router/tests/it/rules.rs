@@ -63,6 +63,7 @@ fn requests(topic: &str) -> [ToRouter; 7] {
             topic: topic.into(),
             topic_id,
             range_index,
+            transactional_id: None,
         },
         ToRouter::TailOpen {
             topic: topic.into(),
@@ -70,6 +71,7 @@ fn requests(topic: &str) -> [ToRouter; 7] {
             range_index,
             from: TailFrom::Earliest,
             follow: true,
+            isolation: Default::default(),
         },
         ToRouter::Offsets {
             topic: topic.into(),
@@ -110,7 +112,7 @@ fn operation_of(request: &ToRouter) -> &'static str {
         | ToRouter::HeadGauges { .. }
         | ToRouter::AckLatency { .. } => "describe",
         ToRouter::Loads => unreachable!("it needs no rule"),
-        ToRouter::Group => unreachable!("its payload names the operation"),
+        ToRouter::Group | ToRouter::Transaction => unreachable!("its payload names the operation"),
         ToRouter::Admin { .. } | ToRouter::MetadStatus { .. } => unreachable!("metad decides"),
     }
 }

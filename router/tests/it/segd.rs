@@ -174,6 +174,7 @@ impl FakeNode {
                 start: segment.start,
                 committed: segment.end,
                 end: segment.next.map(|_| segment.end),
+                open_from: None,
             },
             other => panic!("{other:?} opens no stream"),
         };

@@ -51,6 +51,7 @@ async fn bare_headers_take_only_their_principals_memory() {
         topic: "t".to_owned(),
         topic_id: None,
         range_index: 0,
+        transactional_id: None,
     };
     let mut other = TestStream::open(&other_principal(&world).await, open).await;
     other.next().await;

@@ -197,6 +197,7 @@ impl World {
                 topic,
                 topic_id: None,
                 range_index,
+                transactional_id: None,
             },
         )
         .await

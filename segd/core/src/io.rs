@@ -210,6 +210,8 @@ pub enum Effect {
         start: Option<Offset>,
         committed: Offset,
         decision: Option<Decision>,
+        /// The first offset of the oldest open transaction, if this node is the primary.
+        open_from: Option<Offset>,
         serves: bool,
     },
     /// The primary switches or was fenced, so a successor may commit later records without this

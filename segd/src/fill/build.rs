@@ -144,11 +144,13 @@ impl Fills {
         for input in inputs() {
             let (_, start, Decision { end, .. }) = self.sealed_view(input.segment).await?;
             offsets.get_or_insert(start..end).end = end;
-            if map.needs(end) {
-                let add = |map: &mut KeyMap, entries| Ok(map.add(entries)?);
-                map = self.read_input(input, map, add).await?;
-            }
+            map = self.map_input(input, map).await?;
             count_step();
+        }
+        if map.rewind() {
+            for input in inputs() {
+                map = self.map_input(input, map).await?;
+            }
         }
         let offsets = offsets.context("the pass has no input")?;
         let mut rewriter = blocking(move || Rewriter::new(map, offsets.start, offsets.end)).await?;
@@ -160,6 +162,7 @@ impl Fills {
             outputs.push(written);
         }
         let (clean, has_new_tombstones) = (rewriter.clean(), rewriter.has_new_tombstones());
+        let awaits_marker = rewriter.awaits_marker();
         // Freeing a large map takes long.
         blocking(move || drop(rewriter)).await?;
         // The inventory must have the copies, and any damage, before it has the result.
@@ -168,7 +171,17 @@ impl Fills {
             outputs,
             clean,
             has_new_tombstones,
+            awaits_marker,
         })
+    }
+
+    async fn map_input(&self, input: &BuildInput, map: KeyMap) -> Result<KeyMap> {
+        let (_, start, Decision { end, .. }) = self.sealed_view(input.segment).await?;
+        if !map.needs(start..end) {
+            return Ok(map);
+        }
+        let add = |map: &mut KeyMap, entries| Ok(map.add(entries)?);
+        self.read_input(input, map, add).await
     }
 
     /// Writes, installs and checks one output. Returns its digest and size.

@@ -30,6 +30,8 @@ pub struct Published {
     pub committed: Offset,
     /// The final end and the successor, once they are decided.
     pub decision: Option<Decision>,
+    /// The first offset of the oldest open transaction, if this node is the primary.
+    pub open_from: Option<Offset>,
     /// The trace of the roll that began this segment. The first records of a tail that opened
     /// without an offset carry it.
     pub roll_trace: Option<TraceContext>,

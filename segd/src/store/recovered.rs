@@ -15,7 +15,7 @@ use seam_wire::table::TableSnapshot;
 use seam_wire::topic::AckMode;
 use seam_wire::traps::{self, Trap};
 use seam_wire::{Epoch, Offset, SegmentId};
-use segd_core::node::{RestoredReplica, claim};
+use segd_core::node::RestoredReplica;
 use segd_core::replica::RestoredState;
 use segd_core::table::ProducerTable;
 use std::io::{self, IoSlice};
@@ -127,15 +127,13 @@ impl RecoveredSegment {
             }
             Content::Batch {
                 committed,
-                base,
                 next,
                 batch,
+                ..
             } => {
                 self.committed = self.committed.max(committed);
                 let header = BatchHeader::parse(&batch).expect("R2: decode parsed this header");
-                if let Some(claim) = claim(&header) {
-                    self.table.record(&claim, base);
-                }
+                self.table.apply(&header);
                 self.end = next;
                 self.bytes += batch.len() as u64;
                 if let Some(position) = position {

@@ -5,7 +5,6 @@ use super::file_reader::{FileReader, ReadError};
 use crate::entry::Content;
 use seam_wire::Offset;
 use seam_wire::batch::EntryKind;
-use segd_core::node::claim;
 use segd_core::table::ProducerTable;
 use std::ops::Range;
 
@@ -50,8 +49,8 @@ impl Scan {
                     },
                 )) if base == from && next <= self.offsets.end => {
                     let header = self.contents.add(&batch, at);
-                    if let Some((table, claim)) = self.table.as_mut().zip(claim(&header)) {
-                        table.record(&claim, base);
+                    if let Some(table) = &mut self.table {
+                        table.apply(&header);
                     }
                     self.has_gap |= header.kind == EntryKind::Gap;
                     self.offsets.start = next;

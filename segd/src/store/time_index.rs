@@ -27,7 +27,7 @@ impl TimeIndex {
     pub fn add(&mut self, header: &BatchHeader) {
         let time_ms = match header.kind {
             EntryKind::Records => header.max_timestamp_ms,
-            EntryKind::Gap | EntryKind::Empty => i64::MIN,
+            EntryKind::Gap | EntryKind::Empty | EntryKind::Marker(_) => i64::MIN,
         };
         match self.stretches.last_mut() {
             Some((_, largest_ms)) if self.room_bytes > 0 => *largest_ms = time_ms.max(*largest_ms),

@@ -1,5 +1,5 @@
 //! Folds arbitrary records that a router would admit to a group's log, and reads arbitrary bytes as
-//! a Kafka consumer's subscription and as an operator's request.
+//! a Kafka consumer's subscription and as the SDK's requests about groups and transactions.
 #![no_main]
 
 use seam_group::entry::GroupEntry;
@@ -13,6 +13,7 @@ const SEPARATOR: u8 = 0xc1;
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let _ = subscribed_topics(input);
     let _ = seam_group::admin::GroupRequest::decode(input);
+    let _ = seam_wire::txn::TxnRequest::decode(input);
     let mut state = Group::default();
     for value in input.split(|byte| *byte == SEPARATOR) {
         let mut batch = BatchBuilder::new(Compression::None, None);

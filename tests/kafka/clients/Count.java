@@ -1,5 +1,5 @@
-// Takes BOOTSTRAP INPUT OUTPUT STATE_FOLDER. Counts equal values with Kafka Streams until standard
-// input closes. That needs a group, a topic for repartitioning, and a changelog.
+// Takes BOOTSTRAP INPUT OUTPUT STATE_FOLDER [GUARANTEE]. Counts equal values with Kafka Streams
+// until standard input closes. That needs a group, a topic for repartitioning, and a changelog.
 
 import java.util.Properties;
 import org.apache.kafka.common.serialization.Serdes;
@@ -12,6 +12,7 @@ public class Count {
         settings.put("bootstrap.servers", args[0]);
         settings.put("application.id", "count-" + args[1]);
         settings.put("state.dir", args[3]);
+        if (args.length > 4) settings.put("processing.guarantee", args[4]);
         settings.put("default.key.serde", Serdes.StringSerde.class);
         settings.put("default.value.serde", Serdes.StringSerde.class);
         settings.put("commit.interval.ms", "500");

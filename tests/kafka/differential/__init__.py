@@ -16,7 +16,7 @@ import brokers
 from cluster import Cluster
 from rig import HERE, check, java
 
-from . import admin, commits, compaction, records
+from . import admin, commits, compaction, records, transactions
 from .differences import DIFFERENCES
 from .sequence import Diverged, Sequence
 from .server import Server
@@ -33,6 +33,7 @@ auto.leader.rebalance.enable=false
 num.partitions=4
 default.replication.factor=3
 offsets.topic.num.partitions=3
+transaction.state.log.num.partitions=3
 group.initial.rebalance.delay.ms=0
 replica.fetch.wait.max.ms=200
 replica.fetch.backoff.ms=200
@@ -56,6 +57,7 @@ def run_seed(seed, cluster, ours, kafka):
             run.take(step if run.topics() else admin.create_topics)
         run.take(records.read_everything)
         run.take(compaction.compact)
+        run.take(transactions.transact)
     except Diverged:
         run.note("The two servers now hold different things, so the sequence ends.")
     except Exception:

@@ -7,7 +7,7 @@
 //! of each journal write is a step of its own.
 //!
 //! The model leaves out time, load and reads. The replicas of successors never fail.
-//! `healing` has two smaller models, of repairs and of disks. `sim model` runs them all.
+//! `small` has further models, of repairs, disks and transactions. `sim model` runs them all.
 
 #![cfg(feature = "traps")]
 
@@ -16,7 +16,6 @@ mod check;
 mod config;
 mod ghost;
 mod graph;
-mod healing;
 mod layout;
 mod liveness;
 mod message;
@@ -26,13 +25,14 @@ mod properties;
 mod roll;
 mod shared;
 mod site;
+mod small;
 mod state;
 mod step;
 mod trap;
 
 pub use check::{Failure, SafetyReport, Until, check};
 pub use config::{ALL, ModelConfig, named};
-pub use healing::{HEALING, HealingModel, HealingReport};
 pub use liveness::{LivenessReport, check_liveness};
 pub use properties::LIVE;
+pub use small::{SMALL, SmallModel, SmallReport};
 pub use trap::{TRAP_BOUND, TrapCase};

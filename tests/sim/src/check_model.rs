@@ -1,9 +1,7 @@
 //! `sim model`: runs the checks of the crate [`model`] and prints their results.
 
 use anyhow::{Context, bail};
-use model::{
-    ALL, HEALING, HealingModel, TRAP_BOUND, TrapCase, Until, check, check_liveness, named,
-};
+use model::{ALL, SMALL, SmallModel, TRAP_BOUND, TrapCase, Until, check, check_liveness, named};
 use segd_core::traps::Trap;
 
 /// The options of `sim model`.
@@ -13,7 +11,7 @@ pub struct ModelArgs {
     #[arg(long, value_name = "NAME")]
     config: Vec<String>,
     /// Explore every state instead of stopping at each configuration's bound. The safety check of a
-    /// trap keeps its bound. The models of healing get one more fault.
+    /// trap keeps its bound. The small models get one more fault.
     #[arg(long, conflicts_with = "max_states")]
     all: bool,
     /// Stop each configuration after generating this number of states.
@@ -40,7 +38,7 @@ pub fn run(mut args: ModelArgs) -> anyhow::Result<()> {
         return Ok(());
     }
     let trap = args.trap.as_deref().map(crate::traps::named).transpose()?;
-    if check_healing(&mut args, trap)? {
+    if check_small(&mut args, trap)? {
         return Ok(());
     }
     let case = trap.map(|trap| TrapCase::of(trap).context("the model lacks this trap: see --list"));
@@ -86,18 +84,18 @@ pub fn run(mut args: ModelArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Checks the selected models of healing, and takes them out of `args`. Returns whether nothing
+/// Checks the selected small models, and takes them out of `args`. Returns whether nothing
 /// else was selected.
-fn check_healing(args: &mut ModelArgs, trap: Option<Trap>) -> anyhow::Result<bool> {
+fn check_small(args: &mut ModelArgs, trap: Option<Trap>) -> anyhow::Result<bool> {
     if let Some(model) = trap
-        .and_then(HealingModel::catching)
+        .and_then(SmallModel::catching)
         .filter(|_| args.config.is_empty())
     {
         args.config.push(model.name.to_owned());
     }
     let has_selection = !args.config.is_empty();
     segd_core::traps::activate(trap.unwrap_or(Trap::None));
-    for model in HEALING {
+    for model in SMALL {
         let is_named = args
             .config
             .extract_if(.., |name| name == model.name)
@@ -113,13 +111,13 @@ fn check_healing(args: &mut ModelArgs, trap: Option<Trap>) -> anyhow::Result<boo
 }
 
 fn list() {
-    for model in HEALING {
+    for model in SMALL {
         println!("{:<20} {}", model.name, model.about);
     }
     for config in ALL {
         println!("{:<20} {}", config.name, config.about);
     }
-    for model in HEALING {
+    for model in SMALL {
         for (trap, rule) in model.catches {
             println!("{:<26} breaks in {}: {rule}", trap.name(), model.name);
         }

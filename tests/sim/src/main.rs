@@ -38,7 +38,7 @@ enum Command {
     },
     /// Switch on each known bug in turn. Fails if no check catches one.
     Traps(sim::traps::TrapArgs),
-    /// Check rolls and healing in every order of their steps.
+    /// Check rolls, healing and transactions in every order of their steps.
     Model(sim::check_model::ModelArgs),
     /// Run one seed or one saved scenario.
     Replay(ReplayArgs),

@@ -7,7 +7,7 @@ use crate::campaign::Campaign;
 use crate::scenario::{Scenario, rule_of};
 use crate::world::plan::FaultMode;
 use anyhow::{Context, Result, ensure};
-use model::{HealingModel, LIVE, TRAP_BOUND, TrapCase, Until};
+use model::{LIVE, SmallModel, TRAP_BOUND, TrapCase, Until};
 use seam_wire::traps::{self, Trap};
 use serde::Serialize;
 use std::path::Path;
@@ -164,8 +164,8 @@ fn try_to_catch(trap: Trap, args: &TrapArgs) -> TrapResult {
             }
         }
     }
-    if let Some(model) = HealingModel::catching(trap).filter(|_| !args.campaign_only)
-        && let model::HealingReport {
+    if let Some(model) = SmallModel::catching(trap).filter(|_| !args.campaign_only)
+        && let model::SmallReport {
             states,
             failure: Some(message),
         } = (model.check)(0)

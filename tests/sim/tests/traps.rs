@@ -49,8 +49,8 @@ fn a_trap_that_is_not_caught_fails_the_command() {
 }
 
 #[test]
-fn the_models_of_healing_catch_their_traps() {
-    for (trap, rule) in model::HEALING.iter().flat_map(|model| model.catches) {
+fn the_small_models_catch_their_traps() {
+    for (trap, rule) in model::SMALL.iter().flat_map(|model| model.catches) {
         let output = sim(&format!("model --trap {}", trap.name()));
         let printed = String::from_utf8_lossy(&output.stdout);
         assert!(!output.status.success(), "{trap:?}: {printed}");

@@ -179,6 +179,16 @@ fn describe(group: &GroupInfo, out: &mut Out) -> Result<()> {
         out.line(format!("\ntopic {}", printable(&topic.topic)))?;
         let rows = topic.ranges.iter().map(range_row);
         out.table(&["  RANGE", "COMMITTED", "END", "LAG", "OWNER"], rows)?;
+        for GroupRange {
+            range, blocked_by, ..
+        } in &topic.ranges
+        {
+            if let Some(id) = blocked_by.as_deref().map(printable) {
+                out.line(format!(
+                    "  range {range} waits for the open transaction of {id}"
+                ))?;
+            }
+        }
     }
     Ok(())
 }

@@ -29,3 +29,4 @@ pub mod topic;
 mod topic_args;
 mod topic_compact;
 mod topic_view;
+pub mod txn;

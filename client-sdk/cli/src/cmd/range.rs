@@ -133,6 +133,9 @@ async fn warn(
             ));
         }
     }
+    if topic == seam_wire::txn::LOG_TOPIC && !lines.is_empty() {
+        lines.push("The loss may leave a transaction committed in only some of its ranges.".into());
+    }
     lines.extend(sealed_loss::remainder(&loss));
     if out.is_json() {
         out.json_line(&serde_json::json!({

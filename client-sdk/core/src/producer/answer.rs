@@ -63,8 +63,9 @@ impl<T> RangeProducer<T> {
             ErrorCode::OutOfSequence | ErrorCode::ProducerFenced => {
                 self.has_sequence_gap = true;
                 self.needs_new_id |= error.code == ErrorCode::ProducerFenced;
-                if batch.may_exist {
-                    // A resend in the next epoch could write the batch twice.
+                if batch.may_exist || self.is_transactional {
+                    // A resend in the next epoch could write the batch twice, or in the next
+                    // transaction.
                     self.fail(index, error, out);
                 } else {
                     batch.base_sequence = None;

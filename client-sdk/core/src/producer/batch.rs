@@ -2,7 +2,7 @@
 
 use crate::accumulate::ClosedBatch;
 use bytes::{Bytes, BytesMut};
-use seam_wire::batch::{BatchBuilder, BatchError, stamp_producer};
+use seam_wire::batch::{BatchBuilder, BatchError, in_transaction, stamp_producer};
 use seam_wire::{ProducerId, Tick};
 
 /// The producer id, epoch and base sequence in a batch's header.
@@ -58,11 +58,16 @@ impl<T> PendingBatch<T> {
 
     /// Returns the encoded batch with `stamp` in its header. Encodes the records only once. After
     /// an error the caller must drop the batch.
-    pub fn stamped(&mut self, stamp: Stamp) -> Result<Bytes, BatchError> {
+    pub fn stamped(&mut self, stamp: Stamp, is_transactional: bool) -> Result<Bytes, BatchError> {
         let bytes = match self.encoded.take() {
             None => {
                 let builder = self.builder.take().expect("a failed batch is dropped");
-                builder.producer(Some(stamp)).build()?
+                let bytes = builder.producer(Some(stamp)).build()?;
+                if is_transactional {
+                    in_transaction(bytes)
+                } else {
+                    bytes
+                }
             }
             Some((bytes, old)) if old == stamp => bytes,
             Some((bytes, _)) => {

@@ -14,6 +14,8 @@
 //! new until each batch of that epoch is acknowledged, has failed, or was definitely refused as out
 //! of sequence. The refused batches and all newer ones restart at sequence 0 of the next epoch,
 //! which fences the old epoch.
+//!
+//! A transactional producer gets its id and its epoch from the coordinator. It stops at a gap.
 
 mod answer;
 mod batch;
@@ -28,6 +30,7 @@ use batch::PendingBatch;
 use link::Link;
 use seam_wire::batch::sequence_after;
 use seam_wire::mix::SplitMix64;
+use seam_wire::txn::Instance;
 use seam_wire::{ErrorCode, Machine, Offset, ProducerId, Tick, WireError};
 use std::collections::VecDeque;
 
@@ -39,6 +42,8 @@ pub struct RangeProducer<T> {
     id: ProducerId,
     /// The producer epoch in the batch headers. Raising it restarts the sequences.
     epoch: i16,
+    /// The batches belong to transactions, and `id` and `epoch` are the coordinator's.
+    is_transactional: bool,
     /// The sequence for the first record of the next new batch.
     next_sequence: i32,
     /// A sequence of this epoch may never be written, so new batches wait for the next epoch.
@@ -149,6 +154,7 @@ impl<T> RangeProducer<T> {
             settings,
             id: ProducerId(id.0 & i64::MAX as u64),
             epoch: 0,
+            is_transactional: false,
             next_sequence: 0,
             has_sequence_gap: false,
             needs_new_id: false,
@@ -165,6 +171,16 @@ impl<T> RangeProducer<T> {
             disk_full: None,
             last_failure: None,
             router_names: "a router".to_owned(),
+        }
+    }
+
+    /// Creates the producer for the transactions of `instance`. It always stops on a failure.
+    pub fn transactional(instance: Instance, mut settings: ProducerSettings) -> Self {
+        settings.stop_on_failure = true;
+        RangeProducer {
+            epoch: instance.epoch,
+            is_transactional: true,
+            ..RangeProducer::new(instance.id, settings)
         }
     }
 
@@ -196,7 +212,8 @@ impl<T> RangeProducer<T> {
 
     /// Starts the next epoch if this one has a gap and no batch is bound to it any more.
     fn renew_epoch(&mut self) {
-        if !self.has_sequence_gap || self.queue.iter().any(|batch| batch.base_sequence.is_some()) {
+        let is_bound = |batch: &PendingBatch<T>| batch.base_sequence.is_some();
+        if !self.has_sequence_gap || self.is_transactional || self.queue.iter().any(is_bound) {
             return;
         }
         self.has_sequence_gap = false;
@@ -218,7 +235,7 @@ impl<T> RangeProducer<T> {
                 continue;
             }
             let base_sequence = batch.base_sequence.unwrap_or(self.next_sequence);
-            match batch.stamped((self.id, self.epoch, base_sequence)) {
+            match batch.stamped((self.id, self.epoch, base_sequence), self.is_transactional) {
                 Ok(payload) => {
                     if batch.base_sequence.replace(base_sequence).is_none() {
                         self.next_sequence = sequence_after(base_sequence, batch.record_count());

@@ -131,6 +131,7 @@ impl ServedStream {
                     range: RangeId(7),
                     earliest: Offset(0),
                     latest: *log.end.borrow(),
+                    stable: None,
                 };
                 self.send(offsets).await
             }

@@ -93,7 +93,7 @@ mod tests {
         let command = Command::ChangePolicy(changes.clone());
         assert_eq!(
             meta.apply(&command).items,
-            [MetaItem::Policy(changes[3].clone())]
+            [MetaItem::Policy(changes[4].clone())]
         );
         assert!(meta.apply(&command).items.is_empty());
         assert_eq!(meta.policy_version(), 2);

@@ -16,7 +16,7 @@ use seam_wire::{Offset, TopicId, codec};
 use serde::{Deserialize, Serialize};
 
 /// The most bytes that the metadata of all commits may take. With the limits on the round, the
-/// topics and the name, it keeps a snapshot below 4 MiB.
+/// topics, the name and the pending offsets, it keeps a snapshot below 6 MiB.
 const MAX_ALL_METADATA_BYTES: usize = 1 << 20;
 
 /// The part of a group's state that exists once a coordinator has written.
@@ -87,12 +87,13 @@ impl Group {
         let texts = self.topics.values().flat_map(|it| it.metadata.values());
         let members = self.kafka_members().iter();
         let members = members.map(|it| it.memory_bytes() + it.assignment.len());
-        2 * self.topic_bytes() + texts.map(String::len).chain(members).sum::<usize>()
+        let texts: usize = texts.map(String::len).chain(members).sum();
+        2 * self.topic_bytes() + texts + self.slot_bytes()
     }
 
-    /// Whether any range has a committed offset.
+    /// Whether any range has a committed or a pending offset.
     pub fn has_commits(&self) -> bool {
-        self.topics.values().any(TopicState::has_commits)
+        self.topics.values().any(TopicState::has_commits) || self.pending().next().is_some()
     }
 
     /// Whether somebody else has made a change that `writer` had not read. That is final.
@@ -114,6 +115,7 @@ impl Group {
             KafkaChange::Round(round) => (codec::store(round).len() > MAX_ROUND_BYTES)
                 .then_some(FoldOutcome::Full("bytes of members and assignments")),
             KafkaChange::Offsets(topics) => self.refusal_of_commits(topics),
+            KafkaChange::Pending(pending) => self.refusal_of_pending(pending),
             KafkaChange::Alive => None,
             KafkaChange::Name(name) => {
                 (name.len() > MAX_NAME_BYTES).then_some(FoldOutcome::Full("bytes in its name"))
@@ -121,7 +123,7 @@ impl Group {
         }
     }
 
-    fn refusal_of_commits(&self, topics: &[TopicCommits]) -> Option<FoldOutcome> {
+    pub(super) fn refusal_of_commits(&self, topics: &[TopicCommits]) -> Option<FoldOutcome> {
         let (mut added_topics, mut added_metadata) = (0, 0);
         for TopicCommits { topic, commits } in topics {
             let known = self.topics.get(&topic.topic);
@@ -168,6 +170,7 @@ impl Group {
         match change {
             KafkaChange::Round(round) => kafka.round.clone_from(round),
             KafkaChange::Offsets(topics) => topics.iter().for_each(|it| self.set_commits(it)),
+            KafkaChange::Pending(pending) => return self.add_pending(at, pending),
             KafkaChange::Alive => {}
             KafkaChange::Name(name) => kafka.name = Some(name.clone()),
         }
@@ -175,7 +178,7 @@ impl Group {
     }
 
     /// Also adds the topic or its new ranges, and removes a topic that loses its last commit.
-    fn set_commits(&mut self, TopicCommits { topic, commits }: &TopicCommits) {
+    pub(super) fn set_commits(&mut self, TopicCommits { topic, commits }: &TopicCommits) {
         self.add_topic(topic);
         let known = self.topics.get_mut(&topic.topic).expect("it was added");
         let ranges = known.ownerships.len().max(topic.ranges as usize);
@@ -204,6 +207,7 @@ impl Group {
     /// Drops what only Kafka clients use, because a native member joins. Its commits would outdate
     /// the metadata, and its snapshots must fit into a record of 1 MiB.
     pub(super) fn become_native(&mut self) {
+        self.slots.clear();
         if let Some(kafka) = &mut self.kafka {
             kafka.round = Round {
                 generation: kafka.round.generation,

@@ -12,6 +12,7 @@
 mod admit;
 mod kafka;
 mod ownership;
+mod slots;
 mod topics;
 
 pub use admit::admit_batch;
@@ -20,8 +21,9 @@ pub use ownership::RangeOwnership;
 use super::assign::{assign, assigned_count};
 use super::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
 use kafka::KafkaState;
-use seam_wire::{Offset, TopicId};
+use seam_wire::{Offset, ProducerId, TopicId};
 use serde::{Deserialize, Serialize};
+use slots::GroupSlot;
 use std::collections::{BTreeMap, BTreeSet};
 
 // These limits keep a snapshot small enough for one record.
@@ -86,6 +88,10 @@ pub enum FoldOutcome {
     OtherKind,
     /// Ignored, because the entry would exceed the named limit.
     Full(&'static str),
+    /// Pending offsets were ignored, because their producer or their transaction has a successor.
+    ProducerFenced,
+    /// Pending offsets were ignored until their client repeats them on the same connection.
+    AskAgain,
 }
 
 /// The state of a consumer group at one offset of its log.
@@ -104,6 +110,8 @@ pub struct Group {
     bytes_since_snapshot: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     kafka: Option<KafkaState>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    slots: BTreeMap<ProducerId, GroupSlot>,
 }
 
 impl Group {
@@ -152,6 +160,7 @@ impl Group {
         let fits = self.next == from;
         if fits {
             self.next = next;
+            self.drop_pending();
         }
         fits
     }
@@ -194,6 +203,7 @@ impl Group {
             Some(GroupEntry::Kafka { writer, change }) => {
                 self.apply_change(offset, *writer, change)
             }
+            Some(GroupEntry::Marker(marker)) => self.apply_marker(offset, marker),
             None => FoldOutcome::Stale,
         }
     }
@@ -259,7 +269,7 @@ impl Group {
     }
 
     fn join(&mut self, id: MemberId, member: MemberInfo, topics: &[Subscription]) -> FoldOutcome {
-        if !self.kafka_members().is_empty() {
+        if !self.kafka_members().is_empty() || self.pending().next().is_some() {
             return FoldOutcome::OtherKind;
         }
         if member.label.len() > MAX_LABEL_BYTES {

@@ -26,7 +26,7 @@ pub enum BatchError {
     UnknownCodec(u8),
     #[error("only Kafka clients may write the compression {0}; use none or lz4")]
     NotNative(Codec),
-    #[error("unsupported attributes {0:#06x}, such as transaction, control or log-append time")]
+    #[error("unsupported attributes {0:#06x}, such as control or log-append time")]
     Attributes(u16),
     #[error("record count {record_count} must be positive and last delta {last_offset_delta} + 1")]
     Counts {

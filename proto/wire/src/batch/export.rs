@@ -4,7 +4,7 @@
 //! without records. Records and their checksums stay as they are.
 
 use super::error::BatchError;
-use super::header::{AT_ARRIVAL, AT_MAGIC, BATCH_HEADER_LEN, BatchHeader, EntryKind};
+use super::header::{AT_ARRIVAL, AT_MAGIC, BATCH_HEADER_LEN, BatchHeader, EntryKind, MARKER_BITS};
 use super::stamp::{finish_header, write_producer};
 use crate::field::set_field;
 use crate::pieces::{Pieces, SHARED_BYTES};
@@ -12,8 +12,6 @@ use crate::{Offset, ProducerId};
 use bytes::Bytes;
 
 const NO_LEADER_EPOCH: i32 = -1;
-/// The attributes of a batch that ends a transaction: control and transactional.
-const MARKER_BITS: u16 = 0x30;
 /// The one record of a commit marker. Its lengths are zigzag varints.
 const COMMIT_RECORD: [u8; 17] = [
     32, 0, 0, 0, // length, attributes, timestamp delta, offset delta
@@ -23,7 +21,7 @@ const COMMIT_RECORD: [u8; 17] = [
 ];
 
 /// Returns `runs`, each a run of whole batches, as the buffers of a vectored write. Large batches
-/// share their memory with `runs`. Every leader epoch becomes -1. A gap entry becomes a commit
+/// share their memory with `runs`. Every leader epoch becomes -1. Any other entry becomes a commit
 /// marker at its last offset, which consumers step over. Fails if a header is invalid.
 pub fn for_kafka(runs: &[Bytes]) -> Result<Vec<Bytes>, BatchError> {
     let mut out = Pieces::default();
@@ -37,8 +35,7 @@ pub fn for_kafka(runs: &[Bytes]) -> Result<Vec<Bytes>, BatchError> {
             rest = later;
             left_bytes -= batch.len();
             match header.kind {
-                EntryKind::Empty => continue,
-                EntryKind::Gap => {
+                EntryKind::Gap | EntryKind::Empty | EntryKind::Marker(_) => {
                     let marker = commit_marker(header.base_offset.plus(header.span - 1))?;
                     out.copied.extend(marker);
                 }

@@ -2,7 +2,7 @@
 //!
 //! A gap entry stands for offsets whose loss an operator accepted, and tells readers about the
 //! loss. An empty entry stands for offsets whose records compaction removed, and readers step over
-//! it. It is never the last entry that a reader can get.
+//! it. A router also sends one in place of an aborted batch.
 //!
 //! Each has the control bit set and a record count of 0. Its body is its span, a big-endian u64.
 //! The router rejects both from clients, like all control batches.

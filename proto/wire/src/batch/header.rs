@@ -3,7 +3,9 @@
 use super::compress::Codec;
 use super::error::BatchError;
 use super::gap::{GAP_LEN, check_span};
+use super::marker;
 use crate::field::field;
+use crate::txn::Marker;
 use crate::{Offset, ProducerId};
 
 /// Size of the batch header in bytes.
@@ -31,6 +33,10 @@ pub(super) const MAGIC: i8 = 2;
 pub(super) const GAP_BIT: u16 = 0x20;
 /// The attributes of an empty entry: the same bit, and one that Kafka does not use.
 pub(super) const EMPTY_BITS: u16 = 0x120;
+/// The attribute bit of a batch that belongs to a transaction.
+pub(super) const TRANSACTIONAL_BIT: u16 = 0x10;
+/// The attributes of a marker: control and transactional.
+pub(super) const MARKER_BITS: u16 = 0x30;
 /// The attribute bit which says that all records have the batch's max timestamp.
 pub(super) const APPEND_TIME_BIT: u16 = 0x08;
 const COMPRESSION_BITS: u16 = 0b111;
@@ -48,6 +54,8 @@ pub enum EntryKind {
     Gap,
     /// An empty entry: compaction has removed the records at these offsets.
     Empty,
+    /// A marker: a transaction ends here.
+    Marker(Marker),
 }
 
 /// The parsed header of an entry.
@@ -68,7 +76,9 @@ pub struct BatchHeader {
     pub max_timestamp_ms: i64,
     /// True if `max_timestamp_ms` is the time of the append, and counts for every record.
     pub has_append_time: bool,
-    /// `None` if the producer is not idempotent.
+    /// True for a batch that counts only if its producer's next marker commits it.
+    pub is_transactional: bool,
+    /// `None` if the producer is not idempotent, and for any entry that is no batch.
     pub producer: Option<ProducerStamp>,
     /// From 1 to `span` for a batch, and 0 for any other entry.
     pub record_count: u32,
@@ -84,11 +94,20 @@ impl BatchHeader {
             return Err(BatchError::Magic(magic));
         }
         let length = parse_length(bytes)?;
-        let kind = match attributes(bytes) {
+        let (attributes, mut producer) = (attributes(bytes), parse_producer(bytes)?);
+        let kind = match attributes {
             GAP_BIT => EntryKind::Gap,
             EMPTY_BITS => EntryKind::Empty,
+            MARKER_BITS => {
+                check_no_records(bytes)?;
+                EntryKind::Marker(marker::parse(&bytes[..length as usize], producer.take())?)
+            }
             _ => EntryKind::Records,
         };
+        let is_transactional = attributes & MARKER_BITS == TRANSACTIONAL_BIT;
+        if is_transactional && producer.is_none() {
+            return Err(BatchError::Attributes(attributes));
+        }
         let base = i64::from_be_bytes(field(bytes, 0));
         let (base_offset, span, record_count) = match kind {
             EntryKind::Records => {
@@ -100,6 +119,7 @@ impl BatchHeader {
                 check_span(base_offset, span)?;
                 (base_offset, span, 0)
             }
+            EntryKind::Marker(_) => (check_offsets(base, 1)?, 1, 0),
         };
         Ok(BatchHeader {
             kind,
@@ -110,8 +130,9 @@ impl BatchHeader {
             compression: parse_attributes(bytes)?,
             base_timestamp_ms: i64::from_be_bytes(field(bytes, AT_BASE_TIMESTAMP)),
             max_timestamp_ms: i64::from_be_bytes(field(bytes, AT_MAX_TIMESTAMP)),
-            has_append_time: attributes(bytes) & APPEND_TIME_BIT != 0,
-            producer: parse_producer(bytes)?,
+            has_append_time: attributes & APPEND_TIME_BIT != 0,
+            is_transactional,
+            producer,
             record_count,
         })
     }
@@ -127,6 +148,7 @@ impl BatchHeader {
             EntryKind::Records => Ok(self),
             EntryKind::Gap => Err(BatchError::Attributes(GAP_BIT)),
             EntryKind::Empty => Err(BatchError::Attributes(EMPTY_BITS)),
+            EntryKind::Marker(_) => Err(BatchError::Attributes(MARKER_BITS)),
         }
     }
 
@@ -141,11 +163,19 @@ impl BatchHeader {
         Ok(self)
     }
 
+    /// Returns the marker, if the entry is one.
+    pub fn marker(&self) -> Option<Marker> {
+        match self.kind {
+            EntryKind::Marker(marker) => Some(marker),
+            EntryKind::Records | EntryKind::Gap | EntryKind::Empty => None,
+        }
+    }
+
     /// Returns whether the entry is an empty one or a sparse batch. Release 0.2 can read neither.
     pub fn is_compacted(&self) -> bool {
         match self.kind {
             EntryKind::Records => self.span != u64::from(self.record_count),
-            EntryKind::Gap => false,
+            EntryKind::Gap | EntryKind::Marker(_) => false,
             EntryKind::Empty => true,
         }
     }
@@ -202,20 +232,25 @@ fn parse_attributes(bytes: &[u8]) -> Result<Codec, BatchError> {
     let attributes = attributes(bytes);
     let codec = u8::try_from(attributes & COMPRESSION_BITS).expect("three bits");
     let compression = Codec::from_number(codec)?;
-    if attributes & !(COMPRESSION_BITS | APPEND_TIME_BIT) != 0
-        && !matches!(attributes, GAP_BIT | EMPTY_BITS)
+    if attributes & !(COMPRESSION_BITS | APPEND_TIME_BIT | TRANSACTIONAL_BIT) != 0
+        && !matches!(attributes, GAP_BIT | EMPTY_BITS | MARKER_BITS)
     {
         return Err(BatchError::Attributes(attributes));
     }
     Ok(compression)
 }
 
-/// Returns the span of a gap entry or an empty entry.
-fn parse_span(bytes: &[u8], length: u32) -> Result<u64, BatchError> {
+fn check_no_records(bytes: &[u8]) -> Result<(), BatchError> {
     let count = |at| i32::from_be_bytes(field(bytes, at));
     if (count(AT_RECORD_COUNT), count(AT_LAST_OFFSET_DELTA)) != (0, -1) {
         return Err(BatchError::Attributes(attributes(bytes))); // Another kind of control batch.
     }
+    Ok(())
+}
+
+/// Returns the span of a gap entry or an empty entry.
+fn parse_span(bytes: &[u8], length: u32) -> Result<u64, BatchError> {
+    check_no_records(bytes)?;
     if length as usize != GAP_LEN {
         return Err(BatchError::Gap("it is not 69 bytes long"));
     }

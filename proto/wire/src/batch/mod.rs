@@ -11,7 +11,7 @@
 //! | 12 | arrival | u32 | see [`arrived_by_ms`]; outside the checksum; Kafka's leader epoch |
 //! | 16 | magic | i8 | 2 |
 //! | 17 | crc | u32 | CRC-32C of everything from `attributes` to the end |
-//! | 21 | attributes | i16 | low 3 bits: the [`Codec`]; 8: append time; see also below |
+//! | 21 | attributes | i16 | low 3 bits: the [`Codec`]; 8: append time; 16: transactional |
 //! | 23 | last offset delta | i32 | record count - 1, or more in a sparse batch |
 //! | 27 | base timestamp | i64 | ms; the records' deltas count from it |
 //! | 35 | max timestamp | i64 | ms; the largest of all records |
@@ -33,11 +33,12 @@
 //! | value length, value | -1: no value |
 //! | header count | then for each header: key length, UTF-8 key, value length (-1: empty), value |
 //!
-//! The log has two more [kinds](EntryKind) of entries with this header: a [`gap`] entry has the
-//! attributes `0x20`, and an [`empty`] one `0x120`. Only compaction makes a batch sparse.
+//! The log has three more [kinds](EntryKind) of entries with this header: a [`gap`] entry has the
+//! attributes `0x20`, an [`empty`] one `0x120`, and a [`marker`] `0x30`. Only compaction makes a
+//! batch sparse.
 //!
-//! These Kafka features are rejected: transactions, control batches and append times from clients,
-//! and LZ4 frames with linked blocks.
+//! These Kafka features are rejected: control batches and append times from clients, and LZ4 frames
+//! with linked blocks.
 //!
 //! The router checks each incoming batch completely with [`verify_with`]. segd then needs only
 //! [`BatchHeader::parse`] and [`verify_crc`].
@@ -52,6 +53,7 @@ mod gap;
 mod header;
 mod limits;
 mod lz4;
+mod marker;
 mod reader;
 mod split;
 mod stamp;
@@ -71,10 +73,14 @@ pub use header::{
 pub use limits::{
     BatchLimits, MAX_BATCH_BYTES, MAX_RECORD_BYTES, MAX_UNCOMPRESSED_BYTES, MAX_VALUE_BYTES,
 };
+pub use marker::marker;
 pub use reader::{
     DecodedRecord, records, timestamps, verify, verify_and_mend, verify_crc, verify_measured,
     verify_with,
 };
-pub use split::{headers, split, without_empty};
-pub use stamp::{stamp_base_offset, stamp_producer, stamped, with_append_time};
+pub use split::{has_transactions, headers, split, without_empty};
+pub use stamp::{
+    in_transaction, stamp_base_offset, stamp_producer, stamped, with_append_time,
+    without_transaction,
+};
 pub use thin::{RecordKey, keys, thin};

@@ -1,8 +1,12 @@
 //! Splits a buffer of consecutive batches, using only their headers.
 
 use super::error::BatchError;
-use super::header::{BatchHeader, EntryKind};
+use super::header::{
+    AT_LENGTH, BATCH_HEADER_LEN, BatchHeader, EntryKind, LENGTH_END, MARKER_BITS,
+    TRANSACTIONAL_BIT, attributes,
+};
 use crate::Offset;
+use crate::field::field;
 use bytes::Bytes;
 
 /// Iterates over the batches in `bytes` without copying, and ends after the first error. Checks
@@ -27,8 +31,20 @@ pub fn headers(bytes: &Bytes) -> impl Iterator<Item = Result<BatchHeader, BatchE
     split(bytes.clone()).map(|batch| BatchHeader::parse(&batch?))
 }
 
-/// Divides `bytes` at its empty entries, and leaves those out. Returns each run of other entries
-/// with the offset after it, without copying.
+/// Returns whether any of these valid entries is a transactional batch. It parses no header.
+pub fn has_transactions(mut entries: &[u8]) -> bool {
+    while entries.len() >= BATCH_HEADER_LEN {
+        if attributes(entries) & MARKER_BITS == TRANSACTIONAL_BIT {
+            return true;
+        }
+        let rest = u32::from_be_bytes(field(entries, AT_LENGTH)) as usize;
+        entries = entries.get(LENGTH_END + rest..).unwrap_or_default();
+    }
+    false
+}
+
+/// Divides `bytes` at its empty entries and markers, and leaves those out. Returns each run of
+/// other entries with the offset after it, without copying.
 pub fn without_empty(bytes: &Bytes) -> Result<Vec<(Bytes, Offset)>, BatchError> {
     let (mut runs, mut run, mut run_end) = (Vec::new(), 0..0, Offset(0));
     while run.end < bytes.len() {
@@ -38,7 +54,7 @@ pub fn without_empty(bytes: &Bytes) -> Result<Vec<(Bytes, Offset)>, BatchError> 
             EntryKind::Records | EntryKind::Gap => {
                 (run.end, run_end) = (after, header.next_offset())
             }
-            EntryKind::Empty => {
+            EntryKind::Empty | EntryKind::Marker(_) => {
                 let before = std::mem::replace(&mut run, after..after);
                 runs.extend((!before.is_empty()).then(|| (bytes.slice(before), run_end)));
             }

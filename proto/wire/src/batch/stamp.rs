@@ -50,6 +50,25 @@ pub fn with_append_time(batch: Bytes, unix_ms: i64) -> Bytes {
     with_max_timestamp(own.freeze(), unix_ms)
 }
 
+/// Makes exactly one batch with a producer part of that producer's transaction.
+pub fn in_transaction(batch: Bytes) -> Bytes {
+    let marked = attributes(&batch) | TRANSACTIONAL_BIT;
+    let mut own = BytesMut::from(batch);
+    set_field(&mut own, AT_ATTRIBUTES, marked.to_be_bytes());
+    write_crc(&mut own);
+    own.freeze()
+}
+
+/// Makes exactly one committed batch a plain one without a producer, so that it needs no marker.
+pub fn without_transaction(batch: Bytes) -> Bytes {
+    let plain = attributes(&batch) & !TRANSACTIONAL_BIT;
+    let mut own = BytesMut::from(batch);
+    set_field(&mut own, AT_ATTRIBUTES, plain.to_be_bytes());
+    own[AT_PRODUCER_ID..AT_RECORD_COUNT].fill(0xff);
+    write_crc(&mut own);
+    own.freeze()
+}
+
 /// Writes the producer fields, all -1 for `None`. Does not update the checksum. Fails without
 /// writing if a field is out of range.
 pub(super) fn write_producer(

@@ -54,8 +54,8 @@ pub fn keys(batch: &[u8], mut each: impl FnMut(RecordKey<'_>)) -> Result<(), Bat
 /// Verifies one stored batch, and removes the records for which `keeps` returns false. Returns the
 /// batch unchanged if all records stay, and no batch if none does.
 ///
-/// A thinned batch has the old one's compression and arrival, and no producer. It becomes
-/// several if it would be too large, before or after its compression.
+/// A thinned batch has the old one's compression and arrival, and no producer unless it is
+/// transactional. It becomes several if it would be too large, before or after its compression.
 pub fn thin(
     batch: &Bytes,
     mut keeps: impl FnMut(RecordKey<'_>) -> bool,
@@ -119,7 +119,8 @@ fn build_within(
         AT_RECORD_COUNT,
         (kept.len() as u32).to_be_bytes(),
     );
-    write_producer(&mut batch, None)?;
+    let producer = header.producer.filter(|_| header.is_transactional);
+    write_producer(&mut batch, producer)?;
     write_crc(&mut batch);
     Ok(vec![Bytes::from(batch)])
 }

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::access::{Principal, Resource};
 use crate::topic::{GROUP_PREFIX, HASHED_PREFIX, is_internal};
-use crate::{ErrorCode, WireError};
+use crate::{ErrorCode, WireError, txn};
 use std::fmt;
 use std::sync::Arc;
 
@@ -48,6 +48,20 @@ pub struct Refusal {
     pub rule: Option<Box<Rule>>,
 }
 
+impl Refusal {
+    fn of(who: &Principal, asked: Question<'_>, rule: Option<Box<Rule>>) -> Self {
+        let (operation, resource_type, name) = asked;
+        let printable = |it: char| if it.is_control() { '?' } else { it };
+        Refusal {
+            principal: who.user.clone(),
+            operation,
+            resource_type,
+            name: name.chars().take(MAX_NAME_BYTES).map(printable).collect(),
+            rule,
+        }
+    }
+}
+
 impl std::error::Error for Refusal {}
 
 impl From<Refusal> for WireError {
@@ -61,7 +75,7 @@ impl fmt::Display for Refusal {
         let (principal, operation, kind) = (&self.principal, self.operation, self.resource_type);
         let (resource, flag) = match kind {
             ResourceType::Cluster => ("the cluster".to_owned(), "--cluster".to_owned()),
-            ResourceType::Topic | ResourceType::Group => {
+            ResourceType::Topic | ResourceType::Group | ResourceType::TransactionalId => {
                 let name = quoted(&self.name);
                 (format!("the {kind} {name}"), format!("--{kind} {name}"))
             }
@@ -110,6 +124,7 @@ fn question(operation: Operation, resource: Resource<'_>) -> Question<'_> {
             (operation, ResourceType::Cluster, CLUSTER_NAME)
         }
         Resource::Group(name) => (operation, ResourceType::Group, name),
+        Resource::TransactionalId(name) => (operation, ResourceType::TransactionalId, name),
         Resource::Topic(name) => match (group_of(name), operation) {
             (Some(group), Write) => (Read, ResourceType::Group, group),
             (Some(group), Read | Describe) => (Describe, ResourceType::Group, group),
@@ -124,7 +139,8 @@ impl Policy {
     /// that denies wins, and without a rule that allows, the answer is no. The role plays no part.
     ///
     /// No rule for topics matches an internal one. A group's rules stand in for its log: Read lets
-    /// a member append, Describe lets it read, and Delete deletes the log.
+    /// a member append, Describe lets it read, and Delete deletes the log. The log of
+    /// transactions holds those of all tenants, so no mode lets a client do more than see it.
     pub fn decide(
         &self,
         principal: &Principal,
@@ -132,6 +148,9 @@ impl Policy {
         resource: Resource<'_>,
     ) -> AccessDecision {
         let asked = question(operation, resource);
+        if resource == Resource::Topic(txn::LOG_TOPIC) && operation != Operation::Describe {
+            return AccessDecision::Refused(Refusal::of(principal, asked, None));
+        }
         if self.mode == Mode::Off {
             return AccessDecision::Allowed;
         }
@@ -202,15 +221,7 @@ impl Policy {
         asked: Question<'_>,
         rule: Option<Box<Rule>>,
     ) -> AccessDecision {
-        let (operation, resource_type, name) = asked;
-        let printable = |it: char| if it.is_control() { '?' } else { it };
-        let refusal = Refusal {
-            principal: who.user.clone(),
-            operation,
-            resource_type,
-            name: name.chars().take(MAX_NAME_BYTES).map(printable).collect(),
-            rule,
-        };
+        let refusal = Refusal::of(who, asked, rule);
         match self.mode {
             Mode::Off => AccessDecision::Allowed,
             Mode::Warn => AccessDecision::WouldRefuse(refusal),
@@ -234,5 +245,20 @@ fn a_hashed_log_needs_a_rule_for_all_groups_and_none_against_any() {
             policy.decide(&who, Operation::Read, log).allows(),
             is_allowed
         );
+    }
+}
+
+#[test]
+fn no_mode_lets_a_client_use_the_log_of_transactions() {
+    let (who, log) = (Principal::user("a"), Resource::Topic(txn::LOG_TOPIC));
+    for mode in [Mode::Off, Mode::Warn, Mode::Enforce] {
+        let mut policy = Policy::default();
+        policy.apply(&super::PolicyChange::SetMode(mode));
+        for rule in Rule::everything(&who.user) {
+            policy.apply(&super::PolicyChange::AddRule(rule));
+        }
+        for operation in [Operation::Read, Operation::Write, Operation::Delete] {
+            assert!(!policy.decide(&who, operation, log).allows());
+        }
     }
 }

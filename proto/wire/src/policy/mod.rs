@@ -43,7 +43,7 @@ pub enum InvalidPolicy {
          User:* for everybody, in at most 255 printable bytes"
     )]
     Principal,
-    #[error("the name of a topic or group in a rule needs 1 to 255 printable bytes")]
+    #[error("the name in a rule needs 1 to 255 printable bytes")]
     Name,
     #[error("no rule matches a topic under `seam.`; give the rule to the group instead")]
     InternalTopic,
@@ -109,7 +109,9 @@ impl PolicyChange {
     /// Refuses a change that a cluster at this format level cannot store.
     pub fn check_level(&self, level: u32) -> Result<(), InvalidPolicy> {
         let is_partial = matches!(self, Self::SetVerifier { .. } | Self::SetByteRate { .. });
-        if is_partial && level < crate::codec::LEVEL_OF_0_3 {
+        let is_new =
+            matches!(self, Self::AddRule(it) | Self::RemoveRule(it) if !it.is_known_at(level));
+        if is_new || (is_partial && level < crate::codec::LEVEL_OF_0_3) {
             return Err(InvalidPolicy::NeedsUpgrade);
         }
         Ok(())

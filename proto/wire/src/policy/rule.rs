@@ -3,6 +3,7 @@
 use super::InvalidPolicy;
 use super::user::check_principal;
 use crate::choice::{Choice, UnknownWord};
+use crate::codec::LEVEL_OF_0_3;
 use crate::topic::is_internal;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -27,7 +28,7 @@ pub enum Operation {
     All,
     /// Read a topic's records, or join a group and commit for it.
     Read,
-    /// Append records to a topic.
+    /// Append records to a topic, or run transactions under a transactional id.
     Write,
     /// Create a topic. On the cluster, create any topic.
     Create,
@@ -35,7 +36,7 @@ pub enum Operation {
     Delete,
     /// Roll a topic or add ranges to it. On the cluster, change rules, users and quotas.
     Alter,
-    /// See a topic, a group, or the state of the cluster.
+    /// See a topic, a group, a transactional id, or the state of the cluster.
     Describe,
     /// Gives nothing. Kafka's brokers need it among themselves.
     ClusterAction,
@@ -64,6 +65,8 @@ pub enum ResourceType {
     Group,
     /// The cluster as a whole.
     Cluster,
+    /// The name under which a producer runs transactions. It needs format level 4.
+    TransactionalId,
 }
 
 impl Choice for ResourceType {
@@ -179,11 +182,12 @@ impl Rule {
     }
 
     /// Returns the rules that allow `principal` all that rules can allow.
-    pub fn everything(principal: &str) -> [Rule; 3] {
+    pub fn everything(principal: &str) -> [Rule; 4] {
         [
             ResourceType::Topic,
             ResourceType::Group,
             ResourceType::Cluster,
+            ResourceType::TransactionalId,
         ]
         .map(|kind| Rule::allow(principal, Operation::All, kind, ANY_NAME))
     }
@@ -197,8 +201,16 @@ impl Rule {
         match self.resource_type {
             ResourceType::Topic if is_internal(&self.name) => Err(InvalidPolicy::InternalTopic),
             ResourceType::Cluster if self.name != CLUSTER_NAME => Err(InvalidPolicy::ClusterName),
-            ResourceType::Topic | ResourceType::Group | ResourceType::Cluster => Ok(()),
+            ResourceType::Topic
+            | ResourceType::Group
+            | ResourceType::Cluster
+            | ResourceType::TransactionalId => Ok(()),
         }
+    }
+
+    /// Returns whether a process that knows the format level `level` can decode this rule.
+    pub fn is_known_at(&self, level: u32) -> bool {
+        self.resource_type != ResourceType::TransactionalId || level >= LEVEL_OF_0_3
     }
 
     /// Returns whether the rule's pattern matches `name`.

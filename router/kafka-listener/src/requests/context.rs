@@ -1,8 +1,9 @@
 //! The context of one request.
 
 use crate::config::KafkaConfig;
-use router_service::Session;
 use router_service::kafka_groups::Groups;
+use router_service::{Session, TxnCoordinator};
+use seam_wire::txn::Origin;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -11,6 +12,9 @@ pub struct Context {
     pub session: Session,
     pub config: Arc<KafkaConfig>,
     pub groups: Arc<Groups>,
+    pub transactions: Arc<TxnCoordinator>,
+    /// Names the connection in the logs of transactions and groups.
+    pub origin: Origin,
     pub peer: SocketAddr,
     /// The version of the request and of its answer.
     pub version: i16,

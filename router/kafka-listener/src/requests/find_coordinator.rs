@@ -1,14 +1,16 @@
-//! Answers FindCoordinator with the router of each group. Transactions have no coordinator.
+//! Answers FindCoordinator with the router of each group or transactional id.
 
 use super::context::Context;
 use crate::refusal::{Refusal, require};
 use kafka_core::leaders::Brokers;
+use kafka_core::txn::failure_of;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;
+use seam_wire::routers::RouterView;
 use tokio::task::coop::consume_budget;
 
 /// The values of `key_type`.
@@ -26,11 +28,11 @@ pub async fn find_coordinator(
         let mut found = Vec::new();
         for key in request.coordinator_keys {
             consume_budget().await;
-            found.push(find(cx, &brokers, key_type, key));
+            found.push(find(cx, &brokers, key_type, key).await);
         }
         return FindCoordinatorResponse::default().with_coordinators(found);
     }
-    let found = find(cx, &brokers, key_type, request.key);
+    let found = find(cx, &brokers, key_type, request.key).await;
     FindCoordinatorResponse::default()
         .with_error_code(found.error_code)
         .with_error_message(found.error_message)
@@ -39,7 +41,7 @@ pub async fn find_coordinator(
         .with_port(found.port)
 }
 
-fn find(cx: &Context, brokers: &Brokers, key_type: i8, key: StrBytes) -> Coordinator {
+async fn find(cx: &Context, brokers: &Brokers, key_type: i8, key: StrBytes) -> Coordinator {
     let found = match key_type {
         GROUP => {
             let allowed = require(
@@ -51,23 +53,34 @@ fn find(cx: &Context, brokers: &Brokers, key_type: i8, key: StrBytes) -> Coordin
                 let why = format!("{why}; a member needs `read` in place of `describe`");
                 return refuse(error, why).with_key(key);
             }
-            let router = brokers.coordinator(key.as_str());
-            Coordinator::default()
-                .with_node_id(BrokerId(router.id as i32))
-                .with_host(StrBytes::from_string(router.kafka_host.clone()))
-                .with_port(router.kafka_port.into())
+            name(brokers.coordinator(key.as_str()))
         }
-        // Clients stop at this error. After most others they ask for ever.
-        TRANSACTION => refuse(
-            ResponseError::TransactionalIdAuthorizationFailed,
-            "transactions are not supported yet",
-        ),
+        TRANSACTION => {
+            let range = cx
+                .transactions
+                .range_of(&cx.session, Operation::Describe, key.as_str());
+            match range.await {
+                Ok(range) => {
+                    let leader = brokers.leader(range, None);
+                    let router = brokers.all().iter().find(|it| it.id == leader);
+                    name(router.expect("the leader is live"))
+                }
+                Err(error) => refuse(failure_of(&error), error.detail),
+            }
+        }
         _ => refuse(
             ResponseError::InvalidRequest,
-            "only consumer groups have a coordinator",
+            "only groups and transactional ids have a coordinator",
         ),
     };
     found.with_key(key)
+}
+
+fn name(router: &RouterView) -> Coordinator {
+    Coordinator::default()
+        .with_node_id(BrokerId(router.id as i32))
+        .with_host(StrBytes::from_string(router.kafka_host.clone()))
+        .with_port(router.kafka_port.into())
 }
 
 fn refuse(error: ResponseError, why: impl Into<StrBytes>) -> Coordinator {

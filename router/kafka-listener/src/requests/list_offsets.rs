@@ -1,6 +1,7 @@
-//! `ListOffsets`: the log start, the committed end, or the offset of a timestamp.
+//! `ListOffsets`: the log start, the committed or the stable end, or the offset of a timestamp.
 
 use crate::charges::each_item;
+use kafka_core::fetch::isolation_of;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -8,6 +9,7 @@ use kafka_protocol::messages::list_offsets_response::{
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, TopicName};
 use router_service::{Paid, RangeName, Session, TimedOffset};
 use seam_wire::topic::validate_user_name;
+use seam_wire::txn::Isolation;
 use seam_wire::{ErrorCode, Offset, WireError};
 use std::collections::BTreeMap;
 
@@ -31,12 +33,13 @@ pub async fn serve(session: &Session, request: ListOffsetsRequest) -> ListOffset
                 .or_insert(Some(partition.timestamp));
         }
     }
+    let isolation = isolation_of(request.isolation_level);
     let found = each_item(
         session,
-        asked,
-        |session, paid, (partition, timestamp)| async move {
-            let result =
-                look_up(&session, paid, partition.0.as_str(), partition.1, timestamp).await;
+        Vec::from_iter(asked.into_iter().map(|item| (item, isolation))),
+        |session, paid, ((partition, timestamp), isolation)| async move {
+            let (topic, index) = (partition.0.as_str(), partition.1);
+            let result = look_up(&session, paid, topic, index, timestamp, isolation).await;
             (partition, result)
         },
     );
@@ -63,6 +66,7 @@ async fn look_up(
     topic: &str,
     index: i32,
     timestamp: Option<i64>,
+    isolation: Isolation,
 ) -> Found {
     let timestamp = timestamp.ok_or(ResponseError::InvalidRequest)?;
     let index = u32::try_from(index)
@@ -80,14 +84,14 @@ async fn look_up(
         })
     };
     let found = match timestamp {
-        0.. => session.first_since(paid, name, timestamp).await,
+        0.. => session.first_since(paid, name, timestamp, isolation).await,
         LATEST => session
-            .offsets(paid, name)
+            .offsets(paid, name, isolation)
             .await
-            .map(|(_, log)| untimed(log.end)),
+            .map(|ends| untimed(ends.limit)),
         EARLIEST | EARLIEST_LOCAL => session.earliest(name).map(untimed),
         LATEST_IN_OBJECT_STORAGE => session.earliest(name).map(|_| None),
-        MAX_TIMESTAMP => session.max_timestamp(paid, name).await,
+        MAX_TIMESTAMP => session.max_timestamp(paid, name, isolation).await,
         _ => return Err(ResponseError::UnsupportedVersion),
     };
     found.map_err(|error| {

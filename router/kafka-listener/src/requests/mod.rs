@@ -4,7 +4,6 @@ mod context;
 mod fetch;
 mod find_coordinator;
 mod groups;
-mod init_producer_id;
 mod list_offsets;
 mod metadata;
 mod offsets_topic;
@@ -14,6 +13,7 @@ mod rights;
 mod sasl;
 mod steer;
 mod topics;
+mod transactions;
 
 pub use context::Context;
 pub use produce::Produced;
@@ -89,9 +89,6 @@ impl Handlers {
                     }
                 })
             }
-            Request::InitProducerId(it) => {
-                reply(ready(init_producer_id::init_producer_id(session, &it)))
-            }
             Request::Fetch(it) => {
                 let fetches = self.fetches.get_or_insert_with(|| Fetches::new(session));
                 let steer = self.steer.begin(cx);
@@ -117,6 +114,15 @@ impl Handlers {
             Request::ListGroups(it) => reply(groups::list_groups(cx, it)),
             Request::DescribeGroups(it) => reply(groups::describe_groups(cx, it)),
             Request::DeleteGroups(it) => reply(groups::delete_groups(cx, it)),
+
+            Request::InitProducerId(it) => reply(transactions::init_producer_id(cx, it)),
+            Request::AddPartitionsToTxn(it) => reply(transactions::add_partitions(cx, it)),
+            Request::AddOffsetsToTxn(it) => reply(transactions::add_offsets(cx, it)),
+            Request::TxnOffsetCommit(it) => reply(groups::txn_offset_commit(cx, it)),
+            Request::EndTxn(it) => reply(transactions::end(cx, it)),
+            Request::ListTransactions(it) => reply(transactions::list(cx, it)),
+            Request::DescribeTransactions(it) => reply(transactions::describe(cx, it)),
+            Request::DescribeProducers(it) => reply(transactions::describe_producers(session, it)),
 
             Request::CreateTopics(it) => reply(topics::create::serve(cx, it)),
             Request::DeleteTopics(it) => reply(topics::delete::serve(cx, it)),

@@ -26,6 +26,7 @@ pub fn authorized_operations(session: &Session, resource: Resource<'_>) -> i32 {
             AlterConfigs,
         ],
         Resource::Group(_) => &[Read, Delete, Describe],
+        Resource::TransactionalId(_) => &[Write, Describe],
         Resource::Cluster | Resource::ProcessName(_) => &[
             Create,
             Alter,

@@ -173,19 +173,19 @@ impl<C: Cursor> Partition<C> {
             return Outcome::Missing;
         }
         // An ack during the fetch may have raised the end just before its records arrive.
-        let end = if records.is_empty() {
-            self.first_end
+        let ends = if records.is_empty() {
+            self.first_ends
         } else {
-            progress.end
+            progress.ends()
         };
-        let bounds = (progress.start, end);
+        let bounds = (progress.start, ends);
         if self.told.replace(bounds) == Some(bounds) && records.is_empty() {
             return Outcome::Unchanged;
         }
-        let end = end.map_or(UNKNOWN, |end| end.0 as i64);
+        let (end, stable) = ends.map_or((UNKNOWN, UNKNOWN), |it| (it.0.0 as i64, it.1.0 as i64));
         let data = PartitionData::default()
             .with_high_watermark(end)
-            .with_last_stable_offset(end)
+            .with_last_stable_offset(stable)
             .with_log_start_offset(progress.start.0 as i64);
         Outcome::Changed(data.with_records(Some(Bytes::new())), records)
     }

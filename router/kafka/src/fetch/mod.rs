@@ -17,6 +17,7 @@ use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{FetchRequest, TopicName};
 use seam_wire::traps::{self, Trap};
+use seam_wire::txn::Isolation;
 use seam_wire::{Offset, Tick};
 use session::FetchSession;
 use std::collections::BTreeMap;
@@ -49,6 +50,9 @@ pub struct Progress {
     pub start: Offset,
     /// The highest committed end that the router has seen. `None` until the head has answered.
     pub end: Option<Offset>,
+    /// The offset below which all transactions are decided, as far as the router knows. It can
+    /// fall when the router learns of a transaction.
+    pub stable: Offset,
     /// The size of the batches that are ready.
     pub bytes: usize,
     /// True if the cursor reads no more until some of them are taken.
@@ -80,10 +84,12 @@ struct Partition<C> {
     cursor: Option<Result<C, ResponseError>>,
     /// The router that the running fetch names in place of the error in `cursor`.
     preferred_replica: Option<u32>,
-    /// The log start and the end that the session has told the client.
-    told: Option<(Offset, Option<Offset>)>,
-    /// The first end that the running fetch has seen. It covers all acks from before the fetch.
-    first_end: Option<Offset>,
+    /// What the cursor reads.
+    isolation: Isolation,
+    /// The log start and the ends that the session has told the client.
+    told: Option<(Offset, Option<Ends>)>,
+    /// The first ends that the running fetch has seen. They cover all acks from before the fetch.
+    first_ends: Option<Ends>,
     /// True if the last answer has left without the partition's committed records or its end.
     was_late: bool,
     /// The value of [`Fetcher::turns`] when the partition last gave records.
@@ -91,6 +97,9 @@ struct Partition<C> {
     /// When the last fetch that wanted the partition was answered.
     used: Tick,
 }
+
+/// The committed end and the stable end.
+type Ends = (Offset, Offset);
 
 /// What the client last asked of a partition.
 #[derive(Clone, Copy)]
@@ -140,6 +149,7 @@ impl<C: Cursor> Fetcher<C> {
         mut open: impl FnMut(&Topic, i32, Offset) -> Result<C, ResponseError>,
     ) -> Result<Fetch, ResponseError> {
         self.apply(request, by_id)?;
+        let isolation = isolation_of(request.isolation_level);
         // The cursors that this fetch leaves out hold records too.
         let share = MAX_ANSWER_BYTES / self.partitions.len().max(1);
         let mut fetch = Fetch {
@@ -155,7 +165,10 @@ impl<C: Cursor> Fetcher<C> {
             let Some(wanted) = partition.wanted else {
                 continue;
             };
-            partition.first_end = None;
+            partition.first_ends = None;
+            if std::mem::replace(&mut partition.isolation, isolation) != isolation {
+                partition.cursor = None;
+            }
             let offset = u64::try_from(wanted.offset).map(Offset);
             let offset = offset.map_err(|_| ResponseError::OffsetOutOfRange);
             let fits = |at: Offset| {
@@ -212,7 +225,8 @@ impl<C: Cursor> Partition<C> {
             cursor: None,
             preferred_replica: None,
             told: None,
-            first_end: None,
+            isolation: Isolation::Uncommitted,
+            first_ends: None,
             was_late: false,
             turn: 0,
             used: Tick(0),
@@ -228,14 +242,34 @@ impl<C: Cursor> Partition<C> {
         let (wanted, cursor) = self.wanted.zip(self.cursor.as_ref())?;
         let cursor = cursor.as_ref().map_err(|error| *error);
         let progress = cursor.and_then(C::progress);
-        self.first_end = self.first_end.or(progress.ok().and_then(|it| it.end));
+        if let Some((end, stable)) = progress.ok().and_then(|it| it.ends()) {
+            let (_, first_stable) = self.first_ends.get_or_insert((end, stable));
+            *first_stable = stable.min(*first_stable);
+        }
         Some((wanted, progress))
     }
 
     /// Returns whether records from before the running fetch may lie at the wanted offset.
     fn may_owe_records(&self, wanted: Wanted) -> bool {
-        self.first_end
-            .is_none_or(|end| end.0 as i64 > wanted.offset)
+        let limit = self.first_ends.map(|(end, stable)| match self.isolation {
+            Isolation::Committed => stable,
+            Isolation::Uncommitted => end,
+        });
+        limit.is_none_or(|limit| limit.0 as i64 > wanted.offset)
+    }
+}
+
+impl Progress {
+    fn ends(&self) -> Option<Ends> {
+        Some((self.end?, self.stable))
+    }
+}
+
+/// Converts the `isolation_level` of a request.
+pub fn isolation_of(level: i8) -> Isolation {
+    match level {
+        0 => Isolation::Uncommitted,
+        _ => Isolation::Committed,
     }
 }
 

@@ -34,6 +34,7 @@ impl Cursor for FakeCursor {
         Ok(Progress {
             start: Offset(0),
             end,
+            stable: end.unwrap_or_default(),
             bytes,
             is_full: bytes >= self.limit,
         })

@@ -115,6 +115,16 @@ impl<J, S> Coordinator<J, S> {
         Ok(())
     }
 
+    /// Like [`Self::admit_commit`], for the offsets of a transaction. A producer that names no
+    /// member may always commit, and one that does also during a rebalance (KIP-447).
+    pub fn admit_pending(&mut self, now: Tick, who: &Identity, generation: i32) -> Outcome<()> {
+        let is_nameless = who.member.is_empty() && who.instance.is_none();
+        if generation < 0 && (is_nameless || !self.has_members()) {
+            return Ok(());
+        }
+        self.renew(now, who, generation)
+    }
+
     /// Removes members, and returns an outcome for each. An instance id alone also names a member.
     pub fn leave(&mut self, now: Tick, leaving: &[Identity]) -> Vec<Outcome<()>> {
         let before = self.members.len();

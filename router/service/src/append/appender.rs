@@ -111,9 +111,14 @@ impl Appender {
         self.grant.until_revoked().await
     }
 
-    /// Fails if the client may no longer write, or not under the batch's producer id.
-    fn authorize(&self, batch: &VerifiedBatch) -> Result<(), WireError> {
+    /// Fails if the client may no longer write, or not under the batch's producer id. A batch of a
+    /// transaction also needs a transactional id that the client may use.
+    fn authorize(&self, batch: &VerifiedBatch, id: Option<&str>) -> Result<(), WireError> {
         self.grant.check()?;
+        if batch.is_transactional {
+            self.range.cluster.check_transactions()?;
+            self.grant.check_transactional_id(id)?;
+        }
         match batch.producer {
             None => Ok(()),
             Some((id, epoch, _)) if is_router(id, epoch) => {
@@ -132,6 +137,7 @@ impl Appender {
         &self,
         seq: u64,
         payload: Bytes,
+        transactional_id: Option<&str>,
         trace: Option<TraceContext>,
     ) -> Result<(), WireError> {
         let turn = self.meter.turn(payload.len().max(MIN_CHARGED_BYTES)).await;
@@ -139,7 +145,7 @@ impl Appender {
         let batch = verify::verify_native(&self.range, threads, throttle, payload).await;
         drop(turn);
         let batch = batch.map_err(|error| self.refusal::<WireError>(error))?;
-        self.authorize(&batch)?;
+        self.authorize(&batch, transactional_id)?;
         if self.grant.is_for_group() {
             self.admit_entries(batch.payload.clone()).await?;
         }
@@ -149,7 +155,11 @@ impl Appender {
 
     /// Waits for the quota, and verifies a Kafka client's batch. It may have any compression.
     /// A forbidden batch fails with a `WireError`.
-    pub async fn verify_kafka<E>(&self, payload: Bytes) -> Result<VerifiedBatch, E>
+    pub async fn verify_kafka<E>(
+        &self,
+        payload: Bytes,
+        transactional_id: Option<&str>,
+    ) -> Result<VerifiedBatch, E>
     where
         E: From<BatchError> + From<WireError>,
     {
@@ -158,7 +168,7 @@ impl Appender {
         let batch = verify::verify_kafka(&self.range, threads, throttle, payload).await;
         drop(turn);
         let batch = batch.map_err(|error| self.refusal::<E>(error))?;
-        self.authorize(&batch)?;
+        self.authorize(&batch, transactional_id)?;
         Ok(batch)
     }
 
@@ -216,6 +226,7 @@ impl Appender {
             payload,
             producer,
             timestamps,
+            ..
         } = batch;
         let bytes = payload.len() as u64;
         process.metrics.append_bytes.inc_by(bytes);

@@ -262,6 +262,7 @@ impl ActiveRange {
                 took_us,
             } => {
                 let header = BatchHeader::parse(&payload).expect("the batch was verified");
+                self.end.note_transactions(header.is_transactional);
                 if !traps::active(Trap::WatermarkIgnoresAcks) {
                     self.end.raise(base_offset.plus(header.span));
                 }

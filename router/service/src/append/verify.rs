@@ -29,6 +29,7 @@ const MAX_INLINE_RECORD_BYTES: usize = 256 << 10;
 pub struct VerifiedBatch {
     pub(crate) payload: Bytes,
     pub(crate) producer: Option<ProducerStamp>,
+    pub(crate) is_transactional: bool,
     pub(crate) timestamps: Timestamps,
 }
 
@@ -59,12 +60,11 @@ pub async fn verify_native(
     let check: Check<BatchHeader> =
         |payload, limits, size| batch::verify_measured(payload, limits, size);
     let ((limits, timestamps), memory) = (settings_of(range), &range.cluster.process.memory);
-    let producer = run(check, codec, &payload, limits, memory, threads, throttle)
-        .await?
-        .producer;
+    let header = run(check, codec, &payload, limits, memory, threads, throttle).await?;
     Ok(VerifiedBatch {
         payload,
-        producer,
+        producer: header.producer,
+        is_transactional: header.is_transactional,
         timestamps,
     })
 }
@@ -97,10 +97,10 @@ pub async fn verify_kafka(
         throttle,
     )
     .await?;
-    let producer = header.producer;
     Ok(VerifiedBatch {
         payload,
-        producer,
+        producer: header.producer,
+        is_transactional: header.is_transactional,
         timestamps,
     })
 }

@@ -2,11 +2,14 @@
 //!
 //! Each ack, each answer of a head and each record of a cursor raises it, before a client hears of
 //! them. All cursors of a range share their questions to the head, and an idle range costs none.
+//!
+//! The stable end is the committed end, until the router has seen a transaction in the range. From
+//! then on it is what the head has last told, and may lag.
 
 use parking_lot::Mutex;
 use seam_wire::{Offset, RangeId};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -25,6 +28,8 @@ impl KnownEnds {
         }
         let end = Arc::new(KnownEnd {
             offset: AtomicU64::new(0),
+            stable: AtomicU64::new(0),
+            has_transactions: AtomicBool::new(false),
             turn: Arc::new(Semaphore::new(1)),
             range,
             all: self.0.clone(),
@@ -33,11 +38,15 @@ impl KnownEnds {
         end
     }
 
-    /// Raises the end of `range`, if anybody holds it.
-    pub fn raise(&self, range: RangeId, end: Offset) {
+    /// Notes what the head of `range` has told, if anybody holds its end.
+    pub fn raise(&self, range: RangeId, end: Offset, stable: Option<Offset>) {
         // The last holder takes the lock when it drops the end.
         let known = self.0.lock().get(&range).and_then(Weak::upgrade);
         if let Some(known) = known {
+            if let Some(stable) = stable {
+                known.stable.fetch_max(stable.0, SeqCst);
+                known.note_transactions(stable < end);
+            }
             known.raise(end);
         }
     }
@@ -46,6 +55,8 @@ impl KnownEnds {
 /// An offset below which all records of a range are committed. It only rises.
 pub struct KnownEnd {
     offset: AtomicU64,
+    stable: AtomicU64,
+    has_transactions: AtomicBool,
     turn: Arc<Semaphore>,
     range: RangeId,
     all: Arc<ByRange>,
@@ -53,11 +64,27 @@ pub struct KnownEnd {
 
 impl KnownEnd {
     pub fn get(&self) -> Offset {
-        Offset(self.offset.load(Relaxed))
+        Offset(self.offset.load(SeqCst))
     }
 
     pub fn raise(&self, end: Offset) {
-        self.offset.fetch_max(end.0, Relaxed);
+        self.offset.fetch_max(end.0, SeqCst);
+    }
+
+    /// Returns the committed end and the stable end.
+    pub fn both(&self) -> (Offset, Offset) {
+        let end = self.get();
+        if self.has_transactions.load(SeqCst) {
+            return (end, end.min(Offset(self.stable.load(SeqCst))));
+        }
+        (end, end)
+    }
+
+    /// Notes whether the caller has seen a transaction. It must do so before it raises the end.
+    pub fn note_transactions(&self, has_seen: bool) {
+        if has_seen {
+            self.has_transactions.store(true, SeqCst);
+        }
     }
 
     /// Returns the right to ask the head, or `None` while another task has it.

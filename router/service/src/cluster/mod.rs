@@ -2,6 +2,7 @@
 
 pub mod awaited;
 pub mod away;
+pub mod blocked;
 pub mod brokers;
 pub mod check_in;
 pub mod ends;

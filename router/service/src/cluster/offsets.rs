@@ -5,6 +5,7 @@ use super::state::Cluster;
 use crate::process::error::unavailable;
 use router_core::Chains;
 use seam_wire::meta::BeginRight;
+use seam_wire::txn::{Isolation, ProducerState};
 use seam_wire::{Offset, RangeId, WireError};
 use std::ops::Range;
 use std::time::Duration;
@@ -12,13 +13,60 @@ use tokio::time::{Instant, timeout_at};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
+/// What a head tells of its range.
+struct HeadEnds {
+    end: Offset,
+    /// `None` while a new head waits for the producer table.
+    stable: Option<Offset>,
+}
+
 /// Returns the offsets from the log start to the committed end; empty if retention has passed that
 /// end meanwhile. Fails as [`latest`] does.
 pub async fn readable(cluster: &Cluster, range: RangeId) -> Result<Range<Offset>, WireError> {
-    let end = latest(cluster, range).await?;
+    Ok(readable_for(cluster, range, Isolation::Uncommitted)
+        .await?
+        .0)
+}
+
+/// Like [`readable`], and also returns the offset at which a reader with this `isolation` must stop
+/// now: the stable end or the committed end.
+pub async fn readable_for(
+    cluster: &Cluster,
+    range: RangeId,
+    isolation: Isolation,
+) -> Result<(Range<Offset>, Offset), WireError> {
+    let (end, limit) = ends(cluster, range, isolation).await?;
+    if limit < end {
+        cluster.blocked.note(range, limit);
+    }
     let start = cluster.metadata.read().earliest(range);
     let start = start.ok_or_else(|| no_segment(range))?;
-    Ok(start..end.max(start))
+    Ok((start..end.max(start), limit.max(start)))
+}
+
+/// Asks the head for the range's producers. It needs format level 4.
+pub async fn producers(cluster: &Cluster, range: RangeId) -> Result<Vec<ProducerState>, WireError> {
+    let head = || {
+        let chains = cluster.metadata.read();
+        let segment = chains.head(range)?;
+        Some(ReplicaAddress {
+            range,
+            segment,
+            node: chains.primary(segment)?,
+        })
+    };
+    let asking = async {
+        loop {
+            if let Some(head) = head()
+                && let Ok(Some(all)) = head.producers(&cluster.nodes).await
+            {
+                return all;
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    };
+    let answer = tokio::time::timeout(cluster.process.limits.query(), asking).await;
+    answer.map_err(|_| unavailable(format!("the head of {range} does not answer")))
 }
 
 fn no_segment(range: RangeId) -> WireError {
@@ -28,6 +76,15 @@ fn no_segment(range: RangeId) -> WireError {
 /// Returns the committed end of `range` as of some moment during the call, and raises its known
 /// end. Retries for `limits.query_ms`, then fails with an error that names the head and its nodes.
 pub async fn latest(cluster: &Cluster, range: RangeId) -> Result<Offset, WireError> {
+    Ok(ends(cluster, range, Isolation::Uncommitted).await?.0)
+}
+
+/// Like [`latest`], and also returns where a reader with this `isolation` must stop.
+pub async fn ends(
+    cluster: &Cluster,
+    range: RangeId,
+    isolation: Isolation,
+) -> Result<(Offset, Offset), WireError> {
     let deadline = Instant::now() + cluster.process.limits.query();
     let _wait = cluster
         .is_group_log(range)
@@ -35,9 +92,13 @@ pub async fn latest(cluster: &Cluster, range: RangeId) -> Result<Offset, WireErr
     let mut error = no_segment(range);
     while let Ok(result) = timeout_at(deadline, ask_current_head(cluster, range)).await {
         match result {
-            Ok(Some(end)) => {
-                cluster.ends.raise(range, end);
-                return Ok(end);
+            Ok(Some(HeadEnds { end, stable })) => {
+                cluster.ends.raise(range, end, stable);
+                match (isolation, stable) {
+                    (Isolation::Uncommitted, _) => return Ok((end, end)),
+                    (Isolation::Committed, Some(stable)) => return Ok((end, stable)),
+                    (Isolation::Committed, None) => {}
+                }
             }
             Ok(None) => {}
             Err(newer) => error = newer,
@@ -57,7 +118,10 @@ pub async fn latest(cluster: &Cluster, range: RangeId) -> Result<Offset, WireErr
 
 /// Like [`ask_head`], but returns `None` as soon as a recovery has ended the head that it asked
 /// first, whose primary may never answer.
-async fn ask_current_head(cluster: &Cluster, range: RangeId) -> Result<Option<Offset>, WireError> {
+async fn ask_current_head(
+    cluster: &Cluster,
+    range: RangeId,
+) -> Result<Option<HeadEnds>, WireError> {
     let mut changes = cluster.metadata.subscribe(range);
     let head = cluster.metadata.read().head(range);
     let is_recovered = |(): &()| {
@@ -74,7 +138,7 @@ async fn ask_current_head(cluster: &Cluster, range: RangeId) -> Result<Option<Of
 
 /// Asks metad's head, then each successor that metad has not recorded yet. Returns `None` if the
 /// metadata lacks one of these segments.
-async fn ask_head(cluster: &Cluster, range: RangeId) -> Result<Option<Offset>, WireError> {
+async fn ask_head(cluster: &Cluster, range: RangeId) -> Result<Option<HeadEnds>, WireError> {
     let (mut head, mut floor, mut owes_gap) = {
         let chains = cluster.metadata.read();
         let floor = chains.decided_end(range);
@@ -90,13 +154,19 @@ async fn ask_head(cluster: &Cluster, range: RangeId) -> Result<Option<Offset>, W
         };
         let view = |chains: &Chains| Some(chains.segment(segment)?.spec.begin_right);
         owes_gap |= matches!(view(&cluster.metadata.read()), Some(BeginRight::Loss(_)));
-        let decision = match replica.committed(&cluster.nodes).await? {
+        let bounds = replica.bounds(&cluster.nodes).await?;
+        let decision = match (bounds.committed, bounds.end) {
             // An accepted loss lowers the end below offsets that readers have seen, until its gap
             // entry is committed.
             (committed, None) if owes_gap && committed <= floor => {
                 return Err(unavailable("the gap of an accepted loss is being written"));
             }
-            (committed, None) => return Ok(Some(committed.max(floor))),
+            (committed, None) => {
+                let end = committed.max(floor);
+                let stable = bounds.open_from.map_or(end, |open| open.min(end));
+                let stable = (bounds.has_begun || end == Offset(0)).then_some(stable);
+                return Ok(Some(HeadEnds { end, stable }));
+            }
             (_, Some(end)) => replica.decision(cluster, end).await?,
         };
         owes_gap &= decision.end == floor;

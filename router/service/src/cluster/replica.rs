@@ -7,6 +7,7 @@ use seam_transport::stream::FrameReader;
 use seam_wire::frame::Frame;
 use seam_wire::gauges::{GaugeUnit, HeadGauge};
 use seam_wire::msg::{Decision, FromSegd, TimeHint, ToSegd};
+use seam_wire::txn::ProducerState;
 use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, WireError};
 use std::ops::Range;
 
@@ -16,6 +17,16 @@ pub struct ReplicaAddress {
     pub range: RangeId,
     pub segment: SegmentId,
     pub node: NodeId,
+}
+
+/// How far a segment reaches.
+pub struct SegmentBounds {
+    pub has_begun: bool,
+    pub committed: Offset,
+    /// The final end, once it is decided.
+    pub end: Option<Offset>,
+    /// The first offset of the oldest open transaction. Only the primary of a head knows it.
+    pub open_from: Option<Offset>,
 }
 
 impl ReplicaAddress {
@@ -30,9 +41,38 @@ impl ReplicaAddress {
         &self,
         nodes: &NodeConnections,
     ) -> Result<(Offset, Option<Offset>), WireError> {
+        let bounds = self.bounds(nodes).await?;
+        Ok((bounds.committed, bounds.end))
+    }
+
+    /// Like [`Self::committed`], with all that the replica tells.
+    pub async fn bounds(&self, nodes: &NodeConnections) -> Result<SegmentBounds, WireError> {
         let request = self.frame(ToSegd::Committed);
         match next_answer(&mut nodes.request(self.node, request).await?).await? {
-            FromSegd::Committed { committed, end, .. } => Ok((committed, end)),
+            FromSegd::Committed {
+                start,
+                committed,
+                end,
+                open_from,
+            } => Ok(SegmentBounds {
+                has_begun: start.is_some(),
+                committed,
+                end,
+                open_from,
+            }),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// Asks the primary for its producers; `None` unless its segment is open. The caller must bound
+    /// the wait.
+    pub async fn producers(
+        &self,
+        nodes: &NodeConnections,
+    ) -> Result<Option<Vec<ProducerState>>, WireError> {
+        let request = self.frame(ToSegd::Producers);
+        match next_answer(&mut nodes.request(self.node, request).await?).await? {
+            FromSegd::Producers { all } => Ok(all),
             other => Err(self.unexpected(&other)),
         }
     }

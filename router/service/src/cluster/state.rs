@@ -1,17 +1,20 @@
 //! What a router knows of its cluster, and how it reaches the other processes.
 
 use super::awaited::AwaitedLogs;
+use super::blocked::BlockedRanges;
 use super::brokers::BrokerList;
 use super::ends::KnownEnds;
 use super::loads::Loads;
 use super::metadata::MetadataCache;
 use super::nodes::NodeConnections;
+use crate::process::error::unavailable;
 use crate::process::state::Process;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
-use seam_wire::RangeId;
+use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::meta::MetaUpdate;
 use seam_wire::topic::is_group_log;
+use seam_wire::{ErrorCode, RangeId, WireError};
 use std::sync::{Arc, OnceLock};
 
 pub struct Cluster {
@@ -20,6 +23,7 @@ pub struct Cluster {
     pub identity: KnownCluster,
     pub metadata: MetadataCache,
     pub ends: KnownEnds,
+    pub blocked: BlockedRanges,
     pub loads: Loads,
     pub awaited: Arc<AwaitedLogs>,
     /// Empty if the updates do not come from metad.
@@ -38,6 +42,18 @@ impl Cluster {
             .read()
             .topic_name(range)
             .is_some_and(is_group_log)
+    }
+
+    /// Fails until the cluster has the format level of transactions.
+    pub fn check_transactions(&self) -> Result<(), WireError> {
+        match self.identity.level() {
+            LEVEL_OF_0_3.. => Ok(()),
+            0 => Err(unavailable("this router has not heard from metad yet")),
+            _ => {
+                let detail = "transactions need `seam cluster finish-upgrade` first";
+                Err(WireError::refused(ErrorCode::NotAuthorized, detail))
+            }
+        }
     }
 
     /// Applies an update from metad, dials new nodes, and wakes the tasks that it concerns.

@@ -3,10 +3,11 @@
 //! Any router can do that, because the group's log orders these changes with those of the members
 //! and of their coordinator. A client needs the rights with which it could use that log itself.
 
-use super::failure::{GroupLogError, STEP_LIMIT};
+use super::failure::GroupLogError;
 use super::log::GroupLog;
 use crate::process::error::unavailable;
 use crate::session::handle::Session;
+use crate::state_log::STEP_LIMIT;
 use crate::tenants::charges::Paid;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -141,6 +142,8 @@ async fn apply_reset(
         FoldOutcome::InUse(_)
         | FoldOutcome::NotAMember
         | FoldOutcome::Fenced(_)
+        | FoldOutcome::ProducerFenced
+        | FoldOutcome::AskAgain
         | FoldOutcome::OtherKind => return Err(GroupLogError::Superseded),
     };
     Ok(GroupAnswer::Refused { why })

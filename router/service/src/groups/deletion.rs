@@ -2,9 +2,10 @@
 //!
 //! The entry in the log decides. Whoever finds it there has metad delete that very log.
 
-use super::failure::{GroupLogError, STEP_LIMIT};
+use super::failure::GroupLogError;
 use super::log::GroupLog;
 use crate::session::handle::Session;
+use crate::state_log::STEP_LIMIT;
 use seam_group::admin::LogId;
 use seam_group::kafka::{KafkaChange, Round};
 use seam_group::log::is_hashed;

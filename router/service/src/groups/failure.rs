@@ -1,10 +1,7 @@
 //! When and how the work on a group's log fails.
 
+use crate::process::error::unavailable;
 use seam_wire::{ErrorCode, WireError};
-use std::time::Duration;
-
-/// The time limit of each step: a call to metad, an append, or the wait for the next records.
-pub const STEP_LIMIT: Duration = Duration::from_secs(5);
 
 /// Why a coordinator cannot go on with a log. It must drop its state and open the log again.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -22,5 +19,14 @@ impl From<WireError> for GroupLogError {
             return GroupLogError::Superseded;
         }
         GroupLogError::Unavailable(error)
+    }
+}
+
+impl From<GroupLogError> for WireError {
+    fn from(error: GroupLogError) -> Self {
+        match error {
+            GroupLogError::Superseded => unavailable(error),
+            GroupLogError::Unavailable(cause) => cause,
+        }
     }
 }

@@ -1,14 +1,15 @@
 //! Finds, creates and lists the logs of consumer groups, for their coordinators (ADR 63).
 
-use super::failure::{GroupLogError, STEP_LIMIT};
-use super::fold::FoldedLog;
+use super::failure::GroupLogError;
 use super::log::GroupLog;
 use crate::cluster::range_name::RangeName;
 use crate::session::handle::Session;
+use crate::state_log::{STEP_LIMIT, StateLog};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use seam_group::kafka::MAX_NAME_BYTES;
 use seam_group::log::{group_of, is_hashed, topic_of};
+use seam_group::replay::Replay;
 use seam_wire::access::Resource;
 use seam_wire::admin::request::{DescribeHeads, EnsureGroup};
 use seam_wire::admin::{GroupNeeds, LogModel};
@@ -60,6 +61,20 @@ impl Session {
         model: &'a TopicConfig,
     ) -> BoxFuture<'a, Result<GroupLog, GroupLogError>> {
         Box::pin(async move {
+            let range = self.ensure_group(client, name, model).await?;
+            let log = GroupLog::open(self, client, Some(name), range).await?;
+            log.unless_deleted().await?.ok_or(GroupLogError::Superseded)
+        })
+    }
+
+    /// Like [`Self::create_group`], but only returns the range of the log.
+    pub(super) fn ensure_group<'a>(
+        &'a self,
+        client: &'a Session,
+        name: &'a str,
+        model: &'a TopicConfig,
+    ) -> BoxFuture<'a, Result<RangeId, GroupLogError>> {
+        Box::pin(async move {
             if name.len() > MAX_NAME_BYTES {
                 let detail = format!("a group's name may have at most {MAX_NAME_BYTES} bytes");
                 return Err(WireError::refused(ErrorCode::InvalidArgument, detail).into());
@@ -81,9 +96,7 @@ impl Session {
             {
                 return Err(error.into());
             }
-            let range = self.wait_for_log(&topic).await?;
-            let log = GroupLog::open(self, client, Some(name), range).await?;
-            log.unless_deleted().await?.ok_or(GroupLogError::Superseded)
+            self.wait_for_log(&topic).await
         })
     }
 
@@ -103,10 +116,11 @@ impl Session {
                 if known.lock().contains_key(&range) {
                     continue;
                 }
-                match FoldedLog::read(self, range).await {
-                    Ok(log) => known
-                        .lock()
-                        .extend(log.state().name().map(|it| (range, it.to_owned()))),
+                match StateLog::<Replay>::read(self, range).await {
+                    Ok(log) => {
+                        let name = log.fold.group().and_then(|it| it.name());
+                        known.lock().extend(name.map(|it| (range, it.to_owned())));
+                    }
                     Err(error) if error.code == ErrorCode::TopicDeleted => {}
                     Err(error) => tracing::warn!(%range, %error, "cannot read the name of a group"),
                 }

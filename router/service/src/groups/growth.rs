@@ -6,7 +6,7 @@
 use crate::session::handle::Session;
 use router_core::Chains;
 use seam_group::entry::Subscription;
-use seam_group::kafka::{KafkaChange, RangeCommit, Round, TopicCommits};
+use seam_group::kafka::{KafkaChange, PendingCommits, RangeCommit, Round, TopicCommits};
 use seam_group::state::Group;
 use seam_wire::topic::MAX_RANGES;
 use std::collections::BTreeMap;
@@ -25,7 +25,9 @@ pub fn prepare(chains: &Chains, group: &Group, changes: &mut [KafkaChange]) -> O
                 round.topics = topics_of(chains, round);
                 round.topics.iter().for_each(&mut note);
             }
-            KafkaChange::Offsets(topics) => topics.iter().for_each(|it| note(&it.topic)),
+            KafkaChange::Offsets(topics) | KafkaChange::Pending(PendingCommits { topics, .. }) => {
+                topics.iter().for_each(|it| note(&it.topic))
+            }
             KafkaChange::Alive | KafkaChange::Name(_) => {}
         }
     }

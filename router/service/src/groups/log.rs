@@ -3,17 +3,18 @@
 //! A change counts only once the coordinator has read it back and the fold has applied it. So a
 //! coordinator that is cut off or superseded confirms nothing.
 
-use super::failure::{GroupLogError, STEP_LIMIT};
-use super::fold::FoldedLog;
+use super::failure::GroupLogError;
 use super::growth;
 use super::upkeep::Upkeep;
 use crate::cluster::offsets;
 use crate::session::handle::Session;
+use crate::state_log::StateLog;
 use futures::future::BoxFuture;
 use seam_group::admin::LogId;
 use seam_group::entry::{GroupEntry, Writer};
 use seam_group::kafka::KafkaChange;
-use seam_group::log::{SNAPSHOT_BYTES, SNAPSHOT_RECORDS, is_plain_name};
+use seam_group::log::is_plain_name;
+use seam_group::replay::Replay;
 use seam_group::state::{FoldOutcome, Group};
 use seam_transport::clock::unix_ms;
 use seam_wire::{ErrorCode, RangeId, WireError};
@@ -32,7 +33,7 @@ pub struct GroupLog {
     pub id: LogId,
     /// The group's name, if the caller knows it and the log's name is its hash.
     hashed_name: Option<String>,
-    log: FoldedLog,
+    log: StateLog<Replay>,
     writer: Writer,
     upkeep: Upkeep,
 }
@@ -54,8 +55,9 @@ impl GroupLog {
                 id: it.id,
             });
         let id = id.ok_or(GroupLogError::Superseded)?;
-        let log = FoldedLog::read(payer, range).await?;
-        if let Some((name, other)) = name.zip(log.state().name())
+        let log = StateLog::<Replay>::read(payer, range).await?;
+        let state = log.fold.group().expect("`read` has found the state");
+        if let Some((name, other)) = name.zip(state.name())
             && name != other
         {
             let detail = format!("the group {other:?} has the same hash; choose another name");
@@ -63,7 +65,7 @@ impl GroupLog {
         }
         let writer = Writer {
             id: rand::random(),
-            read_until: log.state().next(),
+            read_until: state.next(),
         };
         Ok(GroupLog {
             session: session.clone(),
@@ -77,11 +79,11 @@ impl GroupLog {
 
     /// Returns the state as far as the log is read. It includes every write that has returned.
     pub fn state(&self) -> &Group {
-        self.log.state()
+        self.log.fold.group().expect("`open` has found the state")
     }
 
     pub fn range(&self) -> RangeId {
-        self.log.records.range()
+        self.log.range()
     }
 
     /// Returns the ticket by which this writer recognizes its reset.
@@ -91,10 +93,7 @@ impl GroupLog {
 
     /// Charges `payer` for the entries since the last call. A tiny join can rewrite a large round.
     pub fn charge(&mut self, payer: &Session) {
-        /// An entry goes to three nodes, and the router reads it back.
-        const TRANSFERS: usize = 4;
-        let bytes = std::mem::take(&mut self.log.unpaid_bytes);
-        payer.requests().charge(TRANSFERS * bytes);
+        self.log.charge(payer);
     }
 
     /// Appends `changes` in order and reads them back. Returns the outcome of each: `Applied`,
@@ -140,15 +139,10 @@ impl GroupLog {
         }
         let mut folded = self.append(entries).await?.into_iter();
         let outcomes = refusals.into_iter().map(|it| it.or_else(|| folded.next()));
-        // An outcome is missing only if an operator has accepted the loss of its entry.
-        let outcomes: Option<Vec<_>> = outcomes.collect();
-        outcomes.ok_or(GroupLogError::Superseded)
+        Ok(outcomes.flatten().collect())
     }
 
-    /// Appends `entries` and reads them back. Returns the outcomes of this writer's changes.
-    ///
-    /// A due snapshot leads the batch, and a batch ends when the next one is due. So the log always
-    /// has a snapshot within its retention, at whatever moment the router dies.
+    /// Appends `entries` and reads them back. Returns the outcome of each.
     pub async fn append(
         &mut self,
         entries: Vec<GroupEntry>,
@@ -163,36 +157,8 @@ impl GroupLog {
         &mut self,
         entries: Vec<GroupEntry>,
     ) -> Result<Vec<FoldOutcome>, GroupLogError> {
-        let (own, mut outcomes) = (self.writer, Vec::new());
-        let mut entries = entries.into_iter().peekable();
-        while entries.peek().is_some() {
-            let (mut values, mut bytes) = (Vec::from_iter(self.due_snapshot()), 0);
-            while bytes < SNAPSHOT_BYTES
-                && let Some(entry) = entries.next()
-            {
-                let value = entry.encode();
-                bytes += value.len() as u64;
-                values.push(value);
-            }
-            let end = self.log.records.append(&values, STEP_LIMIT).await?;
-            let note = |entry: GroupEntry, outcome: FoldOutcome| {
-                if matches!(entry, GroupEntry::Kafka { writer, .. } if writer == own)
-                    || matches!(entry, GroupEntry::Reset { ticket, .. } if ticket == own.id)
-                {
-                    outcomes.push(outcome);
-                }
-            };
-            self.log.fold_until(end, note).await?;
-        }
-        Ok(outcomes)
-    }
-
-    fn due_snapshot(&self) -> Option<Vec<u8>> {
-        let (records, bytes) = self.state().since_snapshot();
-        (records >= SNAPSHOT_RECORDS || bytes >= SNAPSHOT_BYTES).then(|| {
-            let (at, group) = (self.state().next(), self.state().clone());
-            GroupEntry::Snapshot { at, group }.encode()
-        })
+        let values = Vec::from_iter(entries.iter().map(GroupEntry::encode));
+        Ok(self.log.append(values).await?)
     }
 
     fn check_fence(&self) -> Result<(), GroupLogError> {
@@ -205,12 +171,12 @@ impl GroupLog {
     /// Reads up to the committed end, so that the state shows what others wrote before the call.
     pub fn refresh(&mut self) -> BoxFuture<'_, Result<(), GroupLogError>> {
         Box::pin(async move {
-            let (cluster, range) = (&self.session.cluster, self.log.records.range());
+            let (cluster, range) = (&self.session.cluster, self.log.range());
             if cluster.metadata.read().deleted(range) {
                 return Err(GroupLogError::Superseded);
             }
             let end = offsets::latest(cluster, range).await?;
-            self.log.fold_until(end, |_, _| ()).await?;
+            self.log.fold_until(end).await?;
             self.check_fence()
         })
     }
@@ -220,7 +186,7 @@ impl GroupLog {
         Box::pin(async move {
             if !self.state().members().is_empty() {
                 self.refresh().await?;
-                let evictions = self.log.replay.overdue_evictions(unix_ms() as i64);
+                let evictions = self.log.fold.overdue_evictions(unix_ms() as i64);
                 self.append(evictions).await?;
             }
             Ok(!self.state().members().is_empty())

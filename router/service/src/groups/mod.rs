@@ -1,7 +1,8 @@
 //! Keeps the logs of consumer groups, and serves Kafka's members and the SDK's operators (ADR 87).
 //!
 //! `find` opens a log, `fold` reads it into the group's state, `log` writes to it, `upkeep` adds
-//! what the log itself needs, and `deletion` ends it. `kafka` and `admin` serve the clients.
+//! what the log itself needs, and `deletion` ends it. `kafka` and `admin` serve the clients, and
+//! `transactions` the coordinator of transactions.
 
 mod admin;
 mod deletion;
@@ -12,5 +13,5 @@ mod freshness;
 mod growth;
 pub mod kafka;
 mod log;
-mod own_log;
+mod transactions;
 mod upkeep;

@@ -1,8 +1,8 @@
 //! Keeps a group's log as safe as the topics that it has commits in, free of deleted topics, and
 //! from expiring. Nothing here makes a commit wait for metad.
 
-use super::failure::STEP_LIMIT;
 use crate::session::handle::Session;
+use crate::state_log::STEP_LIMIT;
 use seam_group::ensure::KAFKA_EXPIRE_MS;
 use seam_group::entry::{GroupEntry, Subscription};
 use seam_group::kafka::{KafkaChange, TopicCommits};
@@ -32,6 +32,7 @@ fn topics_of(changes: &[KafkaChange]) -> impl Iterator<Item = &Subscription> {
     fn commits(change: &KafkaChange) -> &[TopicCommits] {
         match change {
             KafkaChange::Offsets(topics) => topics,
+            KafkaChange::Pending(pending) => &pending.topics,
             KafkaChange::Round(_) | KafkaChange::Alive | KafkaChange::Name(_) => &[],
         }
     }

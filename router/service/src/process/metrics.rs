@@ -39,6 +39,16 @@ seam_service::metric_struct! {
         pub inflight_batches: Gauge,
         /// Bytes of unanswered appends.
         pub inflight_bytes: Gauge,
+        /// The age of the oldest open or unfinished transaction that this router follows.
+        pub oldest_transaction_seconds: Gauge,
+        /// Committed transactions whose markers this router has sent.
+        pub transactions_committed: Counter,
+        /// Aborted transactions whose markers this router has sent.
+        pub transactions_aborted: Counter,
+        /// Transactions that this router has aborted for their timeout.
+        pub transactions_expired: Counter,
+        /// Aborts that this router has sent for writes that belonged to no transaction.
+        pub stray_aborts: Counter,
         /// Bytes of valid batches received from clients.
         pub append_bytes: Counter,
         /// Bytes of batches sent to tails.

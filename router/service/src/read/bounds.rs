@@ -8,6 +8,7 @@ use crate::tenants::client::Client;
 use router_core::Chains;
 use seam_wire::admin::{RangeInfo, request};
 use seam_wire::msg::TailFrom;
+use seam_wire::txn::Isolation;
 use seam_wire::{ErrorCode, Offset, RangeId, SegmentId, WireError};
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ pub struct TailBounds {
 
 impl TailBounds {
     /// Finds the bounds in the metadata if possible, else asks the head. A tail that does not
-    /// `follow` ends at the present committed end.
+    /// `follow` ends at the present committed end, or at the stable end.
     ///
     /// # Errors
     /// `Trimmed` below the log start, `OffsetOutOfRange` above the committed end, or the failure to
@@ -37,17 +38,18 @@ impl TailBounds {
         range: RangeId,
         from: TailFrom,
         follow: bool,
+        isolation: Isolation,
     ) -> Result<Self, WireError> {
         let cluster = &reads.cluster;
         if let Some(bounds) = Self::from_metadata(&cluster.metadata.read(), range, from, follow) {
             return Ok(bounds);
         }
         let head = cluster.metadata.read().head(range);
-        let log = offsets::readable(cluster, range).await;
-        let log = log.map_err(|error| explain(cluster, range, from, error))?;
+        let log = offsets::readable_for(cluster, range, isolation).await;
+        let (log, limit) = log.map_err(|error| explain(cluster, range, from, error))?;
         let start = match from {
             TailFrom::Earliest => log.start,
-            TailFrom::Latest => log.end,
+            TailFrom::Latest => limit,
             TailFrom::Offset(offset) => offset,
         };
         if start < log.start {
@@ -63,7 +65,7 @@ impl TailBounds {
         }
         Ok(TailBounds {
             start,
-            until: (!follow).then_some(log.end),
+            until: (!follow).then_some(limit.max(start)),
             sealed_only: false,
             may_lag: start < log.end,
         })

@@ -16,9 +16,10 @@ use kafka_core::fetch::Progress;
 use parking_lot::Mutex;
 use seam_service::memory_limit::MemoryLimit;
 use seam_transport::pool::Held;
-use seam_wire::batch::{BatchHeader, without_empty};
+use seam_wire::batch::{self, BatchHeader, without_empty};
 use seam_wire::msg::TailFrom;
 use seam_wire::policy::Operation;
+use seam_wire::txn::Isolation;
 use seam_wire::{Offset, RangeId, WireError};
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -72,6 +73,7 @@ impl Cursor {
         client: &Client,
         name: RangeName,
         from: Offset,
+        isolation: Isolation,
         news: Arc<News>,
     ) -> Result<Cursor, WireError> {
         let (range, grant) =
@@ -80,12 +82,14 @@ impl Cursor {
         client.requests().charge(REQUEST_BYTES);
         let buffer = Buffer {
             next: from,
+            read_end: from,
             ..Buffer::default()
         };
         let shared = Arc::new(Shared {
             cluster: reads.cluster.clone(),
             range,
             grant,
+            isolation,
             end: reads.cluster.ends.of(range),
             buffer: Mutex::new(buffer),
             room: Notify::new(),
@@ -133,7 +137,8 @@ impl Cursor {
         let (count, mut idle) = (self.news.count.load(SeqCst), self.idle.lock());
         if let Some((seen, progress)) = *idle
             && seen == count
-            && progress.end >= Some(self.end.get())
+            && let (end, stable) = self.end.both()
+            && (progress.end >= Some(end) && progress.stable >= stable)
         {
             return Ok(progress);
         }
@@ -145,14 +150,24 @@ impl Cursor {
     fn read_progress(&self) -> Result<Progress, WireError> {
         self.shared.grant.check()?;
         let start = self.shared.log_start()?;
-        let buffer = self.shared.buffer.lock();
+        let mut buffer = self.shared.buffer.lock();
+        let (end, stable) = self.shared.end.both();
+        let (end, mut stable) = (end.max(start), stable.max(start));
+        let limit = match self.shared.isolation {
+            Isolation::Committed => {
+                stable = stable.max(buffer.read_end.min(end));
+                stable
+            }
+            Isolation::Uncommitted => end,
+        };
+        buffer.cover_last_offsets(limit);
         if let Some(error) = buffer.error.as_ref().filter(|_| buffer.bytes == 0) {
             return Err(error.clone());
         }
-        let end = self.shared.end.get().max(start);
         Ok(Progress {
             start,
             end: buffer.knows_end.then_some(end),
+            stable,
             bytes: buffer.bytes,
             is_full: buffer.is_full(&self.shared.cluster.process.memory),
         })
@@ -176,6 +191,8 @@ impl Cursor {
 struct Buffer {
     /// The first offset that the client has not taken.
     next: Offset,
+    /// The offset after all that the task has read.
+    read_end: Offset,
     /// Runs of whole batches, each with the offset after its last record.
     runs: VecDeque<(Bytes, Offset)>,
     /// The size of `runs`.
@@ -191,6 +208,28 @@ impl Buffer {
     /// While memory is short, a cursor holds only one message, as a native tail does.
     fn is_full(&self, memory: &MemoryLimit) -> bool {
         self.bytes > 0 && (self.bytes >= self.limit_bytes || memory.is_short())
+    }
+
+    /// Adds the entries below `next`, without empty ones and markers. Some Kafka clients stick at a
+    /// batch without records, and all move on with the batch behind it.
+    fn push(&mut self, entries: &Bytes, next: Offset) {
+        for run in without_empty(entries).expect("the relay has parsed each header") {
+            self.bytes += run.0.len();
+            self.runs.push_back(run);
+        }
+        self.read_end = next;
+    }
+
+    /// Adds an empty entry if the client can read up to `limit`, and no batch ends there. The
+    /// client gets it as a marker, so that its position reaches the end.
+    fn cover_last_offsets(&mut self, limit: Offset) {
+        let covered = self.runs.back().map_or(self.next, |(_, end)| *end);
+        if self.knows_end && limit <= self.read_end && covered < self.read_end {
+            let entry = batch::empty(covered, covered.until(self.read_end));
+            let entry = entry.expect("other entries have had these offsets");
+            self.bytes += entry.len();
+            self.runs.push_back((entry, self.read_end));
+        }
     }
 
     fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Vec<Bytes> {
@@ -222,6 +261,7 @@ struct Shared {
     cluster: Arc<Cluster>,
     range: RangeId,
     grant: Grant,
+    isolation: Isolation,
     end: Arc<KnownEnd>,
     buffer: Mutex<Buffer>,
     /// Notified when the buffer may no longer be full.
@@ -296,7 +336,8 @@ impl Shared {
     ) -> WireError {
         let from = TailFrom::Offset(from);
         // The box frees the large state of the first query, which each idle cursor would keep.
-        let mut tail = match Box::pin(Tail::open(reads, client, name, from, true)).await {
+        let opening = Tail::open(reads, client, name, from, true, self.isolation);
+        let mut tail = match Box::pin(opening).await {
             Ok(tail) => tail,
             Err(error) => return error,
         };
@@ -305,16 +346,9 @@ impl Shared {
                 FeedItem::Records(records) => records,
                 FeedItem::End(end) => return end.expect_err("a tail that follows has no end"),
             };
+            self.end.note_transactions(records.has_transactions);
             self.end.raise(records.next);
-            self.publish(move |buffer| {
-                // Some Kafka clients stick at a batch without records. No log ends in an empty
-                // entry, so the client moves on with the entry behind it.
-                let runs = without_empty(&records.payload);
-                for run in runs.expect("the relay has parsed each header") {
-                    buffer.bytes += run.0.len();
-                    buffer.runs.push_back(run);
-                }
-            });
+            self.publish(move |buffer| buffer.push(&records.payload, records.next));
             self.refresh_end();
             tokio::select! {
                 biased;
@@ -338,7 +372,7 @@ impl Shared {
     /// because its client expects all that was acknowledged before it came. Never returns.
     async fn learn_end(&self) -> Infallible {
         loop {
-            let told = Box::pin(offsets::latest(&self.cluster, self.range)).await;
+            let told = Box::pin(offsets::ends(&self.cluster, self.range, self.isolation)).await;
             if told.is_ok() {
                 self.publish(|buffer| buffer.knows_end = true);
                 return std::future::pending().await;

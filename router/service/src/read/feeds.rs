@@ -39,6 +39,8 @@ pub struct Records {
     /// The offset after the last record.
     pub next: Offset,
     pub payload: Bytes,
+    /// True if one of them belongs to a transaction.
+    pub has_transactions: bool,
     /// The trace of a roll, if these are the first records of its new segment.
     pub roll_trace: Option<TraceContext>,
 }

@@ -1,9 +1,11 @@
 //! Brings records from the nodes. They pass `relay` and `feeds`, and then a `tail` or a search in
-//! `times`. A `cursor` keeps a tail open for a client that pulls.
+//! `times`. A `cursor` keeps a tail open for a client that pulls, and `lookahead` hides aborted
+//! transactions from a tail.
 
 pub mod bounds;
 pub mod cursor;
 pub mod feeds;
+mod lookahead;
 pub mod relay;
 mod shared_call;
 pub mod state;

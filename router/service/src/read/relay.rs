@@ -13,7 +13,7 @@ use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::frame::Frame;
 use seam_wire::message::Form;
 use seam_wire::msg::{FromSegd, ToSegd};
-use seam_wire::{Offset, RangeId, TraceContext, WireError};
+use seam_wire::{Offset, RangeId, TraceContext, WireError, batch};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -299,6 +299,7 @@ impl RelayLoop<'_> {
                 let (since, roll_trace) = (Instant::now(), self.roll_trace.take());
                 let records = Records {
                     next,
+                    has_transactions: batch::has_transactions(&payload),
                     payload,
                     roll_trace,
                 };

@@ -2,6 +2,7 @@
 
 use super::bounds::{TailBounds, explain};
 use super::feeds::{FeedItem, FeedReader, Feeds, Position, Records, SMALL_BYTES};
+use super::lookahead::Lookahead;
 use super::relay::{SLOW_CLIENT, join_feed};
 use super::state::Reads;
 use crate::cluster::offsets;
@@ -15,6 +16,7 @@ use crate::tenants::quotas::WASTED_READ_BYTES;
 use seam_transport::pool::{Held, Tally};
 use seam_wire::msg::TailFrom;
 use seam_wire::policy::Operation;
+use seam_wire::txn::Isolation;
 use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -30,6 +32,9 @@ pub struct Tail<'a> {
     position: Position,
     /// `None` while the tail belongs to no feed. It joins one when the client wants more.
     feed: Option<FeedReader>,
+    isolation: Isolation,
+    /// Replaces `feed` once a tail of committed records has met a transaction.
+    lookahead: Option<Box<Lookahead>>,
     /// The query for the committed end, while `position` ends with the sealed segments.
     real_end: Option<AbortOnDropHandle<Result<Offset, WireError>>>,
     /// True once the tail has delivered these sealed segments.
@@ -49,16 +54,18 @@ impl<'a> Tail<'a> {
         name: RangeName,
         from: TailFrom,
         follow: bool,
+        isolation: Isolation,
     ) -> Result<Self, WireError> {
         let cluster = &reads.cluster;
         let (range, grant) = client.grant(&cluster.metadata, Operation::Read, name)?;
         cluster.process.metrics.tails_opened.inc();
         let place = client.tail_place()?;
-        let bounds = TailBounds::find(reads, client, range, from, follow).await;
+        let bounds = TailBounds::find(reads, client, range, from, follow, isolation).await;
         let bounds = bounds.inspect_err(|error| count_failure(cluster, error))?;
         let real_end = bounds.sealed_only.then(|| {
             let cluster = cluster.clone();
-            let query = async move { offsets::latest(&cluster, range).await };
+            let query =
+                async move { Ok(offsets::readable_for(&cluster, range, isolation).await?.1) };
             AbortOnDropHandle::new(tokio::spawn(query))
         });
         let (next, until) = (bounds.start, bounds.until);
@@ -74,6 +81,8 @@ impl<'a> Tail<'a> {
                 .of(cluster.metadata.read().topic_name(range)),
             position: Position { range, next, until },
             feed: None,
+            isolation,
+            lookahead: None,
             real_end,
             awaits_real_end: false,
             reserved: None,
@@ -103,7 +112,8 @@ impl<'a> Tail<'a> {
         async move { grant.until_revoked().await }
     }
 
-    /// Waits for the next records or the tail's end. No call may follow the end. Cancel safe.
+    /// Waits for the next records or the tail's end. No call may follow the end. A message is empty
+    /// if the tail still reads ahead for a transaction's outcome. Cancel safe.
     pub async fn next(&mut self) -> FeedItem {
         let end = loop {
             if self.awaits_real_end
@@ -111,15 +121,25 @@ impl<'a> Tail<'a> {
             {
                 break Err(error);
             }
-            let join = || join_feed(self.feeds, self.position, &self.grant.shares().feeds);
-            match self.feed.get_or_insert_with(join).next().await {
+            match self.read().await {
+                Some(FeedItem::Records(records)) if self.needs_lookahead(&records) => {
+                    let (shares, feed) = (self.grant.shares(), self.feed.take());
+                    let new = Lookahead::new(self.feeds, shares, self.position, records, feed);
+                    self.lookahead = Some(Box::new(new));
+                    // The stable end may lie inside the sealed segments.
+                    self.awaits_real_end = self.real_end.is_some();
+                }
                 Some(FeedItem::Records(records)) => {
                     let Some(records) = self.hold(records).await else {
                         continue;
                     };
+                    let read_bytes = match &mut self.lookahead {
+                        Some(lookahead) => std::mem::take(&mut lookahead.unpaid_bytes),
+                        None => records.payload.len(),
+                    };
                     if self.meter.throttle.rate().is_some() {
                         // The wait is boxed, or every tail would have its size.
-                        Box::pin(self.wait_for_quota(records.payload.len())).await;
+                        Box::pin(self.wait_for_quota(read_bytes)).await;
                     }
                     if let Err(error) = self.grant.check() {
                         return FeedItem::End(Err(error));
@@ -143,6 +163,22 @@ impl<'a> Tail<'a> {
         FeedItem::End(end.inspect_err(|error| count_failure(self.cluster, error)))
     }
 
+    /// Returns the next item, or `None` if the tail's feed has dropped it. Cancel safe.
+    async fn read(&mut self) -> Option<FeedItem> {
+        let shares = self.grant.shares();
+        if let Some(lookahead) = &mut self.lookahead {
+            return Some(Box::pin(lookahead.next(self.feeds, shares, self.position)).await);
+        }
+        let join = || join_feed(self.feeds, self.position, &shares.feeds);
+        self.feed.get_or_insert_with(join).next().await
+    }
+
+    fn needs_lookahead(&self, records: &Records) -> bool {
+        records.has_transactions
+            && self.isolation == Isolation::Committed
+            && self.lookahead.is_none()
+    }
+
     /// Counts `records` against the principal until its client has taken them. Without room it
     /// drops them and the feed, waits for room, and returns `None`. Cancel safe.
     async fn hold(&mut self, records: Arc<Records>) -> Option<Arc<Records>> {
@@ -159,12 +195,14 @@ impl<'a> Tail<'a> {
         } else {
             drop(records);
             self.feed = None;
+            self.lookahead.iter_mut().for_each(|it| it.release());
             self.reserved = Some(share.take(bytes).await);
             return None;
         };
         Some(Arc::new(Records {
             next: records.next,
             payload: held.attach_to(records.payload.clone()),
+            has_transactions: records.has_transactions,
             roll_trace: records.roll_trace,
         }))
     }
@@ -180,6 +218,7 @@ impl<'a> Tail<'a> {
             _ = self.cluster.process.memory.shortage() => {
                 self.cluster.process.metrics.tail_buffers_dropped.inc();
                 drop(feed);
+                self.lookahead.iter_mut().for_each(|it| it.release());
                 drop(turn.await);
             }
         }
@@ -207,6 +246,7 @@ impl<'a> Tail<'a> {
         self.cluster.process.memory.shortage().await;
         self.cluster.process.metrics.tail_buffers_dropped.inc();
         self.feed = None;
+        self.lookahead.iter_mut().for_each(|it| it.release());
         std::future::pending().await
     }
 }

@@ -13,9 +13,18 @@ use crate::tenants::charges::Paid;
 use futures::future::BoxFuture;
 use seam_wire::msg::{TailFrom, TimeKind};
 use seam_wire::policy::Operation;
+use seam_wire::txn::{Isolation, ProducerState};
 use seam_wire::{Offset, RangeId, SegmentId, WireError};
 use std::ops::Range;
 use std::sync::Arc;
+
+pub struct RangeEnds {
+    pub range: RangeId,
+    /// The offsets from the log start to the committed end.
+    pub log: Range<Offset>,
+    /// Where the reader must stop now: at the stable end, or at the committed end.
+    pub limit: Offset,
+}
 
 impl Session {
     /// Finds a range to append to. Fails if the client may not write to the topic, or the range is
@@ -42,9 +51,17 @@ impl Session {
         name: RangeName,
         from: TailFrom,
         follow: bool,
+        isolation: Isolation,
     ) -> BoxFuture<'_, Result<Tail<'_>, WireError>> {
         self.note_use(&name);
-        Box::pin(Tail::open(&self.reads, &self.client, name, from, follow))
+        Box::pin(Tail::open(
+            &self.reads,
+            &self.client,
+            name,
+            from,
+            follow,
+            isolation,
+        ))
     }
 
     /// Opens a cursor at `from` without waiting for a node. It notifies `news` when it has more
@@ -57,22 +74,38 @@ impl Session {
         &self,
         name: RangeName,
         from: Offset,
+        isolation: Isolation,
         news: Arc<News>,
     ) -> Result<Cursor, WireError> {
         self.note_use(&name);
-        Cursor::open(&self.reads, &self.client, name, from, news)
+        Cursor::open(&self.reads, &self.client, name, from, isolation, news)
     }
 
-    /// Returns a range's id, and its offsets from the log start to the committed end. Fails if the
-    /// client may not describe the topic, the range is unknown, or its head does not answer.
+    /// Returns a range's ends. Fails if the client may not describe the topic, the range is
+    /// unknown, or its head does not answer.
     pub fn offsets(
         &self,
         _: Paid,
         name: RangeName,
-    ) -> BoxFuture<'_, Result<(RangeId, Range<Offset>), WireError>> {
+        isolation: Isolation,
+    ) -> BoxFuture<'_, Result<RangeEnds, WireError>> {
         Box::pin(async move {
             let range = self.resolve(Operation::Describe, name)?;
-            Ok((range, offsets::readable(&self.cluster, range).await?))
+            let (log, limit) = offsets::readable_for(&self.cluster, range, isolation).await?;
+            Ok(RangeEnds { range, log, limit })
+        })
+    }
+
+    /// Returns the producers that a range remembers. The client must be allowed to read it.
+    pub fn producers(
+        &self,
+        _: Paid,
+        name: RangeName,
+    ) -> BoxFuture<'_, Result<Vec<ProducerState>, WireError>> {
+        Box::pin(async move {
+            let range = self.resolve(Operation::Read, name)?;
+            self.cluster.check_transactions()?;
+            offsets::producers(&self.cluster, range).await
         })
     }
 
@@ -90,8 +123,16 @@ impl Session {
         _: Paid,
         name: RangeName,
         target_ms: i64,
+        isolation: Isolation,
     ) -> BoxFuture<'_, Result<Option<TimedOffset>, WireError>> {
-        Box::pin(async move { self.search(name).await?.first_since(target_ms).await })
+        Box::pin(async move {
+            let found = self
+                .search(name.clone())
+                .await?
+                .first_since(target_ms)
+                .await?;
+            self.if_readable(name, found, isolation).await
+        })
     }
 
     /// Searches for the first record with the largest timestamp.
@@ -99,8 +140,27 @@ impl Session {
         &self,
         _: Paid,
         name: RangeName,
+        isolation: Isolation,
     ) -> BoxFuture<'_, Result<Option<TimedOffset>, WireError>> {
-        Box::pin(async move { self.search(name).await?.largest().await })
+        Box::pin(async move {
+            let found = self.search(name.clone()).await?.largest().await?;
+            self.if_readable(name, found, isolation).await
+        })
+    }
+
+    /// Hides a record behind the stable end from a reader of committed records, as Kafka does.
+    async fn if_readable(
+        &self,
+        name: RangeName,
+        found: Option<TimedOffset>,
+        isolation: Isolation,
+    ) -> Result<Option<TimedOffset>, WireError> {
+        if found.is_none() || isolation == Isolation::Uncommitted {
+            return Ok(found);
+        }
+        let range = self.resolve(Operation::Describe, name)?;
+        let (_, stable) = offsets::ends(&self.cluster, range, isolation).await?;
+        Ok(found.filter(|record| record.offset < stable))
     }
 
     /// Returns where a reader starts who wants all records since `target_ms`. Without such a record

@@ -85,6 +85,16 @@ impl Grant {
         })
     }
 
+    /// Fails unless the client may write to the topic in the transactions of `id`.
+    pub fn check_transactional_id(&self, id: Option<&str>) -> Result<(), WireError> {
+        let Some(id) = id.filter(|_| !self.is_for_group()) else {
+            let detail = "only a producer with a transactional id may send a transactional batch";
+            return Err(WireError::refused(ErrorCode::BadBatch, detail));
+        };
+        self.client
+            .check(Operation::Write, Resource::TransactionalId(id))
+    }
+
     /// Whether the topic is the log of a consumer group.
     pub fn is_for_group(&self) -> bool {
         is_internal(&self.topic)

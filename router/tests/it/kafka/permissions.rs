@@ -20,6 +20,7 @@ use std::fmt::Debug;
 const TOPIC: i16 = 29;
 const GROUP: i16 = 30;
 const CLUSTER: i16 = 31;
+const TXN: i16 = 53;
 
 /// An anonymous client of a router in the mode `enforce`.
 struct Probe {
@@ -70,6 +71,7 @@ impl Probe {
         let resource = match error {
             TOPIC => "topic:*",
             GROUP => "group:*",
+            TXN => "transactional-id:*",
             _ => "cluster",
         };
         let (all, one) = (format!("all {resource}"), format!("{operation} {resource}"));
@@ -152,6 +154,10 @@ async fn probe_topic(probe: &mut Probe, name: &'static str) {
     let mut moves = kafka::ListPartitionReassignmentsRequest::default();
     add(moves.topics.insert(Vec::new())).name = topic(name);
     probe.needs("describe", TOPIC, 0, &moves).await;
+    let mut producers = kafka::DescribeProducersRequest::default();
+    add(&mut producers.topics).name = topic(name);
+    add(&mut producers.topics[0].partition_indexes);
+    probe.needs("read", TOPIC, 0, &producers).await;
 
     probe.edit(AddRule, "allow", "read group:*").await;
     probe.needs("read", TOPIC, 8, &commit(name)).await;
@@ -182,6 +188,27 @@ async fn probe_group(probe: &mut Probe) {
     probe.needs("describe", GROUP, 5, &describe).await;
     let delete = kafka::DeleteGroupsRequest::default().with_groups_names(names);
     probe.needs("delete", GROUP, 2, &delete).await;
+}
+
+/// These requests name the transactional id "".
+async fn probe_transactional_id(probe: &mut Probe) {
+    let find = kafka::FindCoordinatorRequest::default().with_key_type(1);
+    probe.needs("describe", TXN, 3, &find).await;
+    let init = kafka::InitProducerIdRequest::default();
+    probe.needs("write", TXN, 4, &init).await;
+    let mut partitions = kafka::AddPartitionsToTxnRequest::default();
+    add(&mut add(&mut partitions.v3_and_below_topics).partitions);
+    probe.needs("write", TXN, 3, &partitions).await;
+    let group = kafka::AddOffsetsToTxnRequest::default();
+    probe.needs("write", TXN, 3, &group).await;
+    let mut commit = kafka::TxnOffsetCommitRequest::default();
+    add(&mut add(&mut commit.topics).partitions);
+    probe.needs("write", TXN, 3, &commit).await;
+    let end = kafka::EndTxnRequest::default();
+    probe.needs("write", TXN, 3, &end).await;
+    let mut describe = kafka::DescribeTransactionsRequest::default();
+    add(&mut describe.transactional_ids);
+    probe.needs("describe", TXN, 0, &describe).await;
 }
 
 async fn probe_cluster(probe: &mut Probe) {
@@ -249,6 +276,7 @@ async fn every_request_needs_its_rule_whether_or_not_the_topic_exists() {
     probe_topic(&mut probe, "t").await;
     probe_topic(&mut probe, "missing").await;
     probe_group(&mut probe).await;
+    probe_transactional_id(&mut probe).await;
     probe_cluster(&mut probe).await;
     let free = APIS.iter().map(|api| api.key);
     let free = Vec::from_iter(free.filter(|key| !probe.refused.contains(&(*key as i16))));
@@ -258,6 +286,7 @@ async fn every_request_needs_its_rule_whether_or_not_the_topic_exists() {
         ApiKey::ApiVersions,
         ApiKey::SaslAuthenticate,
         ApiKey::DescribeCluster,
+        ApiKey::ListTransactions,
     ];
     assert_eq!(free, expected, "a new request needs its row in this test");
 

@@ -96,15 +96,13 @@ async fn without_acks_a_success_is_silent_and_a_failure_closes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn producers_get_their_own_ids_and_no_transactions() {
+async fn producers_get_their_own_ids() {
     let world = World::start(|_| {}).await;
     let mut client = world.kafka().await;
-    let mut init = InitProducerIdRequest::default().with_transactional_id(None);
+    let init = InitProducerIdRequest::default().with_transactional_id(None);
     let (first, second) = (client.call(4, &init).await, client.call(4, &init).await);
     assert_eq!((first.error_code, first.producer_epoch), (0, 0));
     assert!(first.producer_id.0 >= 0 && first.producer_id != second.producer_id);
-    init.transactional_id = Some(StrBytes::from_static_str("x").into());
-    assert_eq!(client.call(4, &init).await.error_code, 53);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

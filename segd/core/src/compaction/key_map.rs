@@ -2,15 +2,23 @@
 //!
 //! The map holds only a hash of each key. When it is full, it ends at the first record with another
 //! key, and the next pass goes on from there.
+//!
+//! Aborted records must not enter the map. So it pauses at the first transactional batch, and only
+//! looks for outcomes in the rest of the inputs. A second reading then maps what is decided.
 
 use bytes::Bytes;
 use seam_wire::Offset;
 use seam_wire::batch::{self, BatchError, BatchHeader, EntryKind, RecordKey};
 use seam_wire::compaction::PassRules;
+use seam_wire::txn::Filter;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// The memory of one key, in the map and in the rewriter's list of offsets.
 const KEY_BYTES: u64 = 64;
+
+/// The map has room for one aborted transaction beside this many keys.
+const KEYS_PER_ABORTED: u64 = 8;
 
 /// Returns how many keys fit into an eighth of a node's memory.
 pub fn max_keys(memory_bytes: u64) -> u64 {
@@ -21,6 +29,17 @@ pub fn max_keys(memory_bytes: u64) -> u64 {
 /// one, and the same on all builders.
 pub type KeyHasher = fn(&[u8]) -> u128;
 
+/// How far the map is with the transactions of the inputs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reading {
+    /// The map has met no transactional batch.
+    Plain,
+    /// The map has paused at this offset, and looks for outcomes.
+    Outcomes { paused_at: Offset },
+    /// The map knows the outcomes below `until`, and maps the offsets from `from` up to there.
+    Second { from: Offset, until: Offset },
+}
+
 #[derive(Debug)]
 pub struct KeyMap {
     pub(super) rules: PassRules,
@@ -30,16 +49,22 @@ pub struct KeyMap {
     full_at: Option<Offset>,
     /// A record without a key, or a gap entry, lies among the mapped records.
     pub(super) has_keyless: bool,
+    reading: Reading,
+    pub(super) outcomes: Filter,
 }
 
 impl KeyMap {
     pub fn new(rules: PassRules, hash: KeyHasher) -> Self {
+        let start = rules.clean.max(rules.floor);
+        let max_aborted = 1 + rules.max_keys / KEYS_PER_ABORTED;
         KeyMap {
             rules,
             hash,
             last: BTreeMap::new(),
-            full_at: (rules.max_keys == 0).then_some(rules.clean.max(rules.floor)),
+            full_at: (rules.max_keys == 0).then_some(start),
             has_keyless: false,
+            reading: Reading::Plain,
+            outcomes: Filter::new(start, max_aborted as usize),
         }
     }
 
@@ -48,9 +73,24 @@ impl KeyMap {
         self.rules.clean.max(self.rules.floor)
     }
 
-    /// Returns whether the map needs any of the next entries, which lie below `end`.
-    pub fn needs(&self, end: Offset) -> bool {
-        self.full_at.is_none() && end > self.start()
+    /// Returns whether the map needs any of the next entries, which have these offsets.
+    pub fn needs(&self, offsets: Range<Offset>) -> bool {
+        let is_wanted = match self.reading {
+            Reading::Plain => offsets.end > self.start(),
+            Reading::Outcomes { .. } => self.outcomes.can_advance(),
+            Reading::Second { from, until } => offsets.end > from && offsets.start < until,
+        };
+        self.full_at.is_none() && is_wanted
+    }
+
+    /// Ends a reading of the inputs. Returns true if the map needs another.
+    pub fn rewind(&mut self) -> bool {
+        let Reading::Outcomes { paused_at: from } = self.reading else {
+            return false;
+        };
+        let until = self.outcomes.decided_end();
+        self.reading = Reading::Second { from, until };
+        true
     }
 
     /// Maps the next entries of the inputs. Fails if a batch is invalid.
@@ -58,19 +98,35 @@ impl KeyMap {
         for entry in batch::split(entries) {
             let entry = entry?;
             let header = BatchHeader::parse(&entry)?;
-            match header.kind {
-                EntryKind::Records if self.needs(header.next_offset()) => {
-                    batch::keys(&entry, |record| self.add_record(record))?
-                }
-                EntryKind::Gap => self.has_keyless = true,
-                EntryKind::Records | EntryKind::Empty => {}
+            if self.needs(header.base_offset..header.next_offset()) {
+                self.add_entry(&header, &entry)?;
             }
         }
         Ok(())
     }
 
+    fn add_entry(&mut self, header: &BatchHeader, entry: &Bytes) -> Result<(), BatchError> {
+        if self.reading == Reading::Plain && header.is_transactional {
+            let paused_at = header.base_offset.max(self.start());
+            self.reading = Reading::Outcomes { paused_at };
+        }
+        if let Reading::Outcomes { .. } = self.reading {
+            let is_scanned = self.outcomes.scan(header);
+            let why = "an earlier pass has changed an undecided transaction";
+            return is_scanned.then_some(()).ok_or(BatchError::Gap(why));
+        }
+        match header.kind {
+            EntryKind::Records if !self.outcomes.is_aborted(header) => {
+                batch::keys(entry, |record| self.add_record(record))?
+            }
+            EntryKind::Gap => self.has_keyless = true,
+            EntryKind::Records | EntryKind::Empty | EntryKind::Marker(_) => {}
+        }
+        Ok(())
+    }
+
     fn add_record(&mut self, record: RecordKey<'_>) {
-        if !self.needs(record.offset.plus(1)) {
+        if !self.needs(record.offset..record.offset.plus(1)) {
             return;
         }
         let Some(hash) = record.key.map(self.hash) else {
@@ -86,7 +142,16 @@ impl KeyMap {
 
     /// Returns the offset up to which the map has looked, if the inputs end at `end`.
     pub(super) fn end(&self, end: Offset) -> Offset {
-        self.full_at.map_or(end, |at| at.min(end))
+        let stops = self.full_at.into_iter().chain(self.decided_end());
+        stops.fold(end, Offset::min)
+    }
+
+    /// Returns the offset below which the map knows all outcomes, if it has looked for any.
+    pub(super) fn decided_end(&self) -> Option<Offset> {
+        match self.reading {
+            Reading::Second { until, .. } => Some(until),
+            Reading::Plain | Reading::Outcomes { .. } => None,
+        }
     }
 
     /// Returns whether the map knows a record with this key after `offset`.

@@ -4,8 +4,11 @@
 //! keep each key's last record, records without a key, and gap entries. From there on they keep
 //! everything, also tombstones, whose keys may still have older records (invariant C2).
 //!
-//! The record just below the clean offset stays even if it is an expired tombstone. So no log ends
-//! in an empty entry, and a reader's last record tells it that it has reached the end.
+//! The record just below the clean offset stays even if it is an expired tombstone. So a log
+//! without transactions never ends in an empty entry.
+//!
+//! Below the clean offset all transactions are decided. Their markers and aborted batches go, and
+//! the committed batches become plain ones.
 
 use super::KeyMap;
 use crate::traps::{self, Trap};
@@ -24,14 +27,18 @@ pub struct Rewriter {
     /// The outputs so far cover the offsets below this one.
     covered: Offset,
     has_new_tombstones: bool,
+    awaits_marker: bool,
 }
 
 impl Rewriter {
     /// `map` has seen all that it needs of the inputs, which have the offsets `start..end`.
     pub fn new(map: KeyMap, start: Offset, end: Offset) -> Self {
+        let clean = map.end(end).max(map.rules.clean);
+        let is_undecided = map.decided_end() == Some(clean) && clean < end;
         Rewriter {
             last_offsets: map.last_offsets(),
-            clean: map.end(end).max(map.rules.clean),
+            clean,
+            awaits_marker: is_undecided && !map.outcomes.is_full_at(clean),
             covered: start,
             has_new_tombstones: false,
             map,
@@ -46,6 +53,11 @@ impl Rewriter {
     /// Returns whether the outputs so far have a tombstone that this pass has mapped.
     pub fn has_new_tombstones(&self) -> bool {
         self.has_new_tombstones
+    }
+
+    /// Returns whether only more inputs can raise the clean offset.
+    pub fn awaits_marker(&self) -> bool {
+        self.awaits_marker
     }
 
     /// Takes the next entries of the inputs, and returns the next ones of the output, if any.
@@ -78,13 +90,34 @@ impl Rewriter {
         let (base, next) = (header.base_offset, header.next_offset());
         let is_unmapped = base >= self.clean && !traps::active(Trap::TombstoneAboveClean);
         match header.kind {
-            EntryKind::Empty => Ok(Vec::new()),
+            EntryKind::Marker(_) if base >= self.clean => Ok(vec![entry]),
+            EntryKind::Empty | EntryKind::Marker(_) => Ok(Vec::new()),
             EntryKind::Records | EntryKind::Gap if next <= self.map.rules.floor => Ok(Vec::new()),
             EntryKind::Gap => Ok(vec![entry]),
             EntryKind::Records if is_unmapped => Ok(vec![entry]),
             EntryKind::Records if self.is_superseded(base..next) => Ok(Vec::new()),
+            EntryKind::Records if header.is_transactional => {
+                self.kept_of_transaction(&header, entry)
+            }
             EntryKind::Records => batch::thin(&entry, |record| self.keeps(record)),
         }
+    }
+
+    fn kept_of_transaction(
+        &mut self,
+        header: &BatchHeader,
+        entry: Bytes,
+    ) -> Result<Vec<Bytes>, BatchError> {
+        // An undecided batch begins below the clean offset only if the floor lies inside it.
+        if Some(header.next_offset()) > self.map.decided_end() {
+            return batch::thin(&entry, |record| self.keeps(record));
+        }
+        if self.map.outcomes.is_aborted(header) {
+            return Ok(Vec::new());
+        }
+        batch::verify_crc(&entry)?;
+        let plain = batch::without_transaction(entry);
+        batch::thin(&plain, |record| self.keeps(record))
     }
 
     /// Returns whether the map shows that each record at these offsets has a later one. The builder

@@ -2,10 +2,10 @@
 
 use super::*;
 use bytes::Bytes;
-use seam_wire::Offset;
 use seam_wire::batch::{self, BatchBuilder, BatchError, Compression, DecodedRecord, EntryKind};
 use seam_wire::compaction::PassRules;
 use seam_wire::mix::SplitMix64;
+use seam_wire::{Offset, ProducerId, txn};
 
 type Outcome<T = ()> = Result<T, BatchError>;
 
@@ -15,6 +15,7 @@ struct Log {
     entries: Vec<Bytes>,
     end: Offset,
     clean: Offset,
+    awaits_marker: bool,
 }
 
 impl Log {
@@ -31,6 +32,28 @@ impl Log {
         Ok(())
     }
 
+    /// Appends a transactional batch with a record for each of `keys`.
+    fn write(&mut self, producer: u64, keys: &[u8]) -> Outcome {
+        let pairs = Vec::from_iter(keys.iter().map(|key| (Some(*key), Some(0))));
+        self.append(&pairs, Compression::None)?;
+        let mut batch = self.entries.pop().unwrap_or_default().to_vec();
+        batch::stamp_producer(&mut batch, (ProducerId(producer), 0, 0))?;
+        self.entries.push(batch::in_transaction(batch.into()));
+        Ok(())
+    }
+
+    fn mark(&mut self, producer: u64, outcome: txn::Outcome) -> Outcome {
+        let number = self.end.0;
+        let marker = batch::marker(&txn::Marker {
+            producer: ProducerId(producer),
+            epoch: 0,
+            ending: txn::Ending::Decided { number, outcome },
+        });
+        self.entries.push(batch::stamped(marker?, self.end)?);
+        self.end = self.end.plus(1);
+        Ok(())
+    }
+
     /// Runs a pass over all entries, and returns whether it has kept new tombstones.
     fn compact(&mut self, floor: Offset, horizon: Offset, max_keys: u64) -> Outcome<bool> {
         let clean = self.clean;
@@ -42,6 +65,9 @@ impl Log {
         };
         let mut map = KeyMap::new(rules, |key| key[0].into());
         map.add(self.entries.concat().into())?;
+        if map.rewind() {
+            map.add(self.entries.concat().into())?;
+        }
         let (mut rewriter, mut out) = (Rewriter::new(map, Offset(0), self.end), Vec::new());
         for step in self.entries.chunks(3) {
             let header = |entry| batch::BatchHeader::parse(entry);
@@ -52,7 +78,7 @@ impl Log {
         }
         out.extend(rewriter.cover_until(self.end)?);
         self.entries = batch::split(out.into()).collect::<Outcome<_>>()?;
-        self.clean = rewriter.clean();
+        (self.clean, self.awaits_marker) = (rewriter.clean(), rewriter.awaits_marker());
         Ok(rewriter.has_new_tombstones())
     }
 
@@ -178,5 +204,54 @@ fn a_pass_without_a_map_removes_only_what_lies_below_the_floor() -> Outcome {
     }
     log.compact(Offset(9), Offset(0), 0)?;
     assert_eq!((log.clean, log.offsets()?), (Offset(6), vec![]));
+    Ok(())
+}
+
+#[test]
+fn only_a_committed_record_replaces_another_and_a_pass_stops_at_an_open_transaction() -> Outcome {
+    let (mut log, zero) = (Log::default(), Offset(0));
+    log.append(&[(Some(1), Some(0)), (Some(2), Some(0))], Compression::None)?;
+    log.write(7, &[1])?;
+    log.write(8, &[2, 3])?;
+    log.write(9, &[3])?;
+    log.mark(7, txn::Outcome::Abort)?;
+    log.mark(8, txn::Outcome::Commit)?;
+    log.compact(zero, zero, 100)?;
+    assert_eq!((log.clean, log.offsets()?), (Offset(5), vec![0, 3, 4, 5]));
+    assert!(log.awaits_marker && !batch::has_transactions(&log.entries[..3].concat()));
+
+    log.mark(9, txn::Outcome::Commit)?;
+    log.compact(zero, zero, 100)?;
+    assert_eq!((log.clean, log.offsets()?), (Offset(9), vec![0, 3, 5]));
+    assert!(!log.awaits_marker && !batch::has_transactions(&log.entries.concat()));
+    Ok(())
+}
+
+#[test]
+fn a_map_without_room_for_more_outcomes_awaits_no_marker() -> Outcome {
+    let (mut log, zero) = (Log::default(), Offset(0));
+    for _ in 0..2 {
+        log.write(7, &[1])?;
+        log.mark(7, txn::Outcome::Abort)?;
+    }
+    for (clean, offsets) in [(2, vec![2]), (4, vec![])] {
+        log.compact(zero, zero, 1)?;
+        assert_eq!((log.clean, log.offsets()?), (Offset(clean), offsets));
+        assert!(!log.awaits_marker);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_floor_inside_an_open_transaction_leaves_the_rest_undecided() -> Outcome {
+    for max_keys in [0, 100] {
+        let mut log = Log::default();
+        log.write(7, &[1, 2, 3])?;
+        log.compact(Offset(1), Offset(0), max_keys)?;
+        assert_eq!((log.clean, log.offsets()?), (Offset(1), vec![1, 2]));
+        log.mark(7, txn::Outcome::Abort)?;
+        log.compact(Offset(1), Offset(0), 100)?;
+        assert_eq!((log.clean, log.offsets()?), (Offset(4), vec![]));
+    }
     Ok(())
 }

@@ -121,6 +121,7 @@ impl<'a> Context<'a> {
             start,
             committed,
             decision: end,
+            open_from: None,
             serves: true,
         });
     }

@@ -19,7 +19,6 @@ pub(crate) mod usage;
 mod views;
 
 pub use crate::segment::RestoredReplica;
-pub use crate::table::claim;
 pub use settings::NodeSettings;
 
 use crate::io::{Effect, Input};
@@ -31,6 +30,7 @@ use metadata::Metadata;
 use seam_wire::gauges::HeadGauge;
 use seam_wire::identity::Verdict;
 use seam_wire::msg::Peer;
+use seam_wire::txn::ProducerState;
 use seam_wire::{Incarnation, Machine, NodeId, RangeId, SegmentId, Tick};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -378,6 +378,11 @@ impl Node {
     pub fn gauge(&self, now: Tick, segment: SegmentId) -> Option<(HeadGauge, u64)> {
         let writer = self.segments.get(&segment)?.role.writer()?;
         Some((writer.marks().gauge(now, segment), writer.marks().bytes()))
+    }
+
+    /// Describes the producers of `segment`, if it is open and this process is its primary.
+    pub fn producers(&self, segment: SegmentId) -> Option<Vec<ProducerState>> {
+        self.segments.get(&segment)?.role.writer()?.producers()
     }
 
     pub fn id(&self) -> NodeId {

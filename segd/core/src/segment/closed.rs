@@ -97,6 +97,7 @@ impl Segment {
             start: Some(start),
             committed: end,
             decision: serves.then_some(Decision { end, next }),
+            open_from: None,
             serves,
         });
         if found != expected

@@ -7,7 +7,7 @@ use crate::io::{Counter, Durability, Effect, Write};
 use crate::node::context::Context;
 use crate::node::disk::{PendingWrite, RecordsWrite};
 use crate::replica::{Accept, Replica, RestoredState, WriteRequest};
-use crate::table::{ProducerTable, claim};
+use crate::table::ProducerTable;
 use crate::traps::{self, Trap};
 use bytes::Bytes;
 use seam_wire::error::{ErrorCode, WireError};
@@ -204,9 +204,7 @@ impl LocalReplica {
     /// Adds new batches to the producer table and to the replica's size.
     fn count_batches(&mut self, payload: &Bytes) {
         for header in batch::headers(payload).flatten() {
-            if let Some(claim) = claim(&header) {
-                self.table.record(&claim, header.base_offset);
-            }
+            self.table.apply(&header);
         }
         self.bytes += payload.len() as u64;
     }

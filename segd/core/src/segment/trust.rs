@@ -63,6 +63,7 @@ impl Segment {
                 start: None,
                 committed: Default::default(),
                 decision: None,
+                open_from: None,
                 serves: false,
             });
             "metad has another range, start or end for this segment"

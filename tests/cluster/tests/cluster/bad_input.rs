@@ -91,6 +91,7 @@ async fn bad_names_and_offsets(raw: &RawClient, cluster: &Cluster) {
         topic: topic.to_owned(),
         topic_id: None,
         range_index,
+        transactional_id: None,
     };
     let offsets = ToRouter::Offsets {
         topic: "absent".to_owned(),
@@ -103,6 +104,7 @@ async fn bad_names_and_offsets(raw: &RawClient, cluster: &Cluster) {
         range_index: 0,
         from: TailFrom::Offset(BEYOND_THE_END),
         follow,
+        isolation: Default::default(),
     };
     let requests = [
         (produce("absent", 0), ErrorCode::UnknownTopic),

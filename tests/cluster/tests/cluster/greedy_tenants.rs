@@ -165,6 +165,7 @@ fn produce_open() -> Bytes {
         topic: SHARED.to_owned(),
         topic_id: None,
         range_index: 0,
+        transactional_id: None,
     }))
 }
 
@@ -175,6 +176,7 @@ fn tail_from(offset: u64) -> Bytes {
         range_index: 0,
         from: TailFrom::Offset(Offset(offset)),
         follow: true,
+        isolation: Default::default(),
     }))
 }
 

@@ -61,4 +61,5 @@ mod tenants;
 mod threads;
 mod time;
 mod traces;
+mod transactions;
 mod upgrade;

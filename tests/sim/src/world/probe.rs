@@ -265,6 +265,7 @@ impl World {
                 start,
                 committed,
                 decision,
+                open_from: _,
                 serves,
             } => {
                 let held = self.node(n).replica(segment).written.end;

@@ -34,7 +34,7 @@ Examples:
         rules: Rules,
         /// Remove all rules that allow this principal something; with --deny, all that deny.
         #[arg(long, conflicts_with_all = ["operation", "producer", "consumer"])]
-        #[arg(conflicts_with_all = ["topic", "group", "cluster"])]
+        #[arg(conflicts_with_all = ["topic", "group", "transactional_id", "cluster"])]
         all: bool,
     },
     /// Show the rules.
@@ -49,6 +49,9 @@ Examples:
         /// Only the rules that apply to this consumer group.
         #[arg(long)]
         group: Option<String>,
+        /// Only the rules that apply to this transactional id.
+        #[arg(long, value_name = "ID", conflicts_with_all = ["topic", "group"])]
+        transactional_id: Option<String>,
     },
 }
 
@@ -61,7 +64,7 @@ pub struct Rules {
     /// commas between them.
     #[arg(long, value_delimiter = ',')]
     operation: Vec<Operation>,
-    /// What a producer needs: write on the topics.
+    /// What a producer needs: write on the topics and the transactional ids.
     #[arg(long, requires = "topic", conflicts_with = "cluster")]
     producer: bool,
     /// What a consumer needs: read on the topics and the groups.
@@ -73,6 +76,9 @@ pub struct Rules {
     /// A consumer group, written like --topic.
     #[arg(long)]
     group: Vec<String>,
+    /// A transactional id, written like --topic.
+    #[arg(long, value_name = "ID")]
+    transactional_id: Vec<String>,
     /// The cluster itself.
     #[arg(long)]
     cluster: bool,
@@ -97,11 +103,14 @@ impl Rules {
         for (kind, names) in [
             (ResourceType::Topic, &self.topic),
             (ResourceType::Group, &self.group),
+            (ResourceType::TransactionalId, &self.transactional_id),
             (ResourceType::Cluster, &cluster),
         ] {
             let mut operations = self.operation.clone();
-            operations.extend(self.consumer.then_some(Operation::Read));
-            if self.producer && kind == ResourceType::Topic {
+            if self.consumer && kind != ResourceType::TransactionalId {
+                operations.push(Operation::Read);
+            }
+            if self.producer && kind != ResourceType::Group {
                 operations.push(Operation::Write);
             }
             ensure!(
@@ -112,7 +121,10 @@ impl Rules {
                 rules.extend(allowing(&self.principal, operation, kind, names)?);
             }
         }
-        ensure!(!rules.is_empty(), "add --topic, --group or --cluster");
+        ensure!(
+            !rules.is_empty(),
+            "add --topic, --group, --transactional-id or --cluster"
+        );
         let effect = self.effect();
         Ok(Vec::from_iter(
             rules.into_iter().map(|rule| Rule { effect, ..rule }),
@@ -181,10 +193,12 @@ impl AclCommand {
                 principal,
                 topic,
                 group,
+                transactional_id,
             } => {
                 let topic = topic.map(|name| (ResourceType::Topic, name));
                 let group = group.map(|name| (ResourceType::Group, name));
-                let (resource_type, name) = topic.or(group).unzip();
+                let id = transactional_id.map(|name| (ResourceType::TransactionalId, name));
+                let (resource_type, name) = topic.or(group).or(id).unzip();
                 let filter = RuleFilter {
                     principal,
                     resource_type,
@@ -251,12 +265,17 @@ fn flags_become_rules_and_none_is_lost() {
         expand("--producer --consumer --topic t-* --group g").expect("valid"),
         "allow User:a read topic:t-*\nallow User:a read group:g\nallow User:a write topic:t-*\n"
     );
+    assert_eq!(
+        expand("--producer --topic t --transactional-id x-*").expect("valid"),
+        "allow User:a write topic:t\nallow User:a write transactional-id:x-*\n"
+    );
     let denied = expand("--deny --operation alter --cluster");
     assert_eq!(denied.expect("valid"), "deny User:a alter cluster\n");
     for wrong in [
         "--topic t",
         "--operation read",
         "--producer --topic t --group g",
+        "--consumer --topic t --transactional-id x",
         "--consumer --topic seam.group.g",
     ] {
         assert!(expand(wrong).is_err(), "{wrong}");

@@ -36,6 +36,9 @@ pub struct Issue {
     /// Allow it to join this consumer group or prefix.
     #[arg(long)]
     group: Vec<String>,
+    /// Allow it to write transactions under this transactional id or prefix.
+    #[arg(long, value_name = "ID")]
+    transactional_id: Vec<String>,
     /// Create a user in place of a certificate. Only Kafka clients can log in as one.
     #[arg(long)]
     password: bool,
@@ -139,6 +142,11 @@ impl Issue {
             (Operation::Write, ResourceType::Topic, &self.produce),
             (Operation::Read, ResourceType::Topic, &self.consume),
             (Operation::Read, ResourceType::Group, &self.group),
+            (
+                Operation::Write,
+                ResourceType::TransactionalId,
+                &self.transactional_id,
+            ),
         ] {
             rules.extend(acl::allowing(principal, operation, kind, names)?);
         }

@@ -76,7 +76,9 @@ impl Front {
         let end = segment.state.decision().map(|it| it.end);
         self.new_segments += usize::from(!segment.is_output);
         self.has_offsets |= segment.has_sealed_records();
-        if !segment.has_sealed_records() || end <= Some(state.clean) {
+        // Another pass over the same entries would not find the marker either.
+        let waits = segment.is_output && state.awaits_marker;
+        if !segment.has_sealed_records() || end <= Some(state.clean) || waits {
             self.clean_bytes += segment.bytes;
             return;
         }

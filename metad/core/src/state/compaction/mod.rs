@@ -72,6 +72,8 @@ pub(crate) struct Replaced {
 pub(crate) struct CompactedRange {
     /// The chain has at most one record of each key below this offset.
     pub clean: Offset,
+    /// The outputs lack the marker of a transaction that begins at `clean`.
+    pub awaits_marker: bool,
     /// The tombstones below this offset have expired.
     pub horizon: Offset,
     /// The clean offset and the uptime of each swap that kept new tombstones above `horizon`.
@@ -93,6 +95,7 @@ pub(crate) struct CompactedRange {
 
 static NEVER_COMPACTED: CompactedRange = CompactedRange {
     clean: Offset(0),
+    awaits_marker: false,
     horizon: Offset(0),
     tombstones: Vec::new(),
     erased: (Offset(0), 0),

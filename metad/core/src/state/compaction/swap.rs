@@ -93,6 +93,7 @@ impl Meta {
         self.uptime_ms = self.uptime_ms.max(uptime_ms);
         let state = self.compaction.ranges.entry(range).or_default();
         state.clean = built.clean;
+        state.awaits_marker = built.awaits_marker;
         state.erased = (pass.order.rules.floor.min(built.clean), pass.began_ms);
         state.horizon = state.horizon.max(pass.order.rules.horizon);
         state.tombstones.retain(|(below, _)| *below > state.horizon);

@@ -143,6 +143,7 @@ fn builders_that_differ_end_the_pass() {
         outputs: vec![(Digest(7), 1); outputs],
         clean: Offset(3),
         has_new_tombstones: false,
+        awaits_marker: false,
     }));
     await_failure(&mut fleet, "segd-3 differs");
 }

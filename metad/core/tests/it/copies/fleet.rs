@@ -347,6 +347,7 @@ impl Fleet {
                 outputs: vec![(Digest(7), SEGMENT_BYTES / 10); ids.len()],
                 clean: disk.map_ends_at.map_or(end, |at| at.min(end)),
                 has_new_tombstones: order.rules.clean < end,
+                awaits_marker: false,
             };
             (
                 order.pass,

@@ -30,7 +30,7 @@ structs! {
     Decision { end, next }
     ReplicaTail { start, durable_end, seal }
     TableSnapshot { entries }
-    ProducerEntry { id, epoch, batches }
+    ProducerEntry { id, epoch, batches; slot }
     RememberedBatch { base_sequence, last_sequence, base_offset }
     WireError { code, certainty, retryable, detail }
     RangeSpan { topic, first, count }
@@ -43,9 +43,9 @@ structs! {
 
 enums! {
     ToRouter {
-        0 ProduceOpen { topic, topic_id, range_index },
+        0 ProduceOpen { topic, topic_id, range_index; transactional_id },
         1 Append { seq },
-        2 TailOpen { topic, topic_id, range_index, from, follow },
+        2 TailOpen { topic, topic_id, range_index, from, follow; isolation },
         3 Offsets { topic, topic_id, range_index },
         4 FindTopic { topic },
         5 Admin { timeout_ms },
@@ -60,7 +60,7 @@ enums! {
         3 TailOpened { range, start },
         4 Records { next },
         5 TailEnd { end },
-        6 Offsets { range, earliest, latest },
+        6 Offsets { range, earliest, latest; stable },
         7 Error { error },
         8 TopicFound { id, ranges },
         9 AdminAnswer,
@@ -85,7 +85,7 @@ enums! {
         5 Records { next },
         6 End { end, next },
         7 Pong { keeps_up },
-        8 Committed { start, committed, end },
+        8 Committed { start, committed, end; open_from },
         9 Error { error },
         10 Gauge { gauge; bytes },
     }

@@ -72,9 +72,10 @@ impl Fetches {
     ) -> FetchAnswer {
         let mut fetcher = self.fetcher.lock().await;
         let (clock, by_id) = (session.clock(), version >= TOPIC_ID_VERSION);
+        let isolation = fetch::isolation_of(request.isolation_level);
         let begun = fetcher.begin(clock.now(), &request, by_id, |topic, index, from| {
             let name = range_name(session, topic, index, by_id)?;
-            let cursor = session.cursor(name, from, self.news.clone());
+            let cursor = session.cursor(name, from, isolation, self.news.clone());
             let cursor = cursor.map_err(|error| partition_error(&error, version))?;
             Ok(KafkaCursor { cursor, version })
         });

@@ -1,10 +1,11 @@
-//! Answers OffsetCommit and OffsetDelete. A wrong partition gets its own error, and all others
-//! change together.
+//! Answers OffsetCommit, TxnOffsetCommit and OffsetDelete. A wrong partition gets its own error,
+//! and all others change together.
 
 use super::convert::{code, identity};
 use crate::refusal::{Refusal, require};
 use crate::requests::context::Context;
 use kafka_core::group::Outcome;
+use kafka_core::txn::{failure_of, instance_of};
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -12,8 +13,12 @@ use kafka_protocol::messages::offset_commit_response::{
 use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
+use kafka_protocol::messages::txn_offset_commit_response::{
+    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+};
 use kafka_protocol::messages::{
     OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
+    TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 use router_service::kafka_groups::Request;
 use seam_group::entry::Subscription;
@@ -98,12 +103,63 @@ pub async fn offset_commit(cx: &Context, request: OffsetCommitRequest) -> Offset
         who,
         generation,
         topics,
+        transaction: None,
         reply,
     };
     let outcome = cx
         .groups
         .ask(&cx.session, request.group_id.as_str(), ask)
         .await;
+    let partitions = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
+    for partition in partitions.filter(|it| it.error_code == 0) {
+        partition.error_code = code(&outcome);
+    }
+    response
+}
+
+pub async fn txn_offset_commit(
+    cx: &Context,
+    request: TxnOffsetCommitRequest,
+) -> TxnOffsetCommitResponse {
+    let (mut topics, mut response) = (Vec::new(), TxnOffsetCommitResponse::default());
+    let (id, group) = (request.transactional_id.as_str(), request.group_id.as_str());
+    let found = cx.transactions.range_of(&cx.session, Operation::Write, id);
+    let by = found
+        .await
+        .map_err(|error| failure_of(&error))
+        .and_then(|_| {
+            require(&cx.session, Operation::Read, Resource::Group(group)).map_err(|it| it.0)?;
+            let by = instance_of(request.producer_id.0, request.producer_epoch);
+            by.ok_or(ResponseError::InvalidProducerIdMapping)
+        });
+    for topic in request.topics {
+        consume_budget().await;
+        let mut changes = TopicChanges(by.and_then(|_| readable(cx, topic.name.as_str())));
+        let mut answer = TxnOffsetCommitResponseTopic::default().with_name(topic.name);
+        for partition in topic.partitions {
+            let offset = u64::try_from(partition.committed_offset).ok().map(Offset);
+            let metadata = partition.committed_metadata.unwrap_or_default();
+            let added = changes.add(partition.partition_index, offset, &metadata);
+            answer.partitions.push(
+                TxnOffsetCommitResponsePartition::default()
+                    .with_partition_index(partition.partition_index)
+                    .with_error_code(code(&added)),
+            );
+        }
+        topics.extend(changes.finish());
+        response.topics.push(answer);
+    }
+    let Some(by) = by.ok().filter(|_| !topics.is_empty()) else {
+        return response;
+    };
+    let ask = |reply| Request::Commit {
+        who: identity(&request.member_id, request.group_instance_id.as_deref()),
+        generation: request.generation_id,
+        topics,
+        transaction: Some((by, cx.origin)),
+        reply,
+    };
+    let outcome = cx.groups.ask(&cx.session, group, ask).await;
     let partitions = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
     for partition in partitions.filter(|it| it.error_code == 0) {
         partition.error_code = code(&outcome);

@@ -6,6 +6,7 @@
 use super::convert::{code, hold, text};
 use crate::refusal::require;
 use crate::requests::context::Context;
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
@@ -26,12 +27,12 @@ const NO_COMMIT: i64 = -1;
 type Wanted = Vec<(TopicName, Vec<i32>)>;
 
 pub async fn offset_fetch(cx: &Context, request: OffsetFetchRequest) -> OffsetFetchResponse {
-    let mut held = Vec::new();
+    let (mut held, is_stable) = (Vec::new(), request.require_stable);
     if cx.version < FIRST_BATCHED_VERSION {
         let wanted = request
             .topics
             .map(|all| Vec::from_iter(all.into_iter().map(|it| (it.name, it.partition_indexes))));
-        return unbatched(fetch_group(cx, request.group_id, wanted, &mut held).await);
+        return unbatched(fetch_group(cx, request.group_id, wanted, is_stable, &mut held).await);
     }
     let (mut response, mut seen) = (OffsetFetchResponse::default(), BTreeSet::new());
     for group in request.groups {
@@ -39,18 +40,20 @@ pub async fn offset_fetch(cx: &Context, request: OffsetFetchRequest) -> OffsetFe
             let wanted = group.topics.map(|all| {
                 Vec::from_iter(all.into_iter().map(|it| (it.name, it.partition_indexes)))
             });
-            let answer = fetch_group(cx, group.group_id, wanted, &mut held).await;
+            let answer = fetch_group(cx, group.group_id, wanted, is_stable, &mut held).await;
             response.groups.push(answer);
         }
     }
     response
 }
 
-/// Answers for one group, and adds the memory to `held`. `None` asks for all its commits.
+/// Answers for one group, and adds the memory to `held`. `None` asks for all its commits. If the
+/// answer must be stable, a partition gets an error while a transaction has an offset there.
 async fn fetch_group(
     cx: &Context,
     group: GroupId,
     wanted: Option<Wanted>,
+    is_stable: bool,
     held: &mut Vec<Held>,
 ) -> OffsetFetchResponseGroup {
     let outcome = cx
@@ -58,7 +61,8 @@ async fn fetch_group(
         .ask(&cx.session, group.as_str(), Request::FetchCommits)
         .await;
     let outcome = hold(outcome, held);
-    let (error_code, commits) = (code(&outcome), outcome.unwrap_or_default());
+    let (error_code, mut commits) = (code(&outcome), outcome.unwrap_or_default());
+    commits.pending.retain(|_, _| is_stable);
     let (mut topics, mut seen) = (Vec::new(), BTreeSet::new());
     for (name, indices) in wanted.unwrap_or_else(|| all_of(cx, &commits)) {
         consume_budget().await;
@@ -68,20 +72,30 @@ async fn fetch_group(
             0 => code(&require(&cx.session, Operation::Describe, topic).map_err(|it| it.0)),
             _ => error_code,
         };
-        let of_topic = commits.get(name.as_str()).filter(|_| error_code == 0);
+        let of_topic = commits
+            .committed
+            .get(name.as_str())
+            .filter(|_| error_code == 0);
+        let pending = commits
+            .pending
+            .get(name.as_str())
+            .filter(|_| error_code == 0);
         let mut partitions = Vec::new();
         for index in indices {
-            let (offset, metadata) = match of_topic.and_then(|it| it.get(&index)) {
-                Some(_) if !seen.insert((name.clone(), index)) => continue,
-                Some((offset, metadata)) => (offset.0 as i64, metadata.clone()),
-                None => (NO_COMMIT, String::new()),
-            };
+            let is_pending = pending.is_some_and(|it| it.contains(&index));
+            let unstable = is_pending.then_some(ResponseError::UnstableOffsetCommit.code());
+            let (offset, metadata) =
+                match of_topic.and_then(|it| it.get(&index).filter(|_| !is_pending)) {
+                    Some(_) if !seen.insert((name.clone(), index)) => continue,
+                    Some((offset, metadata)) => (offset.0 as i64, metadata.clone()),
+                    None => (NO_COMMIT, String::new()),
+                };
             partitions.push(
                 OffsetFetchResponsePartitions::default()
                     .with_partition_index(index)
                     .with_committed_offset(offset)
                     .with_metadata(Some(text(metadata)))
-                    .with_error_code(error_code),
+                    .with_error_code(unstable.unwrap_or(error_code)),
             );
         }
         let topic = OffsetFetchResponseTopics::default().with_name(name);
@@ -96,7 +110,10 @@ async fn fetch_group(
 /// Returns the partitions with commits, in the topics that the client may describe.
 fn all_of(cx: &Context, commits: &Commits) -> Wanted {
     let sees = |name: &str| cx.session.may(Operation::Describe, Resource::Topic(name));
-    let visible = commits.iter().filter(|(name, _)| sees(name.as_str()));
+    let visible = commits
+        .committed
+        .iter()
+        .filter(|(name, _)| sees(name.as_str()));
     Vec::from_iter(visible.map(|(name, of_topic)| {
         let indices = Vec::from_iter(of_topic.keys().copied());
         (TopicName(text(name.clone())), indices)

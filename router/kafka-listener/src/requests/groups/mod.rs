@@ -8,6 +8,6 @@ mod convert;
 mod members;
 
 pub use admin::{delete_groups, describe_groups, list_groups};
-pub use commit::{offset_commit, offset_delete};
+pub use commit::{offset_commit, offset_delete, txn_offset_commit};
 pub use committed::offset_fetch;
 pub use members::{heartbeat, join_group, leave_group, sync_group};

@@ -15,6 +15,9 @@ use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use partition::{Ack, Acks, HeadCheck, Partition, Sequenced};
 use router_service::{RangeName, Session};
+use seam_wire::ErrorCode;
+use seam_wire::access::Resource;
+use seam_wire::policy::Operation;
 use seam_wire::topic::validate_user_name;
 use seam_wire::traps::{self, Trap};
 use std::collections::HashMap;
@@ -69,7 +72,9 @@ impl Producing {
         steer: &mut Steer,
         request: ProduceRequest,
     ) -> Produced {
-        let acks = admit(session, &request);
+        let id = request.transactional_id.as_ref().map(|id| id.as_str());
+        let id = id.filter(|id| !id.is_empty());
+        let acks = admit(session, &request, id);
         let (mut pause_ms, mut written) = (0, Written::default());
         let mut record_errors_left = MAX_RECORD_ERRORS;
         let mut topics = Vec::with_capacity(request.topic_data.len());
@@ -79,7 +84,7 @@ impl Producing {
                 let bytes = data.records.as_ref().map_or(0, |batch| batch.len());
                 let mut sent = match &acks {
                     Ok(acks) => {
-                        self.send_batch(session, steer, topic.name.as_str(), data, *acks)
+                        self.send_batch(session, steer, topic.name.as_str(), data, *acks, id)
                             .await
                     }
                     Err(failure) => SentBatch::refused(data.index, failure.clone()),
@@ -119,6 +124,7 @@ impl Producing {
         topic: &str,
         data: PartitionProduceData,
         acks: Acks,
+        transactional_id: Option<&str>,
     ) -> SentBatch {
         let (index, batch) = (data.index, data.records.unwrap_or_default());
         match self.partition(session, topic, index) {
@@ -131,7 +137,9 @@ impl Producing {
                         (Some(_), Acks::None) => {}
                         (None, _) => steer.await_earlier_leader(range).await,
                     }
-                    partition.send(batch, producer, acks).await
+                    partition
+                        .send(batch, producer, acks, transactional_id)
+                        .await
                 };
                 let ack = ack.await;
                 SentBatch {
@@ -179,11 +187,20 @@ impl Producing {
 }
 
 /// Checks what concerns all batches of a request.
-fn admit(session: &Session, request: &ProduceRequest) -> Result<Acks, Failure> {
-    let transaction = request.transactional_id.as_ref();
-    if transaction.is_some_and(|id| !id.is_empty()) {
-        let error = ResponseError::TransactionalIdAuthorizationFailed;
-        return Err(Failure::new(error, "transactions are not supported yet"));
+fn admit(
+    session: &Session,
+    request: &ProduceRequest,
+    transactional_id: Option<&str>,
+) -> Result<Acks, Failure> {
+    if let Some(id) = transactional_id
+        && let Err(error) = session.check(Operation::Write, Resource::TransactionalId(id))
+        && error.code == ErrorCode::NotAuthorized
+    {
+        let refusal = ResponseError::TransactionalIdAuthorizationFailed;
+        return Err(Failure::new(
+            refusal,
+            "this client may not use the transactional id",
+        ));
     }
     let timeout_ms = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0);
     let timeout_ms = timeout_ms.map(|ms| ms.max(MIN_TIMEOUT_MS));

@@ -94,8 +94,12 @@ impl Partition {
         batch: Bytes,
         producer: Option<Sequenced>,
         acks: Acks,
+        transactional_id: Option<&str>,
     ) -> Result<Ack, Failure> {
-        let batch = self.appender.verify_kafka::<Failure>(batch).await?;
+        let verified = self
+            .appender
+            .verify_kafka::<Failure>(batch, transactional_id);
+        let batch = verified.await?;
         let (request, outcome) = oneshot::channel();
         let seq = {
             let state = &mut *self.state.lock();

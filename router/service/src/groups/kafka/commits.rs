@@ -3,11 +3,13 @@
 use super::request::Commits;
 use crate::session::handle::Session;
 use kafka_core::group::{Outcome, ResponseError};
+use seam_group::kafka::TopicCommits;
 use seam_group::state::{FoldOutcome, Group};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the commits of `group`, without those in deleted topics.
 pub fn commits_of(session: &Session, group: &Group) -> Commits {
-    let mut commits = Commits::new();
+    let mut commits = BTreeMap::<String, BTreeMap<_, _>>::new();
     for (name, topic) in group.topics() {
         if session.is_topic_deleted(name, topic.id) {
             continue;
@@ -29,7 +31,15 @@ pub fn commits_of(session: &Session, group: &Group) -> Commits {
             );
         }
     }
-    commits
+    let mut pending = BTreeMap::<String, BTreeSet<_>>::new();
+    for TopicCommits { topic, commits } in group.pending() {
+        let of_topic = pending.entry(topic.topic.clone()).or_default();
+        of_topic.extend(commits.iter().map(|it| it.range as i32));
+    }
+    Commits {
+        committed: commits,
+        pending,
+    }
 }
 
 pub fn commit_outcome(folded: &FoldOutcome) -> Outcome<()> {
@@ -37,6 +47,8 @@ pub fn commit_outcome(folded: &FoldOutcome) -> Outcome<()> {
         FoldOutcome::Applied => Ok(()),
         FoldOutcome::Stale => Err(ResponseError::UnknownTopicOrPartition),
         FoldOutcome::Full(_) => Err(ResponseError::InvalidCommitOffsetSize),
+        FoldOutcome::ProducerFenced => Err(ResponseError::InvalidProducerEpoch),
+        FoldOutcome::AskAgain => Err(ResponseError::CoordinatorLoadInProgress),
         FoldOutcome::OtherKind
         | FoldOutcome::NotAMember
         | FoldOutcome::Fenced(_)

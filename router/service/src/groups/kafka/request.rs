@@ -9,6 +9,7 @@ use seam_transport::pool::Held;
 use seam_wire::Offset;
 use seam_wire::policy::Operation;
 use seam_wire::traps::{self, Trap};
+use seam_wire::txn::{Instance, Origin};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::oneshot;
 
@@ -18,8 +19,13 @@ pub type Reply<T> = oneshot::Sender<Outcome<T>>;
 /// A copy of a group's state, and the memory to hold until the answer is built.
 pub type Copied<T> = (T, Held);
 
-/// The committed offsets and their metadata, by topic and partition.
-pub type Commits = BTreeMap<String, BTreeMap<i32, (Offset, String)>>;
+#[derive(Default)]
+pub struct Commits {
+    /// The committed offsets and their metadata, by topic and partition.
+    pub committed: BTreeMap<String, BTreeMap<i32, (Offset, String)>>,
+    /// The partitions in which an open transaction has offsets, by topic.
+    pub pending: BTreeMap<String, BTreeSet<i32>>,
+}
 
 pub enum Request {
     Join(Join, Reply<JoinAnswer>),
@@ -34,6 +40,8 @@ pub enum Request {
         who: Identity,
         generation: i32,
         topics: Vec<TopicCommits>,
+        /// The producer in whose transaction the offsets are, and where its request comes from.
+        transaction: Option<(Instance, Origin)>,
         reply: Reply<()>,
     },
     FetchCommits(Reply<Copied<Commits>>),

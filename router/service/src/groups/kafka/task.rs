@@ -12,7 +12,9 @@ use crate::session::handle::Session;
 use kafka_core::group::{
     Coordinator, Description, GroupState, JoinAnswer, Outcome, Output, ResponseError, Synced,
 };
-use seam_group::kafka::{CONSUMER_PROTOCOL, KafkaChange, KafkaMember, Round, TopicCommits};
+use seam_group::kafka::{
+    CONSUMER_PROTOCOL, KafkaChange, KafkaMember, PendingCommits, Round, TopicCommits,
+};
 use seam_group::state::{FoldOutcome, Group};
 use seam_transport::clock::Clock;
 use seam_transport::pool::Held;
@@ -264,6 +266,20 @@ impl<'a> GroupTask<'a> {
                 who,
                 generation,
                 topics,
+                transaction: Some((by, origin)),
+                reply,
+            } => match self.coordinator.admit_pending(now, &who, generation) {
+                Ok(()) => {
+                    let pending = PendingCommits { by, origin, topics };
+                    self.commits.push((KafkaChange::Pending(pending), reply));
+                }
+                Err(error) => answer(reply, Err(error)),
+            },
+            Request::Commit {
+                who,
+                generation,
+                topics,
+                transaction: None,
                 reply,
             } => match self.coordinator.admit_commit(now, &who, generation) {
                 Ok(()) if traps::active(Trap::CommitConfirmedEarly) => {
@@ -277,6 +293,11 @@ impl<'a> GroupTask<'a> {
             Request::FetchCommits(reply) => {
                 self.flush().await?;
                 let (own, state) = (self.own, self.state());
+                if let Some(log) = &self.log
+                    && log.state().pending().next().is_some()
+                {
+                    own.cluster.blocked.note(log.range(), log.state().next());
+                }
                 let commits = || state.map(|it| commits_of(own, it)).unwrap_or_default();
                 let bytes = state.map_or(0, Group::memory_bytes);
                 answer(reply, copy_for(client, bytes, commits));
@@ -326,7 +347,9 @@ impl<'a> GroupTask<'a> {
                 FoldOutcome::Stale
                 | FoldOutcome::NotAMember
                 | FoldOutcome::Fenced(_)
-                | FoldOutcome::InUse(_),
+                | FoldOutcome::InUse(_)
+                | FoldOutcome::ProducerFenced
+                | FoldOutcome::AskAgain,
             ) => return Err(GroupLogError::Superseded.into()),
         };
         for (reply, folded) in replies.into_iter().zip(&outcomes) {

@@ -115,7 +115,7 @@ impl Scanner<'_> {
 fn has_records(header: &BatchHeader) -> bool {
     match header.kind {
         EntryKind::Records => true,
-        EntryKind::Gap | EntryKind::Empty => false,
+        EntryKind::Gap | EntryKind::Empty | EntryKind::Marker(_) => false,
     }
 }
 

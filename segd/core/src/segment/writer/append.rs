@@ -13,11 +13,12 @@ use crate::node::timers::Timer;
 use crate::primary::Phase;
 use crate::replica::WriteRequest;
 use crate::segment::Chunk;
-use crate::table::{SequenceCheck, claim};
+use crate::table::{MarkerCheck, SequenceCheck, claim};
 use crate::traps::{self, Trap};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::msg::FromSegd;
-use seam_wire::{Epoch, TraceContext, batch};
+use seam_wire::txn::Marker;
+use seam_wire::{Epoch, Offset, TraceContext, batch};
 
 impl Writer {
     /// Processes the append now if it can. Holds it back while the segment has not begun, is at its
@@ -67,6 +68,9 @@ impl Writer {
     fn admit(&mut self, append: PendingAppend, cx: &mut Context<'_>) {
         let (stream, seq, limit) = (append.stream, append.seq, cx.settings.unacked_bytes);
         cx.accept_through(stream, seq);
+        if let Some(marker) = append.header.marker() {
+            return self.admit_marker(&marker, append, cx);
+        }
         let verdict = claim(&append.header).map(|claim| match append.resumes {
             true => self.replica.table.judge_resumed(&claim),
             false => self.replica.table.judge(&claim),
@@ -84,7 +88,12 @@ impl Writer {
                 let detail = format!("{} allows only {limit} uncommitted bytes", cx.segment);
                 WireError::retry(ErrorCode::Overloaded, detail)
             }
-            None | Some(SequenceCheck::New) => return self.write_new(append, cx),
+            None | Some(SequenceCheck::New) => {
+                match self.replica.table.check_slot(&append.header) {
+                    Ok(()) => return self.write_new(append, cx),
+                    Err(error) => error,
+                }
+            }
             Some(SequenceCheck::Duplicate { base_offset }) => {
                 return self.ack_retry(PendingAck::new(&append, base_offset), cx);
             }
@@ -99,6 +108,18 @@ impl Writer {
             }
         };
         cx.reply(stream, FromSegd::AppendError { seq, error }, None);
+    }
+
+    /// Writes a marker even on a full disk, because readers wait for it.
+    fn admit_marker(&mut self, marker: &Marker, append: PendingAppend, cx: &mut Context<'_>) {
+        let table = &self.replica.table;
+        match table.judge_marker(marker, self.primary.assigned()) {
+            MarkerCheck::Write => self.write_new(append, cx),
+            MarkerCheck::Acknowledge { end } => {
+                let last = Offset(end.0.saturating_sub(1));
+                self.ack_retry(PendingAck::new(&append, last), cx);
+            }
+        }
     }
 
     /// Acknowledges a retry, now or when its original is committed. An original in the old segment

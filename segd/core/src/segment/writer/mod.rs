@@ -24,6 +24,7 @@ use crate::traps::{self, Trap};
 use seam_wire::meta::{SegmentSpec, SegmentView};
 use seam_wire::msg::{Decision, RollPace};
 use seam_wire::report::Report;
+use seam_wire::txn::ProducerState;
 use seam_wire::{Offset, SegmentId};
 
 /// A segment whose primary is this process.
@@ -108,7 +109,14 @@ impl Writer {
         }
         // Publish first: a client that asks for the end after an ack must find its record.
         if self.published.replace((visible, decision)) != self.published {
-            cx.publish(start, visible, decision);
+            cx.out.push(Effect::Publish {
+                segment: cx.segment,
+                start,
+                committed: visible,
+                decision,
+                open_from: self.replica.table.open_from(),
+                serves: true,
+            });
         }
         if self.primary.gate().is_open() {
             let roll_trace = match self.timings.first_commit {
@@ -188,6 +196,7 @@ impl Writer {
             start: self.primary.start(),
             committed: decision.end,
             decision: serves.then_some(decision),
+            open_from: None,
             serves,
         });
         std::mem::take(&mut self.window).close(safe_end, cx);
@@ -222,6 +231,11 @@ impl Writer {
         let decided = matches!(self.primary.phase(), Phase::Decided(_));
         let replicated = decided && self.followers.nodes().all(has_seal);
         (replicated || self.primary.is_closed()) && !self.window.has_unacked()
+    }
+
+    /// Describes the range's producers, while the segment takes appends.
+    pub fn producers(&self) -> Option<Vec<ProducerState>> {
+        (self.primary.phase() == Phase::Open).then(|| self.replica.table.states())
     }
 
     pub fn marks(&self) -> &Marks {

@@ -102,6 +102,7 @@ impl RawClient {
             topic: TOPIC.to_owned(),
             topic_id: None,
             range_index: 0,
+            transactional_id: None,
         };
         let (writer, mut reader) = self.request(open).await;
         let answer = next_message(&mut reader).await;

@@ -139,7 +139,10 @@ impl Commits {
 fn commits_in(change: &KafkaChange) -> impl Iterator<Item = CommitId> {
     let topics = match change {
         KafkaChange::Offsets(topics) => &topics[..],
-        KafkaChange::Round(_) | KafkaChange::Alive | KafkaChange::Name(_) => &[],
+        KafkaChange::Round(_)
+        | KafkaChange::Alive
+        | KafkaChange::Name(_)
+        | KafkaChange::Pending(_) => &[],
     };
     let commits = topics.iter().flat_map(|it| &it.commits);
     commits.map(|commit| CommitId::decode(&commit.metadata))

@@ -150,7 +150,7 @@ impl World {
                         contents.records.extend(records);
                     }
                     EntryKind::Gap => contents.gaps.push(base..next),
-                    EntryKind::Empty => {}
+                    EntryKind::Empty | EntryKind::Marker(_) => {}
                 }
             }
         }

@@ -11,7 +11,9 @@ use bytes::Bytes;
 use router_core::forwarder::{ClientAppend, Input, ProducerSeq, Sequencing};
 use seam_transport::clock::unix_ms;
 use seam_transport::pool::Share;
-use seam_wire::batch::{self, BatchBuilder, BatchHeader, BatchLimits, Compression, DecodedRecord};
+use seam_wire::batch::{
+    self, BatchBuilder, BatchHeader, BatchLimits, Compression, DecodedRecord, ProducerStamp,
+};
 use seam_wire::{Offset, ProducerId, RangeId, WireError};
 use std::ops::Range;
 use std::sync::Arc;
@@ -89,43 +91,11 @@ impl OwnLog {
         values: &[Vec<u8>],
         limit: Duration,
     ) -> Result<Offset, WireError> {
-        let (payload, producer) = (self.build(values)?, self.producer);
-        let count = values.len() as u32;
-        self.producer.base_sequence = batch::sequence_after(producer.base_sequence, count);
-
-        let (sink, mut answers) = mpsc::channel(1);
-        let sink = Box::new(OneAnswer(sink));
-        let (range, client) = self.ranges.join(self.position.range, sink);
-        let received = range.cluster.process.clock.now();
-        let append = ClientAppend {
-            client,
-            seq: 0,
-            producer: Some(producer),
-            sequencing: Sequencing::Strict,
-            payload,
-            received,
-            deadline: received.after_us(limit.as_micros() as u64),
-            trace: None,
-        };
-        range.step(Input::Append(append), None);
-        range.finish(client);
-        let answer = answers.recv().await;
-        let answer = answer.ok_or_else(|| unavailable("the router stops"))?;
-        Ok(answer.result?.plus(u64::from(count)))
-    }
-
-    fn build(&self, values: &[Vec<u8>]) -> Result<Bytes, WireError> {
-        let own = self.producer;
-        let stamp = Some((own.id, own.epoch, own.base_sequence));
-        let mut builder = BatchBuilder::new(Compression::None, stamp).limits(BatchLimits {
-            max_record_bytes: batch::MAX_BATCH_BYTES,
-            ..BatchLimits::default()
-        });
-        let now_ms = unix_ms() as i64;
-        for value in values {
-            builder.push(now_ms, None, Some(value.as_slice()), &[])?;
-        }
-        Ok(builder.build()?)
+        let (own, count) = (self.producer, values.len() as u32);
+        let payload = batch_of(values, Some((own.id, own.epoch, own.base_sequence)))?;
+        self.producer.base_sequence = batch::sequence_after(own.base_sequence, count);
+        let base = append_once(&self.ranges, self.position.range, payload, own, limit).await?;
+        Ok(base.plus(count.into()))
     }
 
     /// Waits for the next committed batches, and returns what they hold. Cancel safe.
@@ -145,6 +115,49 @@ impl OwnLog {
     }
 }
 
+/// Appends an entry that the range may resend, because a repetition of it does no harm. Returns
+/// its offset. It may commit after an error or a cancellation.
+pub async fn append_once(
+    ranges: &ActiveRanges,
+    range: RangeId,
+    payload: Bytes,
+    producer: ProducerSeq,
+    limit: Duration,
+) -> Result<Offset, WireError> {
+    let (sink, mut answers) = mpsc::channel(1);
+    let (range, client) = ranges.join(range, Box::new(OneAnswer(sink)));
+    let received = range.cluster.process.clock.now();
+    let append = ClientAppend {
+        client,
+        seq: 0,
+        producer: Some(producer),
+        sequencing: Sequencing::Strict,
+        payload,
+        received,
+        deadline: received.after_us(limit.as_micros() as u64),
+        trace: None,
+    };
+    range.step(Input::Append(append), None);
+    range.finish(client);
+    let answer = answers.recv().await;
+    answer
+        .ok_or_else(|| unavailable("the router stops"))?
+        .result
+}
+
+/// Builds a batch with a record for each of `values`.
+pub fn batch_of(values: &[Vec<u8>], stamp: Option<ProducerStamp>) -> Result<Bytes, WireError> {
+    let mut builder = BatchBuilder::new(Compression::None, stamp).limits(BatchLimits {
+        max_record_bytes: batch::MAX_BATCH_BYTES,
+        ..BatchLimits::default()
+    });
+    let now_ms = unix_ms() as i64;
+    for value in values {
+        builder.push(now_ms, None, Some(value.as_slice()), &[])?;
+    }
+    Ok(builder.build()?)
+}
+
 fn decode(batches: Bytes) -> Result<Vec<LogItem>, WireError> {
     let mut items = Vec::new();
     for bytes in batch::split(batches) {
@@ -154,8 +167,8 @@ fn decode(batches: Bytes) -> Result<Vec<LogItem>, WireError> {
             batch::EntryKind::Gap => {
                 items.push(LogItem::Gap(header.base_offset..header.next_offset()))
             }
-            // Nothing compacts a group's log, so an empty entry fails here.
-            batch::EntryKind::Records | batch::EntryKind::Empty => {
+            // Such a log has no passes and no transactions, so their entries fail here.
+            batch::EntryKind::Records | batch::EntryKind::Empty | batch::EntryKind::Marker(_) => {
                 items.extend(batch::records(&bytes)?.into_iter().map(LogItem::Record))
             }
         }

@@ -29,7 +29,7 @@ pub fn only_if(condition: bool) -> Option<()> {
 }
 
 /// The result of exploring one model.
-pub struct HealingReport {
+pub struct SmallReport {
     /// The number of distinct states that were found.
     pub states: usize,
     /// The first violation, with the steps that lead to it. `None` if all states are fine.
@@ -38,7 +38,7 @@ pub struct HealingReport {
 
 /// Explores all runs with at most `max_faults` faults. Stops at the first panic, and reports it as
 /// the failure.
-pub fn explore<P: Protocol>(model: P, max_faults: u8) -> HealingReport {
+pub fn explore<P: Protocol>(model: P, max_faults: u8) -> SmallReport {
     let mut search = Search {
         model,
         graph: Graph::default(),
@@ -56,7 +56,7 @@ pub fn explore<P: Protocol>(model: P, max_faults: u8) -> HealingReport {
             path.reverse();
             format!("{message}\nafter {path:?}")
         });
-    HealingReport {
+    SmallReport {
         states: search.graph.states(),
         failure,
     }
@@ -130,7 +130,7 @@ impl<P: Protocol> Search<P> {
     }
 }
 
-impl fmt::Display for HealingReport {
+impl fmt::Display for SmallReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.failure {
             None => write!(f, "holds in all {} states, and none is stuck", self.states),

@@ -4,6 +4,10 @@
 //! The table depends only on the log, never on a clock. A segment stores the table at its start,
 //! and each batch updates it, so all replicas compute the same table.
 
+mod slots;
+
+pub use slots::MarkerCheck;
+
 use crate::traps::{self, Trap};
 use seam_wire::batch::{BatchHeader, is_sequence_after};
 use seam_wire::mix::Fnv;
@@ -11,11 +15,12 @@ use seam_wire::producer_id::is_router;
 use seam_wire::table::{
     ProducerEntry, REMEMBERED_BATCHES, REMEMBERED_ROUTER_BATCHES, RememberedBatch, TableSnapshot,
 };
+use seam_wire::txn::Slot;
 use seam_wire::{Offset, ProducerId};
 use std::collections::BTreeMap;
 
-/// The most producers that a range remembers. The one whose last batch is oldest is dropped first.
-/// This also limits the size of `Begin`.
+/// The most producers that a range remembers. The one whose last write is oldest is dropped first,
+/// unless it has an open transaction. This also limits the size of `Begin`.
 pub const MAX_PRODUCERS: usize = 1024;
 /// The most routers of which a range remembers more batches than of a client. A router takes a new
 /// id at each start, so old ids would otherwise fill the table.
@@ -75,6 +80,8 @@ pub enum SequenceCheck {
 pub struct ProducerTable {
     /// Each producer's epoch and its latest batches in that epoch, oldest first.
     producers: BTreeMap<ProducerId, ProducerEntry>,
+    /// The producers with an open slot, by its first offset.
+    open: BTreeMap<Offset, ProducerId>,
 }
 
 impl ProducerTable {
@@ -97,6 +104,9 @@ impl ProducerTable {
         for id in removed {
             self.producers.remove(id);
         }
+        let entries = self.producers.values();
+        self.open =
+            BTreeMap::from_iter(entries.filter_map(|it| Some((it.slot.open?.first, it.id))));
     }
 
     /// Returns the entries that are new or changed since `older`, and the producers dropped since.
@@ -142,7 +152,9 @@ impl ProducerTable {
         };
         let skips =
             is_router(claim.id, claim.epoch) && is_sequence_after(claim.base_sequence, expected);
-        if skips || !self.producers.contains_key(&claim.id) {
+        // A marker alone tells nothing of its producer's sequence.
+        let has_only_marker = |it: &ProducerEntry| it.batches.is_empty() && it.epoch == claim.epoch;
+        if skips || self.producers.get(&claim.id).is_none_or(has_only_marker) {
             SequenceCheck::New
         } else {
             verdict
@@ -150,18 +162,9 @@ impl ProducerTable {
     }
 
     /// Adds a batch that the log holds at `base_offset`, without checking it, and drops the oldest
-    /// batch or producer if the table is full. Another epoch clears the producer's batches. Every
-    /// replica calls this for every batch, in log order.
+    /// batch or producer if the table is full.
     pub fn record(&mut self, claim: &Claim, base_offset: Offset) {
-        let new_session = || ProducerEntry {
-            id: claim.id,
-            epoch: claim.epoch,
-            batches: Vec::new(),
-        };
-        let producer = self.producers.entry(claim.id).or_insert_with(new_session);
-        if producer.epoch != claim.epoch {
-            *producer = new_session();
-        }
+        let producer = self.session(claim.id, claim.epoch);
         let most = if is_router(claim.id, claim.epoch) {
             REMEMBERED_ROUTER_BATCHES
         } else {
@@ -178,8 +181,30 @@ impl ProducerTable {
         if producer.batches.len() == REMEMBERED_BATCHES + 1 {
             self.limit_long_entries();
         }
+        self.evict();
+    }
+
+    /// Returns the producer's entry. Another epoch clears its batches, and aborts what is open.
+    fn session(&mut self, id: ProducerId, epoch: i16) -> &mut ProducerEntry {
+        let producer = self.producers.entry(id).or_insert_with(|| ProducerEntry {
+            id,
+            epoch,
+            batches: Vec::new(),
+            slot: Slot::default(),
+        });
+        if producer.epoch != epoch {
+            (producer.epoch, producer.batches) = (epoch, Vec::new());
+            if let Some(open) = producer.slot.open.take() {
+                self.open.remove(&open.first);
+            }
+        }
+        producer
+    }
+
+    fn evict(&mut self) {
         while self.producers.len() > MAX_PRODUCERS
-            && let Some((_, oldest)) = self.producers.values().map(last_write).min()
+            && let closed = self.producers.values().filter(|it| it.slot.open.is_none())
+            && let Some((_, oldest)) = closed.map(last_write).min()
         {
             self.producers.remove(&oldest);
         }
@@ -208,6 +233,15 @@ impl ProducerTable {
                 fnv.write(&batch.last_sequence.to_le_bytes());
                 fnv.write(&batch.base_offset.0.to_le_bytes());
             }
+            let Slot {
+                open,
+                number,
+                marked_at,
+            } = producer.slot;
+            let offsets = [open.map(|it| it.first), open.map(|it| it.last), marked_at];
+            for value in offsets.iter().flatten().map(|it| it.0).chain(number) {
+                fnv.write(&value.to_le_bytes());
+            }
         }
         fnv.finish()
     }
@@ -223,7 +257,8 @@ impl ProducerTable {
 }
 
 fn last_write(entry: &ProducerEntry) -> (Option<Offset>, ProducerId) {
-    (entry.batches.last().map(|it| it.base_offset), entry.id)
+    let last_batch = entry.batches.last().map(|it| it.base_offset);
+    (last_batch.max(entry.slot.marked_at), entry.id)
 }
 
 #[cfg(test)]

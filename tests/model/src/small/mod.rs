@@ -1,22 +1,27 @@
-//! Two small models of healing, each explored to its last state.
+//! Small models of healing and of transactions, each explored to its last state.
 //!
 //! `copies` follows one sealed segment through repairs and moves, with metad's real state and
 //! planner. `disks` follows one node through starts from any disk, with its real identity file and
 //! metad's real verdicts. The rest of a node is a few lines in each model.
+//!
+//! `commits` follows one producer's transactions, with the real coordinator, producer table and
+//! filter. `reads` follows one reader across a pass, with the real filter and rewriter.
 
+mod commits;
 mod copies;
 mod disks;
 mod explore;
 mod leader;
 mod metas;
+mod reads;
 
-pub use explore::HealingReport;
+pub use explore::SmallReport;
 
 use seam_wire::traps::Trap;
 
 /// A model with its bounds.
 #[derive(Clone, Copy)]
-pub struct HealingModel {
+pub struct SmallModel {
     /// Selects the model on the command line of `sim model`.
     pub name: &'static str,
     /// One line for `sim model --list`.
@@ -26,11 +31,11 @@ pub struct HealingModel {
     pub catches: &'static [(Trap, &'static str)],
     /// Explores all states, with the trap that is active. The argument is the number of faults to
     /// allow beyond those that `about` names.
-    pub check: fn(u8) -> HealingReport,
+    pub check: fn(u8) -> SmallReport,
 }
 
-pub const HEALING: &[HealingModel] = &[
-    HealingModel {
+pub const SMALL: &[SmallModel] = &[
+    SmallModel {
         name: "copies",
         about: "a sealed segment on three nodes is repaired and moved, under any three faults",
         catches: &[
@@ -40,7 +45,7 @@ pub const HEALING: &[HealingModel] = &[
         ],
         check: |more| explore::explore(copies::Copies::default(), 3 + more),
     },
-    HealingModel {
+    SmallModel {
         name: "disks",
         about: "a node starts from blank, old, cloned and foreign disks, under any four faults",
         catches: &[
@@ -51,12 +56,31 @@ pub const HEALING: &[HealingModel] = &[
         ],
         check: |more| explore::explore(disks::Disks::default(), 4 + more),
     },
+    SmallModel {
+        name: "commits",
+        about: "two transactions on two ranges and two routers, under any one fault",
+        catches: &[
+            (Trap::LateEndCounts, "T1"),
+            (Trap::StaleEntryCounts, "T1"),
+            (Trap::AddBeforeMarkers, "T2"),
+            (Trap::EarlyMarkerRetry, "T2"),
+            (Trap::OldMarkerCounts, "T3"),
+            (Trap::StrayAbortsLaterWrites, "T3"),
+        ],
+        check: |more| explore::explore(commits::Commits, 1 + more),
+    },
+    SmallModel {
+        name: "reads",
+        about: "a reader gets any mix of the entries before and after one pass",
+        catches: &[(Trap::FilterCrossesSwap, "T3")],
+        check: |more| explore::explore(reads::Reads { writes: 3 + more }, 1),
+    },
 ];
 
-impl HealingModel {
+impl SmallModel {
     /// Returns the model that catches `trap`, if one does.
-    pub fn catching(trap: Trap) -> Option<&'static HealingModel> {
-        HEALING
+    pub fn catching(trap: Trap) -> Option<&'static SmallModel> {
+        SMALL
             .iter()
             .find(|model| model.catches.iter().any(|(it, _)| *it == trap))
     }

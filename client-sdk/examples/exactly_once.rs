@@ -1,0 +1,57 @@
+//! Copies a topic in capital letters, each record exactly once, however often it is killed.
+//! One transaction writes the results and the offsets behind their inputs. Run the example
+//! `produce` first, and then:
+//!
+//! ```sh
+//! cargo run --example exactly_once
+//! ```
+//!
+//! It reads the client file that `SEAM_CONFIG` names, or else `.seam/client.toml`.
+
+use futures::StreamExt;
+use seamlog::{Client, ClientConfig, ErrorCode, ReadFrom, Record, TopicConfig};
+use std::collections::BTreeMap;
+
+const INPUT: &str = "example-orders";
+const OUTPUT: &str = "example-capitals";
+/// Names the transactional id, and the group that keeps the offsets.
+const NAME: &str = "example-capitalizer";
+const RECORDS_PER_TRANSACTION: usize = 100;
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let file = std::env::var_os("SEAM_CONFIG").unwrap_or_else(|| ".seam/client.toml".into());
+    let client = Client::connect(ClientConfig::load(file)?)?;
+    match client
+        .admin()
+        .create_topic(OUTPUT, TopicConfig::default())
+        .await
+    {
+        Err(error) if error.code() != Some(ErrorCode::AlreadyExists) => return Err(error.into()),
+        Ok(_) | Err(_) => {}
+    }
+
+    // This fences an earlier run, so the offsets that we read next can no longer change.
+    let mut producer = client.transactional(NAME).build().await?;
+    let mut consumer = client.consumer(INPUT).follow(false).build().await?;
+    for (range, offset) in producer.committed_offsets(NAME, INPUT).await? {
+        consumer.seek(range, ReadFrom::Offset(offset))?;
+    }
+
+    // After an error the program ends, and its next run starts behind the last commit.
+    let (mut chunks, mut copied) = (consumer.ready_chunks(RECORDS_PER_TRANSACTION), 0);
+    while let Some(inputs) = chunks.next().await {
+        let (mut transaction, mut offsets) = (producer.begin().await?, BTreeMap::new());
+        for input in inputs {
+            let input = input?;
+            let capitals = input.value.unwrap_or_default().to_ascii_uppercase();
+            transaction.send(OUTPUT, Record::new(capitals)).await?;
+            offsets.insert(input.range, input.offset.plus(1));
+            copied += 1;
+        }
+        transaction.commit_offsets(NAME, INPUT, offsets).await?;
+        transaction.commit().await?;
+    }
+    println!("copied {copied} new records from {INPUT} to {OUTPUT}");
+    Ok(())
+}

@@ -1,0 +1,270 @@
+//! Folds the offsets that transactions commit (ADR 101).
+//!
+//! Such offsets are *pending* until their producer's marker commits or drops them. A group keeps a
+//! slot for each producer, as a range does. Native members and pending offsets never meet.
+
+use super::topics::snapshot_bytes;
+use super::{FoldOutcome, Group, MAX_TOPIC_BYTES};
+use crate::kafka::{PendingCommits, TopicCommits};
+use seam_wire::txn::{
+    LastRequest, MAX_OPEN_SLOTS, Marker, Outcome, ProducerState, Slot, Timeliness,
+};
+use seam_wire::{Offset, ProducerId};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The most producers that a group remembers.
+const MAX_SLOTS: usize = 2 * MAX_OPEN_SLOTS;
+const MAX_PENDING_BYTES: usize = 512 << 10;
+/// An estimate of the bytes of a slot, of a pending topic and of a pending offset.
+const SLOT_BYTES: usize = 160;
+const ITEM_BYTES: usize = 48;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct GroupSlot {
+    epoch: i16,
+    slot: Slot,
+    last_request: Option<LastRequest>,
+    /// In the order of their entries. Empty unless the slot is open.
+    pending: Vec<TopicCommits>,
+}
+
+fn bytes_of<'a>(topics: impl IntoIterator<Item = &'a TopicCommits>) -> usize {
+    let sizes = topics.into_iter().map(|it| {
+        let metadata = it.commits.iter().map(|it| ITEM_BYTES + it.metadata.len());
+        ITEM_BYTES + it.topic.topic.len() + metadata.sum::<usize>()
+    });
+    sizes.sum()
+}
+
+impl Group {
+    /// Returns the offsets of all open transactions.
+    pub fn pending(&self) -> impl Iterator<Item = &TopicCommits> {
+        self.slots.values().flat_map(|it| &it.pending)
+    }
+
+    /// Describes the producers that have used the group in transactions.
+    pub fn producers(&self) -> Vec<ProducerState> {
+        Vec::from_iter(self.slots.iter().map(|(id, it)| ProducerState {
+            id: *id,
+            epoch: it.epoch,
+            last_sequence: None,
+            open: it.slot.open,
+        }))
+    }
+
+    pub(crate) fn has_slots(&self) -> bool {
+        !self.slots.is_empty()
+    }
+
+    pub(super) fn slot_bytes(&self) -> usize {
+        SLOT_BYTES * self.slots.len() + bytes_of(self.pending())
+    }
+
+    /// Refuses offsets for which a marker might find no room, because a marker cannot fail.
+    pub(super) fn refusal_of_pending(&self, new: &PendingCommits) -> Option<FoldOutcome> {
+        if let Some(refusal) = self.refusal_of_commits(&new.topics) {
+            return Some(refusal);
+        }
+        let all = || self.pending().chain(&new.topics);
+        let growths = BTreeMap::from_iter(all().map(|TopicCommits { topic, .. }| {
+            let known = self.topics.get(&topic.topic).map(|it| it.ownerships.len());
+            let before = known.map_or(0, |ranges| snapshot_bytes(&topic.topic, ranges));
+            let after = snapshot_bytes(&topic.topic, topic.ranges as usize);
+            (topic.id, after.saturating_sub(before))
+        }));
+        let growth: usize = growths.values().sum();
+        let is_open = |id: &ProducerId| *id != new.by.id && self.slots[id].slot.open.is_some();
+        let what = if growth > 0 && growth + self.topic_bytes() > MAX_TOPIC_BYTES {
+            "ranges in existing topics"
+        } else if bytes_of(all()) > MAX_PENDING_BYTES {
+            "offsets in open transactions"
+        } else if self.slots.keys().filter(|id| is_open(id)).count() >= MAX_OPEN_SLOTS {
+            "open transactions"
+        } else {
+            return None;
+        };
+        Some(FoldOutcome::Full(what))
+    }
+
+    pub(super) fn add_pending(&mut self, at: Offset, new: &PendingCommits) -> FoldOutcome {
+        let known = self.slots.entry(new.by.id).or_default();
+        if new.by.epoch < known.epoch {
+            return FoldOutcome::ProducerFenced;
+        }
+        if new.by.epoch > known.epoch {
+            (known.epoch, known.slot.open) = (new.by.epoch, None);
+            (known.last_request, known.pending) = (None, Vec::new());
+        }
+        let last = known
+            .last_request
+            .get_or_insert(LastRequest::new(new.origin));
+        match last.admit(new.origin) {
+            Timeliness::Late => return FoldOutcome::ProducerFenced,
+            Timeliness::AskAgain => return FoldOutcome::AskAgain,
+            Timeliness::Present => {}
+        }
+        known.slot.write(at);
+        // A long transaction may commit the same ranges many times.
+        for topic in &new.topics {
+            let ranges = BTreeSet::from_iter(topic.commits.iter().map(|it| it.range));
+            let same = known
+                .pending
+                .iter_mut()
+                .filter(|it| it.topic.id == topic.topic.id);
+            same.for_each(|old| old.commits.retain(|it| !ranges.contains(&it.range)));
+        }
+        known.pending.retain(|it| !it.commits.is_empty());
+        known.pending.extend(new.topics.iter().cloned());
+        self.evict_slots();
+        FoldOutcome::Applied
+    }
+
+    pub(super) fn apply_marker(&mut self, at: Offset, marker: &Marker) -> FoldOutcome {
+        if !self.members.is_empty() {
+            return FoldOutcome::OtherKind;
+        }
+        let known = self.slots.get(&marker.producer);
+        let (epoch, slot) = known.map_or((0, Slot::default()), |it| (it.epoch, it.slot));
+        if !slot.takes(epoch, marker) {
+            return FoldOutcome::Stale;
+        }
+        let known = self.slots.entry(marker.producer).or_default();
+        let pending = std::mem::take(&mut known.pending);
+        known.slot.close(marker, at);
+        if std::mem::replace(&mut known.epoch, marker.epoch) != marker.epoch {
+            known.last_request = None;
+        }
+        if marker.outcome_in(epoch) == Outcome::Commit {
+            for commits in &pending {
+                let known = self.topics.get(&commits.topic.topic);
+                if known.is_none_or(|it| it.id <= commits.topic.id) {
+                    self.set_commits(commits);
+                }
+            }
+        }
+        self.evict_slots();
+        FoldOutcome::Applied
+    }
+
+    /// Aborts all open transactions, because an accepted loss may have taken a part of each.
+    pub(super) fn drop_pending(&mut self) {
+        for known in self.slots.values_mut() {
+            (known.slot.open, known.pending) = (None, Vec::new());
+        }
+    }
+
+    /// Forgets the producer whose last marker is oldest, if there is one too many.
+    fn evict_slots(&mut self) {
+        let closed = self.slots.iter().filter(|(_, it)| it.slot.open.is_none());
+        if self.slots.len() > MAX_SLOTS
+            && let Some((&oldest, _)) = closed.min_by_key(|(_, it)| it.slot.marked_at)
+        {
+            self.slots.remove(&oldest);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::entry::{Action, GroupEntry, MemberId, Subscription, Writer};
+    use crate::kafka::{KafkaChange, RangeCommit};
+    use seam_wire::TopicId;
+    use seam_wire::txn::{Ending, Instance, Origin};
+
+    fn topic() -> Subscription {
+        Subscription {
+            topic: "t".into(),
+            id: TopicId(1),
+            ranges: 1,
+        }
+    }
+
+    fn fold(group: &mut Group, entry: GroupEntry) -> FoldOutcome {
+        group.fold(group.next(), 1, Some(&entry))
+    }
+
+    fn pending(id: u64, epoch: i16, connection: u64, offset: u64) -> GroupEntry {
+        let commits = vec![RangeCommit {
+            range: 0,
+            offset: Some(Offset(offset)),
+            metadata: String::new(),
+        }];
+        let (id, topic, read_until) = (ProducerId(id), topic(), Offset(0));
+        GroupEntry::Kafka {
+            writer: Writer { id: 1, read_until },
+            change: KafkaChange::Pending(PendingCommits {
+                by: Instance { id, epoch },
+                origin: Origin::Connection(connection),
+                topics: vec![TopicCommits { topic, commits }],
+            }),
+        }
+    }
+
+    fn marker(id: u64, epoch: i16, number: u64, outcome: Outcome) -> GroupEntry {
+        GroupEntry::Marker(Marker {
+            producer: ProducerId(id),
+            epoch,
+            ending: Ending::Decided { number, outcome },
+        })
+    }
+
+    #[test]
+    fn offsets_share_the_outcome_of_their_transaction() {
+        use FoldOutcome::{Applied, AskAgain, ProducerFenced, Stale};
+        use Outcome::{Abort, Commit};
+        let group = &mut Group::default();
+        for (entry, outcome, committed, open) in [
+            (pending(7, 0, 1, 10), Applied, None, 1),
+            (pending(7, 0, 1, 11), Applied, None, 1),
+            (marker(7, 0, 1, Commit), Applied, Some(11), 0),
+            (pending(7, 0, 2, 12), AskAgain, Some(11), 0),
+            (pending(7, 0, 2, 12), Applied, Some(11), 1),
+            (marker(7, 0, 1, Commit), Stale, Some(11), 1),
+            (marker(7, 0, 2, Abort), Applied, Some(11), 0),
+            (pending(7, 0, 2, 13), Applied, Some(11), 1),
+            (marker(7, 1, 3, Commit), Applied, Some(11), 0),
+            (pending(7, 0, 2, 14), ProducerFenced, Some(11), 0),
+        ] {
+            assert_eq!(entry.encode()[0], 4, "release 0.2 must stop here");
+            assert_eq!(fold(group, entry), outcome);
+            let found = group.commit_of("t", TopicId(1), 0).map(|it| it.0.0);
+            assert_eq!((found, group.pending().count()), (committed, open));
+        }
+    }
+
+    #[test]
+    fn open_slots_are_limited_stay_and_keep_native_members_out() {
+        let (group, most) = (&mut Group::default(), MAX_OPEN_SLOTS as u64);
+        for id in 0..most {
+            assert_eq!(fold(group, pending(id, 0, 1, 1)), FoldOutcome::Applied);
+        }
+        let refused = fold(group, pending(most, 0, 1, 1));
+        assert_eq!(refused, FoldOutcome::Full("open transactions"));
+        for id in most..4 * most {
+            fold(group, marker(id, 0, 1, Outcome::Abort));
+        }
+        assert_eq!(
+            (group.slots.len(), group.pending().count()),
+            (MAX_SLOTS, MAX_OPEN_SLOTS)
+        );
+        let join = GroupEntry::Member {
+            member: MemberId {
+                session: 1,
+                rejoins: 0,
+            },
+            seq: 0,
+            act: Action::Join {
+                label: String::new(),
+                is_instance: false,
+                session_timeout_ms: 1,
+                topics: vec![topic()],
+            },
+        };
+        assert_eq!(fold(group, join.clone()), FoldOutcome::OtherKind);
+        assert!(group.skip(group.next(), Offset(1 << 40)));
+        assert_eq!(fold(group, join), FoldOutcome::Applied);
+        assert!(!group.has_slots());
+    }
+}

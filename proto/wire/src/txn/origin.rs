@@ -1,0 +1,65 @@
+//! Tells a producer's present request from a late one, which would join its next transaction.
+//!
+//! Kafka's requests name no transaction. But a client that gives a request up also leaves its
+//! connection. So a request on another connection than the last one must be repeated there.
+
+use crate::ProducerId;
+use crate::traps::{self, Trap};
+use serde::{Deserialize, Serialize};
+
+/// One instance of a transactional producer. A higher epoch fences it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Instance {
+    pub id: ProducerId,
+    pub epoch: i16,
+}
+
+/// Where a request comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Origin {
+    /// A Kafka connection, for which its router has drawn this number.
+    Connection(u64),
+    /// A transaction of the SDK. An instance counts its transactions.
+    Counted(u64),
+}
+
+/// Whether a request counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Timeliness {
+    Present,
+    /// The request counts if its client repeats it on the same connection.
+    AskAgain,
+    /// The request belongs to an earlier transaction.
+    Late,
+}
+
+/// The origin of the last request of an instance that counted in one log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct LastRequest {
+    pub origin: Origin,
+    /// The origin of a later request, whose client was told to ask again.
+    asking: Option<Origin>,
+}
+
+impl LastRequest {
+    pub fn new(origin: Origin) -> Self {
+        let asking = None;
+        LastRequest { origin, asking }
+    }
+
+    /// Judges and notes the next request.
+    pub fn admit(&mut self, origin: Origin) -> Timeliness {
+        if let (Origin::Counted(last), Origin::Counted(next)) = (self.origin, origin) {
+            if next < last {
+                return Timeliness::Late;
+            }
+        } else if origin != self.origin
+            && self.asking.replace(origin) != Some(origin)
+            && !traps::active(Trap::LateEndCounts)
+        {
+            return Timeliness::AskAgain;
+        }
+        *self = LastRequest::new(origin);
+        Timeliness::Present
+    }
+}

@@ -1,0 +1,106 @@
+//! Rebuilds the state of one range from a log that retention may have trimmed.
+//!
+//! A replay that starts above offset 0 keeps its records until it meets a snapshot that was taken
+//! among them. An accepted loss makes it forget all ids, and their open slots become strays.
+
+use super::entry::{Entry, Verdict};
+use super::state::Transactions;
+use bytes::Bytes;
+use seam_wire::Offset;
+use seam_wire::codec::{self, CodecError};
+use std::collections::VecDeque;
+use std::ops::Range;
+
+/// A snapshot is due after this many records or bytes, once they also outweigh it.
+const SNAPSHOT_RECORDS: u64 = 1_000;
+const SNAPSHOT_BYTES: usize = 256 << 10;
+
+#[derive(Debug, Default)]
+pub struct Replay {
+    /// The state and the offset of its next record. `None` until the replay has found its start.
+    folded: Option<(Transactions, Offset)>,
+    /// The offset, the timestamp and the value of each record that is not folded yet.
+    unfolded: VecDeque<(Offset, i64, Bytes)>,
+    unfolded_bytes: usize,
+    /// The number of folded records since the last snapshot, and their bytes.
+    since_snapshot: (u64, usize),
+}
+
+impl Replay {
+    /// Returns the state and the offset of its next record, once the replay has found its start.
+    pub fn folded(&self) -> Option<(&Transactions, Offset)> {
+        self.folded.as_ref().map(|(state, next)| (state, *next))
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.unfolded_bytes + self.folded().map_or(0, |(state, _)| state.memory_bytes())
+    }
+
+    /// Takes the next record of the log. Call [`Self::fold_one`] until it returns `None` before
+    /// you give the replay anything else.
+    pub fn push(&mut self, offset: Offset, timestamp_ms: i64, value: Bytes) {
+        if self.folded.is_none() {
+            let start = self.unfolded.front().map_or(offset, |first| first.0);
+            if start == Offset(0) {
+                self.folded = Some(Default::default());
+            } else if let Ok(Entry::Snapshot { at, state }) = codec::load(&value)
+                && (start..=offset).contains(&at)
+            {
+                self.folded = Some((state, at));
+            }
+        }
+        self.unfolded_bytes += value.len();
+        self.unfolded.push_back((offset, timestamp_ms, value));
+    }
+
+    /// Folds the next record that was pushed. Returns `None` if there is none, or no state yet.
+    /// Fails at a record that it cannot read, because other routers may have applied it.
+    pub fn fold_one(&mut self) -> Result<Option<Verdict>, CodecError> {
+        let Some((state, next)) = &mut self.folded else {
+            return Ok(None);
+        };
+        while let Some((offset, timestamp_ms, value)) = self.unfolded.pop_front() {
+            self.unfolded_bytes -= value.len();
+            if offset < *next {
+                continue;
+            }
+            let (entry, (records, bytes)) = (codec::load(&value)?, self.since_snapshot);
+            self.since_snapshot = if let Entry::Snapshot { .. } = entry {
+                (0, 0)
+            } else {
+                (records + 1, bytes + value.len())
+            };
+            *next = offset.plus(1);
+            return Ok(Some(state.apply(offset, timestamp_ms, &entry)));
+        }
+        Ok(None)
+    }
+
+    /// Takes a gap entry. Returns false if the replay has folded some of the lost records.
+    #[must_use]
+    pub fn skip(&mut self, lost: Range<Offset>) -> bool {
+        let fits = self.folded().is_none_or(|(_, next)| next == lost.start);
+        *self = Replay {
+            folded: Some((Transactions::default(), lost.end)),
+            ..Replay::default()
+        };
+        fits
+    }
+
+    /// Declares that the whole log has been read. An empty log then has an empty state.
+    pub fn at_end(&mut self) {
+        if self.unfolded.is_empty() {
+            self.folded.get_or_insert_default();
+        }
+    }
+
+    /// Returns the encoded snapshot that must lead the next append, if one is due.
+    pub fn due_snapshot(&self) -> Option<Vec<u8>> {
+        let ((state, at), (records, bytes)) = (self.folded()?, self.since_snapshot);
+        let is_due = records >= SNAPSHOT_RECORDS || bytes >= SNAPSHOT_BYTES;
+        (is_due && bytes >= state.memory_bytes()).then(|| {
+            let state = state.clone();
+            codec::store(&Entry::Snapshot { at, state })
+        })
+    }
+}

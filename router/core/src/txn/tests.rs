@@ -1,0 +1,225 @@
+//! Tests of the fold's answers and bounds. The model checker tries its rules in every order.
+
+use super::room::MAX_BYTES;
+use super::*;
+use seam_wire::txn::{Instance, Origin, Outcome};
+use seam_wire::{Offset, Tick, TopicId, codec};
+use std::collections::BTreeSet;
+
+const FIRST: Origin = Origin::Connection(1);
+
+/// A log with a reader that has folded all of it.
+#[derive(Default)]
+struct Log {
+    values: Vec<Vec<u8>>,
+    replay: Replay,
+    now_ms: i64,
+}
+
+impl Log {
+    fn state(&mut self) -> &Transactions {
+        self.replay.at_end();
+        self.replay.folded().expect("it starts at 0").0
+    }
+
+    fn push(&mut self, value: Vec<u8>) -> Verdict {
+        let offset = Offset(self.values.len() as u64);
+        self.replay.push(offset, self.now_ms, value.clone().into());
+        self.values.push(value);
+        let folded = self.replay.fold_one().expect("it is an entry");
+        folded.expect("it was pushed")
+    }
+
+    fn ask(&mut self, id: &str, request: Request) -> Verdict {
+        let entry = self.state().entry_for(id.to_owned(), request);
+        self.push(codec::store(&entry))
+    }
+
+    fn init(&mut self, principal: &str, id: &str, current: Option<Instance>) -> Verdict {
+        let request = Request::Init {
+            principal: principal.to_owned(),
+            drawn: draw_producer(principal, id, 16 * self.values.len() as u64),
+            timeout_ms: 5_000,
+            current,
+        };
+        self.ask(id, request)
+    }
+
+    fn start(&mut self, principal: &str, id: &str) -> Instance {
+        instance(self.init(principal, id, None))
+    }
+
+    fn add(&mut self, id: &str, by: Instance, origin: Origin, ranges: u32) -> Verdict {
+        let (name, indices) = ("t".to_owned(), (0..ranges).collect());
+        let participants = [(TopicId(1), TopicRanges { name, indices })].into();
+        let request = Request::Add {
+            by,
+            origin,
+            participants,
+        };
+        self.ask(id, request)
+    }
+
+    fn end(&mut self, by: Instance, origin: Origin, outcome: Outcome) -> Answer {
+        let request = Request::End {
+            by,
+            origin,
+            outcome,
+        };
+        self.ask("a", request).answer
+    }
+
+    fn done(&mut self, number: u64) {
+        let id = "a".to_owned();
+        self.push(codec::store(&Entry::Done { id, number }));
+    }
+}
+
+fn instance(verdict: Verdict) -> Instance {
+    let Answer::Initialized(instance) = verdict.answer else {
+        panic!("{verdict:?}");
+    };
+    instance
+}
+
+#[test]
+fn an_init_aborts_what_is_open_and_only_its_repetition_gets_the_same_answer() {
+    let log = &mut Log::default();
+    let first = log.start("p", "a");
+    assert_eq!(index_of_producer(first.id), index_of("a"));
+    log.add("a", first, FIRST, 1);
+    let bumped = log.init("p", "a", Some(first));
+    assert_eq!((instance(bumped).epoch, bumped.after), (2, Some(1)));
+    assert_eq!(log.init("p", "a", Some(first)), bumped);
+    assert_eq!(log.end(first, FIRST, Outcome::Commit), Answer::Fenced);
+    log.start("p", "a");
+    assert_eq!(log.init("p", "a", Some(first)).answer, Answer::Fenced);
+    let other = log.start("q", "a");
+    assert!(other.epoch == 0 && !other.id.has_owner_of(first.id));
+    assert_eq!(
+        log.add("a", first, FIRST, 1).answer,
+        Answer::UnknownProducer
+    );
+}
+
+#[test]
+fn no_instance_and_no_marker_gets_the_epoch_of_routers() {
+    let log = &mut Log::default();
+    let mut last = log.start("p", "a");
+    while last.epoch < i16::MAX - 2 {
+        last = log.start("p", "a");
+    }
+    log.add("a", last, FIRST, 1);
+    let next = log.start("p", "a");
+    assert!(next.epoch == 0 && next.id != last.id);
+    let decided = log.state().ids()["a"].decided.clone();
+    let marker = decided.expect("it was open").marker();
+    assert_eq!((marker.producer, marker.epoch), (last.id, i16::MAX - 1));
+}
+
+#[test]
+fn an_end_on_a_new_connection_must_ask_twice_and_a_late_one_of_the_sdk_never_counts() {
+    let (log, commit) = (&mut Log::default(), Outcome::Commit);
+    let (by, second) = (log.start("p", "a"), Origin::Connection(2));
+    assert_eq!(log.end(by, FIRST, commit), Answer::WrongState);
+    log.add("a", by, FIRST, 1);
+    assert_eq!(log.end(by, second, commit), Answer::AskAgain);
+    assert_eq!(log.end(by, second, commit), Answer::Applied);
+    assert_eq!(log.end(by, FIRST, commit), Answer::Applied);
+    assert_eq!(log.end(by, second, Outcome::Abort), Answer::WrongState);
+    log.done(2);
+
+    let (by, [one, two]) = (log.start("p", "a"), [1, 2].map(Origin::Counted));
+    let number = log.values.len() as u64;
+    log.add("a", by, one, 1);
+    log.end(by, one, commit);
+    assert_eq!(log.add("a", by, one, 1).answer, Answer::WrongState);
+    assert_eq!(log.add("a", by, two, 1).after, Some(number));
+    assert_eq!(log.end(by, two, commit), Answer::Busy);
+    log.done(number);
+    let answers = [one, one, two].map(|origin| log.end(by, origin, commit));
+    assert_eq!(
+        answers,
+        [Answer::WrongState, Answer::WrongState, Answer::Applied]
+    );
+}
+
+#[test]
+fn a_flood_of_ids_or_ranges_costs_other_principals_nothing() {
+    let log = &mut Log::default();
+    let (quiet, busy) = (log.start("quiet", "a"), log.start("noisy", "b"));
+    assert_eq!(log.add("b", busy, FIRST, 70_000).answer, Answer::Full);
+    assert_eq!(log.add("b", busy, FIRST, 60_000).answer, Answer::Applied);
+    for n in 0..20_000 {
+        log.start("noisy", &n.to_string());
+        assert!(log.state().memory_bytes() <= MAX_BYTES);
+    }
+    assert!(codec::store(log.state()).len() <= log.state().memory_bytes());
+    let known = ["b", "0", "19999"].map(|id| log.state().ids().contains_key(id));
+    assert_eq!(known, [true, false, true]);
+    assert_eq!(log.add("a", quiet, FIRST, 1_000).answer, Answer::Applied);
+
+    log.now_ms = 8 * 24 * 3_600_000;
+    log.push(codec::store(&Entry::Probe));
+    assert_eq!(Vec::from_iter(log.state().ids().keys()), ["a", "b"]);
+}
+
+#[test]
+fn a_replay_starts_from_a_snapshot_that_other_entries_have_overtaken() {
+    let log = &mut Log::default();
+    while log.replay.due_snapshot().is_none() {
+        log.start("p", "a");
+    }
+    let (snapshot, taken) = (log.replay.due_snapshot(), log.values.len());
+    log.start("p", "b");
+    log.push(snapshot.expect("it is due"));
+    assert_eq!(log.replay.due_snapshot(), None);
+    for (start, is_usable) in [(5, true), (taken, true), (taken + 1, false)] {
+        let mut late = Replay::default();
+        for (offset, value) in log.values.iter().enumerate().skip(start) {
+            late.push(Offset(offset as u64), 0, value.clone().into());
+            while late.fold_one().expect("it is an entry").is_some() {}
+        }
+        late.at_end();
+        assert_eq!(late.folded(), log.replay.folded().filter(|_| is_usable));
+    }
+    let end = Offset(log.values.len() as u64);
+    assert!(log.replay.skip(end..end.plus(9)) && log.state().ids().is_empty());
+    assert!(!log.replay.skip(end..end.plus(99)));
+}
+
+#[test]
+fn a_router_fires_timeouts_and_sends_the_markers_of_another_after_a_second() {
+    let (log, mut schedule) = (&mut Log::default(), Schedule::default());
+    let (by, at) = (log.start("p", "a"), |ms| Tick(0).after_ms(ms));
+    let (others, own) = (BTreeSet::new(), BTreeSet::from(["a".to_owned()]));
+    log.add("a", by, FIRST, 1);
+    assert_eq!(
+        schedule.follow(at(7), log.state(), &own).next,
+        Some(at(5_007))
+    );
+    let due = schedule.follow(at(5_007), log.state(), &others);
+    assert_eq!(log.push(codec::store(&due.expiries[0])).after, Some(1));
+    assert_eq!(log.end(by, FIRST, Outcome::Commit), Answer::Fenced);
+
+    let due = schedule.follow(at(6_000), log.state(), &others);
+    assert_eq!((due.to_finish.len(), due.next), (0, Some(at(7_000))));
+    assert_eq!(
+        schedule.follow(at(6_001), log.state(), &own).to_finish,
+        ["a"]
+    );
+    log.done(1);
+    assert_eq!(
+        schedule.follow(at(6_002), log.state(), &own),
+        Due::default()
+    );
+    assert_eq!(schedule.oldest(), None);
+}
+
+#[test]
+fn golden_transactions() {
+    assert_eq!(["", "a", "orders-1"].map(index_of), [0, 7, 6]);
+    seam_golden::Golden::new("transactions")
+        .stored::<Entry>("Entry")
+        .check();
+}

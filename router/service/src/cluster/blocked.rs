@@ -1,0 +1,29 @@
+//! Collects the ranges in which readers have met an open transaction, for the search for strays.
+
+use parking_lot::Mutex;
+use seam_wire::{Offset, RangeId};
+use std::collections::BTreeMap;
+use tokio::sync::Notify;
+
+#[derive(Default)]
+pub struct BlockedRanges {
+    /// The highest offset at which a reader has waited, by range.
+    noted: Mutex<BTreeMap<RangeId, Offset>>,
+    is_noted: Notify,
+}
+
+impl BlockedRanges {
+    /// Notes that a reader waits for the transactions that have begun at or below `offset`.
+    pub fn note(&self, range: RangeId, offset: Offset) {
+        let mut noted = self.noted.lock();
+        let highest = noted.entry(range).or_default();
+        *highest = offset.max(*highest);
+        self.is_noted.notify_one();
+    }
+
+    /// Waits for a note, and takes all.
+    pub async fn take(&self) -> BTreeMap<RangeId, Offset> {
+        self.is_noted.notified().await;
+        std::mem::take(&mut self.noted.lock())
+    }
+}

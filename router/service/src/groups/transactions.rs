@@ -1,0 +1,110 @@
+//! What the coordinator of transactions needs of a group's log.
+//!
+//! Kafka's pending offsets pass the group's task. Those of the SDK come to any router, which writes
+//! them as a coordinator of its own, so they apply only to a group without members.
+
+use super::freshness::Freshness;
+use super::log::GroupLog;
+use crate::process::error::unavailable;
+use crate::session::handle::Session;
+use seam_group::entry::GroupEntry;
+use seam_group::kafka::{KafkaChange, PendingCommits};
+use seam_group::state::FoldOutcome;
+use seam_wire::meta::TopicView;
+use seam_wire::topic::TopicConfig;
+use seam_wire::txn::ProducerState;
+use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+
+/// Only the router's own session calls these, after it has checked the client's permissions.
+impl Session {
+    /// Returns the range of a group's log. Creates a missing log as safe as a topic like `model`.
+    pub(crate) async fn log_of_group(
+        &self,
+        client: &Session,
+        group: &str,
+        model: &TopicConfig,
+    ) -> Result<RangeId, WireError> {
+        Ok(self.ensure_group(client, group, model).await?)
+    }
+
+    pub(crate) async fn producers_in_group(
+        &self,
+        log: RangeId,
+    ) -> Result<Vec<ProducerState>, WireError> {
+        let log = GroupLog::open(self, self, None, log).await?;
+        Ok(log.state().producers())
+    }
+
+    /// Writes a snapshot if one is due. Nobody else does that in a log that gets only markers.
+    pub(crate) async fn snapshot_group(&self, log: RangeId) -> Result<(), WireError> {
+        let mut log = GroupLog::open(self, self, None, log).await?;
+        let no_change = GroupEntry::Forget { topics: Vec::new() };
+        Ok(log.append_unfenced(vec![no_change]).await.map(drop)?)
+    }
+
+    pub(crate) async fn write_pending(
+        &self,
+        client: &Session,
+        group: &str,
+        model: &TopicConfig,
+        pending: PendingCommits,
+    ) -> Result<(), WireError> {
+        let mut log = self.create_group(client, group, model).await?;
+        let _held = client.keep_open(log.state().memory_bytes())?;
+        let outcome = if log.state().kafka_members().is_empty() {
+            let outcomes = log.write(vec![KafkaChange::Pending(pending)]).await;
+            log.charge(client);
+            outcomes?.pop()
+        } else {
+            Some(FoldOutcome::OtherKind)
+        };
+        let (code, why) = match outcome {
+            Some(FoldOutcome::Applied) => return Ok(()),
+            Some(FoldOutcome::OtherKind) => {
+                let why = "has members; stop them, or give the transaction a group of its own";
+                (ErrorCode::InvalidArgument, why.to_owned())
+            }
+            Some(FoldOutcome::Full(what)) => {
+                (ErrorCode::InvalidArgument, format!("has too many {what}"))
+            }
+            Some(FoldOutcome::ProducerFenced) => (
+                ErrorCode::ProducerFenced,
+                "knows a newer producer".to_owned(),
+            ),
+            Some(
+                FoldOutcome::Stale
+                | FoldOutcome::AskAgain
+                | FoldOutcome::NotAMember
+                | FoldOutcome::Fenced(_)
+                | FoldOutcome::InUse(_),
+            )
+            | None => return Err(unavailable("the group or the topic has just changed")),
+        };
+        Err(WireError::refused(
+            code,
+            format!("the group {group:?} {why}"),
+        ))
+    }
+
+    /// Returns a group's offsets in `topic`. Fails with a retryable error while some are pending.
+    pub(crate) async fn stable_offsets(
+        &self,
+        client: &Session,
+        group: &str,
+        topic: &TopicView,
+    ) -> Result<Vec<(u32, Offset)>, WireError> {
+        let Some(mut log) = self.open_group(client, group).await? else {
+            return Ok(Vec::new());
+        };
+        Freshness::default().read_all(&mut log).await?;
+        let state = log.state();
+        if state.pending().any(|it| it.topic.id == topic.id) {
+            self.cluster.blocked.note(log.range(), state.next());
+            return Err(unavailable("an open transaction has offsets of this group"));
+        }
+        let committed = |range| Some((range, state.commit_of(&topic.name, topic.id, range)?.0));
+        Ok((0..topic.ranges.len() as u32)
+            .filter_map(committed)
+            .collect())
+    }
+}

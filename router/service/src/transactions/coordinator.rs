@@ -1,0 +1,181 @@
+//! Passes each entry to the task of its range, and starts that task if needed.
+//!
+//! Any router may coordinate any range. Kafka clients are sent to one router for each, which also
+//! keeps the range's task running, so that timeouts fire without a request.
+
+use super::log;
+use super::task::{Ages, Ask, Job, Select, Task};
+use crate::process::error::unavailable;
+use crate::session::handle::Session;
+use crate::state_log::STEP_LIMIT;
+use parking_lot::Mutex;
+use router_core::txn::{Answer, Entry, LOG_RANGES, Participants};
+use seam_transport::clock::unix_ms;
+use seam_wire::txn::TransactionInfo;
+use seam_wire::{ErrorCode, RangeId, WireError};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep, timeout};
+
+/// The most entries that wait for one range's task. Clients repeat further requests.
+const INBOX_JOBS: usize = 4096;
+const RESTART_PAUSE: Duration = Duration::from_millis(100);
+/// The shortest time between two warnings, and between two requests for more copies of the log.
+const RARELY: Duration = Duration::from_secs(10);
+const ADOPT_EVERY: Duration = Duration::from_secs(5);
+
+pub struct TxnCoordinator {
+    /// The router's own session, because a transaction outlives its client.
+    pub(super) own: Session,
+    inboxes: Mutex<BTreeMap<RangeId, mpsc::Sender<Job>>>,
+    ages: Ages,
+    warned_at: Mutex<Option<Instant>>,
+    raised_at: Mutex<Option<Instant>>,
+}
+
+/// Returns true at most once in [`RARELY`].
+fn is_time(last: &Mutex<Option<Instant>>) -> bool {
+    let mut last = last.lock();
+    let is_time = last.is_none_or(|at| at.elapsed() >= RARELY);
+    if is_time {
+        *last = Some(Instant::now());
+    }
+    is_time
+}
+
+impl TxnCoordinator {
+    pub(crate) fn new(own: Session) -> Arc<Self> {
+        Arc::new(TxnCoordinator {
+            own,
+            inboxes: Mutex::default(),
+            ages: Ages::default(),
+            warned_at: Mutex::default(),
+            raised_at: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn refresh_gauge(&self) {
+        let oldest_ms = self.ages.lock().values().min().copied();
+        let age_ms = oldest_ms.map_or(0, |ms| (unix_ms() as i64).saturating_sub(ms).max(0));
+        let metrics = &self.own.cluster.process.metrics;
+        metrics.oldest_transaction_seconds.set(age_ms / 1_000);
+    }
+
+    /// Returns the indices of the ranges to whose router Kafka clients are sent here.
+    pub(super) fn led_indices(&self) -> Vec<u32> {
+        let brokers = self.own.brokers();
+        let leads = |range| brokers.leader(range, None) == brokers.own().id;
+        Vec::from_iter((0..LOG_RANGES).filter(|it| log::find(&self.own, *it).is_ok_and(leads)))
+    }
+
+    /// Keeps the tasks of those ranges running, until the router stops. Call it once the router is
+    /// a broker.
+    pub fn adopt(self: &Arc<Self>) {
+        let coordinator = self.clone();
+        let adopting = async move {
+            let mut brokers = coordinator.own.watch_brokers();
+            loop {
+                for index in coordinator.led_indices() {
+                    // A full inbox keeps its task running too.
+                    let range = log::find(&coordinator.own, index);
+                    let _ = range.and_then(|range| coordinator.send(range, Job::Stay));
+                }
+                if let Ok(Err(_)) = timeout(ADOPT_EVERY, brokers.changed()).await {
+                    return;
+                }
+            }
+        };
+        let stop = self.own.stop().clone();
+        seam_work::spawn(async move {
+            stop.run_until_cancelled(adopting).await;
+        });
+    }
+
+    /// Appends `entry`, and returns its answer once the router may give that. Also returns the ids
+    /// that `select` accepts then. The entry may apply after an error or a cancellation.
+    pub(super) async fn submit(
+        self: &Arc<Self>,
+        index: u32,
+        entry: Entry,
+        select: Option<Select>,
+    ) -> Result<(Answer, Vec<TransactionInfo>), WireError> {
+        let range = log::ensure(&self.own, index).await?;
+        let (reply, answer) = oneshot::channel();
+        let ask = Ask {
+            entry,
+            select,
+            reply,
+        };
+        self.send(range, Job::Ask(Box::new(ask)))?;
+        answer.await.map_err(|_| {
+            let detail = "the log of transactions does not answer; see `seam status`";
+            WireError::unknown(ErrorCode::Unavailable, detail)
+        })
+    }
+
+    /// Returns the ids that `select` accepts, as of some moment during the call.
+    pub(super) async fn look(
+        self: &Arc<Self>,
+        index: u32,
+        select: Select,
+    ) -> Result<Vec<TransactionInfo>, WireError> {
+        let found = timeout(STEP_LIMIT, self.submit(index, Entry::Probe, Some(select))).await;
+        let late = |_| unavailable("the log of transactions is slow; see `seam status`");
+        Ok(found.map_err(late)??.1)
+    }
+
+    fn send(self: &Arc<Self>, range: RangeId, job: Job) -> Result<(), WireError> {
+        let mut inboxes = self.inboxes.lock();
+        let inbox = inboxes.entry(range).or_insert_with(|| {
+            let (sender, inbox) = mpsc::channel(INBOX_JOBS);
+            seam_work::spawn(self.clone().serve(range, inbox));
+            sender
+        });
+        inbox.try_send(job).map_err(|_| {
+            let detail = "too many requests wait for the log of transactions; try again";
+            WireError::retry(ErrorCode::Overloaded, detail)
+        })
+    }
+
+    /// Runs the task of `range`, and restarts it from the log after a failure.
+    async fn serve(self: Arc<Self>, range: RangeId, mut inbox: mpsc::Receiver<Job>) {
+        loop {
+            let running = Task::run(&self.own, range, &mut inbox, &self.ages);
+            let end = self.own.stop().run_until_cancelled(running).await;
+            self.ages.lock().remove(&range);
+            let is_over = end.is_none() || self.own.cluster.metadata.read().deleted(range);
+            if let (Some(Err(error)), false) = (end, is_over) {
+                self.warn("cannot coordinate transactions", &error);
+                sleep(RESTART_PAUSE).await;
+                continue;
+            }
+            // Senders hold this lock, so no job arrives between the check and the removal.
+            let mut inboxes = self.inboxes.lock();
+            if is_over || inbox.is_empty() {
+                inboxes.remove(&range);
+                return;
+            }
+        }
+    }
+
+    /// Asks metad in the background for more copies of the log, if a participant has more.
+    pub(super) fn raise_copies(self: &Arc<Self>, participants: &Participants) {
+        let needed = log::needed_raise(&self.own, participants);
+        if let Some(request) = needed.filter(|_| is_time(&self.raised_at)) {
+            let coordinator = self.clone();
+            seam_work::spawn(async move {
+                if let Err(error) = coordinator.own.call_metad(request, STEP_LIMIT).await {
+                    coordinator.warn("cannot give the log of transactions more copies", &error);
+                }
+            });
+        }
+    }
+
+    pub(super) fn warn(&self, what: &str, error: &WireError) {
+        if is_time(&self.warned_at) {
+            tracing::warn!(%error, "{what}");
+        }
+    }
+}

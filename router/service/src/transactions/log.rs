@@ -1,0 +1,111 @@
+//! Finds and creates the topic in which routers coordinate transactions, and folds its ranges.
+
+use crate::process::error::unavailable;
+use crate::session::handle::Session;
+use crate::state_log::{Fold, STEP_LIMIT};
+use router_core::txn::{LOG_RANGES, Participants, Replay, Verdict};
+use seam_group::log::{as_safe_as, config_like};
+use seam_group::replay::LogRecord;
+use seam_wire::admin::request::{AlterTopic, CreateTopic, DescribeHeads};
+use seam_wire::topic::TopicConfig;
+use seam_wire::txn::LOG_TOPIC;
+use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+use std::ops::Range;
+use tokio::time::Instant;
+
+/// Returns the range with this index, if the router knows the log.
+pub fn find(own: &Session, index: u32) -> Result<RangeId, WireError> {
+    own.cluster.metadata.read().resolve(LOG_TOPIC, None, index)
+}
+
+/// Returns whether metad has the log. The router's own metadata may lag.
+pub async fn exists(own: &Session) -> Result<bool, WireError> {
+    if find(own, 0).is_ok() {
+        return Ok(true);
+    }
+    let name = LOG_TOPIC.to_owned();
+    match own.call_metad(DescribeHeads { name }, STEP_LIMIT).await {
+        Err(error) if error.code == ErrorCode::UnknownTopic => Ok(false),
+        found => found.map(|_| true),
+    }
+}
+
+/// Like [`find`], but first creates a missing log.
+pub async fn ensure(own: &Session, index: u32) -> Result<RangeId, WireError> {
+    own.cluster.check_transactions()?;
+    if let Ok(range) = find(own, index) {
+        return Ok(range);
+    }
+    let usual = TopicConfig::default();
+    let replicas = own.node_count().clamp(1, usual.replicas.into()) as u8;
+    let model = TopicConfig {
+        replicas,
+        ack_quorum: replicas / 2 + 1,
+        ..usual
+    };
+    let config = TopicConfig {
+        ranges: LOG_RANGES,
+        ..config_like(&model, 0)
+    };
+    let name = LOG_TOPIC.to_owned();
+    if let Err(error) = own
+        .call_metad(CreateTopic { name, config }, STEP_LIMIT)
+        .await
+        && error.code != ErrorCode::AlreadyExists
+    {
+        return Err(unavailable(format!("cannot create {LOG_TOPIC}: {error}")));
+    }
+    let by = Instant::now() + STEP_LIMIT;
+    own.until_shown(by, |chains| chains.find_topic(LOG_TOPIC, None).is_ok())
+        .await?;
+    find(own, index)
+}
+
+/// Returns the change that gives the log as many copies as `participants` have, if it has fewer.
+pub fn needed_raise(own: &Session, participants: &Participants) -> Option<AlterTopic> {
+    let chains = own.cluster.metadata.read();
+    let present = &chains.find_topic(LOG_TOPIC, None).ok()?.config;
+    let topics = participants.keys().filter_map(|id| chains.topic_by_id(*id));
+    let mut configs = topics.map(|topic| &topic.config);
+    let safer =
+        configs.find(|it| it.replicas > present.replicas || it.ack_quorum > present.ack_quorum)?;
+    Some(AlterTopic {
+        name: LOG_TOPIC.to_owned(),
+        patch: as_safe_as(safer, present),
+    })
+}
+
+impl Fold for Replay {
+    type Outcome = Verdict;
+    const NO_SNAPSHOT: &str = "the log of transactions has lost all its snapshots";
+
+    fn next(&self) -> Option<Offset> {
+        self.folded().map(|(_, next)| next)
+    }
+
+    fn push(&mut self, record: LogRecord) -> Result<(), WireError> {
+        Replay::push(self, record.offset, record.timestamp_ms, record.value);
+        Ok(())
+    }
+
+    fn fold_one(&mut self) -> Result<Option<(Verdict, bool)>, WireError> {
+        let verdict = Replay::fold_one(self).map_err(unavailable)?;
+        Ok(verdict.map(|verdict| (verdict, false)))
+    }
+
+    fn skip(&mut self, lost: Range<Offset>) -> bool {
+        Replay::skip(self, lost)
+    }
+
+    fn at_end(&mut self) {
+        Replay::at_end(self);
+    }
+
+    fn memory_bytes(&self) -> usize {
+        Replay::memory_bytes(self)
+    }
+
+    fn due_snapshot(&self) -> Option<Vec<u8>> {
+        Replay::due_snapshot(self)
+    }
+}

@@ -1,0 +1,16 @@
+//! Coordinates transactions: the shell around [`router_core::txn`] (ADR 101).
+//!
+//! `log` finds the ranges of the topic `seam.txn`. Each range that the router uses has a `task`,
+//! which appends the waiting requests together, and has `markers` sent. `requests` and `native`
+//! check what clients ask. `strays` aborts the writes that belong to no transaction.
+
+mod coordinator;
+mod log;
+mod markers;
+mod native;
+mod requests;
+mod strays;
+mod task;
+
+pub use coordinator::TxnCoordinator;
+pub use requests::Additions;
