@@ -159,6 +159,12 @@ async fn dispatch(cli: Cli) -> Result<u8> {
                 }),
             };
             let work = verify::run(&cluster.target, &settings, faults, machine);
+            let work = async {
+                match args.transactions {
+                    true => verify::with_transactions(&cluster.target, &settings, work).await,
+                    false => work.await,
+                }
+            };
             let report = cluster.run(work, verify_table::render).await?;
             (&args.cluster, report)
         }

@@ -10,12 +10,15 @@
 //!
 //! A history in which too little happened proves nothing. [`Requirements`] says how much is enough,
 //! and [`HistoryVerdict::vacuous`] lists what was missing.
+//!
+//! [`transactions`] has a history and checks of its own.
 
 mod checks;
 mod findings;
 mod history;
 mod index;
 mod requirements;
+pub mod transactions;
 mod verdict;
 mod violation;
 

@@ -68,6 +68,10 @@ pub async fn run(
     dir: Option<&Path>,
     machine: Environment,
 ) -> anyhow::Result<RunReport> {
+    anyhow::ensure!(
+        !args.verify.transactions,
+        "only `loadgen verify` takes --transactions"
+    );
     let (template, mut kinds) = (args.verify.settings(), args.verify.faults.concat());
     if kinds.is_empty() {
         kinds = FaultKind::all().to_vec();

@@ -29,7 +29,7 @@ A host is metad's leader, the primary and, if there are several routers, one of 
 Examples:
   loadgen verify --json verify.json
   loadgen verify --fault kill-primary --rounds 30
-  loadgen verify --fault all --pause-s 30
+  loadgen verify --fault all --pause-s 30 --transactions
   loadgen verify --fault cut-primary,lose-packets,power-loss-all --pause-s 20
   loadgen verify --rate 2000 --segment-bytes 1MiB --duration-s 120 --min-rolls 100";
 
@@ -100,6 +100,10 @@ pub struct VerifyArgs {
     /// Like --max-silence-s, but while a fault is active [default: no limit].
     #[arg(long, value_name = "S")]
     max_fault_silence_s: Option<f64>,
+    /// Also run transactions on a second topic, and check that each has one outcome for its
+    /// records and its offsets.
+    #[arg(long)]
+    pub transactions: bool,
     /// Write the whole history to this file, as JSON.
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,

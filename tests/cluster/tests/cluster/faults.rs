@@ -40,6 +40,16 @@ fn verify_rounds(faults: &str, full_rounds: u32) -> Value {
 }
 
 #[test]
+fn transactions_stay_atomic_while_processes_die() {
+    let faults = "kill-primary,kill-router,kill-metad-leader,kill-all";
+    let flags = format!(
+        "--transactions --rate 100 --rounds {}",
+        short_or_full(1, 10)
+    );
+    verify(&Cluster::up(""), faults, &flags);
+}
+
+#[test]
 fn killed_replicas_of_the_head_lose_nothing() {
     let report = verify_rounds("kill-primary,kill-follower", 30);
     let next_ack = &report["recovery"]["next_ack"];
