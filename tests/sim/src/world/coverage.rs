@@ -161,6 +161,7 @@ situations! {
     GroupCreatedAgain Never "a member meets a deletion, and gets a new group",
     OldCoordinatorAsked Never "a cut-off router is asked for commits that it lacks",
     IdleGroupsWait Never "a topic is recovered while idle groups wait",
+    TransactionsChecked Never "transactions run under faults",
     GroupLogRecovered WithFaults "the Kafka group's log is recovered",
     GroupLogLost Never "an operator accepts a loss in the Kafka group's log",
 }

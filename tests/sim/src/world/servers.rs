@@ -2,6 +2,7 @@
 //! and buffers are much smaller than by default, so that a short run exhausts them.
 
 use super::coverage::Situation;
+use super::kafka::drills::Drill;
 use super::metalog::SimLog;
 use super::plan::Plan;
 use super::process::Proc;
@@ -228,6 +229,10 @@ async fn run_metad(n: u8) {
     if plan.has_rules {
         let mut rules = vec!["allow User:* write topic:*", "allow User:* read topic:*"];
         rules.extend(plan.kafka.map(|_| "allow User:* all group:*"));
+        let has_drill = plan
+            .kafka
+            .is_some_and(|it| it.drill == Some(Drill::Transactions));
+        rules.extend(has_drill.then_some("allow User:* write transactional-id:*"));
         settings["access"] = json!({
             "admins": [format!("{:?}", Proc::Client(0))],
             "first_rules": rules,

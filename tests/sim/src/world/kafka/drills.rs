@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-const OPERATOR: Proc = Proc::Client(0);
+pub(super) const OPERATOR: Proc = Proc::Client(0);
 const GROUP: &str = "drill";
 const LIMIT_US: u64 = 90_000 * MS;
 /// How long a drill waits for a takeover, which not every cluster has the processes for.
@@ -36,6 +36,8 @@ pub enum Drill {
     NewReader,
     /// The primary of a topic is cut off, and so are the older logs of idle groups on its node.
     IdleGroups,
+    /// Clients of the SDK run transactions on a new topic, under random faults.
+    Transactions,
 }
 
 impl Drill {
@@ -50,6 +52,7 @@ impl Drill {
             }),
             6 => Some(Drill::NewReader),
             7 if has_spares && plan.sizes.segds <= 4 => Some(Drill::IdleGroups),
+            8..14 if has_spares && plan.upgrade_at_us.is_none() => Some(Drill::Transactions),
             _ => None,
         }
     }
@@ -63,6 +66,7 @@ impl Drill {
                 Drill::StaleRead { as_member } => stale_read(visitor, as_member).await,
                 Drill::NewReader => new_reader(visitor).await,
                 Drill::IdleGroups => idle_groups(client).await,
+                Drill::Transactions => super::transactions::run(client).await,
             }
             done.send(()).expect("the run waits");
         });
@@ -84,7 +88,7 @@ impl World {
     }
 }
 
-fn head_of(topic: &str) -> Option<SegmentView> {
+pub(super) fn head_of(topic: &str) -> Option<SegmentView> {
     world(|world| {
         let range = world.meta.topic_named(topic)?.ranges[0];
         world.meta.segment(world.meta.range(range)?.head?)
@@ -109,7 +113,7 @@ fn metads() -> Vec<Proc> {
 }
 
 /// Cuts `some` from the rest of `others`, until the network is healed.
-fn cut(some: &[Proc], others: &[Proc]) {
+pub(super) fn cut(some: &[Proc], others: &[Proc]) {
     for &a in some {
         for &b in others.iter().filter(|it| !some.contains(it)) {
             host::cut(a, b);
