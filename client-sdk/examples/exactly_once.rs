@@ -49,7 +49,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             offsets.insert(input.range, input.offset.plus(1));
             copied += 1;
         }
-        transaction.commit_offsets(NAME, INPUT, offsets).await?;
+        transaction.commit_offsets(NAME, INPUT, offsets);
         transaction.commit().await?;
     }
     println!("copied {copied} new records from {INPUT} to {OUTPUT}");

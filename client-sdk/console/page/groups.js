@@ -27,7 +27,8 @@ function lagOf(ranges) {
 
 /** Names the open transactions at which the group's readers wait, if there are any. */
 function waitOf(group) {
-  const ids = [...new Set(rangesOf(group).flatMap((range) => range.blocked_by ?? []))];
+  const blocked = rangesOf(group).filter((range) => range.blocked_at != null);
+  const ids = [...new Set(blocked.map((range) => range.blocked_by ?? 'an unknown producer'))];
   return ids.length > 0 && `Readers wait for the open transactions of ${ids.join(', ')}.`;
 }
 

@@ -71,7 +71,7 @@ pub async fn create_topic(
     decode(what, created)
 }
 
-fn definite(error: WireError) -> WireError {
+pub fn definite(error: WireError) -> WireError {
     WireError {
         certainty: Certainty::Definite,
         ..error

@@ -13,7 +13,11 @@ use seam_group::admin::{GroupAction, GroupAnswer};
 use seam_group::log::{group_of, is_hashed, topic_of};
 use seam_group::view::{GroupView, TopicProgress};
 use std::collections::BTreeMap;
+use std::time::Duration;
 use tokio::time::timeout;
+
+/// How long a description waits for the name of a transaction.
+const NAME_LIMIT: Duration = Duration::from_secs(2);
 
 /// The id of the Kafka member that has each range of one topic, by range index.
 type KafkaOwners = BTreeMap<u32, String>;
@@ -131,16 +135,22 @@ impl Groups {
         if let Some(found) = found {
             ownerships.resize(found.ranges as usize, Default::default());
         }
-        let mut ranges = Vec::new();
+        // Readers wait longest while the log of transactions fails, so that must not end the call.
+        let (mut ranges, mut can_name) = (Vec::new(), true);
         for (range, ownership) in (0u32..).zip(ownerships) {
             let ends = match found {
                 Some(_) => Some(self.client.offsets(&topic, range).await?),
                 None => None,
             };
-            let blocking = match ends.filter(|it| it.stable < it.latest) {
-                Some(_) => self.client.transactions().blocking(&topic, range).await?,
-                None => None,
-            };
+            let blocked_at = ends.and_then(|it| (it.stable < it.latest).then_some(it.stable));
+            let mut blocking = None;
+            if blocked_at.is_some() && can_name {
+                let transactions = self.client.transactions();
+                match timeout(NAME_LIMIT, transactions.blocking(&topic, range)).await {
+                    Ok(Ok(found)) => blocking = found,
+                    Ok(Err(_)) | Err(_) => can_name = false,
+                }
+            }
             let committed = ownership.committed;
             let resume_at = |ends: Offsets| committed.unwrap_or_default().max(ends.earliest);
             ranges.push(GroupRange {
@@ -151,6 +161,7 @@ impl Groups {
                 earliest: ends.map(|ends| ends.earliest),
                 end: ends.map(|ends| ends.latest),
                 lag: ends.map(|ends| resume_at(ends).until(ends.latest)),
+                blocked_at,
                 blocked_by: blocking.map(|it| it.id),
             });
         }

@@ -48,8 +48,10 @@ pub struct GroupRange {
     /// The number of offsets from `committed` to `end`. It counts from `earliest` if that is higher
     /// or nothing is committed. `None` as for `earliest`.
     pub lag: Option<u64>,
-    /// The transactional id at whose open transaction readers of committed records wait, if the
-    /// client may describe that id.
+    /// The first offset of the oldest open transaction. Readers of committed records wait there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blocked_at: Option<Offset>,
+    /// That transaction's id. `None` if the client may not describe it, or no router can tell it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blocked_by: Option<String>,
 }

@@ -11,17 +11,22 @@ pub use producer::{TransactionalBuilder, TransactionalProducer};
 use crate::admin::forwarded;
 use crate::{Client, Error};
 use bytes::Bytes;
-use seam_wire::codec;
 use seam_wire::frame::Frame;
 use seam_wire::msg::ToRouter;
 use seam_wire::txn::{TxnAnswer, TxnRequest};
+use seam_wire::{WireError, codec};
 
-/// Asks routers until one has the answer. `what` describes the request in errors.
-async fn ask(client: &Client, what: &str, request: TxnRequest) -> Result<TxnAnswer, Error> {
+/// Asks routers until one has the answer.
+async fn send(client: &Client, request: TxnRequest) -> Result<Bytes, WireError> {
     let body = Bytes::from(codec::store(&request));
     let frame_for = |_| Frame::new(ToRouter::Transaction).payload(body.clone());
-    let answer = forwarded::repeat(client, &frame_for).await;
-    codec::load(&answer.map_err(Error::during(what))?).map_err(|error| Error::Protocol {
+    forwarded::repeat(client, &frame_for).await
+}
+
+/// Returns the decoded answer to `request`. `what` describes the request in errors.
+async fn ask(client: &Client, what: &str, request: TxnRequest) -> Result<TxnAnswer, Error> {
+    let answer = send(client, request).await.map_err(Error::during(what))?;
+    codec::load(&answer).map_err(|error| Error::Protocol {
         what: what.to_owned(),
         detail: error.to_string(),
     })
@@ -29,10 +34,16 @@ async fn ask(client: &Client, what: &str, request: TxnRequest) -> Result<TxnAnsw
 
 /// Sends a request whose answer only says that it has applied.
 async fn change(client: &Client, what: &str, request: TxnRequest) -> Result<(), Error> {
-    match ask(client, what, request).await? {
-        TxnAnswer::Done => Ok(()),
-        other => Err(unexpected(what, &other)),
-    }
+    send(client, request)
+        .await
+        .map(drop)
+        .map_err(Error::during(what))
+}
+
+/// Adds to a transaction. Its error is definite, because the transaction then cannot commit.
+async fn add(client: &Client, what: &str, request: TxnRequest) -> Result<(), Error> {
+    let added = send(client, request).await.map_err(forwarded::definite);
+    added.map(drop).map_err(Error::during(what))
 }
 
 fn unexpected(what: &str, answer: &TxnAnswer) -> Error {

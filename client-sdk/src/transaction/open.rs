@@ -1,8 +1,10 @@
 //! One open transaction: it adds each range before it writes there, and commits or aborts.
 
-use super::{TransactionalProducer, change};
+use super::{TransactionalProducer, add, change};
 use crate::error::require_range;
 use crate::{Error, Producer, Record, SendError, SendHandle};
+use futures::TryFutureExt;
+use futures::future::{try_join, try_join_all};
 use seam_wire::txn::TxnRequest;
 use seam_wire::{Offset, WireError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +17,8 @@ pub struct Transaction<'p> {
     owner: &'p mut TransactionalProducer,
     /// The indices of the ranges that the coordinator has added, by topic.
     added: BTreeMap<String, BTreeSet<u32>>,
+    /// The offsets to commit, by group and topic, and then by range index.
+    offsets: BTreeMap<(String, String), BTreeMap<u32, Offset>>,
     /// A call has begun and has not succeeded.
     is_broken: bool,
 }
@@ -24,6 +28,7 @@ impl<'p> Transaction<'p> {
         Transaction {
             owner,
             added: BTreeMap::new(),
+            offsets: BTreeMap::new(),
             is_broken: false,
         }
     }
@@ -47,39 +52,46 @@ impl<'p> Transaction<'p> {
     /// Makes the commit also set the offsets of `group` in ranges of `topic`. Each is the offset
     /// after the last processed record. The group must have no members: the transactional id
     /// fences the consumer, which reads [`TransactionalProducer::committed_offsets`] at its start.
-    pub async fn commit_offsets(
+    pub fn commit_offsets(
         &mut self,
         group: &str,
         topic: &str,
         offsets: impl IntoIterator<Item = (u32, Offset)>,
-    ) -> Result<(), Error> {
-        self.enter()?;
-        let request = TxnRequest::AddOffsets {
-            to: self.owner.name(),
-            group: group.to_owned(),
-            topic: topic.to_owned(),
-            offsets: Vec::from_iter(offsets),
-        };
-        self.add(&format!("commit offsets of group {group:?}"), request)
-            .await?;
-        self.is_broken = false;
-        Ok(())
+    ) {
+        let known = self.offsets.entry((group.to_owned(), topic.to_owned()));
+        known.or_default().extend(offsets);
     }
 
-    /// Waits for the acks of all records, and commits. Consumers get the records soon afterwards.
-    /// After a definite error the transaction aborts. After an
+    /// Sends the offsets, waits for the acks of all records, and commits. Consumers get the records
+    /// soon afterwards. After a definite error the transaction aborts. After an
     /// [indeterminate](Error::certainty) one it may have committed, as a whole.
     pub async fn commit(mut self) -> Result<(), Error> {
         self.enter()?;
-        let (name, owner) = (self.owner.name(), &mut *self.owner);
-        let what = format!("commit a transaction of {:?}", name.id);
-        let flushes = Vec::from_iter(owner.producers.values().map(Producer::flush));
-        for flushed in futures::future::join_all(flushes).await {
-            flushed.map_err(|error| not_written(&what, &error.last))?;
+        self.offsets.retain(|_, of_topic| !of_topic.is_empty());
+        self.owner.must_abort |= !self.offsets.is_empty();
+        let what = format!("commit a transaction of {:?}", self.owner.name().id);
+        let flushes = Vec::from_iter(self.owner.producers.values().map(Producer::flush));
+        let flushes = try_join_all(flushes).map_err(|error| not_written(&what, &error.last));
+        try_join(flushes, self.send_offsets()).await?;
+        if self.owner.must_abort {
+            let request = TxnRequest::Commit(self.owner.name());
+            change(self.owner.client(), &what, request).await?;
+            self.owner.must_abort = false;
         }
-        if owner.must_abort {
-            change(owner.client(), &what, TxnRequest::Commit(name)).await?;
-            owner.must_abort = false;
+        Ok(())
+    }
+
+    /// Sends each offset once. If it sent several for a range, a late one could replace the last.
+    async fn send_offsets(&self) -> Result<(), Error> {
+        for ((group, topic), offsets) in &self.offsets {
+            let request = TxnRequest::AddOffsets {
+                to: self.owner.name(),
+                group: group.clone(),
+                topic: topic.clone(),
+                offsets: Vec::from_iter(offsets.clone()),
+            };
+            let what = format!("commit offsets of group {group:?}");
+            add(self.owner.client(), &what, request).await?;
         }
         Ok(())
     }
@@ -103,17 +115,13 @@ impl<'p> Transaction<'p> {
             require_range(topic, range, producer.ranges())?;
             let (to, topic) = (self.owner.name(), topic.to_owned());
             self.added.entry(topic.clone()).or_default().insert(range);
-            self.add(&what(), TxnRequest::Add { to, topic, range })
-                .await?;
+            self.owner.must_abort = true;
+            let request = TxnRequest::Add { to, topic, range };
+            add(self.owner.client(), &what(), request).await?;
         }
         let queued = producer.send_to(range, record).await;
         self.is_broken = queued.is_err();
         queued.map_err(|error| not_written(&what(), &error))
-    }
-
-    async fn add(&mut self, what: &str, request: TxnRequest) -> Result<(), Error> {
-        self.owner.must_abort = true;
-        change(self.owner.client(), what, request).await
     }
 
     /// Counts the transaction as broken until the calling method has succeeded.

@@ -112,7 +112,7 @@ impl TransactionalBuilder {
 ///
 /// let mut transaction = producer.begin().await?;
 /// transaction.send_to(topic, 0, Record::new("committed")).await?;
-/// transaction.commit_offsets(group, topic, [(0, Offset(3))]).await?;
+/// transaction.commit_offsets(group, topic, [(0, Offset(3))]);
 /// transaction.commit().await?;
 /// assert_eq!(producer.committed_offsets(group, topic).await?[&0], Offset(3));
 ///

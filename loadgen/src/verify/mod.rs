@@ -160,9 +160,9 @@ pub async fn with_transactions(
     };
     target.create_topic(&load.topic, &config).await?;
     let failed = |error| TargetError(format!("transactions: {error:#}"));
-    let (report, history) = load.beside(run).await.map_err(failed)?;
-    let mut report = report?;
-    report.claims.push(transactions::claim(&history));
+    let history = parking_lot::Mutex::default();
+    let mut report = load.beside(&history, run).await.map_err(failed)??;
+    report.claims.push(transactions::claim(&history.lock()));
     Ok(report)
 }
 

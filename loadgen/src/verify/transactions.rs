@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-const WRITERS: u32 = 3;
+pub const WRITERS: u32 = 3;
 pub const RANGES: u32 = 2;
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -33,19 +33,21 @@ pub struct TransactionLoad {
 /// What the writers and the readers of one run share.
 struct Run<'a> {
     load: &'a TransactionLoad,
-    history: Mutex<TransactionHistory>,
+    history: &'a Mutex<TransactionHistory>,
     is_ending: AtomicBool,
 }
 
 impl TransactionLoad {
-    /// Runs transactions until `other` has ended. Fails if they hang after that.
+    /// Runs transactions until `other` has ended, and adds them and two readings to `history`.
+    /// Fails if they hang after that. `other` may add attempts of writers from [`WRITERS`] on.
     pub async fn beside<T>(
         &self,
+        history: &Mutex<TransactionHistory>,
         other: impl Future<Output = T>,
-    ) -> Result<(T, TransactionHistory)> {
+    ) -> Result<T> {
         let run = Run {
             load: self,
-            history: Mutex::default(),
+            history,
             is_ending: AtomicBool::new(false),
         };
         run.history.lock().readings = vec![Vec::new(); 2];
@@ -60,11 +62,11 @@ impl TransactionLoad {
                 .delete(&self.name_of(writer), false)
                 .await?;
         }
-        Ok((result, run.history.into_inner()))
+        Ok(result)
     }
 
     /// Returns a writer's transactional id, which also names its group.
-    fn name_of(&self, writer: u32) -> String {
+    pub fn name_of(&self, writer: u32) -> String {
         format!("{}-{writer}", self.topic)
     }
 }
@@ -145,17 +147,14 @@ impl Run<'_> {
                 .insert(id, Attempt { parts, fate });
             fate
         };
-        let mut fate = note(Fate::Aborted);
+        let (mut fate, ending) = (note(Fate::Aborted), random.random_range(0..10));
         let mut transaction = producer.begin().await?;
         for index in 0..parts {
-            let record = Record::new(format!("{} {} {index} {:200}", id.0, id.1, ""));
-            let range = (id.1 as u32 + index) % RANGES;
+            let (range, record) = part(id, index, ending < 3);
             transaction.send_to(topic, range, record).await?;
         }
-        transaction
-            .commit_offsets(&name, topic, [(0, Offset(id.1))])
-            .await?;
-        match random.random_range(0..10) {
+        transaction.commit_offsets(&name, topic, [(0, Offset(id.1))]);
+        match ending {
             0 => transaction.abort().await?,
             1 => drop(transaction),
             2 => {
@@ -190,16 +189,31 @@ impl Run<'_> {
                 record => record?,
             };
             let value = record.value.unwrap_or_default();
-            let mut words = str::from_utf8(&value)?.split(' ');
-            let mut word = || words.next().context("a record is too short");
-            self.history.lock().readings[reader].push(Part {
-                range: record.range,
-                offset: record.offset.0,
-                attempt: (word()?.parse()?, word()?.parse()?),
-                index: word()?.parse()?,
-            });
+            let part = read_part(record.range, record.offset.0, &value)?;
+            self.history.lock().readings[reader].push(part);
         }
     }
+}
+
+/// Returns a record of an attempt with its range. If the attempt `will_abort`, the record has the
+/// key of an earlier one, which compaction must keep all the same.
+pub fn part((writer, number): AttemptId, index: u32, will_abort: bool) -> (u32, Record) {
+    let owner = number.wrapping_sub(if will_abort { RANGES.into() } else { 0 });
+    let record = Record::new(format!("{writer} {number} {index} {:200}", ""));
+    let range = (number as u32 + index) % RANGES;
+    (range, record.key(format!("{writer} {owner} {index}")))
+}
+
+/// Reads the value of a record that [`part`] has made.
+pub fn read_part(range: u32, offset: u64, value: &[u8]) -> Result<Part> {
+    let mut words = str::from_utf8(value)?.split(' ');
+    let mut word = || words.next().context("a record is too short");
+    Ok(Part {
+        range,
+        offset,
+        attempt: (word()?.parse()?, word()?.parse()?),
+        index: word()?.parse()?,
+    })
 }
 
 /// A history without both outcomes proves nothing, so its claim fails too.

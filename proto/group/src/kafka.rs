@@ -8,6 +8,7 @@ use bytes::{Buf, Bytes};
 use seam_wire::Offset;
 use seam_wire::txn::{Instance, Origin};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The longest [`RangeCommit::metadata`]. The coordinator refuses a longer one.
 pub const MAX_METADATA_BYTES: usize = 4096;
@@ -104,6 +105,20 @@ pub struct TopicCommits {
     pub topic: Subscription,
     #[serde(rename = "places")]
     pub commits: Vec<RangeCommit>,
+    /// The leader epochs that a Kafka client gets back with its offsets, by range index. They mean
+    /// nothing to a router, so release 0.2 may ignore them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub leader_epochs: BTreeMap<u32, i32>,
+}
+
+impl TopicCommits {
+    pub fn new(topic: Subscription, commits: Vec<RangeCommit>) -> Self {
+        TopicCommits {
+            topic,
+            commits,
+            leader_epochs: BTreeMap::new(),
+        }
+    }
 }
 
 /// The commit in one range.

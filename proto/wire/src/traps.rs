@@ -226,6 +226,14 @@ traps! {
     StaleEntryCounts = "stale-entry-counts",
     /// A filter goes on although a pass has removed the marker that it waits for.
     FilterCrossesSwap = "filter-crosses-swap",
+    /// A filter forgets an aborted transaction once its reader has passed the first batch.
+    AbortForgottenEarly = "abort-forgotten-early",
+    /// An `Add` replaces the ranges that its transaction has added in the same topic.
+    AddReplacesRanges = "add-replaces-ranges",
+    /// A coordinator answers an `End` before it has appended the entry.
+    EndAnsweredEarly = "end-answered-early",
+    /// A primary does not check the sequence of a transactional batch.
+    TransactionalRetryWritten = "transactional-retry-written",
 }
 
 #[cfg(feature = "traps")]

@@ -123,7 +123,6 @@ impl Listener {
         tracing::info!(%listen, %advertise, "serving Kafka clients");
         seam_work::spawn(warn_if_unresolved(advertise));
         let slots = (own.limits().memory_bytes / SLOT_BYTES).min(BACKLOG as usize);
-        transactions.adopt();
         let shared = Arc::new(Shared {
             transactions,
             groups: Groups::start(own.clone(), default_topic(&self.config)),

@@ -111,7 +111,7 @@ impl Router {
     }
 
     /// Adds the tasks that apply `updates`, ping dead nodes, write the audit, close idle ranges and
-    /// abort strays.
+    /// end the transactions that nobody else ends.
     pub fn start(&self, updates: BoxStream<'static, MetaUpdate>, tasks: &mut JoinSet<()>) {
         let Service {
             tenants,
@@ -129,6 +129,7 @@ impl Router {
             async move { tenants.access.audit.run().await },
         ));
         tasks.spawn(seam_work::task(async move { ranges.sweep().await }));
+        tasks.spawn(seam_work::task(self.transactions().adopt()));
         tasks.spawn(seam_work::task(self.transactions().abort_strays()));
     }
 

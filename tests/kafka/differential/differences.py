@@ -34,8 +34,8 @@ def with_earlier_batches(it, run):
 
 @named
 def leader_epochs(it, _):
-    """Every leader epoch is -1, also that of a commit."""
-    return it.field in ("leader_epoch", "committed_leader_epoch") and it.ours == -1
+    """The leader epoch of every partition and batch is -1."""
+    return it.field == "leader_epoch" and it.ours == -1
 
 
 @named

@@ -16,8 +16,7 @@ PARTITIONS = (0, 1)
 PASSING = re.compile(r"error_code': (14|15|16|51|88)\b")
 TRANSACTIONAL, CONTROL = 1 << 4, 1 << 5
 # A range knows no times and no epochs of coordinators. The rest are ids and clocks.
-UNCOMPARED = {"last_timestamp", "coordinator_epoch", "transaction_start_time_ms",
-              "committed_leader_epoch", "leader_epoch"}
+UNCOMPARED = {"last_timestamp", "coordinator_epoch", "transaction_start_time_ms", "leader_epoch"}
 
 
 def without_uncompared(item):

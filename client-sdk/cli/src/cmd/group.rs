@@ -179,18 +179,23 @@ fn describe(group: &GroupInfo, out: &mut Out) -> Result<()> {
         out.line(format!("\ntopic {}", printable(&topic.topic)))?;
         let rows = topic.ranges.iter().map(range_row);
         out.table(&["  RANGE", "COMMITTED", "END", "LAG", "OWNER"], rows)?;
-        for GroupRange {
-            range, blocked_by, ..
-        } in &topic.ranges
-        {
-            if let Some(id) = blocked_by.as_deref().map(printable) {
-                out.line(format!(
-                    "  range {range} waits for the open transaction of {id}"
-                ))?;
-            }
+        for line in topic.ranges.iter().filter_map(wait_line) {
+            out.line(line)?;
         }
     }
     Ok(())
+}
+
+/// Says for which transaction the readers of a range wait, if they do.
+fn wait_line(range: &GroupRange) -> Option<String> {
+    let (index, offset) = (range.range, range.blocked_at?);
+    let what = match range.blocked_by.as_deref().map(printable) {
+        Some(id) => format!("the transaction of {id}"),
+        None => "a transaction; see `seam txn list`".to_owned(),
+    };
+    Some(format!(
+        "  range {index}: readers wait at offset {offset} for {what}"
+    ))
 }
 
 fn range_row(range: &GroupRange) -> [String; 5] {

@@ -133,7 +133,12 @@ async fn warn(
             ));
         }
     }
-    if topic == seam_wire::txn::LOG_TOPIC && !lines.is_empty() {
+    if !lines.is_empty()
+        && admin
+            .describe_topic(seam_wire::txn::LOG_TOPIC)
+            .await
+            .is_ok()
+    {
         lines.push("The loss may leave a transaction committed in only some of its ranges.".into());
     }
     lines.extend(sealed_loss::remainder(&loss));

@@ -367,8 +367,11 @@ fn altered_config(
     let retention =
         |config: &TopicConfig| (config.retention_bytes, config.retention_ms, config.cleanup);
     if is_internal(&topic.name) && retention(&new) != retention(old) {
-        let why = "another retention could delete this group's commits; set --expire-after instead";
-        return Err(invalid(why));
+        return Err(invalid(if topic.name == seam_wire::txn::LOG_TOPIC {
+            "another retention could delete the state of transactions"
+        } else {
+            "another retention could delete this group's commits; set --expire-after instead"
+        }));
     }
     let (replicas, left) = (new.replicas, meta.staying_nodes().count());
     if replicas > old.replicas && usize::from(replicas) > left {

@@ -12,6 +12,7 @@ use crate::kafka::{
     TopicCommits,
 };
 use seam_wire::traps::{self, Trap};
+use seam_wire::txn::Origin;
 use seam_wire::{Offset, TopicId, codec};
 use serde::{Deserialize, Serialize};
 
@@ -40,16 +41,31 @@ impl TopicState {
         self.metadata.get(&range).map_or("", String::as_str)
     }
 
-    fn set(&mut self, commit: &RangeCommit) {
+    /// Returns the leader epoch that a Kafka client has committed with its offset in a range.
+    pub fn leader_epoch(&self, range: u32) -> Option<i32> {
+        self.leader_epochs.get(&range).copied()
+    }
+
+    /// Forgets what a Kafka client has committed with its offset in a range.
+    pub(super) fn drop_notes(&mut self, range: u32) {
+        self.metadata.remove(&range);
+        self.leader_epochs.remove(&range);
+    }
+
+    fn set(&mut self, commit: &RangeCommit, leader_epoch: Option<i32>) {
         let Some(ownership) = self.ownerships.get_mut(commit.range as usize) else {
             return;
         };
         ownership.committed = commit.offset;
-        if commit.offset.is_none() || commit.metadata.is_empty() {
-            self.metadata.remove(&commit.range);
-        } else {
+        self.drop_notes(commit.range);
+        if commit.offset.is_none() {
+            return;
+        }
+        if !commit.metadata.is_empty() {
             self.metadata.insert(commit.range, commit.metadata.clone());
         }
+        self.leader_epochs
+            .extend(leader_epoch.map(|epoch| (commit.range, epoch)));
     }
 }
 
@@ -125,7 +141,7 @@ impl Group {
 
     pub(super) fn refusal_of_commits(&self, topics: &[TopicCommits]) -> Option<FoldOutcome> {
         let (mut added_topics, mut added_metadata) = (0, 0);
-        for TopicCommits { topic, commits } in topics {
+        for TopicCommits { topic, commits, .. } in topics {
             let known = self.topics.get(&topic.topic);
             if known.is_some_and(|it| it.id > topic.id) {
                 return Some(FoldOutcome::Stale);
@@ -156,6 +172,11 @@ impl Group {
         writer: Writer,
         change: &KafkaChange,
     ) -> FoldOutcome {
+        if let KafkaChange::Pending(pending) = change
+            && let Origin::Counted(_) = pending.origin
+        {
+            return self.add_pending_of_sdk(at, pending);
+        }
         if self.has_superseded(writer) {
             return FoldOutcome::Stale;
         }
@@ -178,12 +199,15 @@ impl Group {
     }
 
     /// Also adds the topic or its new ranges, and removes a topic that loses its last commit.
-    pub(super) fn set_commits(&mut self, TopicCommits { topic, commits }: &TopicCommits) {
+    pub(super) fn set_commits(&mut self, new: &TopicCommits) {
+        let topic = &new.topic;
         self.add_topic(topic);
         let known = self.topics.get_mut(&topic.topic).expect("it was added");
         let ranges = known.ownerships.len().max(topic.ranges as usize);
         known.ownerships.resize(ranges, RangeOwnership::default());
-        commits.iter().for_each(|commit| known.set(commit));
+        for commit in &new.commits {
+            known.set(commit, new.leader_epochs.get(&commit.range).copied());
+        }
         if !known.has_commits() {
             self.topics.remove(&topic.topic);
         }
@@ -213,7 +237,10 @@ impl Group {
                 generation: kafka.round.generation,
                 ..Round::default()
             };
-            self.topics.values_mut().for_each(|it| it.metadata.clear());
+            for topic in self.topics.values_mut() {
+                topic.metadata.clear();
+                topic.leader_epochs.clear();
+            }
         }
     }
 }

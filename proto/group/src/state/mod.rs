@@ -69,6 +69,9 @@ pub struct TopicState {
     /// The texts that Kafka clients committed with their offsets, by range index. None is empty.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     metadata: BTreeMap<u32, String>,
+    /// The leader epochs that they committed, likewise.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    leader_epochs: BTreeMap<u32, i32>,
 }
 
 /// The result of folding one record, which means applying it to the group's state.
@@ -350,7 +353,7 @@ impl Group {
         for (range, offset) in offsets {
             if let Some(ownership) = known.ownerships.get_mut(*range as usize) {
                 ownership.restart_at(*offset, self.generation);
-                known.metadata.remove(range);
+                known.drop_notes(*range);
             }
         }
         FoldOutcome::Applied

@@ -87,6 +87,16 @@ impl Group {
         Some(FoldOutcome::Full(what))
     }
 
+    /// Adds offsets of the SDK. Any router writes those, so they leave the group's coordinator in
+    /// place, and apply only while the group has no members.
+    pub(super) fn add_pending_of_sdk(&mut self, at: Offset, new: &PendingCommits) -> FoldOutcome {
+        if !self.members.is_empty() || !self.kafka_members().is_empty() {
+            return FoldOutcome::OtherKind;
+        }
+        let refusal = self.refusal_of_pending(new);
+        refusal.unwrap_or_else(|| self.add_pending(at, new))
+    }
+
     pub(super) fn add_pending(&mut self, at: Offset, new: &PendingCommits) -> FoldOutcome {
         let known = self.slots.entry(new.by.id).or_default();
         if new.by.epoch < known.epoch {
@@ -96,13 +106,16 @@ impl Group {
             (known.epoch, known.slot.open) = (new.by.epoch, None);
             (known.last_request, known.pending) = (None, Vec::new());
         }
-        let last = known
+        let (origin, is_open) = (new.origin, known.slot.open.is_some());
+        match known
             .last_request
-            .get_or_insert(LastRequest::new(new.origin));
-        match last.admit(new.origin) {
-            Timeliness::Late => return FoldOutcome::ProducerFenced,
-            Timeliness::AskAgain => return FoldOutcome::AskAgain,
-            Timeliness::Present => {}
+            .as_mut()
+            .map(|last| last.admit(origin, is_open))
+        {
+            Some(Timeliness::Late) => return FoldOutcome::ProducerFenced,
+            Some(Timeliness::AskAgain) => return FoldOutcome::AskAgain,
+            Some(Timeliness::Present) => {}
+            None => known.last_request = Some(LastRequest::new(origin)),
         }
         known.slot.write(at);
         // A long transaction may commit the same ranges many times.
@@ -186,6 +199,10 @@ mod tests {
     }
 
     fn pending(id: u64, epoch: i16, connection: u64, offset: u64) -> GroupEntry {
+        pending_from(id, epoch, Origin::Connection(connection), offset)
+    }
+
+    fn pending_from(id: u64, epoch: i16, origin: Origin, offset: u64) -> GroupEntry {
         let commits = vec![RangeCommit {
             range: 0,
             offset: Some(Offset(offset)),
@@ -196,8 +213,8 @@ mod tests {
             writer: Writer { id: 1, read_until },
             change: KafkaChange::Pending(PendingCommits {
                 by: Instance { id, epoch },
-                origin: Origin::Connection(connection),
-                topics: vec![TopicCommits { topic, commits }],
+                origin,
+                topics: vec![TopicCommits::new(topic, commits)],
             }),
         }
     }
@@ -232,6 +249,25 @@ mod tests {
             let found = group.commit_of("t", TopicId(1), 0).map(|it| it.0.0);
             assert_eq!((found, group.pending().count()), (committed, open));
         }
+    }
+
+    #[test]
+    fn offsets_of_the_sdk_supersede_nobody_and_a_late_copy_opens_no_slot() {
+        let (group, first) = (&mut Group::default(), Origin::Counted(1));
+        let (id, read_until) = (2, Offset(0));
+        for _ in 0..2 {
+            assert_eq!(
+                fold(group, pending_from(7, 0, first, 10)),
+                FoldOutcome::Applied
+            );
+        }
+        assert!(!group.has_superseded(Writer { id, read_until }));
+        fold(group, marker(7, 0, 1, Outcome::Commit));
+        let late = fold(group, pending_from(7, 0, first, 10));
+        assert_eq!(
+            (late, group.pending().count()),
+            (FoldOutcome::ProducerFenced, 0)
+        );
     }
 
     #[test]

@@ -43,7 +43,7 @@ fn commit_in(topic: Subscription, offset: Option<u64>, metadata: &str) -> KafkaC
         metadata: metadata.to_owned(),
     };
     let commits = (0..topic.ranges).map(commit).collect();
-    KafkaChange::Offsets(vec![TopicCommits { topic, commits }])
+    KafkaChange::Offsets(vec![TopicCommits::new(topic, commits)])
 }
 
 fn commit(offset: u64) -> KafkaChange {
@@ -169,6 +169,19 @@ fn a_snapshot_carries_the_round_the_metadata_and_the_fence() {
     replay.take(&record(3, &taken)).unwrap();
     fold(&mut group, &taken);
     assert_eq!(replay.group(), Some(&group));
+}
+
+#[test]
+fn a_commit_keeps_its_leader_epoch_until_the_next_one() {
+    let (mut group, writer) = new_group();
+    let KafkaChange::Offsets(mut topics) = commit(5) else {
+        unreachable!()
+    };
+    topics[0].leader_epochs.insert(0, 9);
+    for (change, epoch) in [(KafkaChange::Offsets(topics), Some(9)), (commit(6), None)] {
+        write(&mut group, writer, change);
+        assert_eq!(group.topics["t"].leader_epoch(0), epoch);
+    }
 }
 
 #[test]

@@ -66,6 +66,7 @@ impl Group {
             id: found.id,
             ownerships: vec![RangeOwnership::default(); found.ranges as usize],
             metadata: BTreeMap::new(),
+            leader_epochs: BTreeMap::new(),
         };
         self.topics.insert(found.topic.clone(), topic);
     }

@@ -158,6 +158,9 @@ impl Filter {
             *self = Filter::new(next, self.max_aborted);
         }
         self.aborted.retain(|_, (_, end)| *end > next);
+        if traps::active(Trap::AbortForgottenEarly) {
+            self.aborted.retain(|(_, first), _| *first >= next);
+        }
     }
 
     /// Passes the decided front of `entries`, which begin at the reader's offset `from` or hold it.

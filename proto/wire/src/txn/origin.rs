@@ -47,13 +47,22 @@ impl LastRequest {
         LastRequest { origin, asking }
     }
 
+    /// Returns whether a request belongs to a transaction of the SDK that has ended. `is_open` says
+    /// whether the transaction of the last request is still open.
+    pub fn has_ended(&self, origin: Origin, is_open: bool) -> bool {
+        let (Origin::Counted(last), Origin::Counted(next)) = (self.origin, origin) else {
+            return false;
+        };
+        next < last || (next == last && !is_open)
+    }
+
     /// Judges and notes the next request.
-    pub fn admit(&mut self, origin: Origin) -> Timeliness {
-        if let (Origin::Counted(last), Origin::Counted(next)) = (self.origin, origin) {
-            if next < last {
-                return Timeliness::Late;
-            }
-        } else if origin != self.origin
+    pub fn admit(&mut self, origin: Origin, is_open: bool) -> Timeliness {
+        if self.has_ended(origin, is_open) {
+            return Timeliness::Late;
+        }
+        if matches!(origin, Origin::Connection(_))
+            && origin != self.origin
             && self.asking.replace(origin) != Some(origin)
             && !traps::active(Trap::LateEndCounts)
         {

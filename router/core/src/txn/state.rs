@@ -265,10 +265,8 @@ impl IdState {
         if self.instance.epoch > MAX_EPOCH {
             return Err(Answer::Fenced.into());
         }
-        if let (Some(Origin::Counted(last)), Origin::Counted(next)) =
-            (self.last_request.map(|it| it.origin), origin)
-            && (next < last || (next == last && self.open.is_none()))
-        {
+        let has_ended = |last: LastRequest| last.has_ended(origin, self.open.is_some());
+        if self.last_request.is_some_and(has_ended) {
             return Err(Answer::WrongState.into());
         }
         self.last_request = Some(LastRequest::new(origin));
@@ -280,6 +278,9 @@ impl IdState {
             })
         });
         for (topic, ranges) in added {
+            if traps::active(Trap::AddReplacesRanges) {
+                open.participants.remove(topic);
+            }
             let known = open.participants.entry(*topic);
             let known = known.or_insert_with(|| ranges.clone());
             known.indices.extend(&ranges.indices);
@@ -304,7 +305,7 @@ impl IdState {
             return Err(self.after_markers(Answer::Busy));
         }
         let last = self.last_request.as_mut().expect("an `Add` has opened it");
-        match last.admit(origin) {
+        match last.admit(origin, true) {
             Timeliness::Late => Err(Answer::WrongState.into()),
             Timeliness::AskAgain => Ok(Answer::AskAgain.into()),
             Timeliness::Present => {

@@ -88,8 +88,5 @@ fn first_commits(chains: &Chains, group: &Group, topic: &Subscription) -> Option
         offset: Some(start(range).unwrap_or_default()),
         metadata: String::new(),
     }));
-    (!commits.is_empty()).then(|| TopicCommits {
-        topic: topic.clone(),
-        commits,
-    })
+    (!commits.is_empty()).then(|| TopicCommits::new(topic.clone(), commits))
 }

@@ -96,6 +96,11 @@ impl GroupLog {
         self.log.charge(payer);
     }
 
+    /// Stops reading until the next call, so that no other reader waits for this one.
+    pub fn pause(&mut self) {
+        self.log.pause();
+    }
+
     /// Appends `changes` in order and reads them back. Returns the outcome of each: `Applied`,
     /// `OtherKind`, `Full`, or `Stale` for a commit in a topic that was created again.
     pub fn write(

@@ -13,5 +13,5 @@ mod freshness;
 mod growth;
 pub mod kafka;
 mod log;
-mod transactions;
+pub(crate) mod transactions;
 mod upkeep;

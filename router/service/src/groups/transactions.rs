@@ -1,19 +1,103 @@
 //! What the coordinator of transactions needs of a group's log.
 //!
 //! Kafka's pending offsets pass the group's task. Those of the SDK come to any router, which writes
-//! them as a coordinator of its own, so they apply only to a group without members.
+//! them itself, so they apply only to a group without members.
 
 use super::freshness::Freshness;
 use super::log::GroupLog;
 use crate::process::error::unavailable;
 use crate::session::handle::Session;
+use parking_lot::Mutex;
 use seam_group::entry::GroupEntry;
 use seam_group::kafka::{KafkaChange, PendingCommits};
 use seam_group::state::FoldOutcome;
+use seam_transport::pool::Held;
 use seam_wire::meta::TopicView;
 use seam_wire::topic::TopicConfig;
 use seam_wire::txn::ProducerState;
 use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The router keeps a group's state for this long after a transaction's offsets.
+const KEPT_FOR: Duration = Duration::from_secs(5);
+
+/// The groups to which the SDK has just committed, so that its next commit replays no log. Each has
+/// the memory that its client holds for it, and the time of its last use.
+#[derive(Default)]
+pub struct OpenGroups(Mutex<BTreeMap<String, (GroupLog, Held, Instant)>>);
+
+impl OpenGroups {
+    /// Adds offsets to a transaction. The caller has checked the permissions of `client`.
+    pub async fn write(
+        &self,
+        own: &Session,
+        client: &Session,
+        group: &str,
+        model: &TopicConfig,
+        pending: PendingCommits,
+    ) -> Result<(), WireError> {
+        let kept = self.0.lock().remove(group);
+        if let Some((log, ..)) = kept {
+            // The kept state may be outdated, so only a new replay may refuse the offsets.
+            let written = self.write_to(log, client, group, pending).await;
+            return written.map_err(|error| unavailable(error.detail));
+        }
+        let log = own.create_group(client, group, model).await?;
+        self.write_to(log, client, group, pending).await
+    }
+
+    async fn write_to(
+        &self,
+        mut log: GroupLog,
+        client: &Session,
+        group: &str,
+        pending: PendingCommits,
+    ) -> Result<(), WireError> {
+        let held = client.keep_open(log.state().memory_bytes())?;
+        let outcomes = log.write(vec![KafkaChange::Pending(pending)]).await;
+        log.charge(client);
+        check(group, outcomes?.pop())?;
+        log.pause();
+        let kept = (log, held, Instant::now());
+        self.0.lock().insert(group.to_owned(), kept);
+        Ok(())
+    }
+
+    pub fn close_idle(&self) {
+        let all = &mut *self.0.lock();
+        all.retain(|_, (.., used_at)| used_at.elapsed() < KEPT_FOR);
+    }
+}
+
+/// Fails unless the fold has applied the offsets.
+fn check(group: &str, outcome: Option<FoldOutcome>) -> Result<(), WireError> {
+    let (code, why) = match outcome {
+        Some(FoldOutcome::Applied) => return Ok(()),
+        Some(FoldOutcome::OtherKind) => {
+            let why = "has members; stop them, or give the transaction a group of its own";
+            (ErrorCode::InvalidArgument, why.to_owned())
+        }
+        Some(FoldOutcome::Full(what)) => {
+            (ErrorCode::InvalidArgument, format!("has too many {what}"))
+        }
+        Some(FoldOutcome::ProducerFenced) => {
+            let why = "knows that this transaction has ended";
+            (ErrorCode::ProducerFenced, why.to_owned())
+        }
+        Some(
+            FoldOutcome::Stale
+            | FoldOutcome::AskAgain
+            | FoldOutcome::NotAMember
+            | FoldOutcome::Fenced(_)
+            | FoldOutcome::InUse(_),
+        )
+        | None => return Err(unavailable("the group or the topic has just changed")),
+    };
+    let detail = format!("the group {group:?} {why}");
+    Err(WireError::refused(code, detail))
+}
 
 /// Only the router's own session calls these, after it has checked the client's permissions.
 impl Session {
@@ -40,50 +124,6 @@ impl Session {
         let mut log = GroupLog::open(self, self, None, log).await?;
         let no_change = GroupEntry::Forget { topics: Vec::new() };
         Ok(log.append_unfenced(vec![no_change]).await.map(drop)?)
-    }
-
-    pub(crate) async fn write_pending(
-        &self,
-        client: &Session,
-        group: &str,
-        model: &TopicConfig,
-        pending: PendingCommits,
-    ) -> Result<(), WireError> {
-        let mut log = self.create_group(client, group, model).await?;
-        let _held = client.keep_open(log.state().memory_bytes())?;
-        let outcome = if log.state().kafka_members().is_empty() {
-            let outcomes = log.write(vec![KafkaChange::Pending(pending)]).await;
-            log.charge(client);
-            outcomes?.pop()
-        } else {
-            Some(FoldOutcome::OtherKind)
-        };
-        let (code, why) = match outcome {
-            Some(FoldOutcome::Applied) => return Ok(()),
-            Some(FoldOutcome::OtherKind) => {
-                let why = "has members; stop them, or give the transaction a group of its own";
-                (ErrorCode::InvalidArgument, why.to_owned())
-            }
-            Some(FoldOutcome::Full(what)) => {
-                (ErrorCode::InvalidArgument, format!("has too many {what}"))
-            }
-            Some(FoldOutcome::ProducerFenced) => (
-                ErrorCode::ProducerFenced,
-                "knows a newer producer".to_owned(),
-            ),
-            Some(
-                FoldOutcome::Stale
-                | FoldOutcome::AskAgain
-                | FoldOutcome::NotAMember
-                | FoldOutcome::Fenced(_)
-                | FoldOutcome::InUse(_),
-            )
-            | None => return Err(unavailable("the group or the topic has just changed")),
-        };
-        Err(WireError::refused(
-            code,
-            format!("the group {group:?} {why}"),
-        ))
     }
 
     /// Returns a group's offsets in `topic`. Fails with a retryable error while some are pending.

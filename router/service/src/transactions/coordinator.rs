@@ -1,10 +1,12 @@
 //! Passes each entry to the task of its range, and starts that task if needed.
 //!
 //! Any router may coordinate any range. Kafka clients are sent to one router for each, which also
-//! keeps the range's task running, so that timeouts fire without a request.
+//! keeps the range's task running, so that timeouts fire without a request. A router without a
+//! Kafka listener knows no other routers, and does that for all ranges.
 
 use super::log;
 use super::task::{Ages, Ask, Job, Select, Task};
+use crate::groups::transactions::OpenGroups;
 use crate::process::error::unavailable;
 use crate::session::handle::Session;
 use crate::state_log::STEP_LIMIT;
@@ -24,12 +26,13 @@ const INBOX_JOBS: usize = 4096;
 const RESTART_PAUSE: Duration = Duration::from_millis(100);
 /// The shortest time between two warnings, and between two requests for more copies of the log.
 const RARELY: Duration = Duration::from_secs(10);
-const ADOPT_EVERY: Duration = Duration::from_secs(5);
+const ADOPT_EVERY: Duration = Duration::from_secs(1);
 
 pub struct TxnCoordinator {
     /// The router's own session, because a transaction outlives its client.
     pub(super) own: Session,
     inboxes: Mutex<BTreeMap<RangeId, mpsc::Sender<Job>>>,
+    pub(super) groups: OpenGroups,
     ages: Ages,
     warned_at: Mutex<Option<Instant>>,
     raised_at: Mutex<Option<Instant>>,
@@ -50,6 +53,7 @@ impl TxnCoordinator {
         Arc::new(TxnCoordinator {
             own,
             inboxes: Mutex::default(),
+            groups: OpenGroups::default(),
             ages: Ages::default(),
             warned_at: Mutex::default(),
             raised_at: Mutex::default(),
@@ -63,34 +67,35 @@ impl TxnCoordinator {
         metrics.oldest_transaction_seconds.set(age_ms / 1_000);
     }
 
-    /// Returns the indices of the ranges to whose router Kafka clients are sent here.
+    /// Returns the indices of the ranges whose timeouts this router must fire.
     pub(super) fn led_indices(&self) -> Vec<u32> {
-        let brokers = self.own.brokers();
-        let leads = |range| brokers.leader(range, None) == brokers.own().id;
+        let brokers = self
+            .own
+            .cluster
+            .brokers
+            .is_some()
+            .then(|| self.own.brokers());
+        let leads = |range| {
+            brokers
+                .iter()
+                .all(|it| it.leader(range, None) == it.own().id)
+        };
         Vec::from_iter((0..LOG_RANGES).filter(|it| log::find(&self.own, *it).is_ok_and(leads)))
     }
 
-    /// Keeps the tasks of those ranges running, until the router stops. Call it once the router is
-    /// a broker.
-    pub fn adopt(self: &Arc<Self>) {
-        let coordinator = self.clone();
-        let adopting = async move {
-            let mut brokers = coordinator.own.watch_brokers();
-            loop {
-                for index in coordinator.led_indices() {
-                    // A full inbox keeps its task running too.
-                    let range = log::find(&coordinator.own, index);
-                    let _ = range.and_then(|range| coordinator.send(range, Job::Stay));
-                }
-                if let Ok(Err(_)) = timeout(ADOPT_EVERY, brokers.changed()).await {
-                    return;
-                }
+    /// Keeps the tasks of those ranges running, and closes idle logs of groups. Never returns.
+    pub(crate) async fn adopt(self: Arc<Self>) {
+        if let Some(list) = &self.own.cluster.brokers {
+            list.until_settled().await;
+        }
+        loop {
+            for index in self.led_indices() {
+                // A full inbox keeps its task running too.
+                let _ = log::find(&self.own, index).and_then(|range| self.send(range, Job::Stay));
             }
-        };
-        let stop = self.own.stop().clone();
-        seam_work::spawn(async move {
-            stop.run_until_cancelled(adopting).await;
-        });
+            self.groups.close_idle();
+            sleep(ADOPT_EVERY).await;
+        }
     }
 
     /// Appends `entry`, and returns its answer once the router may give that. Also returns the ids

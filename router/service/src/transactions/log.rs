@@ -77,7 +77,8 @@ pub fn needed_raise(own: &Session, participants: &Participants) -> Option<AlterT
 
 impl Fold for Replay {
     type Outcome = Verdict;
-    const NO_SNAPSHOT: &str = "the log of transactions has lost all its snapshots";
+    const NO_SNAPSHOT: &str =
+        "the log of transactions has lost all its snapshots; run `seam topic delete seam.txn`";
 
     fn next(&self) -> Option<Offset> {
         self.folded().map(|(_, next)| next)

@@ -139,9 +139,11 @@ impl TxnCoordinator {
             id: view.id,
             ranges,
         };
-        let topics = vec![TopicCommits { topic, commits }];
+        let topics = vec![TopicCommits::new(topic, commits)];
         let pending = PendingCommits { by, origin, topics };
-        let written = self.own.write_pending(client, group, &view.config, pending);
+        let written = self
+            .groups
+            .write(&self.own, client, group, &view.config, pending);
         written.await.map(|()| TxnAnswer::Done)
     }
 }

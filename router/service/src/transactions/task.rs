@@ -8,7 +8,8 @@ use super::markers;
 use crate::session::handle::Session;
 use crate::state_log::StateLog;
 use parking_lot::Mutex;
-use router_core::txn::{Answer, Due, Entry, IdState, Replay, Schedule, Transactions};
+use router_core::txn::{Answer, Due, Entry, IdState, Replay, Request, Schedule, Transactions};
+use seam_wire::traps::{self, Trap};
 use seam_wire::txn::{Outcome, TransactionInfo};
 use seam_wire::{RangeId, Tick, WireError, codec};
 use std::collections::{BTreeMap, BTreeSet};
@@ -140,9 +141,16 @@ impl<'a> Task<'a> {
     async fn step(&mut self, jobs: Vec<Job>, expiries: Vec<Entry>) -> Result<Due, WireError> {
         let (expired, mut entries, mut asks) = (expiries.len(), expiries, Vec::new());
         for job in jobs {
-            if let Job::Ask(ask) = job
+            if let Job::Ask(mut ask) = job
                 && !ask.reply.is_closed()
             {
+                if let Entry::Request { request, .. } = &ask.entry
+                    && matches!(request, Request::End { .. })
+                    && traps::active(Trap::EndAnsweredEarly)
+                {
+                    let reply = std::mem::replace(&mut ask.reply, oneshot::channel().0);
+                    let _ = reply.send((Answer::Applied, Vec::new()));
+                }
                 entries.push(match ask.entry {
                     Entry::Request { id, request, .. } => self.state().entry_for(id, request),
                     other => other,

@@ -63,9 +63,7 @@ async fn readers_wait_for_the_outcome_and_get_only_committed_records() -> Result
     topic.roll().await;
     topic.await_rolls(2).await;
     put(&mut transaction, 0, "c").await?;
-    transaction
-        .commit_offsets(GROUP, TOPIC, [(1, Offset(1))])
-        .await?;
+    transaction.commit_offsets(GROUP, TOPIC, [(1, Offset(1))]);
     let ends = topic.client.offsets(TOPIC, 0).await?;
     assert_eq!((ends.stable, ends.latest), (Offset(0), Offset(3)));
     assert_eq!(read(&topic, 0, Isolation::Committed).await, "");
@@ -77,9 +75,7 @@ async fn readers_wait_for_the_outcome_and_get_only_committed_records() -> Result
 
     let mut transaction = producer.begin().await?;
     put(&mut transaction, 0, "aborted").await?;
-    transaction
-        .commit_offsets(GROUP, TOPIC, [(1, Offset(2))])
-        .await?;
+    transaction.commit_offsets(GROUP, TOPIC, [(1, Offset(2))]);
     transaction.abort().await?;
     put(&mut producer.begin().await?, 1, "dropped").await?;
     assert_eq!(settled(&topic, 1).await, "0:b");
@@ -124,9 +120,6 @@ async fn a_successor_an_operator_and_the_timeout_each_end_a_transaction() -> Res
 
     let mut transaction = successor.begin().await?;
     put(&mut transaction, 0, "stuck").await?;
-    transaction
-        .commit_offsets(GROUP, TOPIC, [(0, Offset(0))])
-        .await?;
     topic
         .client
         .consumer(TOPIC)
@@ -135,13 +128,10 @@ async fn a_successor_an_operator_and_the_timeout_each_end_a_transaction() -> Res
         .await?
         .close()
         .await?;
-    let blocked = "range 0 waits for the open transaction of writer";
+    let blocked = "range 0: readers wait at offset 2 for the transaction of writer";
     assert_contains(&cluster.seam("group describe waiting"), &[blocked]);
     assert_contains(&cluster.seam("txn list"), &[ID, "open", TOPIC]);
-    assert_contains(
-        &cluster.seam("txn describe writer"),
-        &["open", TOPIC, GROUP],
-    );
+    assert_contains(&cluster.seam("txn describe writer"), &["open", TOPIC]);
     cluster.refuses("txn abort writer", &["--yes"]);
     cluster.seam("txn abort writer --yes");
     cluster.refuses("txn abort writer --yes", &["no open transaction"]);
@@ -174,9 +164,7 @@ async fn count_once(producer: &mut TransactionalProducer, fault: impl Future) ->
             .send_to(TOPIC, range, Record::new(count.to_string()))
             .await?;
     }
-    transaction
-        .commit_offsets(GROUP, TOPIC, [(0, count.plus(1))])
-        .await?;
+    transaction.commit_offsets(GROUP, TOPIC, [(0, count.plus(1))]);
     Ok(tokio::join!(biased; transaction.commit(), fault).0?)
 }
 
@@ -325,15 +313,63 @@ async fn an_application_uses_only_its_own_transactional_ids_and_topics() -> Resu
     let mut producer = shop.transactional("shop-1").build().await?;
     let mut transaction = producer.begin().await?;
     put(&mut transaction, 0, "a").await?;
-    let committed = transaction
-        .commit_offsets(GROUP, TOPIC, [(0, Offset(0))])
-        .await;
-    assert!(committed.is_err_and(refused));
+    transaction.commit_offsets(GROUP, TOPIC, [(0, Offset(0))]);
+    assert!(transaction.commit().await.is_err_and(refused));
+    let mut transaction = producer.begin().await?;
+    assert!(transaction.send("secret", Record::new("s")).await.is_err());
     assert!(transaction.commit().await.is_err(), "a call has failed");
     let mut transaction = producer.begin().await?;
     put(&mut transaction, 0, "b").await?;
     transaction.commit().await?;
     open.commit().await?;
     assert_eq!(settled(&topic, 0).await, "2:b");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_offsets_of_a_group_with_members_fail_the_commit() -> Result<()> {
+    let cluster = Cluster::up(SMALL);
+    let topic = cluster.create(TOPIC, with_ranges(1)).await;
+    let mut producer = topic.client.transactional(ID).build().await?;
+    let mut commit = async |value, offset| {
+        let mut transaction = producer.begin().await?;
+        put(&mut transaction, 0, value).await?;
+        transaction.commit_offsets(GROUP, TOPIC, [(0, Offset(offset))]);
+        anyhow::Ok(transaction.commit().await?)
+    };
+    commit("a", 0).await?;
+    assert_eq!(settled(&topic, 0).await, "0:a");
+    let member = topic.client.consumer(TOPIC).group(GROUP).build().await?;
+    let error = commit("b", 1).await.expect_err("the group has a member");
+    assert_contains(&format!("{error:#}"), &["has members"]);
+    member.close().await?;
+    commit("c", 2).await?;
+    assert_eq!(settled(&topic, 0).await, "0:a 4:c");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_admin_deletes_the_log_of_transactions_and_readers_go_on() -> Result<()> {
+    let cluster = Cluster::up(SMALL);
+    let topic = cluster.create(TOPIC, with_ranges(1)).await;
+    let builder = topic
+        .client
+        .transactional(ID)
+        .timeout(Duration::from_secs(3_600));
+    let mut forgotten = builder.clone().build().await?;
+    let mut stray = forgotten.begin().await?;
+    put(&mut stray, 0, "stray").await?;
+    cluster.seam("topic delete seam.txn --yes");
+
+    let mut follower = topic.follow(ReadFrom::Earliest).await;
+    topic.write([Record::new("plain")]).await;
+    let first = soon("the stray's abort", follower.next()).await;
+    assert_eq!(first.expect("it follows")?.offset, Offset(1));
+    assert!(stray.commit().await.is_err());
+    let mut producer = builder.build().await?;
+    let mut transaction = producer.begin().await?;
+    put(&mut transaction, 0, "new").await?;
+    transaction.commit().await?;
+    assert_eq!(settled(&topic, 0).await, "1:plain 3:new");
     Ok(())
 }

@@ -54,7 +54,9 @@ impl Copies {
         let (mut loss, segments) = self.find_holes(cx, topic, index)?;
         loss.absent
             .retain(|name| !consent.also_absent.contains(name));
-        let why = if seam_wire::topic::is_internal(topic) {
+        let why = if topic == seam_wire::txn::LOG_TOPIC {
+            "the log of transactions cannot have holes; use `seam topic delete seam.txn`".to_owned()
+        } else if seam_wire::topic::is_internal(topic) {
             // Members that have read the lost entries would disagree with those that skip them.
             "a group's log cannot have holes; use `seam group delete --force`".to_owned()
         } else if segments.is_empty() || loss.code != consent.code {

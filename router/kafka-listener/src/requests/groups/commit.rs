@@ -39,18 +39,17 @@ fn readable(cx: &Context, name: &str) -> Outcome<TopicCommits> {
     }
     let found = cx.session.topic_view(Operation::Read, name);
     let found = found.map_err(|error| Refusal::of(error, ResponseError::InvalidRequest).0)?;
-    Ok(TopicCommits {
-        topic: Subscription {
-            topic: found.name,
-            id: found.id,
-            ranges: found.ranges.len() as u32,
-        },
-        commits: Vec::new(),
-    })
+    let topic = Subscription {
+        topic: found.name,
+        id: found.id,
+        ranges: found.ranges.len() as u32,
+    };
+    Ok(TopicCommits::new(topic, Vec::new()))
 }
 
 impl TopicChanges {
-    fn add(&mut self, partition: i32, offset: Option<Offset>, metadata: &str) -> Outcome<()> {
+    /// A negative offset deletes the commit, because clients read it as none.
+    fn add(&mut self, partition: i32, offset: i64, epoch: i32, metadata: &str) -> Outcome<()> {
         let unknown = ResponseError::UnknownTopicOrPartition;
         let known = self.0.as_mut().map_err(|error| *error)?;
         let range = u32::try_from(partition).ok();
@@ -60,9 +59,13 @@ impl TopicChanges {
         }
         known.commits.push(RangeCommit {
             range,
-            offset,
+            offset: u64::try_from(offset).ok().map(Offset),
             metadata: metadata.to_owned(),
         });
+        match epoch {
+            0.. => known.leader_epochs.insert(range, epoch),
+            _ => known.leader_epochs.remove(&range),
+        };
         Ok(())
     }
 
@@ -81,10 +84,9 @@ pub async fn offset_commit(cx: &Context, request: OffsetCommitRequest) -> Offset
         let mut changes = TopicChanges(allowed.and_then(|()| readable(cx, topic.name.as_str())));
         let mut answer = OffsetCommitResponseTopic::default().with_name(topic.name);
         for partition in topic.partitions {
-            // Clients read a negative offset as no commit.
-            let offset = u64::try_from(partition.committed_offset).ok().map(Offset);
+            let (offset, epoch) = (partition.committed_offset, partition.committed_leader_epoch);
             let metadata = partition.committed_metadata.unwrap_or_default();
-            let added = changes.add(partition.partition_index, offset, &metadata);
+            let added = changes.add(partition.partition_index, offset, epoch, &metadata);
             answer.partitions.push(
                 OffsetCommitResponsePartition::default()
                     .with_partition_index(partition.partition_index)
@@ -137,9 +139,9 @@ pub async fn txn_offset_commit(
         let mut changes = TopicChanges(by.and_then(|_| readable(cx, topic.name.as_str())));
         let mut answer = TxnOffsetCommitResponseTopic::default().with_name(topic.name);
         for partition in topic.partitions {
-            let offset = u64::try_from(partition.committed_offset).ok().map(Offset);
+            let (offset, epoch) = (partition.committed_offset, partition.committed_leader_epoch);
             let metadata = partition.committed_metadata.unwrap_or_default();
-            let added = changes.add(partition.partition_index, offset, &metadata);
+            let added = changes.add(partition.partition_index, offset, epoch, &metadata);
             answer.partitions.push(
                 TxnOffsetCommitResponsePartition::default()
                     .with_partition_index(partition.partition_index)
@@ -174,7 +176,7 @@ pub async fn offset_delete(cx: &Context, request: OffsetDeleteRequest) -> Offset
         let mut changes = TopicChanges(readable(cx, topic.name.as_str()));
         let mut answer = OffsetDeleteResponseTopic::default().with_name(topic.name);
         for partition in topic.partitions {
-            let added = changes.add(partition.partition_index, None, "");
+            let added = changes.add(partition.partition_index, -1, -1, "");
             answer.partitions.push(
                 OffsetDeleteResponsePartition::default()
                     .with_partition_index(partition.partition_index)

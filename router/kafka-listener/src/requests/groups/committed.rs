@@ -1,4 +1,4 @@
-//! Answers OffsetFetch. Every leader epoch keeps its default, -1.
+//! Answers OffsetFetch.
 //!
 //! A group or a commit that a request repeats is answered once, so that a small request cannot ask
 //! for a huge answer.
@@ -22,6 +22,7 @@ use tokio::task::coop::consume_budget;
 /// From this version on, a request has a list of groups.
 const FIRST_BATCHED_VERSION: i16 = 8;
 const NO_COMMIT: i64 = -1;
+const NO_EPOCH: i32 = -1;
 
 /// The partitions that a client asks for, by topic.
 type Wanted = Vec<(TopicName, Vec<i32>)>;
@@ -72,31 +73,26 @@ async fn fetch_group(
             0 => code(&require(&cx.session, Operation::Describe, topic).map_err(|it| it.0)),
             _ => error_code,
         };
-        let of_topic = commits
-            .committed
-            .get(name.as_str())
-            .filter(|_| error_code == 0);
-        let pending = commits
-            .pending
-            .get(name.as_str())
-            .filter(|_| error_code == 0);
+        let is_allowed = error_code == 0;
+        let of_topic = commits.committed.get(name.as_str()).filter(|_| is_allowed);
+        let pending = commits.pending.get(name.as_str()).filter(|_| is_allowed);
         let mut partitions = Vec::new();
         for index in indices {
-            let is_pending = pending.is_some_and(|it| it.contains(&index));
-            let unstable = is_pending.then_some(ResponseError::UnstableOffsetCommit.code());
-            let (offset, metadata) =
-                match of_topic.and_then(|it| it.get(&index).filter(|_| !is_pending)) {
-                    Some(_) if !seen.insert((name.clone(), index)) => continue,
-                    Some((offset, metadata)) => (offset.0 as i64, metadata.clone()),
-                    None => (NO_COMMIT, String::new()),
-                };
-            partitions.push(
-                OffsetFetchResponsePartitions::default()
-                    .with_partition_index(index)
-                    .with_committed_offset(offset)
-                    .with_metadata(Some(text(metadata)))
-                    .with_error_code(unstable.unwrap_or(error_code)),
-            );
+            let empty = OffsetFetchResponsePartitions::default()
+                .with_partition_index(index)
+                .with_committed_offset(NO_COMMIT)
+                .with_metadata(Some(text(String::new())));
+            partitions.push(match of_topic.and_then(|it| it.get(&index)) {
+                _ if pending.is_some_and(|it| it.contains(&index)) => {
+                    empty.with_error_code(ResponseError::UnstableOffsetCommit.code())
+                }
+                Some(_) if !seen.insert((name.clone(), index)) => continue,
+                Some(commit) => empty
+                    .with_committed_offset(commit.offset.0 as i64)
+                    .with_committed_leader_epoch(commit.leader_epoch.unwrap_or(NO_EPOCH))
+                    .with_metadata(Some(text(commit.metadata.clone()))),
+                None => empty.with_error_code(error_code),
+            });
         }
         let topic = OffsetFetchResponseTopics::default().with_name(name);
         topics.push(topic.with_partitions(partitions));
@@ -126,6 +122,7 @@ fn unbatched(group: OffsetFetchResponseGroup) -> OffsetFetchResponse {
             OffsetFetchResponsePartition::default()
                 .with_partition_index(it.partition_index)
                 .with_committed_offset(it.committed_offset)
+                .with_committed_leader_epoch(it.committed_leader_epoch)
                 .with_metadata(it.metadata)
                 .with_error_code(it.error_code)
         });

@@ -1,9 +1,9 @@
 //! Translates what a group's log says about commits into what a Kafka client is told.
 
-use super::request::Commits;
+use super::request::{Commit, Commits};
 use crate::session::handle::Session;
 use kafka_core::group::{Outcome, ResponseError};
-use seam_group::kafka::TopicCommits;
+use seam_group::kafka::{RangeCommit, TopicCommits};
 use seam_group::state::{FoldOutcome, Group};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,23 +16,30 @@ pub fn commits_of(session: &Session, group: &Group) -> Commits {
         }
         for range in 0..topic.ownerships.len() as u32 {
             if let Some((offset, metadata)) = group.commit_of(name, topic.id, range) {
-                let of_topic = commits.entry(name.clone()).or_default();
-                of_topic.insert(range as i32, (offset, metadata.to_owned()));
+                let commit = Commit {
+                    offset,
+                    metadata: metadata.to_owned(),
+                    leader_epoch: topic.leader_epoch(range),
+                };
+                commits
+                    .entry(name.clone())
+                    .or_default()
+                    .insert(range as i32, commit);
             }
         }
     }
     for added in session.unwritten_commits(group) {
         let of_topic = commits.entry(added.topic.topic).or_default();
-        for commit in added.commits {
-            of_topic.extend(
-                commit
-                    .offset
-                    .map(|at| (commit.range as i32, (at, String::new()))),
-            );
+        for RangeCommit { range, offset, .. } in added.commits {
+            let commit = offset.map(|offset| Commit {
+                offset,
+                ..Commit::default()
+            });
+            of_topic.extend(commit.map(|it| (range as i32, it)));
         }
     }
     let mut pending = BTreeMap::<String, BTreeSet<_>>::new();
-    for TopicCommits { topic, commits } in group.pending() {
+    for TopicCommits { topic, commits, .. } in group.pending() {
         let of_topic = pending.entry(topic.topic.clone()).or_default();
         of_topic.extend(commits.iter().map(|it| it.range as i32));
     }

@@ -19,10 +19,17 @@ pub type Reply<T> = oneshot::Sender<Outcome<T>>;
 /// A copy of a group's state, and the memory to hold until the answer is built.
 pub type Copied<T> = (T, Held);
 
+#[derive(Clone, Default)]
+pub struct Commit {
+    pub offset: Offset,
+    pub metadata: String,
+    pub leader_epoch: Option<i32>,
+}
+
 #[derive(Default)]
 pub struct Commits {
-    /// The committed offsets and their metadata, by topic and partition.
-    pub committed: BTreeMap<String, BTreeMap<i32, (Offset, String)>>,
+    /// By topic and partition.
+    pub committed: BTreeMap<String, BTreeMap<i32, Commit>>,
     /// The partitions in which an open transaction has offsets, by topic.
     pub pending: BTreeMap<String, BTreeSet<i32>>,
 }

@@ -71,7 +71,10 @@ impl Writer {
         if let Some(marker) = append.header.marker() {
             return self.admit_marker(&marker, append, cx);
         }
-        let verdict = claim(&append.header).map(|claim| match append.resumes {
+        let is_unchecked =
+            append.header.is_transactional && traps::active(Trap::TransactionalRetryWritten);
+        let claim = claim(&append.header).filter(|_| !is_unchecked);
+        let verdict = claim.map(|claim| match append.resumes {
             true => self.replica.table.judge_resumed(&claim),
             false => self.replica.table.judge(&claim),
         });
