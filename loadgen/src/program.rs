@@ -161,7 +161,7 @@ async fn dispatch(cli: Cli) -> Result<u8> {
             let work = verify::run(&cluster.target, &settings, faults, machine);
             let work = async {
                 match args.transactions {
-                    true => verify::with_transactions(&cluster.target, &settings, work).await,
+                    true => verify::transactions::beside(&cluster.target, &settings, work).await,
                     false => work.await,
                 }
             };

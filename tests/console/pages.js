@@ -129,6 +129,33 @@ exports.tests = {
     cluster.seam('group delete orphans --yes');
   },
 
+  async 'a group names the transaction that its readers wait for'(tab, cluster) {
+    cluster.seam('topic create bills');
+    const brokers = [cluster.json('dev status').kafka];
+    const kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING });
+    const producer = kafka.producer({ transactionalId: 'biller', maxInFlightRequests: 1 });
+    await producer.connect();
+    const begin = async () => {
+      const transaction = await producer.transaction();
+      await transaction.send({ topic: 'bills', messages: [{ value: 'bill' }] });
+      return transaction;
+    };
+    try {
+      await (await begin()).commit();
+      cluster.seam('consume bills --group payers --count 1');
+      const open = await begin();
+      await tab.open('group?group=payers');
+      await tab.sees('.notice', 'open transactions of biller');
+      await tab.shoot('blocked-group');
+      await open.abort();
+      await until(async () => (await tab.texts('.notice')).length === 0);
+    } finally {
+      await producer.disconnect();
+    }
+    cluster.seam('group delete payers --yes');
+    cluster.seam('topic delete bills --yes');
+  },
+
   async 'groups of both protocols show their members and lag'(tab, cluster) {
     const brokers = [cluster.json('dev status').kafka];
     const kafka = new Kafka({ brokers, clientId: 'auditor', logLevel: logLevel.NOTHING });

@@ -24,6 +24,7 @@ network        15           speed and rolls with delays and loss      root, Pyth
 scale          45           that new nodes and routers take load      root, Python, a quiet machine
 crowd          18           acks beside 10,000 ranges that roll       Python, a quiet machine
 compaction     35           its speed, disk, memory and acks          Python, Java**, 40 GiB
+transactions    8           a huge one, and a million ids             Python, kcat**
 
 The minutes are rough, and for 2 cores: `default` in a fresh clone, and the others after it.
 * The suite installs this.  ** The suite installs this only if you are root.
@@ -190,3 +191,5 @@ suite_scale() {
 suite_crowd() { step claims count_summary tests/speed/crowd; }
 
 suite_compaction() { step claims count_summary tests/speed/compaction; }
+
+suite_transactions() { step claims count_summary tests/speed/transactions; }

@@ -66,6 +66,17 @@ class Client(Background):
         self.start_writing(topic, count, settings, **pace)
         return self.written(count)
 
+    def commits_per_s(self, topic, seconds):
+        self.start(f"Commits {topic} --record-size {RECORD_BYTES} --seconds {seconds}")
+        return figures(r"^([\d.]+) commits/sec\ndone$", self.result())[0]
+
+    def write_in_transactions(self, topic, count):
+        """Commits each millisecond, and returns the records a second."""
+        self.start(f"ProducerPerformance {topic} --num-records {count} --throughput -1 "
+                   f"--record-size {RECORD_BYTES} --transaction-duration-ms 1 "
+                   f"--transactional-id {unique('compare')}")
+        return self.written(count)[0]
+
     def recent_ack_ms(self, duration_s):
         """Returns the mean ack of the running producer, over its reports of about that time."""
         pattern = r"(\d+) records sent, ([\d.]+) records/sec .* ([\d.]+) ms avg .* max latency\."

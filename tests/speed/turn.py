@@ -111,6 +111,15 @@ class Turn:
         yield "from send to delivery, one in flight, mean ms", mean_ms
         yield "from send to delivery, one in flight, p99 ms", p99_ms
 
+    def transactions(self):
+        topic, count = self.system.new_topic(FEW_PARTITIONS), self.count // 8
+        settle()
+        yield ("transactions of three records, one in flight, commits/s",
+               self.writer.commits_per_s(topic, 10))
+        settle()
+        write_s = count / self.writer.write_in_transactions(topic, count)
+        yield rate("appends in transactions of 1 ms, records/s", count, write_s)
+
     @cached_property
     def read_alone_s(self):
         topic, _ = self.filled
@@ -149,5 +158,6 @@ class Turn:
 
 
 # The word for each load in --rows, in the order of a turn.
-ROWS = {"bulk": Turn.bulk, "defaults": Turn.defaults, "latency": Turn.latency, "old": Turn.old,
-        "mixed": Turn.mixed, "partitions": Turn.many_partitions}
+ROWS = {"bulk": Turn.bulk, "defaults": Turn.defaults, "latency": Turn.latency,
+        "commits": Turn.transactions, "old": Turn.old, "mixed": Turn.mixed,
+        "partitions": Turn.many_partitions}

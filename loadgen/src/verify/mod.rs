@@ -14,10 +14,8 @@ mod read;
 mod report;
 pub mod transactions;
 
-use crate::cluster::ClusterTarget;
 use crate::report::contract::{Environment, RunReport};
-use crate::target::{Target, TargetError};
-use crate::{commands::CommandError, progress, rolls::RollLog};
+use crate::{commands::CommandError, progress, rolls::RollLog, target::Target};
 use clients::{ClientContext, Clients};
 use faults::{FaultInjector, FaultKind, FaultOutcome};
 use rand::{SeedableRng, rngs::SmallRng};
@@ -139,31 +137,6 @@ pub async fn run(
     }
     let rolls = rolls.all();
     Ok(report::judge(&run, &history, &faults, &rolls, machine))
-}
-
-/// Runs transactions on a second topic for as long as `run`, and adds their claim to its report.
-pub async fn with_transactions(
-    target: &ClusterTarget,
-    settings: &VerifySettings,
-    run: impl Future<Output = Result<RunReport, CommandError>>,
-) -> Result<RunReport, CommandError> {
-    let load = transactions::TransactionLoad {
-        client: target.client.clone(),
-        topic: format!("{}-txn", settings.topic),
-        seed: settings.seed,
-        patience: settings.patience,
-    };
-    let config = seamlog::TopicConfig {
-        ranges: transactions::RANGES,
-        segment_bytes: 64 << 10,
-        ..settings.topic_config.clone()
-    };
-    target.create_topic(&load.topic, &config).await?;
-    let failed = |error| TargetError(format!("transactions: {error:#}"));
-    let history = parking_lot::Mutex::default();
-    let mut report = load.beside(&history, run).await.map_err(failed)??;
-    report.claims.push(transactions::claim(&history.lock()));
-    Ok(report)
 }
 
 /// Injects the faults one after the other. Stops early if the cluster does not become healthy

@@ -117,7 +117,9 @@ impl Summary {
             ("trims", stats.trims),
             ("trimmed replicas deleted", stats.trimmed_replicas),
         ];
-        if mode != FaultMode::None {
+        if mode == FaultMode::Transactions {
+            required = vec![("crashes", stats.crashes), ("pauses", stats.pauses)];
+        } else if mode != FaultMode::None {
             required.extend([
                 ("reclaimed candidates", stats.reclaimed),
                 ("crashes", stats.crashes),

@@ -140,6 +140,7 @@ fn run(args: &RunArgs) -> Result<()> {
         FaultMode::None => " --faults none",
         FaultMode::All => "",
         FaultMode::Kafka => " --faults kafka",
+        FaultMode::Transactions => " --faults transactions",
     };
     let summary = campaign.run(|seed, summary| {
         if let Some(violation) = summary.violations.last().filter(|last| last.seed == seed) {

@@ -25,6 +25,9 @@ pub struct TrapArgs {
     /// The first seed.
     #[arg(long, default_value_t = 0)]
     from: u64,
+    /// Which faults the seeds draw.
+    #[arg(long, value_enum, default_value_t = FaultMode::All)]
+    faults: FaultMode,
     /// The number of threads.
     #[arg(long, default_value_t = 2)]
     jobs: usize,
@@ -177,7 +180,7 @@ fn try_to_catch(trap: Trap, args: &TrapArgs) -> TrapResult {
             message,
         );
     }
-    let mut campaign = Campaign::new(args.from..args.from + args.seeds, FaultMode::All);
+    let mut campaign = Campaign::new(args.from..args.from + args.seeds, args.faults);
     campaign.jobs = args.jobs;
     let summary = campaign.run(|_, _| ());
     if let Some(violation) = summary.violations.first() {

@@ -30,6 +30,11 @@ fn with_all_faults_nothing_breaks() {
     check(2_000_000..2_000_500, FaultMode::All);
 }
 
+#[test]
+fn transactions_stay_atomic_under_faults() {
+    check(3_000_000..3_000_040, FaultMode::Transactions);
+}
+
 /// Each line of the file has a fault mode, a seed and a description of the bug.
 #[test]
 fn seeds_that_once_failed_now_pass() {
@@ -47,6 +52,7 @@ fn seeds_that_once_failed_now_pass() {
         let plan = match mode {
             FaultMode::None | FaultMode::All => Plan::draw_without_kafka(seed, mode),
             FaultMode::Kafka => Plan::draw_uncompacted(seed, mode),
+            FaultMode::Transactions => Plan::draw(seed, mode),
         };
         campaign::run_plan(plan, TraceMode::Off)
             .unwrap_or_else(|violation| panic!("{line}: {}", violation.what));

@@ -37,6 +37,33 @@ fn the_campaign_catches_a_sample_of_the_traps() {
     }
 }
 
+/// The drill has the load and the checks of `loadgen verify --transactions`.
+#[test]
+fn a_trap_proves_each_check_of_transactions() {
+    for (trap, breach) in [
+        ("abort-forgotten-early", "AbortedRead"),
+        ("add-replaces-ranges", "TornCommit"),
+        ("end-answered-early", "Lost"),
+        ("transactional-retry-written", "Duplicate"),
+    ] {
+        // A trap can also break other promises, so the first seed that fails may not do.
+        let mut from = 0;
+        let seed = loop {
+            let flags = "--faults transactions --seeds 200 --jobs 1 --campaign-only --json";
+            let output = sim(&format!("traps --only {trap} --from {from} {flags}"));
+            let rows: serde_json::Value = serde_json::from_slice(&output.stdout).expect("a list");
+            let seed = rows[0]["caught"]["seed"].as_u64().filter(|it| *it < 200);
+            let seed = seed.unwrap_or_else(|| panic!("{trap} causes no {breach}"));
+            if rows[0]["said"].to_string().contains(breach) {
+                break seed;
+            }
+            from = seed + 1;
+        };
+        let replay = sim(&format!("replay {seed} --faults transactions"));
+        assert!(replay.status.success(), "{seed} fails without {trap}");
+    }
+}
+
 #[test]
 fn a_trap_that_is_not_caught_fails_the_command() {
     // This trap lies in Raft, which the simulator replaces.

@@ -31,10 +31,12 @@ pub enum Situation { $(#[doc = $description] $name),* }
 /// Which campaigns must reach a situation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Required {
-    /// Every campaign.
+    /// Every campaign with the usual load.
     Always,
-    /// Campaigns with faults.
+    /// Those of them with faults.
     WithFaults,
+    /// Campaigns of transactions.
+    WithTransactions,
     /// No campaign. The situation is too rare and is only counted.
     Never,
 }
@@ -161,7 +163,10 @@ situations! {
     GroupCreatedAgain Never "a member meets a deletion, and gets a new group",
     OldCoordinatorAsked Never "a cut-off router is asked for commits that it lacks",
     IdleGroupsWait Never "a topic is recovered while idle groups wait",
-    TransactionsChecked Never "transactions run under faults",
+    TransactionsChecked WithTransactions "transactions run under faults",
+    TransactionsCompacted WithTransactions "a pass removes markers and aborted records",
+    AskedTwice WithTransactions "a Kafka producer must repeat a request on its connection",
+    CommitUnanswered Never "a producer never learns the outcome of its commit",
     GroupLogRecovered WithFaults "the Kafka group's log is recovered",
     GroupLogLost Never "an operator accepts a loss in the Kafka group's log",
 }
@@ -207,8 +212,9 @@ impl Coverage {
     /// Returns the situations that `mode` requires and whose count is 0.
     pub fn missing(&self, mode: FaultMode) -> impl Iterator<Item = Situation> + '_ {
         let due = move |state: &Situation| match state.required() {
-            Required::Always => true,
-            Required::WithFaults => mode != FaultMode::None,
+            Required::Always => mode != FaultMode::Transactions,
+            Required::WithFaults => matches!(mode, FaultMode::All | FaultMode::Kafka),
+            Required::WithTransactions => mode == FaultMode::Transactions,
             Required::Never => false,
         };
         Situation::ALL
@@ -249,7 +255,7 @@ mod tests {
         let mut reached = Coverage::default();
         let required = Situation::ALL
             .iter()
-            .filter(|state| state.required() != Required::Never);
+            .filter(|state| matches!(state.required(), Required::Always | Required::WithFaults));
         assert_eq!(reached.missing(FaultMode::All).count(), required.count());
         for state in Situation::ALL
             .iter()

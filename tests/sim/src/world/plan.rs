@@ -193,6 +193,8 @@ pub enum FaultMode {
     All,
     /// Like `all`, but every seed has Kafka clients, and not only every fourth.
     Kafka,
+    /// Every seed runs transactions under faults, after a short load without any.
+    Transactions,
 }
 
 /// Everything that determines a run.
@@ -259,6 +261,9 @@ pub struct Plan {
 impl Plan {
     /// Derives the plan of `seed`.
     pub fn draw(seed: u64, mode: FaultMode) -> Plan {
+        if mode == FaultMode::Transactions {
+            return kafka::transactions::draw(seed);
+        }
         let (mut plan, mut rng) = (Plan::draw_uncompacted(seed, mode), Rng::new(seed, 100));
         if rng.below(3) == 0 {
             compaction::draw(&mut plan, &mut rng);
@@ -401,7 +406,7 @@ fn draw_topic(rng: &mut Rng, load: &LoadPlan, mode: FaultMode) -> TopicConfig {
     let (replicas, ack_quorum) = match mode {
         FaultMode::None => rng.pick(&[(3, 2), (3, 2), (3, 2), (3, 3), (2, 2), (4, 3), (1, 1)]),
         // `draw_damage` destroys no disk where the recovery quorum is smaller than the ack quorum.
-        FaultMode::All | FaultMode::Kafka => rng.pick(&[
+        FaultMode::All | FaultMode::Kafka | FaultMode::Transactions => rng.pick(&[
             (3, 2),
             (3, 2),
             (3, 2),

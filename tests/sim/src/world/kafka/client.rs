@@ -36,6 +36,8 @@ pub async fn back_off() {
 
 pub struct KafkaClient {
     pub who: Proc,
+    /// The topic whose leaders the client looks up.
+    pub topic: TopicName,
     connections: BTreeMap<Proc, Connection>,
     /// The router of each partition. Empty if the client must ask again.
     leaders: Vec<Option<Proc>>,
@@ -52,8 +54,13 @@ struct Connection {
 
 impl KafkaClient {
     pub fn new(who: Proc) -> Self {
+        KafkaClient::for_topic(who, TOPIC)
+    }
+
+    pub fn for_topic(who: Proc, topic: &'static str) -> Self {
         KafkaClient {
             who,
+            topic: TopicName(topic.into()),
             connections: BTreeMap::new(),
             leaders: Vec::new(),
             sessions: BTreeMap::new(),
@@ -150,7 +157,7 @@ impl KafkaClient {
 
     /// Asks `router` about the topic.
     pub async fn metadata(&mut self, router: Proc) -> Option<MetadataResponse> {
-        let topic = MetadataRequestTopic::default().with_name(Some(topic_name()));
+        let topic = MetadataRequestTopic::default().with_name(Some(self.topic.clone()));
         let request = MetadataRequest::default()
             .with_topics(Some(vec![topic]))
             .with_allow_auto_topic_creation(false);
@@ -170,7 +177,14 @@ impl KafkaClient {
     }
 
     pub async fn coordinator_named_by(&mut self, router: Proc, group: &str) -> Option<Proc> {
-        let request = FindCoordinatorRequest::default().with_key(group.to_owned().into());
+        self.coordinator_of(router, 0, group).await
+    }
+
+    /// `key_type` is 0 for a group, and 1 for a transactional id.
+    pub async fn coordinator_of(&mut self, router: Proc, key_type: i8, key: &str) -> Option<Proc> {
+        let request = FindCoordinatorRequest::default()
+            .with_key_type(key_type)
+            .with_key(key.to_owned().into());
         let answer = self.call(router, 3, &request).await?;
         (answer.error_code == 0).then(|| router_at(&answer.host, answer.port))
     }

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 
 pub(super) const OPERATOR: Proc = Proc::Client(0);
 const GROUP: &str = "drill";
-const LIMIT_US: u64 = 90_000 * MS;
+const LIMIT_US: u64 = 180_000 * MS;
 /// How long a drill waits for a takeover, which not every cluster has the processes for.
 const TAKEOVER: Duration = Duration::from_secs(12);
 
@@ -36,7 +36,7 @@ pub enum Drill {
     NewReader,
     /// The primary of a topic is cut off, and so are the older logs of idle groups on its node.
     IdleGroups,
-    /// Clients of the SDK run transactions on a new topic, under random faults.
+    /// Clients of both protocols run transactions on a new topic, under random faults.
     Transactions,
 }
 

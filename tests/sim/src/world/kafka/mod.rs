@@ -13,7 +13,7 @@ mod member;
 pub mod plan;
 mod producer;
 pub mod progress;
-mod transactions;
+pub mod transactions;
 mod visitor;
 
 use super::clients::wait_until;

@@ -1,0 +1,98 @@
+//! The drill of transactions: the load and the checks of `loadgen verify --transactions`, under
+//! random faults. A Kafka `writer` and a Kafka `reader` join the SDK's clients on the same ranges.
+
+mod faults;
+mod reader;
+mod writer;
+
+use super::client::back_off;
+use super::drills::{Drill, head_of};
+use crate::world::clients::retry;
+use crate::world::coverage::Situation;
+use crate::world::plan::{FaultMode, Plan};
+use crate::world::rng::Rng;
+use crate::world::{MS, TOPIC, plan, world};
+use parking_lot::Mutex;
+use reader::Reader;
+use seam_history::transactions::Fate;
+use seamlog::{Cleanup, Client, TopicConfig};
+use std::cell::Cell;
+use std::time::Duration;
+use tokio::time::timeout;
+use txn_load::{RANGES, TransactionLoad};
+
+const NAME: &str = "txn";
+/// The time limit for each wait after the last fault.
+const PATIENCE: Duration = Duration::from_secs(40);
+
+/// Derives a plan that goes on to this drill after a short load without faults.
+pub fn draw(seed: u64) -> Plan {
+    let mut plan = Plan::draw_without_kafka(seed, FaultMode::None);
+    let rng = &mut Rng::new(seed, 101);
+    super::plan::draw(&mut plan, FaultMode::None, rng);
+    (plan.topic.replicas, plan.topic.ack_quorum) = (3, 2);
+    (plan.sizes.segds, plan.sizes.routers) = (rng.pick(&[4, 5]), rng.pick(&[2, 2, 3]));
+    (plan.sizes.kafka_members, plan.heal_at_us) = (1, 500 * MS);
+    (plan.load.batches, plan.load.gap_us) = (2, 10 * MS);
+    let limits = &mut plan.segd_limits;
+    limits.insert("meta_backup_ms".to_owned(), 700);
+    let kafka = plan.kafka.as_mut().expect("it was just drawn");
+    kafka.drill = Some(Drill::Transactions);
+    plan
+}
+
+pub async fn run(client: Client) {
+    let admin = client.admin();
+    let usual = retry(|| admin.describe_topic(TOPIC)).await.config;
+    // An episode may have left too few replicas to bear a crash.
+    if usual.ack_quorum >= usual.replicas {
+        return;
+    }
+    let rng = &mut Rng::new(plan().seed, 102);
+    let config = TopicConfig {
+        ranges: RANGES,
+        replicas: usual.replicas,
+        ack_quorum: usual.ack_quorum,
+        segment_records: rng.pick(&[15, 60, 1_000]),
+        cleanup: rng.pick(&[Cleanup::Delete, Cleanup::Delete, Cleanup::Compact]),
+        ..TopicConfig::default()
+    };
+    while head_of(NAME).is_none() {
+        let _ = admin.create_topic(NAME, config.clone()).await;
+        back_off().await;
+    }
+    let load = TransactionLoad {
+        client: client.clone(),
+        topic: NAME.to_owned(),
+        seed: plan().seed,
+        patience: PATIENCE,
+    };
+    let (history, is_ending) = (Mutex::default(), Cell::new(false));
+    let strikes = async {
+        faults::inject(&client, &config).await;
+        is_ending.set(true);
+    };
+    let others = async { tokio::join!(biased; strikes, writer::run(&load, &history, &is_ending)) };
+    let mut reader = Reader::new();
+    let ran = tokio::select! {
+        biased;
+        ran = load.beside(&history, others) => ran,
+        never = reader.follow() => match never {},
+    };
+
+    let mut history = history.into_inner();
+    ran.unwrap_or_else(|error| panic!("liveness: {error:#}"));
+    let reading = timeout(PATIENCE, reader.catch_up(&history.readings[0])).await;
+    let reading = reading.expect("T4: a Kafka reader does not get the last transactions");
+    history.readings.push(reading);
+    let breaches = history.check();
+    assert!(breaches.is_empty(), "T3: {breaches:?}");
+    world(|world| {
+        let range = world.meta.topic_named(NAME).expect("it exists").ranges[0];
+        let is_compacted = world.meta.clean_offset(range).0 > 0;
+        world.reached(Situation::TransactionsChecked, true);
+        world.reached(Situation::TransactionsCompacted, is_compacted);
+        let is_unsure = history.count(Fate::Unknown) > 0;
+        world.reached(Situation::CommitUnanswered, is_unsure);
+    });
+}
