@@ -8,7 +8,7 @@ mod seek;
 mod topic;
 
 pub use builder::{ConsumerBuilder, ReadFrom};
-pub(crate) use seek::resolve;
+pub(crate) use seek::{committed_end, resolve};
 pub(crate) use topic::TopicReader;
 
 use crate::error::ConsumeError;

@@ -4,6 +4,7 @@
 use super::ReadFrom;
 use super::topic::TopicSource;
 use crate::query::{RangeQuery, is_passing};
+use futures::TryFutureExt;
 use seam_wire::msg::{FromRouter, TimeKind, ToRouter};
 use seam_wire::{Offset, WireError};
 use std::ops::Range;
@@ -17,8 +18,23 @@ pub(crate) async fn resolve(
     range: u32,
     from: ReadFrom,
 ) -> Result<Offset, WireError> {
+    repeat(source, range, || ask(source, range, from)).await
+}
+
+/// Returns the range's committed end, even if a transaction is open. Retries as [`resolve`] does.
+pub(crate) async fn committed_end(source: &TopicSource, range: u32) -> Result<Offset, WireError> {
+    let query = source.query(range, source.request_timeout);
+    let ask = || query.run(&source.connector).map_ok(|(_, ends)| ends.latest);
+    repeat(source, range, ask).await
+}
+
+async fn repeat<F: Future<Output = Result<Offset, WireError>>>(
+    source: &TopicSource,
+    range: u32,
+    ask: impl Fn() -> F,
+) -> Result<Offset, WireError> {
     loop {
-        match ask(source, range, from).await {
+        match ask().await {
             Err(error) if source.follow && is_passing(&error) => {
                 tracing::debug!(topic = %source.topic, range, %error, "no start offset yet");
                 tokio::time::sleep(Duration::from_millis(100)).await;

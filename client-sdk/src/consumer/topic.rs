@@ -197,11 +197,25 @@ impl TopicReader {
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<BatchCursor, ConsumeError>>> {
+        self.poll_and_note(cx, |_, _| ())
+    }
+
+    /// Like [`Self::poll_next`]. For offsets without records, it calls `skipped` with their range's
+    /// index and the offset after them.
+    pub fn poll_and_note(
+        &mut self,
+        cx: &mut Context<'_>,
+        mut skipped: impl FnMut(u32, Offset),
+    ) -> Poll<Option<Result<BatchCursor, ConsumeError>>> {
         self.read_added_ranges(cx);
         while let Some((range, event)) = ready!(self.ranges.poll_next_unpin(cx)) {
             let event = event.inspect(|event| self.positions.advance(range, event));
             return Poll::Ready(Some(match event {
-                Ok(ReadEvent::Opened(_) | ReadEvent::Skipped { .. }) => continue,
+                Ok(ReadEvent::Opened(_)) => continue,
+                Ok(ReadEvent::Skipped { next }) => {
+                    skipped(range, next);
+                    continue;
+                }
                 Ok(ReadEvent::Chunk(chunk)) => Ok(chunk),
                 Ok(ReadEvent::Trimmed { from, start }) => {
                     Err(ConsumeError::Trimmed { range, from, start })

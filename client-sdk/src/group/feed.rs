@@ -3,7 +3,7 @@
 
 use super::ownership::{AssignedRange, MemberShared, Permission};
 use super::{GroupEvent, GroupRecord};
-use crate::consumer::{BatchCursor, ReadFrom, TopicReader, resolve};
+use crate::consumer::{BatchCursor, ReadFrom, TopicReader, committed_end, resolve};
 use crate::{ConsumeError, ConsumedRecord};
 use client_core::group::progress::{Finish, Position};
 use seam_wire::msg::TailFrom;
@@ -100,7 +100,7 @@ impl Feed {
                 let start = resolve(&source, range, from).await?;
                 // The member commits its start, so a start beyond the end would stop the group.
                 if let (None, ReadFrom::Offset(_)) = (next, from) {
-                    let end = resolve(&source, range, ReadFrom::Latest).await?;
+                    let end = committed_end(&source, range).await?;
                     if start > end {
                         let detail = format!("offset {start} is too high; start at {end} or below");
                         return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
@@ -172,7 +172,11 @@ impl Feed {
         while self.error.is_none() {
             let Some(offset) = self.chunk.as_ref().and_then(BatchCursor::peek_offset) else {
                 self.chunk = None;
-                match ready!(self.reader.poll_next(cx)) {
+                let skipped = |range, next| {
+                    let term = self.terms[&range];
+                    self.shared.advance(range, term, |it| it.pass(next));
+                };
+                match ready!(self.reader.poll_and_note(cx, skipped)) {
                     None => return Poll::Pending,
                     Some(Ok(chunk)) => self.chunk = Some(chunk),
                     Some(Err(error)) => {

@@ -145,8 +145,8 @@ impl Ownership {
 
     /// Returns the next offset to deliver, once it is known.
     pub fn next(&self, range: u32) -> Option<Offset> {
-        let delivered = self.positions.get(&range).map(|it| it.delivered);
-        delivered.or(self.ranges.get(&range)?.from)
+        let next = self.positions.get(&range).map(Position::next);
+        next.or(self.ranges.get(&range)?.from)
     }
 
     pub fn position(&mut self, range: u32, term: u64) -> Option<&mut Position> {

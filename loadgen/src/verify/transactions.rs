@@ -7,6 +7,7 @@ use crate::report::claim::JudgedClaim;
 use crate::report::contract::RunReport;
 use crate::target::{Target, TargetError};
 use seam_history::transactions::{Fate, TransactionHistory};
+use std::time::Duration;
 use txn_load::{RANGES, TransactionLoad, WRITERS};
 
 /// Runs transactions on a second topic for as long as `run`, and adds their claim to its report.
@@ -19,6 +20,7 @@ pub async fn beside(
         client: target.client.clone(),
         topic: format!("{}-txn", settings.topic),
         seed: settings.seed,
+        pause: Duration::from_millis(20),
         patience: settings.patience,
     };
     let config = seamlog::TopicConfig {

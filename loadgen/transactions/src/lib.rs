@@ -19,13 +19,14 @@ use tokio::time::{sleep, timeout};
 
 pub const WRITERS: u32 = 3;
 pub const RANGES: u32 = 2;
-const PAUSE: Duration = Duration::from_millis(20);
 
 pub struct TransactionLoad {
     pub client: Client,
     /// A new topic with [`RANGES`] ranges. The ids and the groups begin with its name.
     pub topic: String,
     pub seed: u64,
+    /// How long a writer waits before each attempt.
+    pub pause: Duration,
     /// The time limit for the last commits, and for the readers after them.
     pub patience: Duration,
 }
@@ -84,7 +85,7 @@ impl Run<'_> {
         let last = last.context("T4: a writer cannot commit")??;
         let arrivals = async {
             while !last.iter().all(|id| self.is_read_by_all(*id)) {
-                sleep(PAUSE).await;
+                sleep(self.load.pause).await;
             }
         };
         tokio::select! {
@@ -110,7 +111,7 @@ impl Run<'_> {
         let mut random = SmallRng::seed_from_u64(self.load.seed ^ u64::from(writer) << 32);
         let (mut kept, mut id) = (None, (writer, 0));
         loop {
-            sleep(PAUSE).await;
+            sleep(self.load.pause).await;
             id.1 += 1;
             let is_last = self.is_ending.load(Ordering::Relaxed);
             let parts = random.random_range(if is_last { RANGES } else { 1 }..=5);

@@ -189,9 +189,11 @@ impl GroupEntry {
         }
     }
 
+    /// Whether release 0.2 must stop at this entry. It skips a marker, which changes no offset
+    /// unless such an entry has come before.
     fn is_of_transactions(&self) -> bool {
         match self {
-            GroupEntry::Marker(_) => true,
+            GroupEntry::Marker(_) => false,
             GroupEntry::Kafka { change, .. } => matches!(change, KafkaChange::Pending(_)),
             GroupEntry::Snapshot { group, .. } => group.has_slots(),
             GroupEntry::Member { .. }

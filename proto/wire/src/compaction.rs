@@ -82,6 +82,8 @@ pub struct BuilderReport {
 pub struct CompactionInfo {
     /// The range has at most one record of each key below this offset.
     pub clean: Offset,
+    /// The last pass has stopped there, at a transaction that had not ended.
+    pub awaits_marker: bool,
     /// The percentage of the running pass that its slowest builder has done; `None` if none runs.
     pub running: Option<u8>,
     /// Passes have yet to reach the end that the range had at the last `seam topic compact`.

@@ -75,7 +75,7 @@ impl Router {
             identity: identity.clone(),
             metadata: MetadataCache::new(process.zone.clone()),
             ends: Default::default(),
-            blocked: Default::default(),
+            open_ranges: Default::default(),
             loads: Loads::new(setup.addr),
             awaited: Default::default(),
             metad: Default::default(),

@@ -37,6 +37,9 @@ pub async fn run(admin: &Admin, topic: &str, no_wait: bool, out: &mut Out) -> Re
         lines.push(format!(
             "{topic} range {index} is compacted below offset {clean}: {size} in sealed segments"
         ));
+        if state.awaits_marker {
+            lines.push("  a transaction is open there; repeat the command after it".to_owned());
+        }
     }
     if info.config.min_compaction_lag_ms > 0 {
         lines.push("the topic's min-compaction-lag protects its newest segments".to_owned());

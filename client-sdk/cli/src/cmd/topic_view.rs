@@ -135,6 +135,9 @@ fn compaction_lines(state: &CompactionInfo, is_compacted: bool) -> impl Iterator
             format!("deleted records are still on the disks{running}")
         }),
         state
+            .awaits_marker
+            .then(|| "a transaction was open there at the last pass".to_owned()),
+        state
             .waits
             .as_ref()
             .map(|why| format!("the next pass waits: {why}")),

@@ -18,6 +18,11 @@ pub enum GroupError {
     /// Kafka clients are members of the group. The two kinds of members do not mix.
     #[error("group {group:?} has Kafka clients as members; stop them first, or use another group")]
     KafkaMembers { group: String },
+    /// A transaction has offsets of the group. A member could otherwise start below them.
+    #[error(
+        "group {group:?} has offsets in an open transaction; see `seam txn list`, and try again"
+    )]
+    OpenTransaction { group: String },
     /// No live node can serve the group's log. The member reports this once and keeps trying.
     #[error("the log of group {group:?} is unavailable: {detail}")]
     NoCopy { group: String, detail: String },

@@ -22,6 +22,8 @@ pub struct Position {
     pub start: Offset,
     /// The offset after the last record that the application received. Initially `start`.
     pub delivered: Offset,
+    /// The offset after the last marker, aborted batch or compacted hole that the reader has met.
+    passed: Offset,
     /// The oldest unfinished record that was delivered as [`Finish::Implied`].
     implied: Option<Offset>,
     /// The records that the application can still acknowledge.
@@ -40,13 +42,20 @@ impl Position {
         }
     }
 
-    /// Returns the offset of the oldest unfinished record, or `delivered` if there is none.
+    /// Returns the offset at which reading goes on.
+    pub fn next(&self) -> Offset {
+        self.delivered.max(self.passed)
+    }
+
+    /// Steps over the offsets below `next`, which hold no record for the application.
+    pub fn pass(&mut self, next: Offset) {
+        self.passed = next;
+    }
+
+    /// Returns the offset of the oldest unfinished record, or [`Self::next`] if there is none.
     pub fn processed(&self) -> Offset {
         let oldest = [self.implied, self.unacked.first().copied(), self.abandoned];
-        oldest
-            .into_iter()
-            .flatten()
-            .fold(self.delivered, Offset::min)
+        oldest.into_iter().flatten().fold(self.next(), Offset::min)
     }
 
     /// Counts `offset` as delivered. Panics unless it is above all earlier ones.
@@ -79,7 +88,7 @@ impl Position {
     /// true, if all earlier records are finished and lie below `settled`, so that nobody needs
     /// them.
     pub fn skip_to(&mut self, next: Offset, settled: Offset) -> bool {
-        let is_clear = self.processed().min(settled.max(self.start)) == self.delivered;
+        let is_clear = self.processed().min(settled.max(self.start)) >= self.delivered;
         self.delivered = self.delivered.max(next);
         if is_clear {
             self.start = self.delivered;
@@ -112,6 +121,17 @@ mod tests {
                 prop_assert_eq!(position.processed().0, *open.first().unwrap());
             }
         }
+    }
+
+    #[test]
+    fn a_marker_counts_as_processed_after_the_records_before_it() {
+        let mut position = Position::new(1, Offset(5));
+        position.deliver(Offset(5), Finish::ByAck);
+        position.pass(Offset(7));
+        assert_eq!((position.processed().0, position.next().0), (5, 7));
+        position.ack(Offset(5));
+        assert_eq!((position.processed().0, position.delivered.0), (7, 6));
+        assert!(position.skip_to(Offset(9), Offset(7)));
     }
 
     #[test]

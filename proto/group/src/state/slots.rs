@@ -244,7 +244,12 @@ mod tests {
             (marker(7, 1, 3, Commit), Applied, Some(11), 0),
             (pending(7, 0, 2, 14), ProducerFenced, Some(11), 0),
         ] {
-            assert_eq!(entry.encode()[0], 4, "release 0.2 must stop here");
+            let is_marker = matches!(entry, GroupEntry::Marker(_));
+            assert_eq!(
+                entry.encode()[0] < 4,
+                is_marker,
+                "release 0.2 skips only markers"
+            );
             assert_eq!(fold(group, entry), outcome);
             let found = group.commit_of("t", TopicId(1), 0).map(|it| it.0.0);
             assert_eq!((found, group.pending().count()), (committed, open));

@@ -6,6 +6,7 @@
 
 use super::entry::{Answer, Participants, Request, Verdict};
 use super::state::{IdState, Transactions};
+use seam_wire::ProducerId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
@@ -61,6 +62,16 @@ impl Transactions {
     pub fn busy(&self) -> impl Iterator<Item = (&str, &IdState)> {
         let ids = self.room.busy.iter();
         ids.map(|id| (id.as_str(), &self.ids[id]))
+    }
+
+    /// Returns the busy ids by the producers whose slots they may close.
+    pub fn busy_by_producer(&self) -> BTreeMap<ProducerId, (&str, &IdState)> {
+        let mut found = BTreeMap::new();
+        for (id, state) in self.busy() {
+            found.insert(state.instance.id, (id, state));
+            found.extend(state.decided.iter().map(|it| (it.by.id, (id, state))));
+        }
+        found
     }
 
     /// Returns false for an `Add` whose principal would hold more than remains free.

@@ -20,7 +20,7 @@ use router_core::forwarder::{
 use seam_transport::clock::unix_ms;
 use seam_transport::pool::Share;
 use seam_transport::runner::Runner;
-use seam_wire::batch::BatchHeader;
+use seam_wire::batch::{BatchHeader, has_transactions};
 use seam_wire::frame::Frame;
 use seam_wire::gauges::AckSecond;
 use seam_wire::msg::ToSegd;
@@ -243,6 +243,9 @@ impl ActiveRange {
                 if let Some(upstream) = state.upstreams.get_mut(&up) {
                     if let Some(stamp) = stamp {
                         payload = with_stamp(payload, stamp);
+                    }
+                    if has_transactions(&payload) {
+                        self.cluster.open_ranges.note(range, self.end.get());
                     }
                     let msg = match resumes {
                         true => ToSegd::Resume { seq },

@@ -2,7 +2,6 @@
 
 pub mod awaited;
 pub mod away;
-pub mod blocked;
 pub mod brokers;
 pub mod check_in;
 pub mod ends;
@@ -10,6 +9,7 @@ pub mod loads;
 pub mod metadata;
 pub mod nodes;
 pub mod offsets;
+pub mod open_ranges;
 pub mod peers;
 pub mod pings;
 pub mod range_name;

@@ -36,9 +36,6 @@ pub async fn readable_for(
     isolation: Isolation,
 ) -> Result<(Range<Offset>, Offset), WireError> {
     let (end, limit) = ends(cluster, range, isolation).await?;
-    if limit < end {
-        cluster.blocked.note(range, limit);
-    }
     let start = cluster.metadata.read().earliest(range);
     let start = start.ok_or_else(|| no_segment(range))?;
     Ok((start..end.max(start), limit.max(start)))
@@ -94,6 +91,9 @@ pub async fn ends(
         match result {
             Ok(Some(HeadEnds { end, stable })) => {
                 cluster.ends.raise(range, end, stable);
+                if let Some(stable) = stable.filter(|stable| *stable < end) {
+                    cluster.open_ranges.note(range, stable);
+                }
                 match (isolation, stable) {
                     (Isolation::Uncommitted, _) => return Ok((end, end)),
                     (Isolation::Committed, Some(stable)) => return Ok((end, stable)),

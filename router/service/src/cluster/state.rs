@@ -1,12 +1,12 @@
 //! What a router knows of its cluster, and how it reaches the other processes.
 
 use super::awaited::AwaitedLogs;
-use super::blocked::BlockedRanges;
 use super::brokers::BrokerList;
 use super::ends::KnownEnds;
 use super::loads::Loads;
 use super::metadata::MetadataCache;
 use super::nodes::NodeConnections;
+use super::open_ranges::OpenRanges;
 use crate::process::error::unavailable;
 use crate::process::state::Process;
 use seam_transport::cluster::KnownCluster;
@@ -23,7 +23,7 @@ pub struct Cluster {
     pub identity: KnownCluster,
     pub metadata: MetadataCache,
     pub ends: KnownEnds,
-    pub blocked: BlockedRanges,
+    pub open_ranges: OpenRanges,
     pub loads: Loads,
     pub awaited: Arc<AwaitedLogs>,
     /// Empty if the updates do not come from metad.

@@ -63,6 +63,9 @@ impl GroupLog {
             let detail = format!("the group {other:?} has the same hash; choose another name");
             return Err(WireError::refused(ErrorCode::AlreadyExists, detail).into());
         }
+        if state.pending().next().is_some() {
+            session.cluster.open_ranges.note(range, state.next());
+        }
         let writer = Writer {
             id: rand::random(),
             read_until: state.next(),

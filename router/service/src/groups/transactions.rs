@@ -139,7 +139,6 @@ impl Session {
         Freshness::default().read_all(&mut log).await?;
         let state = log.state();
         if state.pending().any(|it| it.topic.id == topic.id) {
-            self.cluster.blocked.note(log.range(), state.next());
             return Err(unavailable("an open transaction has offsets of this group"));
         }
         let committed = |range| Some((range, state.commit_of(&topic.name, topic.id, range)?.0));

@@ -103,7 +103,7 @@ impl Lookahead {
             }
             if !is_decided && next < self.filter.scanned() {
                 if self.blocked_at.replace(next) != Some(next) {
-                    feeds.cluster.blocked.note(range, next);
+                    feeds.cluster.open_ranges.note(range, next);
                 }
                 let is_due = self
                     .yielded_at

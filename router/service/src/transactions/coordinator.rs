@@ -5,15 +5,15 @@
 //! Kafka listener knows no other routers, and does that for all ranges.
 
 use super::log;
-use super::task::{Ages, Ask, Job, Select, Task};
+use super::task::{Ages, Ask, Inspect, Job, Task};
 use crate::groups::transactions::OpenGroups;
 use crate::process::error::unavailable;
 use crate::session::handle::Session;
 use crate::state_log::STEP_LIMIT;
 use parking_lot::Mutex;
-use router_core::txn::{Answer, Entry, LOG_RANGES, Participants};
+use router_core::txn::{Answer, Entry, LOG_RANGES, Transactions};
 use seam_transport::clock::unix_ms;
-use seam_wire::txn::TransactionInfo;
+use seam_wire::admin::request::AlterTopic;
 use seam_wire::{ErrorCode, RangeId, WireError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -69,16 +69,11 @@ impl TxnCoordinator {
 
     /// Returns the indices of the ranges whose timeouts this router must fire.
     pub(super) fn led_indices(&self) -> Vec<u32> {
-        let brokers = self
-            .own
-            .cluster
-            .brokers
-            .is_some()
-            .then(|| self.own.brokers());
-        let leads = |range| {
-            brokers
-                .iter()
-                .all(|it| it.leader(range, None) == it.own().id)
+        let has_listener = self.own.cluster.brokers.is_some();
+        let brokers = has_listener.then(|| self.own.brokers());
+        let leads = |range| match &brokers {
+            Some(brokers) => brokers.leader(range, None) == brokers.own().id,
+            None => true,
         };
         Vec::from_iter((0..LOG_RANGES).filter(|it| log::find(&self.own, *it).is_ok_and(leads)))
     }
@@ -98,19 +93,19 @@ impl TxnCoordinator {
         }
     }
 
-    /// Appends `entry`, and returns its answer once the router may give that. Also returns the ids
-    /// that `select` accepts then. The entry may apply after an error or a cancellation.
+    /// Appends `entry`, and returns its answer once the router may give that. The entry may apply
+    /// after an error or a cancellation.
     pub(super) async fn submit(
         self: &Arc<Self>,
         index: u32,
         entry: Entry,
-        select: Option<Select>,
-    ) -> Result<(Answer, Vec<TransactionInfo>), WireError> {
+        inspect: Option<Inspect>,
+    ) -> Result<Answer, WireError> {
         let range = log::ensure(&self.own, index).await?;
         let (reply, answer) = oneshot::channel();
         let ask = Ask {
             entry,
-            select,
+            inspect,
             reply,
         };
         self.send(range, Job::Ask(Box::new(ask)))?;
@@ -120,15 +115,18 @@ impl TxnCoordinator {
         })
     }
 
-    /// Returns the ids that `select` accepts, as of some moment during the call.
-    pub(super) async fn look(
+    /// Returns what `read` finds in the state of a range, as of some moment during the call.
+    pub(super) async fn look<T: Send + 'static>(
         self: &Arc<Self>,
         index: u32,
-        select: Select,
-    ) -> Result<Vec<TransactionInfo>, WireError> {
-        let found = timeout(STEP_LIMIT, self.submit(index, Entry::Probe, Some(select))).await;
+        read: impl FnOnce(&Transactions) -> T + Send + 'static,
+    ) -> Result<T, WireError> {
+        let (sender, found) = oneshot::channel();
+        let inspect: Inspect = Box::new(|state| drop(sender.send(read(state))));
+        let probe = timeout(STEP_LIMIT, self.submit(index, Entry::Probe, Some(inspect)));
         let late = |_| unavailable("the log of transactions is slow; see `seam status`");
-        Ok(found.map_err(late)??.1)
+        probe.await.map_err(late)??;
+        Ok(found.await.expect("the task inspects before it answers"))
     }
 
     fn send(self: &Arc<Self>, range: RangeId, job: Job) -> Result<(), WireError> {
@@ -165,10 +163,9 @@ impl TxnCoordinator {
         }
     }
 
-    /// Asks metad in the background for more copies of the log, if a participant has more.
-    pub(super) fn raise_copies(self: &Arc<Self>, participants: &Participants) {
-        let needed = log::needed_raise(&self.own, participants);
-        if let Some(request) = needed.filter(|_| is_time(&self.raised_at)) {
+    /// Asks metad in the background for more copies of the log.
+    pub(super) fn raise_copies(self: &Arc<Self>, request: AlterTopic) {
+        if is_time(&self.raised_at) {
             let coordinator = self.clone();
             seam_work::spawn(async move {
                 if let Err(error) = coordinator.own.call_metad(request, STEP_LIMIT).await {

@@ -4,7 +4,7 @@ use crate::process::error::unavailable;
 use crate::session::handle::Session;
 use crate::state_log::{Fold, STEP_LIMIT};
 use router_core::txn::{LOG_RANGES, Participants, Replay, Verdict};
-use seam_group::log::{as_safe_as, config_like};
+use seam_group::log::config_like;
 use seam_group::replay::LogRecord;
 use seam_wire::admin::request::{AlterTopic, CreateTopic, DescribeHeads};
 use seam_wire::topic::TopicConfig;
@@ -12,6 +12,9 @@ use seam_wire::txn::LOG_TOPIC;
 use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::ops::Range;
 use tokio::time::Instant;
+
+/// No participant makes the log larger than this, so that none makes all commits slow.
+const MAX_REPLICAS: u8 = 5;
 
 /// Returns the range with this index, if the router knows the log.
 pub fn find(own: &Session, index: u32) -> Result<RangeId, WireError> {
@@ -62,16 +65,19 @@ pub async fn ensure(own: &Session, index: u32) -> Result<RangeId, WireError> {
 }
 
 /// Returns the change that gives the log as many copies as `participants` have, if it has fewer.
+/// Its ack quorum stays a majority, because all tenants depend on it.
 pub fn needed_raise(own: &Session, participants: &Participants) -> Option<AlterTopic> {
     let chains = own.cluster.metadata.read();
-    let present = &chains.find_topic(LOG_TOPIC, None).ok()?.config;
+    let present = chains.find_topic(LOG_TOPIC, None).ok()?.config.replicas;
     let topics = participants.keys().filter_map(|id| chains.topic_by_id(*id));
-    let mut configs = topics.map(|topic| &topic.config);
-    let safer =
-        configs.find(|it| it.replicas > present.replicas || it.ack_quorum > present.ack_quorum)?;
-    Some(AlterTopic {
+    let replicas = topics.map(|it| it.config.replicas).max()?.min(MAX_REPLICAS);
+    (replicas > present).then(|| AlterTopic {
         name: LOG_TOPIC.to_owned(),
-        patch: as_safe_as(safer, present),
+        patch: seam_wire::topic::AlterTopic {
+            replicas: Some(replicas),
+            ack_quorum: Some(replicas / 2 + 1),
+            ..Default::default()
+        },
     })
 }
 

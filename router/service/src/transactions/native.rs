@@ -99,7 +99,7 @@ impl TxnCoordinator {
         let range = client.resolve(Operation::Describe, name)?;
         self.own.cluster.check_transactions()?;
         let mut found = match self.open_slots(range).await?.first() {
-            Some(oldest) => Vec::from_iter(self.closer_of(range, oldest).await?),
+            Some(oldest) => Vec::from_iter(self.closer_of(oldest.clone()).await?),
             None => Vec::new(),
         };
         found.retain(|it| client.may(Operation::Describe, Resource::TransactionalId(&it.id)));

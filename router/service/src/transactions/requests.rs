@@ -8,7 +8,7 @@ use crate::tenants::quotas::REQUEST_BYTES;
 use futures::future::{BoxFuture, try_join_all};
 use router_core::txn::{
     Answer, Entry, IdState, LOG_RANGES, MAX_TIMEOUT_MS, Participants, Request, TopicRanges,
-    draw_producer, index_of,
+    Transactions, draw_producer, index_of,
 };
 use seam_group::kafka::MAX_NAME_BYTES;
 use seam_wire::access::Resource;
@@ -124,7 +124,7 @@ impl TxnCoordinator {
         origin: Origin,
         Additions(participants): Additions,
     ) -> Call<'a, Answer> {
-        self.raise_copies(&participants);
+        let raise = log::needed_raise(&self.own, &participants);
         let markers: usize = participants.values().map(|it| it.indices.len()).sum();
         client.requests().charge(markers * MARKER_BYTES);
         let request = Request::Add {
@@ -132,7 +132,13 @@ impl TxnCoordinator {
             origin,
             participants,
         };
-        self.request(client, id, request)
+        Box::pin(async move {
+            let answer = self.request(client, id, request).await?;
+            if let Some(raise) = raise.filter(|_| answer == Answer::Applied) {
+                self.raise_copies(raise);
+            }
+            Ok(answer)
+        })
     }
 
     pub fn end<'a>(
@@ -180,8 +186,8 @@ impl TxnCoordinator {
                 loop {
                     client.requests().charge(TRANSFERS * bytes);
                     match self.submit(index_of(id), entry.clone(), None).await? {
-                        (Answer::Busy, _) => {}
-                        (answer, _) => return Ok(answer),
+                        Answer::Busy => {}
+                        answer => return Ok(answer),
                     }
                 }
             };
@@ -236,9 +242,13 @@ impl TxnCoordinator {
             let is_shown = move |id: &str, it: &IdState| {
                 select(id, it) && asker.may(Operation::Describe, Resource::TransactionalId(id))
             };
+            let describe = move |state: &Transactions| {
+                let shown = state.ids().iter().filter(|(id, it)| is_shown(id, it));
+                Vec::from_iter(shown.map(|(id, it)| it.describe(id)))
+            };
             async move {
                 client.pay_for_call().await;
-                let mut found = self.look(index, Box::new(is_shown)).await?;
+                let mut found = self.look(index, describe).await?;
                 found.iter_mut().for_each(|it| hide_topics(client, it));
                 let held = client.keep_open(codec::store(&found).len())?;
                 Ok::<_, WireError>((found, held))

@@ -8,9 +8,9 @@ use super::markers;
 use crate::session::handle::Session;
 use crate::state_log::StateLog;
 use parking_lot::Mutex;
-use router_core::txn::{Answer, Due, Entry, IdState, Replay, Request, Schedule, Transactions};
+use router_core::txn::{Answer, Due, Entry, Replay, Request, Schedule, Transactions};
 use seam_wire::traps::{self, Trap};
-use seam_wire::txn::{Outcome, TransactionInfo};
+use seam_wire::txn::Outcome;
 use seam_wire::{RangeId, Tick, WireError, codec};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::{mpsc, oneshot};
@@ -23,9 +23,9 @@ const LINGER_MS: u64 = 60_000;
 
 /// When the oldest transaction of each followed range began, in milliseconds since 1970.
 pub type Ages = Mutex<BTreeMap<RangeId, i64>>;
-/// Chooses the transactional ids to describe.
-pub type Select = Box<dyn Fn(&str, &IdState) -> bool + Send>;
-type Reply = oneshot::Sender<(Answer, Vec<TransactionInfo>)>;
+/// Looks at the state once an entry is read back.
+pub type Inspect = Box<dyn FnOnce(&Transactions) + Send>;
+type Reply = oneshot::Sender<Answer>;
 
 pub enum Job {
     Ask(Box<Ask>),
@@ -36,7 +36,7 @@ pub enum Job {
 pub struct Ask {
     /// The task fills in what a request has seen.
     pub entry: Entry,
-    pub select: Option<Select>,
+    pub inspect: Option<Inspect>,
     pub reply: Reply,
 }
 
@@ -149,13 +149,13 @@ impl<'a> Task<'a> {
                     && traps::active(Trap::EndAnsweredEarly)
                 {
                     let reply = std::mem::replace(&mut ask.reply, oneshot::channel().0);
-                    let _ = reply.send((Answer::Applied, Vec::new()));
+                    let _ = reply.send(Answer::Applied);
                 }
                 entries.push(match ask.entry {
                     Entry::Request { id, request, .. } => self.state().entry_for(id, request),
                     other => other,
                 });
-                asks.push((ask.select, ask.reply));
+                asks.push((ask.inspect, ask.reply));
             }
         }
         let own = BTreeSet::from_iter(entries.iter().filter_map(|it| Some(it.id()?.to_owned())));
@@ -168,10 +168,13 @@ impl<'a> Task<'a> {
             let count = expired.filter(|it| it.answer == Answer::Applied).count();
             let metrics = &self.own.cluster.process.metrics;
             metrics.transactions_expired.inc_by(count as u64);
-            for ((select, reply), verdict) in asks.into_iter().zip(verdicts) {
+            for ((inspect, reply), verdict) in asks.into_iter().zip(verdicts) {
+                inspect
+                    .into_iter()
+                    .for_each(|inspect| inspect(self.state()));
                 match verdict.after {
                     Some(number) => self.waiting.push((number, verdict.answer, reply)),
-                    None => drop(reply.send((verdict.answer, self.describe(select)))),
+                    None => _ = reply.send(verdict.answer),
                 }
             }
         }
@@ -184,14 +187,6 @@ impl<'a> Task<'a> {
         }
         self.answer_waiting();
         Ok(due)
-    }
-
-    fn describe(&self, select: Option<Select>) -> Vec<TransactionInfo> {
-        let Some(select) = select else {
-            return Vec::new();
-        };
-        let chosen = self.state().ids().iter().filter(|(id, it)| select(id, it));
-        chosen.map(|(id, it)| it.describe(id)).collect()
     }
 
     /// Sends the markers of the decided transaction of `id`, unless the router has done so.
@@ -222,7 +217,7 @@ impl<'a> Task<'a> {
             is_acked || !schedule.is_unfinished(*number) || reply.is_closed()
         };
         for (_, answer, reply) in self.waiting.extract_if(.., is_due) {
-            let _ = reply.send((answer, Vec::new()));
+            let _ = reply.send(answer);
         }
     }
 }

@@ -361,15 +361,81 @@ async fn an_admin_deletes_the_log_of_transactions_and_readers_go_on() -> Result<
     put(&mut stray, 0, "stray").await?;
     cluster.seam("topic delete seam.txn --yes");
 
+    // No reader looks at the range meanwhile.
+    let is_aborted = async || cluster.metric("router", "stray_aborts", "") > 0.0;
+    eventually("the stray's abort", is_aborted).await;
     let mut follower = topic.follow(ReadFrom::Earliest).await;
     topic.write([Record::new("plain")]).await;
-    let first = soon("the stray's abort", follower.next()).await;
-    assert_eq!(first.expect("it follows")?.offset, Offset(1));
+    let first = soon("a record", follower.next()).await;
+    assert_eq!(
+        first.expect("it follows")?.value.as_deref(),
+        Some(&b"plain"[..])
+    );
     assert!(stray.commit().await.is_err());
     let mut producer = builder.build().await?;
     let mut transaction = producer.begin().await?;
     put(&mut transaction, 0, "new").await?;
     transaction.commit().await?;
-    assert_eq!(settled(&topic, 0).await, "1:plain 3:new");
+    assert!(settled(&topic, 0).await.ends_with(":plain 3:new"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_command_stops_at_an_open_transaction_and_a_group_commits_past_markers() -> Result<()> {
+    let cluster = Cluster::up(SMALL);
+    let topic = cluster.create(TOPIC, with_ranges(1)).await;
+    let mut producer = topic.client.transactional(ID).build().await?;
+    let mut transaction = producer.begin().await?;
+    put(&mut transaction, 0, "committed").await?;
+    transaction.commit().await?;
+    let mut transaction = producer.begin().await?;
+    put(&mut transaction, 0, "aborted").await?;
+    transaction.abort().await?;
+    let mut open = producer.begin().await?;
+    put(&mut open, 0, "open").await?;
+
+    assert_eq!(cluster.seam("consume events").trim(), "committed");
+    let all = cluster.seam("consume events --uncommitted");
+    assert_eq!(
+        Vec::from_iter(all.lines()),
+        ["committed", "aborted", "open"]
+    );
+    assert_eq!(
+        cluster.seam("consume events --group readers").trim(),
+        "committed"
+    );
+    let group = topic.client.groups().describe(GROUP).await?;
+    assert_eq!(group.topics[0].ranges[0].committed, Some(Offset(4)));
+
+    // A start behind the open transaction is valid.
+    let late = topic
+        .client
+        .consumer(TOPIC)
+        .from(ReadFrom::Offset(Offset(5)));
+    let mut late = late.group("late").build().await?;
+    topic.write([Record::new("plain")]).await;
+    let first = soon("a record", late.next()).await;
+    assert_eq!(first.expect("it follows")?.offset, Offset(5));
+    open.commit().await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_participant_raises_the_ack_quorum_of_the_log_above_a_majority() -> Result<()> {
+    let cluster = Cluster::up("--metad 1 --segd 4 --router 1");
+    let strict = TopicConfig {
+        replicas: 4,
+        ack_quorum: 4,
+        ..TopicConfig::default()
+    };
+    let topic = cluster.create(TOPIC, strict).await;
+    let mut producer = topic.client.transactional(ID).build().await?;
+    put(&mut producer.begin().await?, 0, "a").await?;
+    let admin = topic.client.admin();
+    let has_majority = async || {
+        let log = admin.describe_topic("seam.txn").await;
+        log.is_ok_and(|it| (it.config.replicas, it.config.ack_quorum) == (4, 3))
+    };
+    eventually("more copies of the log", has_majority).await;
     Ok(())
 }

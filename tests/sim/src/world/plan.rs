@@ -193,7 +193,7 @@ pub enum FaultMode {
     All,
     /// Like `all`, but every seed has Kafka clients, and not only every fourth.
     Kafka,
-    /// Every seed runs transactions under faults, after a short load without any.
+    /// Every seed runs transactions under faults, in place of the usual load.
     Transactions,
 }
 

@@ -38,6 +38,26 @@ pub enum Stage {
 
 /// Ends the faults, runs the remaining stages and makes the final checks.
 pub async fn settle() {
+    let kafka = plan().kafka;
+    if kafka.is_some_and(|it| it.only_drill) {
+        wait_for(World::uncreated).await;
+    } else {
+        settle_load().await;
+    }
+    if let Some(delay_us) = plan().delete_after_us {
+        world(|world| world.stage = Stage::Deleting);
+        replace_disk(0, 1);
+        host::sleep_us(delay_us).await;
+        maintenance::start(maintenance::delete_topic);
+        wait_for(World::undeleted).await;
+    } else if let Some(drill) = kafka.and_then(|it| it.drill) {
+        world(|world| world.stage = Stage::Drill);
+        drill.run().await;
+    }
+    log().check_replay();
+}
+
+async fn settle_load() {
     inject::heal();
     host::spawn(maintenance::end_mutual_wait());
     wait_for(World::unsettled).await;
@@ -67,17 +87,6 @@ pub async fn settle() {
     wait_for(World::unsettled).await;
     wait_for(World::unhealed).await;
     world(World::finish);
-    if let Some(delay_us) = plan().delete_after_us {
-        world(|world| world.stage = Stage::Deleting);
-        replace_disk(0, 1);
-        host::sleep_us(delay_us).await;
-        maintenance::start(maintenance::delete_topic);
-        wait_for(World::undeleted).await;
-    } else if let Some(drill) = plan().kafka.and_then(|it| it.drill) {
-        world(|world| world.stage = Stage::Drill);
-        drill.run().await;
-    }
-    log().check_replay();
 }
 
 /// Waits until `missing` describes nothing. Panics if the plan's time for that runs out.
@@ -94,6 +103,11 @@ async fn wait_for(missing: fn(&World) -> String) {
 }
 
 impl World {
+    fn uncreated(&self) -> String {
+        let missing = self.operator.is_none().then_some("the topic");
+        missing.unwrap_or_default().to_owned()
+    }
+
     /// Describes everything that has not settled. Returns an empty string if the cluster has
     /// settled.
     pub(super) fn unsettled(&self) -> String {

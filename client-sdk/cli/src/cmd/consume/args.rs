@@ -35,6 +35,10 @@ pub struct Consume {
     /// Read only this range. By default all ranges are read, each in its own order.
     #[arg(long, value_name = "INDEX")]
     pub range: Option<u32>,
+    /// Also print the records of aborted and open transactions. By default the command prints only
+    /// committed ones, and its end is the first open transaction.
+    #[arg(long)]
+    pub uncommitted: bool,
     /// Read as a member of this consumer group, and commit the printed records. Each record goes to
     /// one member. --from applies only to ranges without a commit. Ctrl-C commits and exits.
     #[arg(long, short, value_name = "GROUP")]

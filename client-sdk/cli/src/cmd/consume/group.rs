@@ -11,7 +11,8 @@ use crate::cmd::stdout_pipe::{drain, is_pipe, reader_gone};
 use crate::interrupt::Signals;
 use crate::output::Out;
 use anyhow::Result;
-use seamlog::{Assignment, Client, CommitError, ConsumedRecord, GroupConsumer, Offsets};
+use seamlog::{Assignment, Client, CommitError, ConsumedRecord, GroupConsumer, Offset};
+use std::ops::Range;
 use std::time::Duration;
 
 /// A pipe gets its first records one by one, so that `head` gets exactly its lines committed.
@@ -27,10 +28,8 @@ const LEAVE_LIMIT: Duration = Duration::from_secs(3);
 /// signal or, without `--follow`, the ends that they had at the start. Then leaves the group.
 /// A signal is an error, unless the member follows.
 pub async fn run(client: &Client, group: &str, asked: &Consume, out: &mut Out) -> Result<()> {
-    let builder = client.consumer(&asked.topic).group(group);
-    let mut builder = builder
-        .from(asked.from.resolve(client).await)
-        .auto_commit(Some(COMMIT_EVERY));
+    let builder = asked.builder(client).await.group(group);
+    let mut builder = builder.auto_commit(Some(COMMIT_EVERY));
     if let Some(timeout) = asked.session_timeout {
         builder = builder.session_timeout(timeout);
     }
@@ -71,7 +70,13 @@ async fn show_all(
     let mut ends = Vec::new();
     if !asked.follow {
         for range in 0..consumer.ranges() {
-            ends.push(client.offsets(&asked.topic, range).await?);
+            let found = client.offsets(&asked.topic, range).await?;
+            let end = if asked.uncommitted {
+                found.latest
+            } else {
+                found.stable
+            };
+            ends.push(found.earliest..end);
         }
     }
     let (mut printed, count, mut has_said) = (0, asked.count.unwrap_or(u64::MAX), false);
@@ -107,6 +112,9 @@ async fn show_all(
         match unread_elsewhere(&consumer.assignment(), &ends) {
             None => {}
             Some((0, _)) => {
+                asked
+                    .name_open_transactions(client, consumer.ranges())
+                    .await;
                 if printed == 0 && !out.is_json() {
                     eprintln!("seam: 0 records: {group} has read all; --follow waits for more");
                 }
@@ -149,18 +157,18 @@ async fn show(batch: Vec<ConsumedRecord>, out: &mut Out) -> Result<u64> {
 
 /// Returns `None` until the member has read its own ranges up to `ends`, which is indexed by range.
 /// Then returns how many records other members have yet to commit, and whether all those are alive.
-fn unread_elsewhere(assignment: &Assignment, ends: &[Offsets]) -> Option<(u64, bool)> {
+fn unread_elsewhere(assignment: &Assignment, ends: &[Range<Offset>]) -> Option<(u64, bool)> {
     let (mut unread, mut all_alive) = (0, true);
     for (range, ends) in (0..).zip(ends) {
         if let Some(other) = assignment.others.get(&range) {
             let left = other
                 .committed
                 .unwrap_or_default()
-                .max(ends.earliest)
-                .until(ends.latest);
+                .max(ends.start)
+                .until(ends.end);
             unread += left;
             all_alive &= left == 0 || other.owner_is_alive;
-        } else if *assignment.ranges.get(&range)? < Some(ends.latest) {
+        } else if *assignment.ranges.get(&range)? < Some(ends.end) {
             return None;
         }
     }

@@ -13,9 +13,15 @@ use crate::narrator::{Awaited, Flow, narrate};
 use crate::output::Out;
 use crate::session;
 use anyhow::{Result, ensure};
-use futures::FutureExt;
-use seamlog::Client;
+use futures::{FutureExt, StreamExt};
+use seamlog::{Client, ConsumerBuilder, Isolation};
+use std::time::Duration;
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+/// For its hint the command asks this many ranges at once, and waits this long for each.
+const HINT_QUERIES: usize = 32;
+const HINT_LIMIT: Duration = Duration::from_secs(1);
 
 impl Consume {
     /// Prints records until `--count`, an error or, without `--follow`, the end of the topic. Fails
@@ -56,16 +62,42 @@ impl Consume {
         narrate(Flow::ToStdout, self.read(&client, out), look).await
     }
 
+    async fn builder(&self, client: &Client) -> ConsumerBuilder {
+        let isolation = match self.uncommitted {
+            true => Isolation::Uncommitted,
+            false => Isolation::Committed,
+        };
+        let from = self.from.resolve(client).await;
+        client.consumer(&self.topic).from(from).isolation(isolation)
+    }
+
+    /// Says why the output ends early, if it does. The records are printed, so a failure of this
+    /// question only costs the hint.
+    async fn name_open_transactions(&self, client: &Client, ranges: u32) {
+        let ranges =
+            (0..ranges).filter(|it| !self.uncommitted && self.range.is_none_or(|only| only == *it));
+        let ask = async |range| (range, client.offsets(&self.topic, range).await);
+        let mut answers = futures::stream::iter(ranges)
+            .map(ask)
+            .buffered(HINT_QUERIES);
+        while let Ok(Some((range, Ok(ends)))) = timeout(HINT_LIMIT, answers.next()).await {
+            if ends.stable < ends.latest {
+                return eprintln!(
+                    "seam: range {range} goes on behind an open transaction at offset {}; \
+                     see `seam txn list`, or add --uncommitted",
+                    ends.stable
+                );
+            }
+        }
+    }
+
     async fn read(&self, client: &Client, out: &mut Out) -> Result<()> {
         if let Some(group) = &self.group
             && !self.peek
         {
             return group::run(client, group, self, out).await;
         }
-        let builder = client.consumer(&self.topic);
-        let mut builder = builder
-            .from(self.from.resolve(client).await)
-            .follow(self.follow);
+        let mut builder = self.builder(client).await.follow(self.follow);
         if let Some(range) = self.range {
             builder = builder.range(range);
         }
@@ -87,7 +119,11 @@ impl Consume {
                     }
                 }
             };
-            let Some(record) = next else { break };
+            let Some(record) = next else {
+                out.flush()?;
+                self.name_open_transactions(client, consumer.ranges()).await;
+                break;
+            };
             left -= print(record, self.follow, out)?;
         }
         if left == self.count.unwrap_or(u64::MAX) && left > 0 && !out.is_json() {

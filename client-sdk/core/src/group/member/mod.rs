@@ -347,8 +347,11 @@ impl Member {
             }
             (Action::Join { .. }, FoldOutcome::OtherKind) => {
                 let group = self.settings.group.clone();
-                let error = if self.replay.group().is_some_and(Group::is_deleted) {
+                let state = self.replay.group();
+                let error = if state.is_some_and(Group::is_deleted) {
                     GroupError::Deleted { group }
+                } else if state.is_some_and(|it| it.kafka_members().is_empty()) {
+                    GroupError::OpenTransaction { group }
                 } else {
                     GroupError::KafkaMembers { group }
                 };

@@ -164,6 +164,7 @@ impl Compaction {
         let sizes = all.replaced_in(range).map(|id| cx.meta.record(id).bytes);
         Some(CompactionInfo {
             clean: state.clean,
+            awaits_marker: state.awaits_marker,
             running: pass.map(|pass| self.percent_done(cx, pass)),
             is_requested: due.as_ref().is_some_and(|due| due.is_requested),
             waits: waits.map(str::to_owned),

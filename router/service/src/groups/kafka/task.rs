@@ -296,7 +296,9 @@ impl<'a> GroupTask<'a> {
                 if let Some(log) = &self.log
                     && log.state().pending().next().is_some()
                 {
-                    own.cluster.blocked.note(log.range(), log.state().next());
+                    own.cluster
+                        .open_ranges
+                        .note(log.range(), log.state().next());
                 }
                 let commits = || state.map(|it| commits_of(own, it)).unwrap_or_default();
                 let bytes = state.map_or(0, Group::memory_bytes);

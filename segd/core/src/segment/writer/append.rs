@@ -113,7 +113,8 @@ impl Writer {
         cx.reply(stream, FromSegd::AppendError { seq, error }, None);
     }
 
-    /// Writes a marker even on a full disk, because readers wait for it.
+    /// Refuses no marker for a full disk, because readers wait for it. It commits once an ack
+    /// quorum has room.
     fn admit_marker(&mut self, marker: &Marker, append: PendingAppend, cx: &mut Context<'_>) {
         let table = &self.replica.table;
         match table.judge_marker(marker, self.primary.assigned()) {

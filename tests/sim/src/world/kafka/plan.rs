@@ -37,6 +37,9 @@ pub struct KafkaPlan {
     pub long_cut: Option<LongCut>,
     #[serde(default)]
     pub drill: Option<Drill>,
+    /// Whether the run skips the usual load and its checks, and begins with the drill.
+    #[serde(default)]
+    pub only_drill: bool,
 }
 
 pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
@@ -50,6 +53,7 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
         loses_first_batch: mode != FaultMode::None && plan.seed % 3 == 1,
         long_cut: None,
         drill: Drill::draw(plan, mode),
+        only_drill: false,
     });
     let sizes = &mut plan.sizes;
     sizes.kafka_producers = 2;

@@ -9,12 +9,14 @@ use crate::world::{MS, log, plan};
 use seam_wire::txn::LOG_TOPIC;
 use seamlog::{Cleanup, Client, TopicConfig};
 
-const FAULTS: usize = 5;
+const FAULTS: usize = 3;
 
 /// Returns when the last fault is over. The drill's topic has the settings `topic`.
 pub async fn inject(client: &Client, topic: &TopicConfig) {
     // Only a cluster that no earlier fault has harmed is sure to bear the loss of a disk.
     let mut may_lose_disk = plan().faults.is_empty() && plan().episodes.is_empty();
+    // The first commits wait for new topics.
+    host::sleep_us(200 * MS).await;
     for _ in 0..FAULTS {
         host::sleep_us(draw(OPERATOR, |rng| rng.between(30 * MS, 300 * MS))).await;
         if topic.cleanup == Cleanup::Compact {

@@ -11,7 +11,7 @@ use crate::world::clients::retry;
 use crate::world::coverage::Situation;
 use crate::world::plan::{FaultMode, Plan};
 use crate::world::rng::Rng;
-use crate::world::{MS, TOPIC, plan, world};
+use crate::world::{TOPIC, plan, world};
 use parking_lot::Mutex;
 use reader::Reader;
 use seam_history::transactions::Fate;
@@ -25,19 +25,21 @@ const NAME: &str = "txn";
 /// The time limit for each wait after the last fault.
 const PATIENCE: Duration = Duration::from_secs(40);
 
-/// Derives a plan that goes on to this drill after a short load without faults.
+/// Derives a plan that has only this drill.
 pub fn draw(seed: u64) -> Plan {
     let mut plan = Plan::draw_without_kafka(seed, FaultMode::None);
     let rng = &mut Rng::new(seed, 101);
     super::plan::draw(&mut plan, FaultMode::None, rng);
     (plan.topic.replicas, plan.topic.ack_quorum) = (3, 2);
     (plan.sizes.segds, plan.sizes.routers) = (rng.pick(&[4, 5]), rng.pick(&[2, 2, 3]));
-    (plan.sizes.kafka_members, plan.heal_at_us) = (1, 500 * MS);
-    (plan.load.batches, plan.load.gap_us) = (2, 10 * MS);
+    (plan.sizes.producers, plan.sizes.consumers) = (1, 0);
+    (plan.sizes.kafka_producers, plan.sizes.kafka_members) = (0, 0);
+    (plan.topic.ranges, plan.load.batches, plan.heal_at_us) = (1, 0, 0);
+    plan.load.rolls_by_hand = 0;
     let limits = &mut plan.segd_limits;
     limits.insert("meta_backup_ms".to_owned(), 700);
     let kafka = plan.kafka.as_mut().expect("it was just drawn");
-    kafka.drill = Some(Drill::Transactions);
+    (kafka.drill, kafka.only_drill) = (Some(Drill::Transactions), true);
     plan
 }
 
@@ -53,7 +55,7 @@ pub async fn run(client: Client) {
         ranges: RANGES,
         replicas: usual.replicas,
         ack_quorum: usual.ack_quorum,
-        segment_records: rng.pick(&[15, 60, 1_000]),
+        segment_records: rng.pick(&[20, 60, 1_000]),
         cleanup: rng.pick(&[Cleanup::Delete, Cleanup::Delete, Cleanup::Compact]),
         ..TopicConfig::default()
     };
@@ -65,6 +67,7 @@ pub async fn run(client: Client) {
         client: client.clone(),
         topic: NAME.to_owned(),
         seed: plan().seed,
+        pause: Duration::from_millis(rng.pick(&[20, 80, 80, 150])),
         patience: PATIENCE,
     };
     let (history, is_ending) = (Mutex::default(), Cell::new(false));

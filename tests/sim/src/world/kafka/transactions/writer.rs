@@ -8,7 +8,7 @@ use crate::world::kafka::client::{KafkaClient, back_off};
 use crate::world::kafka::drills::OPERATOR;
 use crate::world::process::Proc;
 use crate::world::servers::draw;
-use crate::world::{MS, world};
+use crate::world::world;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
@@ -72,7 +72,7 @@ pub async fn run(
     };
     let (mut is_started, mut deadline_us) = (false, None);
     for number in 1.. {
-        host::sleep_us(20 * MS).await;
+        tokio::time::sleep(load.pause).await;
         let now_us = host::now_us();
         if is_ending.get() {
             let deadline_us = *deadline_us.get_or_insert(now_us + PATIENCE.as_micros() as u64);

@@ -1,4 +1,4 @@
-//! Collects the ranges in which readers have met an open transaction, for the search for strays.
+//! Collects the ranges in which the router has met an open transaction, for the search for strays.
 
 use parking_lot::Mutex;
 use seam_wire::{Offset, RangeId};
@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use tokio::sync::Notify;
 
 #[derive(Default)]
-pub struct BlockedRanges {
-    /// The highest offset at which a reader has waited, by range.
+pub struct OpenRanges {
+    /// The highest noted offset, by range.
     noted: Mutex<BTreeMap<RangeId, Offset>>,
     is_noted: Notify,
 }
 
-impl BlockedRanges {
-    /// Notes that a reader waits for the transactions that have begun at or below `offset`.
+impl OpenRanges {
+    /// Notes that a range has open transactions. Those at or below `offset` are open already.
     pub fn note(&self, range: RangeId, offset: Offset) {
         let mut noted = self.noted.lock();
         let highest = noted.entry(range).or_default();
