@@ -164,9 +164,12 @@ impl Admin {
         self.change(what, request::AlterTopic { name, patch }).await
     }
 
-    /// Deletes a topic with all its records. Fails if the name begins with `seam.`.
+    /// Deletes a topic with all its records. Fails if the name begins with `seam.`, except that an
+    /// admin may delete `seam.txn`. The cluster then forgets all transactions.
     pub async fn delete_topic(&self, name: &str) -> Result<(), Error> {
-        validate_user_name(name)?;
+        if name != seam_wire::txn::LOG_TOPIC {
+            validate_user_name(name)?;
+        }
         self.delete_internal_topic(name).await
     }
 

@@ -52,6 +52,7 @@ pub struct Built {
     /// The outputs have a tombstone between the old clean offset and the new one.
     pub has_new_tombstones: bool,
     /// A transaction begins at the clean offset, and the inputs lack its marker.
+    #[serde(default)]
     pub awaits_marker: bool,
 }
 
@@ -83,6 +84,7 @@ pub struct CompactionInfo {
     /// The range has at most one record of each key below this offset.
     pub clean: Offset,
     /// The last pass has stopped there, at a transaction that had not ended.
+    #[serde(default)]
     pub awaits_marker: bool,
     /// The percentage of the running pass that its slowest builder has done; `None` if none runs.
     pub running: Option<u8>,

@@ -38,6 +38,13 @@ fn spec() -> SegmentSpec {
     spec
 }
 
+/// Returns a table without transactions, which must keep the bytes of release 0.2.
+fn table() -> TableSnapshot {
+    let mut table = sample::<TableSnapshot>();
+    table.entries[0].slot = Default::default();
+    table
+}
+
 #[test]
 fn golden_files() -> anyhow::Result<()> {
     let (segment, start, epoch) = (SegmentId(7), Offset(0), Epoch(3));
@@ -52,7 +59,7 @@ fn golden_files() -> anyhow::Result<()> {
             "start",
             Write::Start {
                 start,
-                table: sample(),
+                table: table(),
             },
         ),
         (
@@ -84,7 +91,7 @@ fn golden_files() -> anyhow::Result<()> {
         *b"file tag",
         sealed,
         (&contents, 9),
-        sample(),
+        Some(table()),
     )?;
     clean_stop::write(&disk, &sample())?;
     for name in ["footer", "stopped-clean"] {

@@ -171,7 +171,11 @@ impl TopicCommand {
                 out.json_or_line(&json, format!("{place} starts at offset {start}"))
             }
             TopicCommand::Delete { topic, consent } => {
-                consent.ask(&format!("delete {topic} with all its records"))?;
+                consent.ask(&if topic == seam_wire::txn::LOG_TOPIC {
+                    "forget all transactions, which can tear those that are committing".to_owned()
+                } else {
+                    format!("delete {topic} with all its records")
+                })?;
                 admin().await?.delete_topic(&topic).await?;
                 out.json_or_line(&json!({ "deleted": topic }), format!("{topic} is deleted"))
             }

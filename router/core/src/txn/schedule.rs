@@ -1,7 +1,8 @@
 //! Decides when a router ends the transactions that nobody else ends (invariant T4).
 //!
-//! Each time counts from when this router has first seen the transaction in that state, so no two
-//! clocks are compared. A change of the coordinator therefore prolongs a timeout.
+//! Each time counts from when this router has first seen the transaction in that state. Only a
+//! router that takes a transaction over compares two clocks. If those differ, it aborts early or
+//! late, and the transaction still has one outcome.
 
 use super::entry::Entry;
 use super::state::Transactions;
@@ -13,7 +14,7 @@ const PATIENCE_MS: u64 = 1_000;
 
 #[derive(Debug, Default)]
 pub struct Schedule {
-    /// When the router first saw each open transaction, by number.
+    /// When each open transaction times out, by number.
     opened: BTreeMap<u64, Tick>,
     /// When the router must send the markers of each decided transaction, by number.
     decided: BTreeMap<u64, Tick>,
@@ -31,6 +32,21 @@ pub struct Due {
 }
 
 impl Schedule {
+    /// Starts with the state that a replay has found at `now_ms` since 1970. Its transactions keep
+    /// their age, or routers that restart often would never let one time out.
+    pub fn take_over(now: Tick, now_ms: i64, state: &Transactions) -> Self {
+        let opened = state.busy().filter_map(|(_, it)| {
+            let open = it.open.as_deref()?;
+            let age_ms = u64::try_from(now_ms.saturating_sub(open.started_ms)).unwrap_or(0);
+            let left_ms = u64::from(it.timeout_ms).saturating_sub(age_ms);
+            Some((open.number, now.after_ms(left_ms)))
+        });
+        Schedule {
+            opened: opened.collect(),
+            decided: BTreeMap::new(),
+        }
+    }
+
     /// Looks at the present state. This router has just written entries for the ids in `own`.
     pub fn follow(&mut self, now: Tick, state: &Transactions, own: &BTreeSet<String>) -> Due {
         let (before, mut due) = (std::mem::take(self), Due::default());
@@ -48,9 +64,10 @@ impl Schedule {
                 due.to_finish.extend(is_due(at).then(|| id.to_owned()));
             }
             if let Some(number) = it.open.as_ref().map(|open| open.number) {
-                let since = before.opened.get(&number).copied().unwrap_or(now);
-                self.opened.insert(number, since);
-                if it.decided.is_none() && is_due(since.after_ms(it.timeout_ms.into())) {
+                let known = before.opened.get(&number).copied();
+                let at = known.unwrap_or(now.after_ms(it.timeout_ms.into()));
+                self.opened.insert(number, at);
+                if it.decided.is_none() && is_due(at) {
                     let id = id.to_owned();
                     due.expiries.push(Entry::Expire { id, number });
                 }

@@ -45,7 +45,7 @@ pub struct IdState {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Transaction {
     pub number: u64,
-    /// The time of its first `Add` in milliseconds since 1970. No timeout depends on it.
+    /// The time of its first `Add` in milliseconds since 1970, on its author's clock.
     pub started_ms: i64,
     pub participants: Participants,
 }

@@ -217,6 +217,19 @@ fn a_router_fires_timeouts_and_sends_the_markers_of_another_after_a_second() {
 }
 
 #[test]
+fn a_router_that_takes_over_does_not_start_the_timeout_again() {
+    let (log, nobody) = (&mut Log::default(), BTreeSet::new());
+    let by = log.start("p", "a");
+    log.add("a", by, FIRST, 1);
+    for (now_ms, left_ms) in [(4_000, Some(1_000)), (9_000, None), (-9_000, Some(5_000))] {
+        let mut schedule = Schedule::take_over(Tick(0), now_ms, log.state());
+        let due = schedule.follow(Tick(0), log.state(), &nobody);
+        assert_eq!(due.next, left_ms.map(|ms| Tick(0).after_ms(ms)));
+        assert_eq!(due.expiries.is_empty(), left_ms.is_some());
+    }
+}
+
+#[test]
 fn golden_transactions() {
     assert_eq!(["", "a", "orders-1"].map(index_of), [0, 7, 6]);
     seam_golden::Golden::new("transactions")

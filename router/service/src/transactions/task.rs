@@ -9,6 +9,7 @@ use crate::session::handle::Session;
 use crate::state_log::StateLog;
 use parking_lot::Mutex;
 use router_core::txn::{Answer, Due, Entry, Replay, Request, Schedule, Transactions};
+use seam_transport::clock::unix_ms;
 use seam_wire::traps::{self, Trap};
 use seam_wire::txn::Outcome;
 use seam_wire::{RangeId, Tick, WireError, codec};
@@ -63,10 +64,12 @@ impl<'a> Task<'a> {
         inbox: &mut mpsc::Receiver<Job>,
         ages: &Ages,
     ) -> Result<(), WireError> {
+        let log = StateLog::<Replay>::read(own, range).await?;
+        let (state, _) = log.fold.folded().expect("`read` has found it");
         let mut task = Task {
             own,
-            log: StateLog::read(own, range).await?,
-            schedule: Schedule::default(),
+            schedule: Schedule::take_over(own.clock().now(), unix_ms() as i64, state),
+            log,
             senders: JoinSet::new(),
             finishing: BTreeMap::new(),
             waiting: Vec::new(),

@@ -13,7 +13,8 @@ use seam_wire::codec::LEVEL_OF_0_3;
 use seamlog::{Cleanup, Offset, ReadFrom, Record, TopicConfig};
 use std::collections::{BTreeMap, BTreeSet};
 
-const QUICK_BACKUPS: &str = "--set segd.limits.meta_backup_ms=100 --set metad.repair.spare_ms=0";
+pub const QUICK_BACKUPS: &str =
+    "--set segd.limits.meta_backup_ms=100 --set metad.repair.spare_ms=0";
 
 /// The offset, the key and the value of each record.
 type Records = Vec<(u64, String, Option<String>)>;

@@ -1,6 +1,7 @@
 //! Readers get all records of a committed transaction and none of an aborted one, whatever rolls or
 //! dies meanwhile. No transaction hangs, and an operator finds the one that holds readers back.
 
+use crate::compaction::QUICK_BACKUPS;
 use crate::rig::{Cluster, SMALL, TOPIC, Topic, assert_contains, eventually, primary, soon};
 use anyhow::Result;
 use seamlog::{
@@ -213,7 +214,7 @@ async fn records_and_offsets_commit_together_while_nodes_and_routers_die() -> Re
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn neither_an_aborted_nor_an_open_value_replaces_a_committed_one() -> Result<()> {
-    let cluster = Cluster::up(&format!("{SMALL} --set segd.limits.meta_backup_ms=100"));
+    let cluster = Cluster::up(&format!("{SMALL} {QUICK_BACKUPS}"));
     let config = TopicConfig {
         cleanup: Cleanup::Compact,
         ..TopicConfig::default()

@@ -73,6 +73,7 @@ pub(crate) struct CompactedRange {
     /// The chain has at most one record of each key below this offset.
     pub clean: Offset,
     /// The outputs lack the marker of a transaction that begins at `clean`.
+    #[serde(default)]
     pub awaits_marker: bool,
     /// The tombstones below this offset have expired.
     pub horizon: Offset,
