@@ -117,18 +117,25 @@ def put_connector(port, name, settings):
         return False
 
 
-def connect(bootstrap):
-    topic, name, port = new_topic(bootstrap, "lines", 1), unique("connect"), free_port()
+def connect_worker(bootstrap, name, converter, more=None):
+    """Writes the settings of a worker, and returns its port and its command."""
+    port = free_port()
     settings = {"bootstrap.servers": bootstrap, "group.id": name, "offset.flush.interval.ms": 500,
-                "listeners": f"http://127.0.0.1:{port}", "plugin.discovery": "service_load"}
+                "listeners": f"http://127.0.0.1:{port}", "plugin.discovery": "service_load",
+                **(more or {})}
     for part in ["key", "value"]:
-        settings[f"{part}.converter"] = "org.apache.kafka.connect.storage.StringConverter"
+        settings[f"{part}.converter"] = f"org.apache.kafka.connect.{converter}"
     for store in ["config", "offset", "status"]:
         settings[f"{store}.storage.topic"] = f"{name}-{store}"
         settings[f"{store}.storage.replication.factor"] = -1
     Path("worker.properties").write_text("".join(f"{k}={v}\n" for k, v in settings.items()))
-    command = java("org.apache.kafka.connect.cli.ConnectDistributed", "worker.properties",
-                   jars="connect")
+    return port, java("org.apache.kafka.connect.cli.ConnectDistributed", "worker.properties",
+                      jars="connect")
+
+
+def connect(bootstrap):
+    topic, name = new_topic(bootstrap, "lines", 1), unique("connect")
+    port, command = connect_worker(bootstrap, name, "storage.StringConverter")
     source, sink = Path("source.txt"), Path("sink.txt")
     sink.touch()
     connectors = [

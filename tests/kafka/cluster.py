@@ -8,7 +8,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from rig import PROGRAMS, attempt, check, run
+from rig import PROGRAMS, attempt, check, run, until
+
+TRANSACTION_LOG = "seam.txn"
 
 
 class Cluster:
@@ -70,18 +72,40 @@ def primary(topic):
 
 
 def in_use(cluster):
-    """Returns the newest topics and logs of groups, because the judges leave old ones behind."""
+    """Returns the newest topics and logs of groups, and the log of transactions.
+
+    The judges leave old topics and groups behind."""
     topics = sorted(cluster.json("topic list --all"), key=lambda it: -it["id"])
     logs = [it for it in topics if it["name"].startswith("seam.")]
-    return [it for it in topics if not it["name"].startswith("seam.")][:5] + logs[:2]
+    return ([it for it in topics if it not in logs][:5]
+            + [it for it in logs if not has_transactions([it])][:2]
+            + [it for it in logs if has_transactions([it])])
+
+
+def has_transactions(topics):
+    """Routers create their log for the first transactional producer."""
+    return any(it["name"] == TRANSACTION_LOG for it in topics)
 
 
 @contextlib.contextmanager
-def rolling(cluster, kills):
-    """Rolls the topics in use each second. With `kills`, it also kills a primary once."""
-    stop = threading.Event()
+def meanwhile(disturb):
+    """Runs `disturb(stop, enough)` beside the block. Yields a function: does it need more time?"""
+    stop, enough = threading.Event(), threading.Event()
+    with ThreadPoolExecutor() as pool:
+        disturbed = pool.submit(disturb, stop, enough)
+        try:
+            yield lambda: not (enough.is_set() or disturbed.done())
+        finally:
+            stop.set()
+        print(f"Meanwhile the test {disturbed.result()}.")
+    assert enough.is_set(), "too little has happened"
 
-    def disturb():
+
+def rolling(cluster, kills, begun=bool):
+    """Rolls the topics in use each second.
+
+    With `kills`, it also kills a primary once, five rounds after `begun(topics)` holds."""
+    def disturb(stop, enough):
         rolls, rounds, killed = 0, 0, None
         while not stop.wait(1 - time.monotonic() % 1):
             topics = in_use(cluster)
@@ -89,20 +113,38 @@ def rolling(cluster, kills):
                 # This fails if the judge has just deleted the topic.
                 asked = attempt(PROGRAMS / "seam", "roll", "--no-wait", "--", topic["name"])
                 rolls += asked.returncode == 0
-            rounds += bool(topics)
+            rounds += begun(topics)
             if kills and not killed and topics and rounds > 5 and (killed := primary(topics[0])):
                 cluster.seam(f"dev kill {killed}")
                 time.sleep(1)
                 # The node must return, because some judges make topics with one replica.
                 cluster.seam(f"dev restart {killed}")
-        return rolls, killed
+            if rolls and bool(killed) == kills:
+                enough.set()
+        return f"asked for {rolls} rolls, and killed {killed or 'nothing'}"
 
-    with ThreadPoolExecutor() as pool:
-        disturbed = pool.submit(disturb)
-        try:
-            yield
-        finally:
-            stop.set()
-        rolls, killed = disturbed.result()
-    print(f"Meanwhile the test asked for {rolls} rolls, and killed {killed or 'nothing'}.")
-    assert rolls > 0 and bool(killed) == kills, "too little has happened"
+    return meanwhile(disturb)
+
+
+@contextlib.contextmanager
+def killing_routers(cluster):
+    """Kills and restarts the routers in turn, from the first transactional producer on."""
+    def disturb(stop, enough):
+        routers, kills = [it["name"] for it in cluster.processes("router")], 0
+        while not has_transactions(in_use(cluster)) and not stop.wait(0.5):
+            pass
+        while not stop.is_set():
+            router = routers[kills % len(routers)]
+            cluster.seam(f"dev kill {router}")
+            kills += 1
+            if kills >= len(routers):
+                enough.set()
+            cluster.restart(router)
+            # As in Kafka, a new coordinator gives each member a whole session. Without a rest of
+            # more than that, a killed member would block its group for ever.
+            stop.wait(3 if kills % 4 else 15)
+        return f"killed a router {kills} times"
+
+    with meanwhile(disturb) as needs_more:
+        yield needs_more
+    until("the end of all transactions", lambda: not cluster.json("txn list"))

@@ -18,11 +18,12 @@ import faults
 import groups
 import listener
 import own_tests
+import pipelines
 import speed
 import spread
 import transactions
 import upgrade
-from cluster import Cluster, rolling
+from cluster import Cluster, has_transactions, killing_routers, rolling
 from rig import check, installed, tally
 
 # A judge gets an address, and some also run `seam`. Beside each stands what it needs installed.
@@ -40,29 +41,48 @@ JUDGES = {
     "tools": (apache.tools, "kafka"),
     "streams": (apache.streams, "kafka"),
     "connect": (apache.connect, "connect"),
+}
+TRANSACTION_JUDGES = {
     "transactions": (transactions.outcomes, "clients"),
     "copier": (transactions.copier, "kafka"),
     "streams-once": (transactions.streams, "kafka"),
+    "flink": (pipelines.flink, "flink"),
+    "debezium": (pipelines.debezium, "debezium", "connect"),
+    "librdkafka-transactions": (own_tests.librdkafka_transactions, "librdkafka-json", "kafka"),
+    "kafka-python-transactions": (
+        partial(own_tests.kafka_python, words=["transactional"]), "kafka-python"),
+    "franz-go-transactions": (partial(own_tests.franz_go, patterns=["TestTxnEtl"]), "franz-go"),
 }
+VARIANTS = {"-rolling": partial(rolling, kills=False), "-killed": partial(rolling, kills=True)}
+TRANSACTION_VARIANTS = {name: partial(it, begun=has_transactions) for name, it in VARIANTS.items()}
+TRANSACTION_VARIANTS["-routers-killed"] = killing_routers
 
 
-def judged(judge, needs, variant):
-    installed(needs)
-    if not variant and os.environ.get("BOOTSTRAP"):
+def judged(disturbance, judge, *needs):
+    for name in needs:
+        installed(name)
+    if not disturbance and os.environ.get("BOOTSTRAP"):
         return judge(os.environ["BOOTSTRAP"])
     with Cluster() as cluster:
-        if not variant:
+        if not disturbance:
             return judge(cluster.bootstrap)
-        with rolling(cluster, kills=variant == "-killed"):
-            return judge(cluster.bootstrap)
+        with disturbance(cluster) as needs_more:
+            # A quick judge repeats until the faults have happened.
+            deadline = time.monotonic() + 60
+            judge(cluster.bootstrap)
+            while needs_more() and time.monotonic() < deadline:
+                judge(cluster.bootstrap)
 
 
 TESTS = {"file": listener.file, "tls": listener.tls}
 TESTS["mistakes"] = listener.mistakes
 TESTS |= {f"login-{name}": partial(access.logins, it) for name, it in access.VISITS.items()}
 TESTS |= {"revocation": access.revocation, "acls": access.acls, "users": access.users}
-for variant in ["", "-rolling", "-killed"]:
-    TESTS |= {name + variant: partial(judged, *it, variant) for name, it in JUDGES.items()}
+for judges, variants in [(JUDGES, VARIANTS), (TRANSACTION_JUDGES, TRANSACTION_VARIANTS)]:
+    for suffix, disturbance in {"": None, **variants}.items():
+        TESTS |= {name + suffix: partial(judged, disturbance, *it) for name, it in judges.items()}
+# librdkafka's tests count each refused connection as a failure, whatever the server does.
+del TESTS["librdkafka-transactions-routers-killed"]
 for client in ["librdkafka", "java"]:
     TESTS |= {f"{name}-{client}": partial(it, client) for name, it in faults.TESTS.items()}
     TESTS[f"routers-join-{client}"] = partial(spread.routers_join, client)
@@ -70,7 +90,6 @@ TESTS |= {"topics-spread": spread.topics_spread, "inversions": spread.inversions
 TESTS["kcat-restarts"] = spread.kcat_outlives_restarts
 TESTS |= {"differential": differential.sequences, "differences-page": differential.page}
 TESTS["coordinator-dies"] = groups.coordinator_dies
-TESTS["copier-routers-die"] = transactions.routers_die
 TESTS |= {"upgrade": upgrade.both_ways, "speed": speed.throughput, "idle": speed.idle}
 
 
@@ -87,7 +106,7 @@ def run_test(name):
     except Exception:
         check("the test runs to its end", False, traceback.format_exc())
     own = tally - before
-    return f"{name:30} {time.monotonic() - began:5.0f} s  {own[True]} ok, {own[False]} not"
+    return f"{name:42} {time.monotonic() - began:5.0f} s  {own[True]} ok, {own[False]} not"
 
 
 def main(names):

@@ -86,11 +86,16 @@ def installed(name):
     return Path(subprocess.check_output([HERE / "install", name], text=True).strip())
 
 
-def java(program, *arguments, heap="512m", jars="kafka", level="warn"):
-    """Returns the command for a class of Apache Kafka, or for a source file."""
+def java(*arguments, heap="512m", jars="kafka", level="warn"):
+    """Returns the command for a class of the jars or of `compile_java`, or for a source file."""
     return ["java", f"-Xmx{heap}", "-XX:+ExitOnOutOfMemoryError", "-XX:TieredStopAtLevel=1",
             f"-Dorg.slf4j.simpleLogger.defaultLogLevel={level}",
-            "-cp", installed(jars) / "lib/*", program, *arguments]
+            "-cp", f"{installed(jars)}/lib/*:{Path('classes').resolve()}", *arguments]
+
+
+def compile_java(source, jars="kafka"):
+    run("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", installed(jars) / "lib/*",
+        "-d", "classes", source)
 
 
 @functools.cache

@@ -1,11 +1,9 @@
 """Runs transactions with librdkafka, with Kafka's own copier and tool, and with Kafka Streams."""
 
 import json
-import time
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from cluster import Cluster
 from rig import (CLIENTS, Background, check, java, kcat_read, kcat_write, new_topic, numbers, run,
                  unique, until)
 
@@ -67,19 +65,20 @@ def outcomes(bootstrap):
     group.close()
 
 
-def copy(bootstrap, count, meanwhile):
+def copy(bootstrap, count):
     """Kills Kafka's copier amid its work, and lets a second one finish. Both abort at random."""
     source, target = new_topic(bootstrap, "source", 1), new_topic(bootstrap, "target", 4)
     kcat_write(bootstrap, source, numbers(count))
+    # The second copier reads its offset before it fences the first. So it may have to wait for the
+    # timeout, and it gives up after 60 s.
     command = java("org.apache.kafka.tools.TransactionalMessageCopier", *f"""
         --broker-list {bootstrap} --input-topic {source} --input-partition 0
         --output-topic {target} --transactional-id {source} --consumer-group {source}
-        --transaction-size 500 --enable-random-aborts""".split())
+        --transaction-size 500 --enable-random-aborts --transaction-timeout 20000""".split())
     with Background("copier-1", *command) as first:
         first.until("some transactions", lambda: len(first.lines()) > 10)
     with Background("copier-2", *command) as second:
-        while second.runs():
-            meanwhile()
+        until("the copier's end", lambda: not second.runs(), timeout_s=600)
         check("the copier ends well", second.process.returncode == 0, second.lines()[-1])
         assert json.loads(second.lines()[0])["remaining"] > 0, "the first has left it no work"
 
@@ -94,7 +93,7 @@ def copy(bootstrap, count, meanwhile):
 
 
 def copier(bootstrap):
-    name, target = copy(bootstrap, 100_000, lambda: time.sleep(0.2))
+    name, target = copy(bootstrap, 100_000)
 
     def tool(line):
         return run(*java("org.apache.kafka.tools.TransactionsCommand", "--bootstrap-server",
@@ -104,21 +103,6 @@ def copier(bootstrap):
     check("it describes the id", "CompleteCommit" in tool(f"describe --transactional-id {name}"))
     producers = tool(f"describe-producers --topic {target} --partition 0").splitlines()
     check("it describes the producer", len(producers) == 2, producers[-1])
-
-
-def routers_die():
-    with Cluster() as cluster:
-        killed = []
-
-        def kill_a_router():
-            killed.append(f"router-{1 + len(killed) % 2}")
-            cluster.seam("dev kill", killed[-1])
-            cluster.restart(killed[-1])
-            time.sleep(3)
-
-        copy(cluster.bootstrap, 200_000, kill_a_router)
-        check("each router has died meanwhile", len(killed) >= 2, len(killed))
-        until("all markers", lambda: not cluster.json("txn list"))
 
 
 def streams(bootstrap):
