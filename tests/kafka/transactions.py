@@ -4,8 +4,8 @@ import json
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from rig import (CLIENTS, Background, check, java, kcat_read, kcat_write, new_topic, numbers, run,
-                 unique, until)
+from rig import (CLIENTS, PROGRAMS, Background, check, java, kcat_read, kcat_write, new_topic,
+                 numbers, run, unique, until)
 
 WAIT_S = 60
 
@@ -43,6 +43,8 @@ def outcomes(bootstrap):
     first = start()
     begin(first, "a", 1)
     kcat_write(bootstrap, topic, "plain\n")
+    described = run(PROGRAMS / "seam", "group", "describe", name)
+    check("an operator sees whose offsets are pending", f"transaction of {name}" in described)
     check("a reader waits at an open transaction", read() == "", read())
     check("read_uncommitted does not", read("uncommitted") == "0:a 1:plain ")
     first.commit_transaction(WAIT_S)

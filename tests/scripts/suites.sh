@@ -122,7 +122,8 @@ suite_cluster() {
     local filters=() other
     for other in "${default_tests[@]}" "${docs_tests[@]}" "${etcd_tests[@]}" "${faults_tests[@]}"
     do filters+=(--skip "$other"); done
-    [ "$length" != short ] || filters+=(bad_input:: recoveries:: restarts:: strangers:: traces::)
+    [ "$length" != short ] || filters+=(bad_input:: recoveries:: restarts:: strangers:: traces::
+        transactions::)
     build && cluster_tests "${filters[@]}"
 }
 

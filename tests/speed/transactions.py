@@ -28,6 +28,8 @@ TOPIC, PARTITIONS, LIMIT_MIB, VALUE = "huge", 10, 256, os.urandom(16 << 10)
 FETCH, INIT_PRODUCER_ID, CONTROL_BATCH = 1, 22, 1 << 5
 # A coordinator gives these errors to a client that must ask again.
 PASSING = {14, 15, 16, 51}
+# A fetch of this version gets this error while a node is slow. Clients ask again.
+NODE_IS_LATE = 6
 SILENCE_S = 120
 
 
@@ -46,7 +48,8 @@ def converse(bootstrap, clients, buffer_bytes):
     for client in clients:
         tcp = socket.create_connection(tuple(bootstrap.split(":")))
         tcp.sendall(next(client))
-        selector.register(tcp, selectors.EVENT_READ, [client, memoryview(bytearray(buffer_bytes)), 0])
+        buffer = memoryview(bytearray(buffer_bytes))
+        selector.register(tcp, selectors.EVENT_READ, [client, buffer, 0])
     while selector.get_map():
         ready = selector.select(SILENCE_S)
         assert ready, "the router answers nobody"
@@ -76,7 +79,7 @@ def consumer(partition, end, counts):
             continue
         at = 18 + len(TOPIC)
         error, _, _, aborted, _ = struct.unpack_from(">hqqii", answer, at)
-        assert error == 0 and aborted <= 0, (error, aborted)
+        assert error in (0, NODE_IS_LATE) and aborted <= 0, (error, aborted)
         at += 26
         while at < len(answer):
             base, length, attributes, delta = struct.unpack_from(">qi9xhi", answer, at)
@@ -126,8 +129,9 @@ def huge(name, options, results):
         written = time.monotonic()
         (producer.commit_transaction if name == "commit" else producer.abort_transaction)(60)
         reading.result()
+        read_s = time.monotonic() - written
         results.add("Seamlog", [(f"{name}: writing, s", written - began),
-                                (f"{name}: then until all have read, s", time.monotonic() - written)])
+                                (f"{name}: then until all have read, s", read_s)])
         due = each if name == "commit" else 0
         check(f"each consumer gets {due:,} records", counts == [due] * options.readers)
 

@@ -112,13 +112,13 @@ class Turn:
         yield "from send to delivery, one in flight, p99 ms", p99_ms
 
     def transactions(self):
-        topic, count = self.system.new_topic(FEW_PARTITIONS), self.count // 8
+        topic, count = self.system.new_topic(FEW_PARTITIONS), 20_000
         settle()
         yield ("transactions of three records, one in flight, commits/s",
                self.writer.commits_per_s(topic, 10))
         settle()
-        write_s = count / self.writer.write_in_transactions(topic, count)
-        yield rate("appends in transactions of 1 ms, records/s", count, write_s)
+        yield ("appends in transactions of 1 ms, records/s",
+               self.writer.write_in_transactions(topic, count))
 
     @cached_property
     def read_alone_s(self):

@@ -28,7 +28,9 @@ function lagOf(ranges) {
 /** Names the open transactions at which the group's readers wait, if there are any. */
 function waitOf(group) {
   const blocked = rangesOf(group).filter((range) => range.blocked_at != null);
-  const ids = [...new Set(blocked.map((range) => range.blocked_by ?? 'an unknown producer'))];
+  const named = blocked.map((range) => range.blocked_by);
+  if (group.has_pending_offsets) named.push(group.pending_by);
+  const ids = [...new Set(named.map((id) => id ?? 'an unknown producer'))];
   return ids.length > 0 && `Readers wait for the open transactions of ${ids.join(', ')}.`;
 }
 

@@ -94,7 +94,12 @@ impl Groups {
             kafka_protocol_type: view.kafka_protocol_type,
             members: Vec::new(),
             topics: Vec::new(),
+            has_pending_offsets: view.has_pending,
+            pending_by: None,
         };
+        if view.has_pending {
+            info.pending_by = self.blocking_id(&topic_of(group), 0).await.flatten();
+        }
         let mut owners = BTreeMap::<String, KafkaOwners>::new();
         for member in view.members {
             for (topic, ranges) in member.assigned {
@@ -121,6 +126,14 @@ impl Groups {
         Ok(info)
     }
 
+    /// Asks for the id of a range's oldest transaction. Returns `None` without an answer: readers
+    /// wait longest while the log of transactions fails, so that must not fail a description.
+    async fn blocking_id(&self, topic: &str, range: u32) -> Option<Option<String>> {
+        let transactions = self.client.transactions();
+        let found = timeout(NAME_LIMIT, transactions.blocking(topic, range)).await;
+        Some(found.ok()?.ok()?.map(|it| it.id))
+    }
+
     /// `state` is `None` for a topic that Kafka members read and have not committed in.
     async fn describe_topic(
         &self,
@@ -135,7 +148,6 @@ impl Groups {
         if let Some(found) = found {
             ownerships.resize(found.ranges as usize, Default::default());
         }
-        // Readers wait longest while the log of transactions fails, so that must not end the call.
         let (mut ranges, mut can_name) = (Vec::new(), true);
         for (range, ownership) in (0u32..).zip(ownerships) {
             let ends = match found {
@@ -143,13 +155,10 @@ impl Groups {
                 None => None,
             };
             let blocked_at = ends.and_then(|it| (it.stable < it.latest).then_some(it.stable));
-            let mut blocking = None;
+            let mut blocked_by = None;
             if blocked_at.is_some() && can_name {
-                let transactions = self.client.transactions();
-                match timeout(NAME_LIMIT, transactions.blocking(&topic, range)).await {
-                    Ok(Ok(found)) => blocking = found,
-                    Ok(Err(_)) | Err(_) => can_name = false,
-                }
+                let answer = self.blocking_id(&topic, range).await;
+                (can_name, blocked_by) = (answer.is_some(), answer.flatten());
             }
             let committed = ownership.committed;
             let resume_at = |ends: Offsets| committed.unwrap_or_default().max(ends.earliest);
@@ -162,7 +171,7 @@ impl Groups {
                 end: ends.map(|ends| ends.latest),
                 lag: ends.map(|ends| resume_at(ends).until(ends.latest)),
                 blocked_at,
-                blocked_by: blocking.map(|it| it.id),
+                blocked_by,
             });
         }
         Ok(GroupTopic { topic, ranges })

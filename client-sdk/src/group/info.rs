@@ -76,4 +76,10 @@ pub struct GroupInfo {
     pub kafka_protocol_type: Option<String>,
     pub members: Vec<GroupMember>,
     pub topics: Vec<GroupTopic>,
+    /// An open transaction has offsets of the group. A new reader of their ranges waits for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_pending_offsets: bool,
+    /// The id of the oldest such transaction, if the client can learn it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_by: Option<String>,
 }

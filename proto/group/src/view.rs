@@ -15,6 +15,9 @@ pub struct GroupView {
     pub kafka_protocol_type: Option<String>,
     pub members: Vec<MemberView>,
     pub topics: BTreeMap<String, TopicProgress>,
+    /// An open transaction has offsets of the group.
+    #[serde(default)]
+    pub has_pending: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,6 +61,7 @@ impl GroupView {
             kafka_protocol_type: None,
             members: natives.collect(),
             topics: BTreeMap::new(),
+            has_pending: group.pending().next().is_some(),
         };
         if let Some(round) = group.round().filter(|it| !it.protocol_type.is_empty()) {
             view.generation = u64::try_from(round.generation).unwrap_or(0);

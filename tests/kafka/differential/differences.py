@@ -121,6 +121,13 @@ def added_partitions(it, run):
 
 
 @named
+def groups_in_transactions(it, _):
+    """`DescribeTransactions` names no partition of `__consumer_offsets` for a group."""
+    is_described = it.api == "DescribeTransactions" and it.field == "__consumer_offsets"
+    return is_described and it.ours == ABSENT
+
+
+@named
 def unknown_groups(it, _):
     """A member's commit to a group that does not exist gets `UNKNOWN_MEMBER_ID`, not
     `ILLEGAL_GENERATION`."""

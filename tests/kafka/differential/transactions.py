@@ -9,6 +9,7 @@ import re
 from kafka.record.default_records import DefaultRecordBatchBuilder
 
 from .answers import batches, plain
+from .sequence import brief
 from .server import LATEST, TIMEOUT_MS, soon
 
 PARTITIONS = (0, 1)
@@ -20,6 +21,8 @@ UNCOMPARED = {"last_timestamp", "coordinator_epoch", "transaction_start_time_ms"
 
 
 def without_uncompared(item):
+    if isinstance(item, list):
+        return sorted(item)
     if not isinstance(item, dict):
         return item
     return {key: without_uncompared(it) for key, it in item.items() if key not in UNCOMPARED}
@@ -66,7 +69,7 @@ class Writer:
     def both(self, api, where=None, version=None, until=lambda answer: True, **fields):
         """Asks each server until its answer is final, compares the two, and returns Kafka's."""
         run, version = self.run, self.run.version(api) if version is None else version
-        run.note(f"{api} v{version} {fields}")
+        run.note(f"{api} v{version} {brief(fields)}")
 
         def ask(server):
             address = soon("a coordinator", lambda: (where or self.coordinator)(server))

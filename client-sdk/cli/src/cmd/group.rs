@@ -175,6 +175,10 @@ fn describe(group: &GroupInfo, out: &mut Out) -> Result<()> {
         let headings = ["MEMBER", "RANGES", "TOPICS", "SESSION TIMEOUT", "LABEL"];
         out.table(&headings, group.members.iter().map(member_row))?;
     }
+    if group.has_pending_offsets {
+        let what = transaction_name(group.pending_by.as_deref());
+        out.line(format!("a new member waits for the offsets in {what}"))?;
+    }
     for topic in &group.topics {
         out.line(format!("\ntopic {}", printable(&topic.topic)))?;
         let rows = topic.ranges.iter().map(range_row);
@@ -186,13 +190,19 @@ fn describe(group: &GroupInfo, out: &mut Out) -> Result<()> {
     Ok(())
 }
 
+fn transaction_name(id: Option<&str>) -> String {
+    match id {
+        Some(id) => format!("the transaction of {}", printable(id)),
+        None => {
+            "a transaction that this client cannot name; an admin can see `seam txn list`".into()
+        }
+    }
+}
+
 /// Says for which transaction the readers of a range wait, if they do.
 fn wait_line(range: &GroupRange) -> Option<String> {
     let (index, offset) = (range.range, range.blocked_at?);
-    let what = match range.blocked_by.as_deref().map(printable) {
-        Some(id) => format!("the transaction of {id}"),
-        None => "a transaction; see `seam txn list`".to_owned(),
-    };
+    let what = transaction_name(range.blocked_by.as_deref());
     Some(format!(
         "  range {index}: readers wait at offset {offset} for {what}"
     ))

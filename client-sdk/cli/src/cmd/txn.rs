@@ -11,6 +11,8 @@ use seamlog::{Client, TransactionInfo, TransactionStatus};
 use serde_json::json;
 use std::time::Duration;
 
+const MAX_ID_COLUMNS: usize = 128;
+
 #[derive(Clone, Debug, Subcommand)]
 #[command(after_help = "\
 A producer with a transactional id runs one transaction after another. Readers of committed records
@@ -75,11 +77,11 @@ fn list(all: &[TransactionInfo], out: &mut Out) -> Result<()> {
         return out.json(&all);
     }
     if all.is_empty() {
-        return out.line("no transactions");
+        return out.line("no transactions, among those that this client may describe");
     }
     let rows = all.iter().map(|it| {
         [
-            it.id.clone(),
+            shortened(&it.id),
             it.status.to_string(),
             or_dash(it.started_ms.map(age)),
             units::millis(it.timeout_ms.into()),
@@ -118,6 +120,14 @@ fn describe(info: &TransactionInfo, out: &mut Out) -> Result<()> {
         .iter()
         .map(|(topic, ranges)| [topic.clone(), spaced(ranges)]);
     out.table(&["TOPIC", "RANGES"], rows)
+}
+
+/// Cuts a long id, which would widen every row. `--json` has all of it.
+fn shortened(id: &str) -> String {
+    match id.char_indices().nth(MAX_ID_COLUMNS) {
+        Some((end, _)) => format!("{}…", &id[..end]),
+        None => id.to_owned(),
+    }
 }
 
 fn age(started_ms: i64) -> String {

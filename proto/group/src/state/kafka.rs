@@ -190,7 +190,7 @@ impl Group {
         (kafka.last_entry, kafka.last_writer) = (at, Some(writer.id));
         match change {
             KafkaChange::Round(round) => kafka.round.clone_from(round),
-            KafkaChange::Offsets(topics) => topics.iter().for_each(|it| self.set_commits(it)),
+            KafkaChange::Offsets(topics) => topics.iter().for_each(|it| self.apply_commits(at, it)),
             KafkaChange::Pending(pending) => return self.add_pending(at, pending),
             KafkaChange::Alive => {}
             KafkaChange::Name(name) => kafka.name = Some(name.clone()),

@@ -356,6 +356,7 @@ impl Group {
                 known.drop_notes(*range);
             }
         }
+        self.drop_pending_before(at, topic.id, &offsets.iter().map(|it| it.0).collect());
         FoldOutcome::Applied
     }
 

@@ -2,6 +2,9 @@
 //!
 //! Such offsets are *pending* until their producer's marker commits or drops them. A group keeps a
 //! slot for each producer, as a range does. Native members and pending offsets never meet.
+//!
+//! Of two offsets for one range, the one that was written later wins, as in Kafka. So a transaction
+//! that commits late undoes neither another commit nor a reset.
 
 use super::topics::snapshot_bytes;
 use super::{FoldOutcome, Group, MAX_TOPIC_BYTES};
@@ -9,7 +12,7 @@ use crate::kafka::{PendingCommits, TopicCommits};
 use seam_wire::txn::{
     LastRequest, MAX_OPEN_SLOTS, Marker, Outcome, ProducerState, Slot, Timeliness,
 };
-use seam_wire::{Offset, ProducerId};
+use seam_wire::{Offset, ProducerId, TopicId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,8 +28,25 @@ pub(super) struct GroupSlot {
     epoch: i16,
     slot: Slot,
     last_request: Option<LastRequest>,
-    /// In the order of their entries. Empty unless the slot is open.
-    pending: Vec<TopicCommits>,
+    /// Each with the offset of its entry, in that order. Empty unless the slot is open.
+    pending: Vec<(Offset, TopicCommits)>,
+}
+
+impl GroupSlot {
+    /// Drops the pending offsets for these ranges that were written before the entry `at`.
+    fn drop_older(&mut self, at: Offset, topic: TopicId, ranges: &BTreeSet<u32>) {
+        self.pending.retain_mut(|(written, old)| {
+            if *written < at && old.topic.id == topic {
+                old.commits.retain(|it| !ranges.contains(&it.range));
+                old.leader_epochs.retain(|range, _| !ranges.contains(range));
+            }
+            !old.commits.is_empty()
+        });
+    }
+}
+
+fn ranges_of(topic: &TopicCommits) -> BTreeSet<u32> {
+    topic.commits.iter().map(|it| it.range).collect()
 }
 
 fn bytes_of<'a>(topics: impl IntoIterator<Item = &'a TopicCommits>) -> usize {
@@ -40,7 +60,8 @@ fn bytes_of<'a>(topics: impl IntoIterator<Item = &'a TopicCommits>) -> usize {
 impl Group {
     /// Returns the offsets of all open transactions.
     pub fn pending(&self) -> impl Iterator<Item = &TopicCommits> {
-        self.slots.values().flat_map(|it| &it.pending)
+        let all = self.slots.values().flat_map(|it| &it.pending);
+        all.map(|(_, commits)| commits)
     }
 
     /// Describes the producers that have used the group in transactions.
@@ -120,15 +141,11 @@ impl Group {
         known.slot.write(at);
         // A long transaction may commit the same ranges many times.
         for topic in &new.topics {
-            let ranges = BTreeSet::from_iter(topic.commits.iter().map(|it| it.range));
-            let same = known
-                .pending
-                .iter_mut()
-                .filter(|it| it.topic.id == topic.topic.id);
-            same.for_each(|old| old.commits.retain(|it| !ranges.contains(&it.range)));
+            known.drop_older(at, topic.topic.id, &ranges_of(topic));
         }
-        known.pending.retain(|it| !it.commits.is_empty());
-        known.pending.extend(new.topics.iter().cloned());
+        known
+            .pending
+            .extend(new.topics.iter().map(|it| (at, it.clone())));
         self.evict_slots();
         FoldOutcome::Applied
     }
@@ -149,15 +166,33 @@ impl Group {
             known.last_request = None;
         }
         if marker.outcome_in(epoch) == Outcome::Commit {
-            for commits in &pending {
+            for (written, commits) in &pending {
                 let known = self.topics.get(&commits.topic.topic);
                 if known.is_none_or(|it| it.id <= commits.topic.id) {
-                    self.set_commits(commits);
+                    self.apply_commits(*written, commits);
                 }
             }
         }
         self.evict_slots();
         FoldOutcome::Applied
+    }
+
+    /// Applies the offsets that the entry `at` has brought.
+    pub(super) fn apply_commits(&mut self, at: Offset, new: &TopicCommits) {
+        self.set_commits(new);
+        if self.has_slots() {
+            self.drop_pending_before(at, new.topic.id, &ranges_of(new));
+        }
+    }
+
+    pub(super) fn drop_pending_before(
+        &mut self,
+        at: Offset,
+        topic: TopicId,
+        ranges: &BTreeSet<u32>,
+    ) {
+        let all = self.slots.values_mut();
+        all.for_each(|it| it.drop_older(at, topic, ranges));
     }
 
     /// Aborts all open transactions, because an accepted loss may have taken a part of each.
@@ -183,7 +218,6 @@ mod tests {
     use super::*;
     use crate::entry::{Action, GroupEntry, MemberId, Subscription, Writer};
     use crate::kafka::{KafkaChange, RangeCommit};
-    use seam_wire::TopicId;
     use seam_wire::txn::{Ending, Instance, Origin};
 
     fn topic() -> Subscription {
@@ -253,6 +287,32 @@ mod tests {
             assert_eq!(fold(group, entry), outcome);
             let found = group.commit_of("t", TopicId(1), 0).map(|it| it.0.0);
             assert_eq!((found, group.pending().count()), (committed, open));
+        }
+    }
+
+    #[test]
+    fn a_late_commit_undoes_neither_a_later_transaction_nor_a_reset() {
+        let reset = GroupEntry::Reset {
+            ticket: 1,
+            force: false,
+            topic: topic(),
+            offsets: vec![(0, Offset(40))],
+        };
+        let (group, commit) = (&mut Group::default(), Outcome::Commit);
+        for (entry, committed) in [
+            (pending(7, 0, 1, 10), None),
+            (pending(8, 0, 1, 20), None),
+            (pending(9, 0, 1, 30), None),
+            (marker(8, 0, 1, commit), Some(20)),
+            (marker(7, 0, 1, commit), Some(20)),
+            (marker(9, 0, 1, commit), Some(30)),
+            (pending(7, 0, 1, 31), Some(30)),
+            (reset, Some(40)),
+            (marker(7, 0, 2, commit), Some(40)),
+        ] {
+            assert_eq!(fold(group, entry), FoldOutcome::Applied);
+            let found = group.commit_of("t", TopicId(1), 0);
+            assert_eq!(found.map(|it| it.0.0), committed);
         }
     }
 

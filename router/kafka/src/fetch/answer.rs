@@ -165,11 +165,17 @@ impl<C: Cursor> Partition<C> {
         let is_owed = records.is_empty() && self.may_owe_records(wanted);
         self.was_late = (is_owed && progress.bytes == 0) || progress.end.is_none();
         let is_routers_limit = fetch.is_capped && room < wanted.max_bytes;
+        let has_advanced = std::mem::replace(&mut self.skips, progress.skips) < progress.skips;
         if is_owed
             && (progress.bytes == 0 || is_routers_limit)
             && !traps::active(Trap::EmptyBelowWatermark)
         {
             self.told = None;
+            // No node is late, so an error would only alarm the user.
+            if has_advanced && progress.bytes == 0 {
+                let unknown = PartitionData::default().with_high_watermark(UNKNOWN);
+                return Outcome::Changed(unknown, Vec::new());
+            }
             return Outcome::Missing;
         }
         // An ack during the fetch may have raised the end just before its records arrive.

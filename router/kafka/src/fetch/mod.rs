@@ -53,6 +53,9 @@ pub struct Progress {
     /// The offset below which all transactions are decided, as far as the router knows. It can
     /// fall when the router learns of a transaction.
     pub stable: Offset,
+    /// Counts the messages that had no record for the client. It rises while the router reads ahead
+    /// to a marker, or steps over aborted batches.
+    pub skips: u64,
     /// The size of the batches that are ready.
     pub bytes: usize,
     /// True if the cursor reads no more until some of them are taken.
@@ -90,6 +93,8 @@ struct Partition<C> {
     told: Option<(Offset, Option<Ends>)>,
     /// The first ends that the running fetch has seen. They cover all acks from before the fetch.
     first_ends: Option<Ends>,
+    /// [`Progress::skips`] at the last answer.
+    skips: u64,
     /// True if the last answer has left without the partition's committed records or its end.
     was_late: bool,
     /// The value of [`Fetcher::turns`] when the partition last gave records.
@@ -227,6 +232,7 @@ impl<C: Cursor> Partition<C> {
             told: None,
             isolation: Isolation::Uncommitted,
             first_ends: None,
+            skips: 0,
             was_late: false,
             turn: 0,
             used: Tick(0),

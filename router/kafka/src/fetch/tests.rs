@@ -16,6 +16,7 @@ struct FakeCursor {
     end: End,
     limit: usize,
     is_stalled: Rc<Cell<bool>>,
+    skips: Rc<Cell<u64>>,
 }
 
 impl Cursor for FakeCursor {
@@ -35,6 +36,7 @@ impl Cursor for FakeCursor {
             start: Offset(0),
             end,
             stable: end.unwrap_or_default(),
+            skips: self.skips.get(),
             bytes,
             is_full: bytes >= self.limit,
         })
@@ -55,6 +57,7 @@ struct Rig {
     opened: usize,
     /// Whether the records of each partition stay away.
     stalls: [Rc<Cell<bool>>; 2],
+    skips: Rc<Cell<u64>>,
 }
 
 impl Rig {
@@ -76,6 +79,7 @@ impl Rig {
                     end: self.end.clone(),
                     limit: 0,
                     is_stalled: self.stalls[index as usize].clone(),
+                    skips: self.skips.clone(),
                 })
             })
     }
@@ -251,6 +255,16 @@ fn a_late_partition_names_no_watermark_and_holds_up_the_others_once() {
     rig.fetch(&next);
     rig.stalls[1].set(true);
     assert_eq!(rig.wait_ms(&request(-1, &[(0, 9), (1, 3)])), 100);
+}
+
+#[test]
+fn a_cursor_that_reads_ahead_causes_no_error_until_it_stalls() {
+    let (mut rig, request) = (Rig::with_end(99), request(-1, &[(0, 0)]));
+    rig.stalls[0].set(true);
+    rig.skips.set(1);
+    assert_eq!(rig.watermarks(&request, SLOW_NODE), [(0, 0, -1)]);
+    let late = ResponseError::KafkaStorageError.code();
+    assert_eq!(rig.watermarks(&request, SLOW_NODE), [(0, late, -1)]);
 }
 
 #[test]

@@ -83,7 +83,15 @@ fn topics_of(chains: &Chains, round: &Round) -> Vec<Subscription> {
 /// Commits the log start, because a client resets an offset that retention has passed.
 fn first_commits(chains: &Chains, group: &Group, topic: &Subscription) -> Option<TopicCommits> {
     let start = |index| chains.earliest(*chains.topic_by_id(topic.id)?.ranges.get(index as usize)?);
-    let commits = Vec::from_iter(group.added_ranges(topic).map(|range| RangeCommit {
+    // A later commit would replace a transaction's offset.
+    let is_pending = |range: &u32| {
+        let of_topic = group.pending().filter(|it| it.topic.id == topic.id);
+        of_topic
+            .flat_map(|it| &it.commits)
+            .any(|it| it.range == *range)
+    };
+    let added = group.added_ranges(topic).filter(|range| !is_pending(range));
+    let commits = Vec::from_iter(added.map(|range| RangeCommit {
         range,
         offset: Some(start(range).unwrap_or_default()),
         metadata: String::new(),

@@ -168,6 +168,7 @@ impl Cursor {
             start,
             end: buffer.knows_end.then_some(end),
             stable,
+            skips: buffer.skips,
             bytes: buffer.bytes,
             is_full: buffer.is_full(&self.shared.cluster.process.memory),
         })
@@ -193,6 +194,8 @@ struct Buffer {
     next: Offset,
     /// The offset after all that the task has read.
     read_end: Offset,
+    /// See [`Progress::skips`].
+    skips: u64,
     /// Runs of whole batches, each with the offset after its last record.
     runs: VecDeque<(Bytes, Offset)>,
     /// The size of `runs`.
@@ -213,7 +216,9 @@ impl Buffer {
     /// Adds the entries below `next`, without empty ones and markers. Some Kafka clients stick at a
     /// batch without records, and all move on with the batch behind it.
     fn push(&mut self, entries: &Bytes, next: Offset) {
-        for run in without_empty(entries).expect("the relay has parsed each header") {
+        let runs = without_empty(entries).expect("the relay has parsed each header");
+        self.skips += u64::from(runs.is_empty());
+        for run in runs {
             self.bytes += run.0.len();
             self.runs.push_back(run);
         }

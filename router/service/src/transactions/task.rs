@@ -167,10 +167,13 @@ impl<'a> Task<'a> {
             self.done_by = None;
             let values = Vec::from_iter(done.iter().chain(&entries).map(codec::store));
             let mut verdicts = self.log.append(values).await?.into_iter().skip(done.len());
-            let expired = verdicts.by_ref().take(expired);
-            let count = expired.filter(|it| it.answer == Answer::Applied).count();
-            let metrics = &self.own.cluster.process.metrics;
-            metrics.transactions_expired.inc_by(count as u64);
+            for (entry, verdict) in entries[..expired].iter().zip(&mut verdicts) {
+                if verdict.answer == Answer::Applied {
+                    let id = format!("{:.128}", entry.id().unwrap_or_default());
+                    tracing::info!(id, "a transaction has timed out, and aborts");
+                    self.own.cluster.process.metrics.transactions_expired.inc();
+                }
+            }
             for ((inspect, reply), verdict) in asks.into_iter().zip(verdicts) {
                 inspect
                     .into_iter()

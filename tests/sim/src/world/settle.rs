@@ -53,6 +53,7 @@ pub async fn settle() {
     } else if let Some(drill) = kafka.and_then(|it| it.drill) {
         world(|world| world.stage = Stage::Drill);
         drill.run().await;
+        world(|world| world.stats.simulated_us = host::now_us());
     }
     log().check_replay();
 }

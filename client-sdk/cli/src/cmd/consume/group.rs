@@ -112,10 +112,10 @@ async fn show_all(
         match unread_elsewhere(&consumer.assignment(), &ends) {
             None => {}
             Some((0, _)) => {
-                asked
+                let is_early = asked
                     .name_open_transactions(client, consumer.ranges())
                     .await;
-                if printed == 0 && !out.is_json() {
+                if printed == 0 && !is_early && !out.is_json() {
                     eprintln!("seam: 0 records: {group} has read all; --follow waits for more");
                 }
                 break;

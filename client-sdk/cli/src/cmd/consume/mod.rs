@@ -71,9 +71,9 @@ impl Consume {
         client.consumer(&self.topic).from(from).isolation(isolation)
     }
 
-    /// Says why the output ends early, if it does. The records are printed, so a failure of this
-    /// question only costs the hint.
-    async fn name_open_transactions(&self, client: &Client, ranges: u32) {
+    /// Says why the output ends early, and returns whether it does. The records are printed, so a
+    /// failure of this question only costs the hint.
+    async fn name_open_transactions(&self, client: &Client, ranges: u32) -> bool {
         let ranges =
             (0..ranges).filter(|it| !self.uncommitted && self.range.is_none_or(|only| only == *it));
         let ask = async |range| (range, client.offsets(&self.topic, range).await);
@@ -82,13 +82,15 @@ impl Consume {
             .buffered(HINT_QUERIES);
         while let Ok(Some((range, Ok(ends)))) = timeout(HINT_LIMIT, answers.next()).await {
             if ends.stable < ends.latest {
-                return eprintln!(
+                eprintln!(
                     "seam: range {range} goes on behind an open transaction at offset {}; \
                      see `seam txn list`, or add --uncommitted",
                     ends.stable
                 );
+                return true;
             }
         }
+        false
     }
 
     async fn read(&self, client: &Client, out: &mut Out) -> Result<()> {
