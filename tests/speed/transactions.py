@@ -68,24 +68,23 @@ def converse(bootstrap, clients, buffer_bytes):
                 key.fileobj.close()
 
 
-def consumer(partition, end, counts):
-    """Fetches committed records up to `end`, and then adds their number to `counts`."""
-    offset = count = 0
-    while offset < end:
+def consumer(partitions, end, counts):
+    """Fetches committed records up to `end`, and then adds each partition's number to `counts`."""
+    offsets, got = dict.fromkeys(partitions, 0), dict.fromkeys(partitions, 0)
+    while wanted := [(it, offset) for it, offset in offsets.items() if offset < end]:
         asked = struct.pack(">iiiibi", -1, 500, 1, 1 << 20, 1, 1) + text(TOPIC)
-        answer = yield frame(FETCH, 4, asked + struct.pack(">iiqi", 1, partition, offset, 1 << 20))
-        # An answer may leave a partition out.
-        if len(answer) <= 14 + len(TOPIC):
-            continue
-        at = 18 + len(TOPIC)
-        error, _, _, aborted, _ = struct.unpack_from(">hqqii", answer, at)
-        assert error in (0, NODE_IS_LATE) and aborted <= 0, (error, aborted)
-        at += 26
+        asked += struct.pack(">i", len(wanted))
+        asked += b"".join(struct.pack(">iqi", *it, 1 << 20) for it in wanted)
+        answer, at = (yield frame(FETCH, 4, asked)), 14 + len(TOPIC)
         while at < len(answer):
-            base, length, attributes, delta = struct.unpack_from(">qi9xhi", answer, at)
-            count += 0 if attributes & CONTROL_BATCH else delta + 1
-            offset, at = base + delta + 1, at + 12 + length
-    counts.append(count)
+            index, error, _, _, aborted, size = struct.unpack_from(">ihqqii", answer, at)
+            assert error in (0, NODE_IS_LATE) and aborted <= 0, (error, aborted)
+            at, records_end = at + 30, at + 30 + max(size, 0)
+            while at < records_end:
+                base, length, attributes, delta = struct.unpack_from(">qi9xhi", answer, at)
+                got[index] += 0 if attributes & CONTROL_BATCH else delta + 1
+                offsets[index], at = base + delta + 1, at + 12 + length
+    counts += got.values()
 
 
 def starter(names):
@@ -117,12 +116,17 @@ def small_router(name, results):
 
 def huge(name, options, results):
     each, counts = (options.mib << 20) // len(VALUE) // PARTITIONS, []
-    readers = [consumer(it % PARTITIONS, each + 1, counts) for it in range(options.readers)]
+    # One principal may have about 780 Kafka connections to this router, so two readers share one.
+    partitions = [it % PARTITIONS for it in range(options.readers)]
+    readers = [consumer(partitions[it:it + 2], each + 1, counts)
+               for it in range(0, options.readers, 2)]
     with small_router(name, results) as (cluster, producer), ThreadPoolExecutor() as pool:
         reading = pool.submit(converse, cluster.bootstrap, readers, 2 << 20)
         began = time.monotonic()
         for number in range(each * PARTITIONS):
             while len(producer) > 2048:
+                if reading.done():
+                    reading.result()
                 producer.poll(0.01)
             producer.produce(TOPIC, VALUE, partition=number % PARTITIONS)
         producer.flush()
@@ -133,7 +137,7 @@ def huge(name, options, results):
         results.add("Seamlog", [(f"{name}: writing, s", written - began),
                                 (f"{name}: then until all have read, s", read_s)])
         due = each if name == "commit" else 0
-        check(f"each consumer gets {due:,} records", counts == [due] * options.readers)
+        check(f"each reader gets {due:,} records", counts == [due] * options.readers)
 
 
 def many_ids(options, results):

@@ -7,8 +7,21 @@ use crate::report::claim::JudgedClaim;
 use crate::report::contract::RunReport;
 use crate::target::{Target, TargetError};
 use seam_history::transactions::{Fate, TransactionHistory};
+use seam_wire::topic::GROUP_PREFIX;
+use seam_wire::txn::LOG_TOPIC;
 use std::time::Duration;
 use txn_load::{RANGES, TransactionLoad, WRITERS};
+
+/// Returns the topic of the transactions that run beside the load on `topic`.
+pub fn topic_beside(topic: &str) -> String {
+    format!("{topic}-txn")
+}
+
+/// Returns whether `name` is an internal log that the transactions on `topic` write to.
+pub fn is_log_of(topic: &str, name: &str) -> bool {
+    let group = name.strip_prefix(GROUP_PREFIX);
+    name == LOG_TOPIC || group.is_some_and(|group| group.starts_with(topic))
+}
 
 /// Runs transactions on a second topic for as long as `run`, and adds their claim to its report.
 pub async fn beside(
@@ -18,7 +31,7 @@ pub async fn beside(
 ) -> Result<RunReport, CommandError> {
     let load = TransactionLoad {
         client: target.client.clone(),
-        topic: format!("{}-txn", settings.topic),
+        topic: topic_beside(&settings.topic),
         seed: settings.seed,
         pause: Duration::from_millis(20),
         patience: settings.patience,

@@ -5,20 +5,23 @@
 //! simulator both run this load.
 
 use anyhow::{Context, Result};
-use futures::future::try_join_all;
+use futures::future::{try_join, try_join_all, try_maybe_done};
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use seam_history::transactions::{Attempt, AttemptId, Fate, Part, TransactionHistory};
 use seamlog::{
     Certainty, Client, ConsumeError, Error, ErrorCode, Offset, Record, TransactionalProducer,
 };
-use std::convert::Infallible;
+use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 pub const WRITERS: u32 = 3;
 pub const RANGES: u32 = 2;
+/// The value of a plain record behind all transactions. A reader that has it has missed nothing.
+pub const END: &str = "end";
 
 pub struct TransactionLoad {
     pub client: Client,
@@ -52,11 +55,14 @@ impl TransactionLoad {
             is_ending: AtomicBool::new(false),
         };
         run.history.lock().readings = vec![Vec::new(); 2];
+        let mut follower = pin!(try_maybe_done(run.read(0)));
         let result = tokio::select! {
             biased;
             result = run.write_beside(other) => result?,
-            Err(error) = run.read(0) => return Err(error),
+            Err(error) = &mut follower => return Err(error),
         };
+        let read = timeout(self.patience, try_join(follower, run.read(1))).await;
+        read.context("T4: a reader does not reach the end")??;
         for writer in 0..WRITERS {
             self.client
                 .groups()
@@ -82,41 +88,34 @@ impl Run<'_> {
         };
         self.is_ending.store(true, Ordering::Relaxed);
         let last = timeout(self.load.patience, writers).await;
-        let last = last.context("T4: a writer cannot commit")??;
-        let arrivals = async {
-            while !last.iter().all(|id| self.is_read_by_all(*id)) {
-                sleep(self.load.pause).await;
-            }
-        };
-        tokio::select! {
-            biased;
-            Err(error) = self.read(1) => return Err(error),
-            arrived = timeout(self.load.patience, arrivals) => {
-                arrived.context("T4: a reader does not get the last transactions")?;
-            }
-        }
+        last.context("T4: a writer cannot commit")??;
+        let ends = try_join_all((0..RANGES).map(|range| self.write_end(range)));
+        let written = timeout(self.load.patience, ends).await;
+        written.context("a range takes no plain record")??;
         Ok(result)
     }
 
-    fn is_read_by_all(&self, id: AttemptId) -> bool {
-        let history = self.history.lock();
-        history.readings.iter().all(|reading| {
-            let parts = reading.iter().filter(|it| it.attempt == id);
-            parts.count() >= history.attempts[&id].parts as usize
-        })
+    async fn write_end(&self, range: u32) -> Result<()> {
+        let builder = self.load.client.producer(&self.load.topic).range(range);
+        let producer = builder.build().await?;
+        while let Err(error) = producer.submit(Record::new(END).key(END)).await {
+            tracing::info!(%error, "the last record has failed");
+            sleep(self.load.pause).await;
+        }
+        Ok(())
     }
 
-    /// Returns the writer's last attempt, which has committed in all ranges.
-    async fn write(&self, writer: u32) -> Result<AttemptId> {
+    /// Returns when an attempt that began after the other load has committed.
+    async fn write(&self, writer: u32) -> Result<()> {
         let mut random = SmallRng::seed_from_u64(self.load.seed ^ u64::from(writer) << 32);
         let (mut kept, mut id) = (None, (writer, 0));
         loop {
             sleep(self.load.pause).await;
             id.1 += 1;
             let is_last = self.is_ending.load(Ordering::Relaxed);
-            let parts = random.random_range(if is_last { RANGES } else { 1 }..=5);
+            let parts = random.random_range(1..=5);
             match self.attempt(&mut kept, id, parts, &mut random).await {
-                Ok(Fate::Committed) if is_last => return Ok(id),
+                Ok(Fate::Committed) if is_last => return Ok(()),
                 Ok(_) => {}
                 Err(error) if error.code() == Some(ErrorCode::ProducerFenced) => kept = None,
                 Err(error) if error.is_retryable() => {
@@ -181,18 +180,24 @@ impl Run<'_> {
         Ok(fate)
     }
 
-    /// Follows the topic from its start, and adds the records to the reading with this index.
-    async fn read(&self, reader: usize) -> Result<Infallible> {
+    /// Reads the topic up to [`END`], and adds the records to the reading with this index.
+    async fn read(&self, reader: usize) -> Result<()> {
         let mut consumer = self.load.client.consumer(&self.load.topic).build().await?;
-        loop {
+        let mut ended = BTreeSet::new();
+        while ended.len() < RANGES as usize {
             let record = match consumer.next().await.context("the consumer has ended")? {
                 Err(ConsumeError::NoCopy { .. }) => continue,
                 record => record?,
             };
             let value = record.value.unwrap_or_default();
+            if value == END {
+                ended.insert(record.range);
+                continue;
+            }
             let part = read_part(record.range, record.offset.0, &value)?;
             self.history.lock().readings[reader].push(part);
         }
+        Ok(())
     }
 }
 

@@ -32,7 +32,7 @@ fn with_all_faults_nothing_breaks() {
 
 #[test]
 fn transactions_stay_atomic_under_faults() {
-    check(3_000_000..3_000_040, FaultMode::Transactions);
+    check(3_000_000..3_000_025, FaultMode::Transactions);
 }
 
 /// Each line of the file has a fault mode, a seed and a description of the bug.

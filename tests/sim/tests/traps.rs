@@ -49,10 +49,10 @@ fn a_trap_proves_each_check_of_transactions() {
         // A trap can also break other promises, so the first seed that fails may not do.
         let mut from = 0;
         let seed = loop {
-            let flags = "--faults transactions --seeds 200 --jobs 1 --campaign-only --json";
+            let flags = "--faults transactions --seeds 100 --jobs 1 --campaign-only --json";
             let output = sim(&format!("traps --only {trap} --from {from} {flags}"));
             let rows: serde_json::Value = serde_json::from_slice(&output.stdout).expect("a list");
-            let seed = rows[0]["caught"]["seed"].as_u64().filter(|it| *it < 200);
+            let seed = rows[0]["caught"]["seed"].as_u64().filter(|it| *it < 100);
             let seed = seed.unwrap_or_else(|| panic!("{trap} causes no {breach}"));
             if rows[0]["said"].to_string().contains(breach) {
                 break seed;

@@ -4,6 +4,7 @@
 use super::observe::{head, node_name};
 use super::{Attempt, FaultKind};
 use crate::verify::compare;
+use crate::verify::transactions;
 use anyhow::{Context, Result, ensure};
 use lab::{Progress, Signal};
 use seamlog::{SegmentInfo, SegmentStatus};
@@ -144,8 +145,12 @@ impl Attempt<'_> {
         let (client, topic) = (&self.injector.client, &self.injector.topic);
         let group = format!("{topic}-kill-all");
         compare::commit_in_group(client, &group, topic, GROUP_RECORDS).await?;
-        let offsets = compare::group_offsets(client).await?;
-        let topics = client.admin().list_topics().await?;
+        let mut offsets = compare::group_offsets(client).await?;
+        let mut topics = client.admin().list_topics().await?;
+        // Transactions go on meanwhile, and their own history checks them.
+        let busy = transactions::topic_beside(topic);
+        offsets.retain(|(_, topic, _), _| *topic != busy);
+        topics.retain(|it| !transactions::is_log_of(&busy, &it.name));
         self.aim_at_head().await?;
         if self.outcome.kind == FaultKind::PowerLossAll {
             self.power_loss("all", power_loss_seed)?;
@@ -155,7 +160,8 @@ impl Attempt<'_> {
         self.await_healthy().await?;
 
         let failures = &mut self.outcome.failures;
-        let topics_now = client.admin().list_topics().await?;
+        let mut topics_now = client.admin().list_topics().await?;
+        topics_now.retain(|it| !transactions::is_log_of(&busy, &it.name));
         failures.extend(compare::changed_topics(&topics, &topics_now));
         let offsets_now = compare::group_offsets(client).await?;
         failures.extend(compare::changed_offsets(&offsets, &offsets_now));

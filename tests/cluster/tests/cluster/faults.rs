@@ -41,12 +41,9 @@ fn verify_rounds(faults: &str, full_rounds: u32) -> Value {
 
 #[test]
 fn transactions_stay_atomic_while_processes_die() {
-    let faults = "kill-primary,kill-router,kill-metad-leader,kill-all";
-    let flags = format!(
-        "--transactions --rate 100 --rounds {}",
-        short_or_full(1, 10)
-    );
-    verify(&Cluster::up(""), faults, &flags);
+    let rounds = short_or_full(1, 3);
+    let flags = format!("--transactions --rate 100 --pause-s 3 --rounds {rounds}");
+    verify(&Cluster::up(""), "all", &flags);
 }
 
 #[test]

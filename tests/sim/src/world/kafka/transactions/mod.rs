@@ -85,8 +85,8 @@ pub async fn run(client: Client) {
 
     let mut history = history.into_inner();
     ran.unwrap_or_else(|error| panic!("liveness: {error:#}"));
-    let reading = timeout(PATIENCE, reader.catch_up(&history.readings[0])).await;
-    let reading = reading.expect("T4: a Kafka reader does not get the last transactions");
+    let reading = timeout(PATIENCE, reader.finish()).await;
+    let reading = reading.expect("T4: a Kafka reader does not reach the end");
     history.readings.push(reading);
     let breaches = history.check();
     assert!(breaches.is_empty(), "T3: {breaches:?}");

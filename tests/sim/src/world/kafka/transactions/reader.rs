@@ -10,13 +10,15 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::records::RecordBatchDecoder;
 use seam_history::transactions::Part;
 use std::convert::Infallible;
-use txn_load::{RANGES, read_part};
+use txn_load::{END, RANGES, read_part};
 
 const READ_COMMITTED: i8 = 1;
 
 pub struct Reader {
     /// The next offset of each partition.
     positions: [u64; RANGES as usize],
+    /// Whether the reader has got [`END`] in each partition.
+    has_ended: [bool; RANGES as usize],
     parts: Vec<Part>,
 }
 
@@ -24,6 +26,7 @@ impl Reader {
     pub fn new() -> Self {
         Reader {
             positions: [0; RANGES as usize],
+            has_ended: [false; RANGES as usize],
             parts: Vec::new(),
         }
     }
@@ -36,13 +39,10 @@ impl Reader {
         }
     }
 
-    /// Reads past the records of another reader, and returns all that this one has got.
-    pub async fn catch_up(mut self, other: &[Part]) -> Vec<Part> {
+    /// Reads up to [`END`], and returns all that the reader has got.
+    pub async fn finish(mut self) -> Vec<Part> {
         let mut client = KafkaClient::for_topic(OPERATOR, NAME);
-        while other
-            .iter()
-            .any(|it| it.offset >= self.positions[it.range as usize])
-        {
+        while self.has_ended.contains(&false) {
             self.fetch_all(&mut client).await;
         }
         self.parts
@@ -82,8 +82,11 @@ impl Reader {
             let offset = record.offset as u64;
             let is_stable = record.offset < data.last_stable_offset || data.high_watermark < 0;
             assert!(is_stable, "T3: a fetch has a record beyond its stable end");
-            if offset >= *at && !record.control {
-                let part = read_part(partition, offset, &record.value.unwrap_or_default());
+            let value = record.value.unwrap_or_default();
+            if value == END {
+                self.has_ended[partition as usize] = true;
+            } else if offset >= *at && !record.control {
+                let part = read_part(partition, offset, &value);
                 self.parts.push(part.expect("a writer has made it"));
             }
             *at = (offset + 1).max(*at);
