@@ -37,8 +37,7 @@ public class Copy {
             .setRecordSerializer(KafkaRecordSerializationSchema.<String>builder().setTopic(args[2])
                 .setKeySerializationSchema(text).setValueSerializationSchema(text).build())
             .setDeliveryGuarantee(DeliveryGuarantee.EXACTLY_ONCE).setTransactionalIdPrefix(args[2])
-            // Flink's default of an hour is more than Kafka and routers allow.
-            .setProperty("transaction.timeout.ms", "600000").build();
+            .build();
 
         var flink = StreamExecutionEnvironment.createLocalEnvironment(1, settings);
         flink.fromSource(source, WatermarkStrategy.noWatermarks(), "source").uid("source")
