@@ -49,7 +49,8 @@ pub async fn beside(
     Ok(report)
 }
 
-/// A history without both outcomes proves nothing, so its claim fails too.
+/// Judges the history. The claim also fails if too few transactions committed or none aborted,
+/// because such a run proves nothing.
 fn claim(history: &TransactionHistory) -> JudgedClaim {
     let [committed, aborted, unknown] =
         [Fate::Committed, Fate::Aborted, Fate::Unknown].map(|fate| history.count(fate));

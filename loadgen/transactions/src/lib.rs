@@ -126,7 +126,7 @@ impl Run<'_> {
         }
     }
 
-    /// Runs one attempt with the producer `kept`, or else with a new one.
+    /// Runs one transaction, and records its outcome. Starts a new producer if `kept` holds none.
     async fn attempt(
         &self,
         kept: &mut Option<TransactionalProducer>,

@@ -1,7 +1,8 @@
 //! Tells a producer's present request from a late one, which would join its next transaction.
 //!
-//! Kafka's requests name no transaction. But a client that gives a request up also leaves its
-//! connection. So a request on another connection than the last one must be repeated there.
+//! A Kafka request does not say which transaction it means. A client that stops waiting for an
+//! answer also closes that connection, so it never repeats a late request there. A router therefore
+//! applies a request from another connection than the last only if the client sends it again.
 
 use crate::ProducerId;
 use crate::traps::{self, Trap};

@@ -1,4 +1,5 @@
-//! Checks and charges what clients ask of the coordinator, whichever protocol they speak.
+//! Takes the requests of Kafka clients and of the SDK to the coordinator. It first checks the
+//! client's permissions, and counts the request against its quota.
 
 use super::coordinator::TxnCoordinator;
 use super::log;
@@ -21,7 +22,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::timeout;
 
-/// A marker counts as a small batch does.
+/// The router charges a client's quota this much for each marker.
 const MARKER_BYTES: usize = 1 << 10;
 
 type Call<'a, T> = BoxFuture<'a, Result<T, WireError>>;

@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// The most ranges that the router checks at once, and the most aborts that it sends at once.
 const AT_ONCE: usize = 64;
 
-/// An open slot.
+/// An open slot, which is a stray unless a transaction will close it.
 #[derive(Clone)]
 pub(super) struct Suspect {
     range: RangeId,

@@ -24,7 +24,7 @@ const LINGER_MS: u64 = 60_000;
 
 /// When the oldest transaction of each followed range began, in milliseconds since 1970.
 pub type Ages = Mutex<BTreeMap<RangeId, i64>>;
-/// Looks at the state once an entry is read back.
+/// The task calls this with the range's state, after it has read the caller's entry back.
 pub type Inspect = Box<dyn FnOnce(&Transactions) + Send>;
 type Reply = oneshot::Sender<Answer>;
 

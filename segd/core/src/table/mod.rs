@@ -152,7 +152,7 @@ impl ProducerTable {
         };
         let skips =
             is_router(claim.id, claim.epoch) && is_sequence_after(claim.base_sequence, expected);
-        // A marker alone tells nothing of its producer's sequence.
+        // The range does not know the sequence of a producer for which it has only a marker.
         let has_only_marker = |it: &ProducerEntry| it.batches.is_empty() && it.epoch == claim.epoch;
         if skips || self.producers.get(&claim.id).is_none_or(has_only_marker) {
             SequenceCheck::New
