@@ -89,6 +89,9 @@ pub mod telemetry {
     pub use seam_transport::telemetry::{TelemetryError, TelemetryGuard, has_collector, init};
 }
 pub use seam_wire::batch::Compression;
+pub use seam_wire::bucket::{
+    BucketHealth, BucketNode, BucketUse, KeptBackup, Object as BucketObject, TopicBucket,
+};
 pub use seam_wire::compaction::CompactionInfo;
 pub use seam_wire::health::{
     CheckAnswer, CheckFor, ClusterHealth, CopyCondition, CopyHealth, HealthState, HolderInfo,
@@ -100,7 +103,7 @@ pub use seam_wire::routers::{CutFrom, RouterCut, RouterLoad, RouterView};
 pub use seam_wire::space::{DiskSpace, SpaceLevel, TopicBytes};
 pub use seam_wire::topic::kafka::KafkaSettings;
 pub use seam_wire::topic::{
-    AckMode, Anticipation, Cleanup, Placement, Timestamps, TopicConfig, is_internal,
+    AckMode, Anticipation, BucketMode, Cleanup, Placement, Timestamps, TopicConfig, is_internal,
 };
 pub use seam_wire::txn::{Instance, Isolation, Status as TransactionStatus, TransactionInfo};
 pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};

@@ -125,6 +125,38 @@ groups:
       summary: "The disk of {{ $labels.instance }} is full in {{ $value | humanizeDuration }}."
       runbook_url: docs/operating/alerts.md#seamlogdiskfilling
 
+  - alert: SeamlogBucketFailing
+    expr: max by (namespace) (seam_metad_bucket_failing_nodes) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $value }} nodes cannot use the bucket."
+      runbook_url: docs/operating/alerts.md#seamlogbucketfailing
+
+  - alert: SeamlogBucketReadOnly
+    expr: max by (namespace) (seam_metad_bucket_read_only) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "The cluster only reads its bucket, and uploads nothing."
+      runbook_url: docs/operating/alerts.md#seamlogbucketreadonly
+
+  - alert: SeamlogObjectsDamaged
+    expr: max by (namespace) (seam_metad_bucket_bad_objects) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: "The bucket has lost or damaged {{ $value }} objects."
+      runbook_url: docs/operating/alerts.md#seamlogobjectsdamaged
+
+  # With the defaults, the loss rises to an hour and a few minutes before each upload.
+  - alert: SeamlogRestoreLossHigh
+    expr: max by (namespace) (seam_metad_bucket_restore_loss_seconds) > 2 * 3600
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "A restore from the bucket would lose more than two hours of records."
+      runbook_url: docs/operating/alerts.md#seamlogrestorelosshigh
+
   - alert: SeamlogAcksSlow
     expr: |
       namespace_topic:router_topic_ack_seconds:p99 > 0.1

@@ -7,7 +7,7 @@ use crate::report::contract::{Environment, RunReport};
 use crate::report::{
     self, demo_screen, demo_verdict::DemoVerdict, ratio, roll_table, verify_table,
 };
-use crate::verify::{self, FaultTarget, faults::open_lab};
+use crate::verify::{FaultTarget, faults::open_lab};
 use crate::{cluster::ClusterTarget, environment, html, target::TargetError};
 use anyhow::{Context, Result, anyhow};
 use clap::Parser;
@@ -158,13 +158,8 @@ async fn dispatch(cli: Cli) -> Result<u8> {
                     until_survived: true,
                 }),
             };
-            let work = verify::run(&cluster.target, &settings, faults, machine);
-            let work = async {
-                match args.transactions {
-                    true => verify::transactions::beside(&cluster.target, &settings, work).await,
-                    false => work.await,
-                }
-            };
+            let lab = args.lab_with_bucket(cluster.dir.as_deref())?;
+            let work = args.run(&cluster.target, &settings, faults, lab.as_ref(), machine);
             let report = cluster.run(work, verify_table::render).await?;
             (&args.cluster, report)
         }

@@ -22,6 +22,7 @@ use seam_service::memory_limit::MemoryLimit;
 use seam_service::throttle::Throttles;
 use seam_wire::access::{Action, Resource};
 use seam_wire::admin::{AcceptedLoss, AdminChange, AdminRequest, TopicInfo, request};
+use seam_wire::bucket::MAX_QUESTION_NAMES;
 use seam_wire::members::MemberAddr;
 use seam_wire::meta::TopicView;
 use seam_wire::routers::CheckedIn;
@@ -151,6 +152,7 @@ impl AdminService {
                 answer_to::<request::AcceptSealedLoss>(&())
             }
             (AcknowledgeLosses, Answer::Recorded) => answer_to::<request::AcknowledgeLosses>(&()),
+            (AdoptBucket { .. }, Answer::Recorded) => answer_to::<request::AdoptBucket>(&()),
             (_, answer) => return Err(rejection(&self.engine, answer)),
         })
     }
@@ -260,6 +262,18 @@ impl AdminService {
                 answer_to::<request::CheckHost>(
                     &check.map_err(|why| rejection(&self.engine, Answer::Failed(why)))?,
                 )
+            }
+            AdminRequest::FindGarbage(question) => {
+                if question.names.len() > MAX_QUESTION_NAMES {
+                    let why = format!("a question may have {MAX_QUESTION_NAMES} names");
+                    return Err(bad_request(&self.engine, why));
+                }
+                drop(self.lock_current().await?);
+                // A page may cover all segments, so the judge gets a copy of the state.
+                let meta = self.engine.state();
+                let answer = seam_work::blocking(move || meta.find_garbage(&question)).await;
+                let answer = answer.map_err(|why| Status::internal(why.to_string()))?;
+                answer_to::<request::FindGarbage>(&answer)
             }
             AdminRequest::ListOrphans => {
                 let guard = self.lock_for(caller).await?;

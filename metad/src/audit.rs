@@ -31,6 +31,7 @@ impl AuditLine {
             request,
             AdminRequest::Access(AccessRequest::Report(_) | AccessRequest::Version)
                 | AdminRequest::CheckIn(_)
+                | AdminRequest::FindGarbage(_)
                 | AdminRequest::EnsureGroup(_)
         );
         if only_reads || is_routine {

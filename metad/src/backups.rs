@@ -19,11 +19,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
-/// The leader reuses a backup for as long as it would take to send at this rate.
-const BYTES_PER_S: u64 = 64 << 10;
-/// No backup is reused for longer, so that the nodes' backups are less than an hour old.
-const LONGEST_REUSE: Duration = Duration::from_secs(30 * 60);
-
 #[derive(Clone)]
 pub struct BackupsService {
     engine: Arc<Engine>,
@@ -48,8 +43,8 @@ impl BackupsService {
         let meta = self.engine.state();
         let (version, snapshot) = (meta.version(), meta.snapshot());
         let bytes = Bytes::from(backup::encode(version, &snapshot));
-        let reuse = Duration::from_millis(bytes.len() as u64 * 1000 / BYTES_PER_S);
-        *last = Some((bytes.clone(), Instant::now() + reuse.min(LONGEST_REUSE)));
+        let reuse = Duration::from_millis(metad_core::backup_reuse_ms(bytes.len()));
+        *last = Some((bytes.clone(), Instant::now() + reuse));
         bytes
     }
 }

@@ -1,5 +1,6 @@
 //! The metrics of copies and repairs. Only the leader knows them; other members show 0.
 
+use crate::bucket_metrics::BucketMetrics;
 use crate::engine::Engine;
 use crate::metrics::set;
 use crate::views::cluster_health;
@@ -39,7 +40,7 @@ seam_service::metric_struct! {
 
 /// Registers the gauges, and refreshes them at each scrape.
 pub fn register(registry: &Registry, engine: Arc<Engine>) {
-    let metrics = CopyMetrics::new(registry);
+    let (metrics, bucket) = (CopyMetrics::new(registry), BucketMetrics::new(registry));
     let by_cause = ["missing", "damaged", "away", "disputed", "open"].map(|cause| {
         let help = "Segments with fewer good copies than their topic asks for";
         registry.gauge_with("segments_under_replicated", help, &[("cause", cause)])
@@ -48,6 +49,7 @@ pub fn register(registry: &Registry, engine: Arc<Engine>) {
         let has_majority = engine.log().leadership().borrow().has_majority();
         let guard = Some(engine.lock()).filter(|guard| has_majority && guard.planner().leads());
         let health = guard.map_or_else(ClusterHealth::default, |guard| cluster_health(&guard));
+        bucket.show(health.bucket);
         let copies = health.copies;
         set(
             &metrics.copies_healthy,

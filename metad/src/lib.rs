@@ -12,6 +12,7 @@ mod access;
 mod admin;
 mod audit;
 mod backups;
+mod bucket_metrics;
 mod check_ins;
 mod clocks;
 mod cluster_file;
@@ -42,5 +43,6 @@ mod views;
 mod watching;
 
 pub use entry::LogEntry;
+pub use force_new_cluster::restore_from_bucket;
 pub use program::main;
 pub use server::{Metad, StartError};

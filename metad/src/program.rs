@@ -2,6 +2,7 @@
 //! once.
 
 use crate::config::MetadConfig;
+use crate::force_new_cluster::Source;
 use crate::{Metad, StartError};
 use clap::Parser;
 use seam_service::settings::SettingsArgs;
@@ -22,6 +23,23 @@ struct Args {
     /// log was in etcd.
     #[arg(long, value_name = "HOST:PORT", requires = "force_new_cluster")]
     from_node: Option<String>,
+    /// After all disks are lost: take the state from this file, which `segd --fetch-backup` has
+    /// written, and ask no node. See docs/operating/restore.md.
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "force_new_cluster",
+        conflicts_with = "from_node"
+    )]
+    from_file: Option<std::path::PathBuf>,
+    /// For containers, before each start: if this member would found an empty cluster, restore the
+    /// cluster from its bucket. Otherwise do nothing. Exit in both cases. The other members must
+    /// run. Example: --restore-if-blank -- --bucket s3://NAME
+    #[arg(long, conflicts_with = "force_new_cluster", requires = "fetch")]
+    restore_if_blank: bool,
+    /// The flags with which --restore-if-blank runs `segd --fetch-backup`.
+    #[arg(last = true, value_name = "FLAGS", requires = "restore_if_blank")]
+    fetch: Vec<String>,
 }
 
 /// Parses the command line and runs a member until SIGTERM, SIGINT or a failure.
@@ -40,9 +58,15 @@ fn run(args: Args) -> anyhow::Result<()> {
         args.settings.load_or_wait()?
     };
     tokio::runtime::Runtime::new()?.block_on(async {
+        if args.restore_if_blank {
+            return crate::force_new_cluster::restore_if_blank(&config, &args.fetch).await;
+        }
         if args.force_new_cluster {
             seam_transport::install_default();
-            return crate::force_new_cluster::run(&config, args.from_node).await;
+            let source = args
+                .from_file
+                .map_or(Source::Nodes(args.from_node), Source::File);
+            return crate::force_new_cluster::run(&config, source).await;
         }
         let (telemetry, stop) =
             seam_service::init("metad", &config.name, seam_service::STOP_LIMIT)?;

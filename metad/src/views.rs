@@ -112,7 +112,9 @@ fn describe(view: &EngineGuard<'_>, topic: TopicView, chain_limit: usize) -> Top
             compaction: view.planner().compaction(view.now, meta, range.id),
         }
     });
+    let bucket = meta.bucket_use([topic.id].into_iter());
     TopicInfo {
+        bucket: (topic.config.uploads() || bucket.uploaded.segments > 0).then_some(bucket),
         copies: view.planner().copy_health(view.now, meta, Some(&topic)),
         id: topic.id.0,
         name: topic.name,
@@ -144,6 +146,7 @@ fn segment_info(guard: &EngineGuard<'_>, id: SegmentId) -> Option<SegmentInfo> {
         }),
         bytes: kept.bytes,
         sealed_at_ms: kept.sealed_at_ms,
+        object: view.object.map(|object| *object),
     })
 }
 
@@ -164,6 +167,7 @@ pub fn cluster_health(guard: &EngineGuard<'_>) -> ClusterHealth {
         removed_nodes: meta.removed_nodes().map(|id| id.to_string()).collect(),
         router_cuts: Vec::new(),
         routers: Vec::new(),
+        bucket: planner.bucket_health(now, meta),
     }
 }
 

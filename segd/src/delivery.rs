@@ -3,15 +3,17 @@
 //! A large message holds its part of the pool from the read until the router has acknowledged it.
 //! A reader that pauses would hold it for ever, so its message is dropped, and read again later.
 
+use crate::bucket::{ObjectError, ObjectReader};
 use crate::credit::Credit;
 use crate::listen::StreamContext;
 use crate::store::{ReadError, SegmentLog};
+use crate::tails::{cannot_get, cannot_read};
 use bytes::Bytes;
 use seam_transport::pool::{Pool, Share};
 use seam_transport::stream::FrameWriter;
 use seam_wire::frame::{EncodedFrame, Frame};
 use seam_wire::msg::FromSegd;
-use seam_wire::{Offset, SegmentId, TraceContext};
+use seam_wire::{Offset, SegmentId, TraceContext, WireError};
 use segd_core::pace::Lane;
 use std::ops::Range;
 use std::sync::Arc;
@@ -23,6 +25,8 @@ const SMALL_BYTES: usize = 16 << 10;
 const READ_BYTES: usize = 4 << 20;
 /// A router that takes nothing of a message for this long counts as paused.
 const STALL: Duration = Duration::from_millis(100);
+/// A router leaves a node that is silent for a second, so a tail that waits says so this often.
+const WAITING_PERIOD: Duration = Duration::from_millis(250);
 
 /// One router's shares of the pool. Its readers of new records never wait behind those of old ones.
 #[derive(Clone)]
@@ -41,10 +45,16 @@ impl TailShares {
     }
 }
 
+/// Where a tail's records come from.
+pub enum Records<'a> {
+    Log(&'a Arc<SegmentLog>),
+    Object(&'a mut ObjectReader),
+}
+
 /// Sends one segment's records on one tail's stream.
 pub struct Delivery<'a> {
     pub segment: SegmentId,
-    pub log: &'a Arc<SegmentLog>,
+    pub records: Records<'a>,
     pub credit: &'a Credit,
     pub shares: &'a TailShares,
     pub shared: &'a StreamContext,
@@ -55,20 +65,29 @@ impl Delivery<'_> {
     /// Returns `None` if the stream can carry no further frame. Not cancel safe.
     ///
     /// # Errors
-    /// Fails if this replica cannot read the first batch. It has then sent nothing.
+    /// Fails if the node cannot read the first batch. It has then sent no records.
     pub async fn send(
-        &self,
+        &mut self,
         writer: &mut FrameWriter,
         offsets: Range<Offset>,
         trace: Option<TraceContext>,
-    ) -> Result<Option<Offset>, ReadError> {
-        let (from, is_old) = (offsets.start, !self.log.is_cached(offsets.start));
+    ) -> Result<Option<Offset>, WireError> {
+        let (from, is_old) = (offsets.start, !self.is_cached(offsets.start));
         let mut max_bytes = self.shared.limits.tail_chunk_bytes as usize;
         if is_old && let Some(credit) = self.credit.for_a_read() {
             max_bytes = max_bytes.min(credit);
         }
-        let (next, payload) = self.read(offsets, max_bytes, is_old).await?;
-        let (bytes, counters) = (payload.len(), &self.shared.counters);
+        let (segment, waits) = (self.segment, matches!(self.records, Records::Object(_)));
+        let read = self.read(offsets, max_bytes, is_old);
+        let (next, payload) = if waits {
+            let Some(outcome) = say_waiting(writer, segment, read).await else {
+                return Ok(None);
+            };
+            outcome?
+        } else {
+            read.await?
+        };
+        let (bytes, counters) = (payload.len(), &*self.shared.counters);
         counters.tail_bytes.inc_by(bytes as u64);
         self.credit.spend(bytes);
         let records = Frame::new(FromSegd::Records { next }).segment(self.segment);
@@ -92,7 +111,7 @@ impl Delivery<'_> {
             };
             counters.tail_rereads.inc();
             // Ask for twice the size, because a file read may stop at half of `max_bytes`.
-            let again = self.read(from..next, 2 * bytes, !self.log.is_cached(from));
+            let again = self.read(from..next, 2 * bytes, !self.is_cached(from));
             let payload = match again.await {
                 Ok((end, all)) if end == next && all.len() == bytes => all.slice(bytes - missing..),
                 // Leave the frame unfinished. The router then opens a new tail at `from`.
@@ -103,36 +122,28 @@ impl Delivery<'_> {
         }
     }
 
+    fn is_cached(&self, offset: Offset) -> bool {
+        matches!(self.records, Records::Log(log) if log.is_cached(offset))
+    }
+
     /// Reads the first batches of `offsets`, and returns the offset after them and their bytes.
-    /// Waits for room in the pool, unless the batches are cached and fit into `SMALL_BYTES`.
     async fn read(
-        &self,
+        &mut self,
         offsets: Range<Offset>,
         max_bytes: usize,
         is_old: bool,
-    ) -> Result<(Offset, Bytes), ReadError> {
-        let (from, end) = (offsets.start, Some(offsets.end));
+    ) -> Result<(Offset, Bytes), WireError> {
         let TailShares { cached, old } = self.shares;
         let share = if is_old { old } else { cached };
-        if !is_old {
-            let (_, next, payload) = self.log.read(from, end, max_bytes)?;
-            if payload.len() <= SMALL_BYTES {
-                return Ok((next, payload));
+        match &mut self.records {
+            Records::Log(log) => {
+                let read = read_log(log, share, offsets, max_bytes, is_old).await;
+                read.map_err(|error| cannot_read(self.segment, &error))
             }
-            if let Some(held) = share.try_take(payload.len()) {
-                return Ok((next, held.attach_to(payload)));
+            // Few tails read objects, and the others must not carry this large future.
+            Records::Object(reader) => {
+                Box::pin(read_object(reader, share, offsets, max_bytes)).await
             }
-        }
-        let (mut held, log) = (share.take(READ_BYTES).await, Arc::clone(self.log));
-        // The read owns its room, because it goes on if the router leaves.
-        let read = seam_work::blocking(move || {
-            let (_, next, payload) = log.read(from, end, max_bytes)?;
-            held.resize(payload.len());
-            Ok((next, held.attach_to(payload)))
-        });
-        match read.await {
-            Ok(outcome) => outcome,
-            Err(panic) => std::panic::resume_unwind(panic.into_panic()),
         }
     }
 
@@ -156,5 +167,74 @@ impl Delivery<'_> {
         if pool.used() <= pool.limit() / 2 {
             std::future::pending().await
         }
+    }
+}
+
+/// Waits for room in the pool, unless the batches are cached and fit into `SMALL_BYTES`.
+async fn read_log(
+    log: &Arc<SegmentLog>,
+    share: &Arc<Share>,
+    offsets: Range<Offset>,
+    max_bytes: usize,
+    is_old: bool,
+) -> Result<(Offset, Bytes), ReadError> {
+    let (from, end) = (offsets.start, Some(offsets.end));
+    if !is_old {
+        let (_, next, payload) = log.read(from, end, max_bytes)?;
+        if payload.len() <= SMALL_BYTES {
+            return Ok((next, payload));
+        }
+        if let Some(held) = share.try_take(payload.len()) {
+            return Ok((next, held.attach_to(payload)));
+        }
+    }
+    let (mut held, log) = (share.take(READ_BYTES).await, Arc::clone(log));
+    // The read owns its room, because it goes on if the router leaves.
+    let read = seam_work::blocking(move || {
+        let (_, next, payload) = log.read(from, end, max_bytes)?;
+        held.resize(payload.len());
+        Ok((next, held.attach_to(payload)))
+    });
+    match read.await {
+        Ok(outcome) => outcome,
+        Err(panic) => std::panic::resume_unwind(panic.into_panic()),
+    }
+}
+
+/// Takes room in the pool only after the read, so a slow bucket holds up no reader of files.
+async fn read_object(
+    reader: &mut ObjectReader,
+    share: &Arc<Share>,
+    offsets: Range<Offset>,
+    max_bytes: usize,
+) -> Result<(Offset, Bytes), WireError> {
+    let (bucket, patience) = (Arc::clone(reader.bucket()), reader.patience());
+    let read = async {
+        let _turn = bucket.read_turn().await;
+        let (_, next, payload) = reader.read(offsets, max_bytes).await?;
+        Ok((next, share.take(payload.len()).await.attach_to(payload)))
+    };
+    let late = |_| {
+        Err(ObjectError::Unreachable(
+            "the bucket is too slow".to_owned(),
+        ))
+    };
+    let outcome = tokio::time::timeout(patience, read).await;
+    outcome.unwrap_or_else(late).map_err(cannot_get)
+}
+
+/// Tells the router now and then that the tail waits for `read`. `None` if the stream has broken.
+async fn say_waiting<T>(
+    writer: &mut FrameWriter,
+    segment: SegmentId,
+    read: impl Future<Output = T>,
+) -> Option<T> {
+    let mut read = std::pin::pin!(read);
+    loop {
+        if let Ok(outcome) = tokio::time::timeout(WAITING_PERIOD, &mut read).await {
+            return Some(outcome);
+        }
+        let frame = Frame::new(FromSegd::Waiting).segment(segment);
+        writer.write(&frame).await.ok()?;
     }
 }

@@ -61,7 +61,13 @@ impl MetadLink {
         if let Some((_, state @ BuildState::Built(_))) = build.as_mut().filter(|_| is_full) {
             *state = BuildState::Running { percent: 100 };
         }
-        inventory.builder = (*self.marked.borrow() >= LEVEL_OF_0_3).then(|| BuilderReport {
+        let has_level = *self.marked.borrow() >= LEVEL_OF_0_3;
+        inventory.bucket = self
+            .bucket
+            .as_ref()
+            .filter(|_| has_level)
+            .map(|it| it.report());
+        inventory.builder = has_level.then(|| BuilderReport {
             max_keys: max_keys(self.config.limits.memory_bytes as u64),
             backup_version: self.backup.version(),
             build,
@@ -92,6 +98,11 @@ impl MetadLink {
                 CopyOrder::Fill(fill) => self.fills.order(fill),
                 CopyOrder::Verify(segments) => self.fills.verify(segments),
                 CopyOrder::Build(build) => self.fills.order_build(build),
+                CopyOrder::Bucket(job) => {
+                    if let Some(bucket) = &self.bucket {
+                        bucket.order(job);
+                    }
+                }
                 CopyOrder::DeleteSpare { .. } | CopyOrder::DeleteDiscarded { .. } => {
                     deletes = self
                         .inbox

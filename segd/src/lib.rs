@@ -6,6 +6,7 @@
 
 pub mod appends;
 pub mod background;
+pub mod bucket;
 pub mod cluster_clock;
 pub mod completions;
 pub mod config;

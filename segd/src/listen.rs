@@ -4,6 +4,7 @@
 
 use crate::appends;
 use crate::background::Background;
+use crate::bucket::{Bucket, ObjectReader};
 use crate::config::SegdLimits;
 use crate::counters::NodeMetrics;
 use crate::delivery::TailShares;
@@ -47,6 +48,7 @@ pub struct StreamContext {
     pub max_streams: u32,
     pub health: Arc<NodeHealth>,
     pub meta_backup: Arc<MetaBackup>,
+    pub bucket: Option<Arc<Bucket>>,
     /// Held while the node reads a copy to build its time index.
     pub indexing: Arc<tokio::sync::Mutex<()>>,
     /// The id for the next append stream.
@@ -237,6 +239,11 @@ async fn answer(form: Form, send: SendStream, message: FromSegd) {
 }
 
 impl StreamContext {
+    /// Returns a reader of the segment's object, if it has one and the node has a bucket.
+    pub async fn object_reader(&self, segment: SegmentId) -> Option<ObjectReader> {
+        self.bucket.as_ref()?.reader(segment).await
+    }
+
     /// Queues an input with a payload of `bytes` for the node loop, waiting for room. Returns false
     /// if the node loop has stopped.
     pub async fn pass_on(&self, input: Input, bytes: usize) -> bool {

@@ -1,5 +1,6 @@
 //! The node's dealings with metad: heartbeats, reports and the watch.
 
+use crate::bucket::Bucket;
 use crate::config::SegdConfig;
 use crate::fill::Fills;
 use crate::health::NodeHealth;
@@ -35,6 +36,8 @@ pub struct MetadLink {
     /// Takes the orders to fill copies.
     pub fills: Arc<Fills>,
     pub backup: Arc<MetaBackup>,
+    /// Takes the jobs in the bucket, if the node has one.
+    pub bucket: Option<Arc<Bucket>>,
     /// The highest format level with which this process has marked its folder, or has tried to.
     pub marked: tokio::sync::watch::Sender<u32>,
 }
@@ -64,6 +67,7 @@ impl MetadLink {
             let since = Instant::now();
             self.health.copies.lock().rewind();
             self.fills.on_new_session();
+            self.bucket.iter().for_each(|it| it.drop_jobs());
             let mut sent = SentAt::now();
             let mut session = self.client.open_session(self.heartbeat(round_trip)).await?;
             let why = loop {

@@ -22,7 +22,7 @@ use seam_wire::copies::Fill;
 use seam_wire::frame::Frame;
 use seam_wire::gauges::HeadGauge;
 use seam_wire::message::Form;
-use seam_wire::meta::{MetaItem, NodeState};
+use seam_wire::meta::{MetaItem, NodeState, SegmentView};
 use seam_wire::msg::{FromSegd, Peer};
 use seam_wire::txn::ProducerState;
 use seam_wire::{NodeId, Offset, SegmentId, Tick};
@@ -61,6 +61,8 @@ pub enum NodeEvent {
     Flush(oneshot::Sender<()>),
     /// A fill asks for its segment and its sources.
     Fill(Box<Fill>, oneshot::Sender<FillFacts>),
+    /// A reader of objects asks for the views of this many segments of a chain, from this one on.
+    Chain(SegmentId, usize, oneshot::Sender<Vec<SegmentView>>),
     /// A router asks how full this segment is.
     Gauge(SegmentId, oneshot::Sender<Option<(HeadGauge, u64)>>),
     /// A router asks for the producers of this segment.
@@ -244,6 +246,13 @@ impl NodeLoop {
             },
             NodeEvent::Flush(_done) => return,
             NodeEvent::Fill(order, reply) => return drop(reply.send(self.fill_facts(&order))),
+            NodeEvent::Chain(first, count, reply) => {
+                let view = |id| self.runner.machine.view(id);
+                let next =
+                    |it: &SegmentView| view(it.object.as_ref().and(it.state.decision())?.next);
+                let chain = std::iter::successors(view(first), next).take(count);
+                return drop(reply.send(chain.collect()));
+            }
             NodeEvent::Producers(segment, reply) => {
                 return drop(reply.send(self.runner.machine.producers(segment)));
             }

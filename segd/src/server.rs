@@ -1,6 +1,7 @@
 //! Starts a node's parts from its settings, and shuts them down.
 
 use crate::background::Background;
+use crate::bucket::Bucket;
 use crate::completions::Completions;
 use crate::config::SegdConfig;
 use crate::counters::NodeMetrics;
@@ -27,6 +28,7 @@ use seam_transport::quic::{self, Acceptor, Dialer, Greeter};
 use seam_transport::runner::Runner;
 use seam_transport::tls::{CertWatch, TlsMaterial};
 use seam_wire::{NodeId, SegmentId};
+use segd_bucket::ObjectStore;
 use segd_core::io::Input;
 use segd_core::node::{Node, NodeSettings};
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,11 +68,16 @@ impl Server {
     /// low. The caller must have checked the settings.
     pub async fn start(config: SegdConfig) -> anyhow::Result<Server> {
         let settings = config.limits.core();
-        Server::start_with(config, settings).await
+        Server::start_with(config, settings, None).await
     }
 
-    /// Like [`Server::start`], with other timeouts and buffer sizes for the core.
-    pub async fn start_with(config: SegdConfig, settings: NodeSettings) -> anyhow::Result<Server> {
+    /// Like [`Server::start`], with other timeouts and buffer sizes for the core. `objects`
+    /// takes the place of the store at `bucket.url`.
+    pub async fn start_with(
+        config: SegdConfig,
+        settings: NodeSettings,
+        objects: Option<Arc<dyn ObjectStore>>,
+    ) -> anyhow::Result<Server> {
         let tls = TlsMaterial::load(&config.tls)?;
         let client = MetaClient::new(&config.metad, &tls, &config.grpc, Default::default())?;
         let DataDir {
@@ -140,10 +147,21 @@ impl Server {
             tls: tls.clone(),
             role: Role::Segd,
         };
-        let fills = Fills::new(&config, &nodes, &store, &inbox, &counters, &background);
+        let parts = (&client, &store, &inbox);
+        let bucket = Bucket::open(&config, objects, parts, &background, &registry)?;
+        let fills = Fills::new(
+            &config,
+            &nodes,
+            &store,
+            &inbox,
+            &counters,
+            &background,
+            bucket.clone(),
+        );
         let meta_backup = MetaBackup::new(client.clone(), store.home(), &registry);
         let metad = Arc::new(MetadLink {
             backup: Arc::clone(&meta_backup),
+            bucket: bucket.clone(),
             marked: tokio::sync::watch::Sender::new(seam_wire::codec::OLDEST_LEVEL),
             fills: Arc::clone(&fills),
             client,
@@ -188,6 +206,7 @@ impl Server {
             max_streams: config.quic.max_bidi_streams,
             fills: Arc::clone(&fills),
             meta_backup,
+            bucket: bucket.clone(),
             health: Arc::clone(&metad.health),
             inbox,
             store: Arc::clone(&store),
@@ -211,6 +230,9 @@ impl Server {
         tasks.spawn(seam_work::task(fills.run()));
         tasks.spawn(seam_work::task(backups));
         tasks.spawn(seam_work::task(trim));
+        if let Some(bucket) = bucket {
+            tasks.spawn(seam_work::task(bucket.keep_cache_trimmed()));
+        }
         tasks.spawn(seam_work::task(accept_loop(acceptor, greeter, shared)));
         tasks.spawn(seam_work::task(Arc::clone(&metad).watch()));
         tasks.spawn(seam_work::task(Arc::clone(&metad).keep_history_stored()));
@@ -259,6 +281,7 @@ impl Server {
         self.stop.cancel();
         self.endpoint.close(quic::code::SHUTDOWN, b"segd stops");
         self.tasks.shutdown().await;
+        self.metad.bucket.iter().for_each(|it| it.drop_jobs());
         if let Err(error) = self.metad.store_history().await {
             tracing::warn!("{error:#}; check the disk");
         }

@@ -1,8 +1,10 @@
 //! Serves reads: streams a segment's committed batches to a router, following the segment as it
-//! grows, and answers queries for its committed end.
+//! grows, and answers queries for its committed end. What the node cannot read from its disk, it
+//! reads from the segment's object, if there is one.
 
+use crate::bucket::{ObjectError, ObjectReader};
 use crate::credit::Credit;
-use crate::delivery::{Delivery, TailShares};
+use crate::delivery::{Delivery, Records, TailShares};
 use crate::listen::StreamContext;
 use crate::store::{Published, ReadError};
 use seam_transport::quic::SendStream;
@@ -10,7 +12,7 @@ use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
 use seam_wire::message::Form;
-use seam_wire::msg::{FromSegd, ToSegd};
+use seam_wire::msg::{Decision, FromSegd, ToSegd};
 use seam_wire::{Offset, RangeId, SegmentId};
 use segd_core::io::Input;
 use std::time::Duration;
@@ -87,8 +89,97 @@ async fn take_credits(reader: &mut FrameReader, credit: &Credit) {
     }
 }
 
+/// What a tail has sent so far.
+struct Progress {
+    is_opened: bool,
+    /// The offset of the next record; `None` for the segment's start.
+    next: Option<Offset>,
+}
+
 async fn follow(
     tail: TailRequest,
+    writer: &mut FrameWriter,
+    credit: &Credit,
+    shares: &TailShares,
+    shared: &StreamContext,
+) -> Result<(), WireError> {
+    let mut progress = Progress {
+        is_opened: false,
+        next: tail.from,
+    };
+    let Err(error) = follow_log(tail, &mut progress, writer, credit, shares, shared).await else {
+        return Ok(());
+    };
+    let Some(mut reader) = shared.object_reader(tail.segment).await else {
+        return Err(error);
+    };
+    let reader = &mut reader;
+    Box::pin(follow_object(
+        tail, progress, reader, writer, credit, shares, shared,
+    ))
+    .await
+}
+
+/// Sends the rest of a sealed segment from its object.
+async fn follow_object(
+    tail: TailRequest,
+    progress: Progress,
+    reader: &mut ObjectReader,
+    writer: &mut FrameWriter,
+    credit: &Credit,
+    shares: &TailShares,
+    shared: &StreamContext,
+) -> Result<(), WireError> {
+    let (segment, start, decision) = (tail.segment, reader.start(), reader.decision());
+    let opened = Frame::new(FromSegd::TailOpened { start: Some(start) }).segment(segment);
+    if !progress.is_opened && writer.write(&opened.form(tail.form)).await.is_err() {
+        return Ok(());
+    }
+    let mut next = first_offset(segment, progress.next, start)?;
+    let end = tail.until.unwrap_or(decision.end).min(decision.end);
+    let mut delivery = Delivery {
+        segment,
+        records: Records::Object(reader),
+        credit,
+        shares,
+        shared,
+    };
+    while next < end {
+        credit.until_enough().await;
+        match delivery.send(writer, next..end, None).await? {
+            Some(through) => next = through,
+            None => return Ok(()),
+        }
+    }
+    if tail.until.is_none_or(|until| next < until) {
+        send_end(writer, segment, decision).await;
+    }
+    Ok(())
+}
+
+/// Returns where a tail begins. An offset past the end is no error: `End` then names the successor,
+/// even before metad knows it.
+fn first_offset(
+    segment: SegmentId,
+    from: Option<Offset>,
+    start: Offset,
+) -> Result<Offset, WireError> {
+    let next = from.unwrap_or(start);
+    if next < start {
+        let detail = format!("{segment} starts at {start}, after the requested offset {next}");
+        return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
+    }
+    Ok(next)
+}
+
+async fn send_end(writer: &mut FrameWriter, segment: SegmentId, Decision { end, next }: Decision) {
+    let frame = Frame::new(FromSegd::End { end, next }).segment(segment);
+    let _ = writer.write(&frame).await; // This fails only if the router has left.
+}
+
+async fn follow_log(
+    tail: TailRequest,
+    progress: &mut Progress,
     writer: &mut FrameWriter,
     credit: &Credit,
     shares: &TailShares,
@@ -104,22 +195,16 @@ async fn follow(
     if writer.write(&opened.form(tail.form)).await.is_err() {
         return Ok(());
     }
+    progress.is_opened = true;
     let is_begun = |p: &Published| p.start.is_some() || p.deleted.is_some() || !p.serves;
     let begun = wait(&mut published, is_begun).await?;
     check_serves(segment, from, &begun)?;
-    let start = begun.start.unwrap_or_default();
-    let mut next = from.unwrap_or(start);
+    let mut next = first_offset(segment, from, begun.start.unwrap_or_default())?;
     // A tail without an offset was opened ahead of a roll, so its first records join that trace.
     let mut fresh = begun.roll_trace.filter(|_| from.is_none());
-    // An offset past the end is no error: `End` then names the successor, even before metad knows
-    // it.
-    if next < start {
-        let detail = format!("{segment} starts at {start}, after the requested offset {next}");
-        return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
-    }
-    let delivery = Delivery {
+    let mut delivery = Delivery {
         segment,
-        log: &log,
+        records: Records::Log(&log),
         credit,
         shares,
         shared,
@@ -134,9 +219,8 @@ async fn follow(
                 credit.until_enough().await;
                 continue;
             }
-            let sent = delivery.send(writer, next..end, fresh.take()).await;
-            match sent.map_err(|error| cannot_read(segment, &error))? {
-                Some(through) => next = through,
+            match delivery.send(writer, next..end, fresh.take()).await? {
+                Some(through) => (next, progress.next) = (through, Some(through)),
                 None => return Ok(()),
             }
             if log.first_delivery() {
@@ -150,11 +234,7 @@ async fn follow(
         if let Some(decision) = bounds.decision
             && next >= decision.end
         {
-            let end = FromSegd::End {
-                end: decision.end,
-                next: decision.next,
-            };
-            let _ = writer.write(&Frame::new(end).segment(segment)).await;
+            send_end(writer, segment, decision).await;
             return Ok(());
         }
         let now = wait(&mut published, |p| *p != bounds).await?;
@@ -224,6 +304,11 @@ pub fn cannot_read(segment: SegmentId, error: &ReadError) -> WireError {
         tracing::error!(%segment, %error, "cannot read a committed record from this replica");
     }
     WireError::retry(ErrorCode::Unavailable, error.to_string())
+}
+
+pub fn cannot_get(error: ObjectError) -> WireError {
+    let detail = format!("this node cannot read the segment's object: {error}");
+    WireError::retry(ErrorCode::Unavailable, detail)
 }
 
 /// Returns the segment's bounds. During a switch it waits for the decision, because the successor

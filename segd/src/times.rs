@@ -2,7 +2,7 @@
 
 use crate::listen::StreamContext;
 use crate::store::{CopyCheck, SegmentLog};
-use crate::tails::{cannot_read, check_serves, unknown};
+use crate::tails::{cannot_get, cannot_read, check_serves, unknown};
 use seam_wire::msg::TimeHint;
 use seam_wire::{ErrorCode, Offset, SegmentId, WireError};
 use segd_core::pace::Lane;
@@ -10,13 +10,38 @@ use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 /// How long a look-up waits for an index. A router leaves a node that is silent much longer.
 const BUILD_WAIT: Duration = Duration::from_millis(300);
 
-/// Returns `None` while the node builds the index. Fails if it may not serve all of `offsets`.
+/// Returns `None` while the node builds or fetches the index. Fails if neither its copy nor the
+/// segment's object can answer for all of `offsets`.
 pub async fn find(
+    segment: SegmentId,
+    offsets: Range<Offset>,
+    target_ms: i64,
+    shared: &StreamContext,
+) -> Result<Option<TimeHint>, WireError> {
+    let error = match find_in_log(segment, offsets.clone(), target_ms, shared).await {
+        Ok(hint) => return Ok(hint),
+        Err(error) => error,
+    };
+    let mut reader = shared.object_reader(segment).await.ok_or(error)?;
+    let (bucket, deadline) = (Arc::clone(reader.bucket()), Instant::now() + BUILD_WAIT);
+    let found = timeout_at(deadline, async {
+        let _turn = bucket.read_turn().await;
+        Box::pin(reader.find_time(&offsets, target_ms)).await
+    });
+    let hint = found.await.unwrap_or(Ok(None)).map_err(cannot_get)?;
+    // The router asks again at once.
+    if hint.is_none() {
+        sleep_until(deadline).await;
+    }
+    Ok(hint)
+}
+
+async fn find_in_log(
     segment: SegmentId,
     offsets: Range<Offset>,
     target_ms: i64,

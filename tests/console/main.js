@@ -4,7 +4,12 @@ const puppeteer = require('puppeteer-core');
 const { Cluster } = require('./cluster');
 const { Tab } = require('./tab');
 
-const PARTS = { pages: require('./pages'), safety: require('./safety'), scale: require('./scale') };
+const PARTS = {
+  pages: require('./pages'),
+  bucket: require('./bucket'),
+  safety: require('./safety'),
+  scale: require('./scale'),
+};
 
 async function passes(name, test, browser, cluster) {
   const tab = await Tab.create(browser, cluster.url);

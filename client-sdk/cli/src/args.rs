@@ -1,8 +1,8 @@
 //! The top level of the command line: the subcommands and their help.
 
 use crate::cmd::{
-    access, cluster, completion, console, consume, group, metad, nodes, observe, produce, quota,
-    range, ready, roll, routers, status, topic, txn,
+    access, bucket, cluster, completion, console, consume, group, metad, nodes, observe, produce,
+    quota, range, ready, roll, routers, status, topic, txn,
 };
 use crate::dev;
 use crate::global::Global;
@@ -61,6 +61,9 @@ pub enum CliCommand {
     /// List, set or remove the quotas of principals.
     #[command(subcommand)]
     Quota(quota::QuotaCommand),
+    /// Show the cluster's bucket, flush the newest records into it, or adopt it after a restore.
+    #[command(subcommand)]
+    Bucket(bucket::BucketCommand),
     /// List the segd nodes; check, drain or remove one.
     Nodes(nodes::Nodes),
     /// List the routers with their zones and loads, or remove one.

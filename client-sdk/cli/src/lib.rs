@@ -96,6 +96,7 @@ async fn run(cli: Cli) -> Result<()> {
         CliCommand::Roll(roll) => roll.run(global, &mut out).await,
         CliCommand::Range(range) => range.run(global, &mut out).await,
         CliCommand::Quota(quota) => quota.run(global, &mut out).await,
+        CliCommand::Bucket(bucket) => bucket.run(global, &mut out).await,
         CliCommand::Nodes(nodes) => nodes.run(global, &mut out).await,
         CliCommand::Routers(routers) => routers.run(global, &mut out).await,
         CliCommand::Metad(metad) => metad.run(global, &mut out).await,

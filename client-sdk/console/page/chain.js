@@ -15,9 +15,23 @@ const AMOUNTS = {
   millis: (ms) => duration(ms * 1000),
 };
 
-/** Returns the nodes that should have a segment, each with the condition of its copy. */
-const holders = ({ copies, replicas }) =>
-  copies.holders.length ? copies.holders : replicas.map((node) => ({ node, condition: 'unknown' }));
+/** The bucket is drawn like a node, in the last lane. */
+const BUCKET = Infinity;
+const laneName = (node) => (node === BUCKET ? 'bucket' : `segd-${node}`);
+
+/** Returns the places that should have a segment, each with the condition of its copy. */
+function holders({ copies, replicas, object }) {
+  if (object) {
+    const condition = object.is_bad ? 'damaged' : 'confirmed';
+    return [...copies.holders, { node: BUCKET, condition }];
+  }
+  if (copies.holders.length) return copies.holders;
+  return replicas.map((node) => ({ node, condition: 'unknown' }));
+}
+
+/** Returns the lane through which the thread runs: the primary's, until only the bucket is left. */
+const leader = (segment) =>
+  (segment?.object && !segment.copies.holders.length ? BUCKET : segment?.replicas[0]);
 
 /** Returns the columns from right to left, up to one that lies outside the picture. */
 function arrange(range, head, width) {
@@ -64,7 +78,7 @@ export function Chain({ topic, range, gauge: newest, stale, compact }) {
       <${Notice} text=${range.compaction?.failure
         && `The last pass of compaction failed: ${range.compaction.failure}`} />
       <div class="chain" style=${{ '--lane': `${lanePx}px`, '--lanes': String(lanes.length) }}>
-        <div class="names">${lanes.map((node) => html`<div>segd-${node}</div>`)}</div>
+        <div class="names">${lanes.map((node) => html`<div>${laneName(node)}</div>`)}</div>
         <div class="track" ref=${element}>
           ${width > 0 && columns.map((column, at) => html`
             <${Column} key=${column.segment.id} ...${column} middle=${middle}
@@ -99,9 +113,9 @@ function compacted(state) {
 }
 
 function Column({ segment, prior, left, size, middle, fill, href }) {
-  const { id, state, replicas: [primary] } = segment;
+  const [{ id, state }, primary] = [segment, leader(segment)];
   const isSealed = state === 'sealed';
-  const [from, to] = [middle(prior?.replicas[0]), middle(primary)];
+  const [from, to] = [middle(leader(prior)), middle(primary)];
   const label = { open: `${id} · head`, sealed: id > 9999 ? `…${String(id).slice(-3)}` : id };
   return html`
     <a class="segment ${state}" href=${isSealed ? href : null} title=${describe(segment)}
@@ -128,7 +142,7 @@ function describe(segment) {
     `Segment ${id}, ${state}`,
     start !== null && `from offset ${number(start)}`,
     end !== null && `${count(end - start, 'record')}, ${bytes(segment.bytes)}`,
-    ...holders(segment).map(({ node, condition }) => `segd-${node}: ${condition}`),
+    ...holders(segment).map(({ node, condition }) => `${laneName(node)}: ${condition}`),
   ].filter(Boolean).join('\n');
 }
 

@@ -1,6 +1,7 @@
-// The page Cluster: the verdict of `seam status`, the three tiers, and the repairs.
+// The page Cluster: the verdict of `seam status`, the three tiers, the repairs and the bucket.
 
 import { useReading } from './api.js';
+import { Bucket } from './bucket.js';
 import { bytes, count, duration, number, sum } from './format.js';
 import { html, useRef } from './libraries.js';
 import { Card, Figures, Live, Meter, Sentence, State, Trouble } from './parts.js';
@@ -31,9 +32,11 @@ export function useCluster(pauseMs) {
 export function Cluster({ cluster }) {
   const [survey, nodes] = [cluster.value?.survey, cluster.nodes];
   return html`
-    <${Live} reading=${cluster}>${({ reasons, omitted }) => html`
+    <${Live} reading=${cluster}>${({ reasons, omitted, bucket }) => html`
       <${Verdict} survey=${survey} reasons=${reasons} omitted=${omitted} />
       <${Repairs} survey=${survey} />
+      ${bucket && html`
+        <${Bucket} totals=${survey.bucket.total} aside=${bucket.url} loss=${bucket.loss} />`}
       <div class="pair">
         <${Peers} title="router" aside="serves the clients" peers=${routers(survey)} />
         <${Peers} title="metad" aside="places the segments" peers=${survey.metad} />

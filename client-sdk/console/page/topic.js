@@ -2,6 +2,7 @@
 // A second topic can stand beside the first, on the same scale.
 
 import { session, useReading } from './api.js';
+import { Bucket } from './bucket.js';
 import { Chain, Legend } from './chain.js';
 import { Chart } from './chart.js';
 import { count, duration, go, link, number, sum } from './format.js';
@@ -49,7 +50,7 @@ export function Topic({ place }) {
 function Ranges({ topic, first, named, ...scale }) {
   const span = { topic, first, count: session.span };
   const [chains, heads] = [useReading('topic', span, 350), useReading('heads', span, 300)];
-  const { ranges = [], config } = chains.value?.topic ?? {};
+  const { ranges = [], config, bucket } = chains.value?.topic ?? {};
   const rolls = chains.value?.rolls ?? [];
   const segments = html`
     <${Card} key="segments" title=${named ? topic : 'Segments'} aside=${config && [
@@ -67,6 +68,9 @@ function Ranges({ topic, first, named, ...scale }) {
     <//>`;
   const latency = html`<${Latency} key="latency" span=${span} rolls=${rolls} ...${scale} />`;
   const cards = ranges.length > 2 ? [latency, segments] : [segments, latency];
+  if (bucket) {
+    cards.push(html`<${Bucket} key="bucket" totals=${bucket} aside="All ranges of the topic" />`);
+  }
   if (chains.value?.kafka.length > 0) {
     cards.push(html`
       <${Card} key="kafka" title="Set by Kafka's clients">

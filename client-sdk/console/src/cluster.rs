@@ -4,6 +4,7 @@ use crate::console::Shared;
 use crate::failure::Failure;
 use crate::readings::{Found, Shown};
 use axum::Json;
+use seam_ops::bucket::view;
 use seam_ops::health::{Finding, Survey};
 use seam_wire::gauges::MAX_SPAN;
 use seam_wire::topic::{SettingUnit, TopicSetting};
@@ -57,9 +58,12 @@ async fn take_survey(client: Client) -> Result<Found, Failure> {
     let omitted = found - count(&survey.findings);
     let stuck = survey.ranges.drain(..).filter(|it| it.stuck.is_some());
     let stuck_topics = BTreeSet::from_iter(stuck.map(|range| range.topic));
+    let words = |bucket| json!({ "url": view::urls(bucket), "loss": view::loss(bucket) });
+    let bucket = survey.bucket.as_ref().map(words);
     Ok(Found {
         value: json!({
             "survey": survey, "reasons": reasons, "omitted": omitted, "stuck_topics": stuck_topics,
+            "bucket": bucket,
         }),
         rest_ms: 2_000 + survey.range_count / 2,
     })

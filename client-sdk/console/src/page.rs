@@ -16,8 +16,9 @@ static FILES: &[(&str, &str, &str)] = files! {
     "image/svg+xml": "icon.svg";
     "text/css; charset=utf-8": "style.css" "pictures.css" "vendor/uPlot.min.css";
     "text/javascript; charset=utf-8":
-        "actions.js" "api.js" "app.js" "chain.js" "chart.js" "cluster.js" "format.js" "groups.js"
-        "libraries.js" "parts.js" "record.js" "records.js" "roll.js" "topic.js" "topics.js"
+        "actions.js" "api.js" "app.js" "bucket.js" "chain.js" "chart.js" "cluster.js" "format.js"
+        "groups.js" "libraries.js" "parts.js" "record.js" "records.js" "roll.js" "topic.js"
+        "topics.js"
         "vendor/hooks.umd.js" "vendor/htm.umd.js" "vendor/preact.umd.js" "vendor/uPlot.iife.min.js";
 };
 

@@ -74,7 +74,7 @@ pub enum TailInput {
     Damaged { detail: String },
     /// The answer to `AskEnd`: the committed end, or `None` if the query failed.
     EndKnown { end: Option<Offset> },
-    /// The router has records, and the client's quota or an open transaction holds them back.
+    /// The router has records, and a quota, an open transaction or the bucket holds them back.
     Throttled,
     /// The timer fired.
     Tick,
@@ -208,7 +208,11 @@ impl Machine for Tail {
             }
             TailInput::EndKnown { end } => self.on_end_known(now, end),
             TailInput::Throttled => {
-                self.failing_since = None;
+                match &mut self.no_copy_heard {
+                    // The next router waits for the same bucket, perhaps longer than the window.
+                    Some((from, at)) if *from >= expected => *at = now,
+                    Some(_) | None => self.failing_since = None,
+                }
                 self.wait_for_batch(now, self.settings.silence_us);
             }
             TailInput::Tick if self.next_deadline().is_none_or(|due| now < due) => {}

@@ -409,6 +409,35 @@ fn a_missing_copy_is_reported_once_after_a_second_router_confirms_it() {
     }
 }
 
+#[test]
+fn routers_that_each_wait_long_for_the_bucket_confirm_it_and_end_a_bounded_read() {
+    let (start, mut out) = (Offset(4), Vec::new());
+    let code = ErrorCode::NoCopy {
+        from: start,
+        end: None,
+    };
+    let settings = TailSettings {
+        give_up_us: Some(30_000_000),
+        ..TailSettings::default()
+    };
+    let mut tail = Tail::new(TailFrom::Offset(start), settings);
+    tail.step(Tick(0), TailInput::Start, &(), &mut out);
+    for second in 0..66 {
+        let input = match second % 22 {
+            0 => TailInput::Opened { start },
+            20 => TailInput::Refused {
+                error: WireError::retry(code, "the bucket hangs"),
+            },
+            21 => TailInput::Tick,
+            _ => TailInput::Throttled,
+        };
+        tail.step(Tick(second * 1_000_000), input, &(), &mut out);
+    }
+    out.retain(|it| !matches!(it, TailEffect::Open { .. }));
+    let is_right = matches!(out[..], [TailEffect::NoCopy(_), TailEffect::Fail(_)]);
+    assert!(is_right, "{out:?}");
+}
+
 /// The router may be cut off together with an old primary.
 #[test]
 fn a_tail_that_has_been_open_does_not_believe_an_earlier_end() {

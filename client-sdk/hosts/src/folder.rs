@@ -68,6 +68,13 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
              `seam acl add` once it runs"
         ),
     )?;
+    require(
+        wanted.bucket().is_none() || wanted.bucket() == plan.bucket(),
+        format!(
+            "{shown} holds this cluster without this bucket; set bucket.url below \
+             [settings.segd] in {PLAN}, and run `seam cluster renew`"
+        ),
+    )?;
     if !dir.join(CA_KEY).exists() && !dir.join(CA).exists() {
         let (_, own) = Authority::generate("Seamlog CA")?;
         written(dir, fs::create_dir_all(dir.join("tls")))?;

@@ -4,6 +4,7 @@
 use crate::archive::{self, Files};
 use crate::error::{HostsError, Result, require};
 use crate::files::{self, written};
+use crate::plan::bucket_url;
 use crate::settings::CA;
 use crate::unit::{self, call};
 use crate::{Slot, Tier, folder};
@@ -14,6 +15,9 @@ use std::net::{ToSocketAddrs, UdpSocket};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+/// systemd reads the variables for the bucket from this file, and gives them only to the nodes.
+const BUCKET_VARIABLES: &str = "bucket.env";
 
 /// What [`run`] did.
 #[derive(Debug, Default)]
@@ -127,6 +131,11 @@ fn compare(dir: &Path, new: &Files) -> Result<Joined> {
                 joined.warnings.extend(kept_data(slot, &data_dir));
             }
         }
+        // A bucket that is out of reach must not keep a host from renewing its certificates.
+        let known = old.as_deref().and_then(bucket_folder);
+        if let Some(folder) = bucket_folder(text).filter(|new| Some(new) != known.as_ref()) {
+            unit::require_bucket_folder(dir, slot, &folder)?;
+        }
         if let Some(old) = old.filter(|old| old != text) {
             if let Some((ours, theirs)) = setting(&old, "name").zip(setting(text, "name")) {
                 let why = format!("this machine runs {ours}, not {theirs}; {remedy}");
@@ -136,6 +145,13 @@ fn compare(dir: &Path, new: &Files) -> Result<Joined> {
         } else if unit::is_stale(dir, slot)? {
             joined.pending.push(slot);
         }
+    }
+    let credentials = dir.join(BUCKET_VARIABLES);
+    if (credentials.metadata()).is_ok_and(|found| found.mode() & 0o077 != 0) {
+        joined.warnings.push(format!(
+            "others than root may read the bucket's credentials; run `chmod 600 {}`",
+            credentials.display()
+        ));
     }
     let nodes = joined.enabled.iter().filter(|slot| slot.tier == Tier::Segd);
     let data_dirs = nodes.filter_map(|slot| setting(&new[&slot.file()], "data_dir"));
@@ -187,6 +203,12 @@ fn certificates(pem: &str) -> impl Iterator<Item = &str> {
 fn setting(settings: &str, key: &str) -> Option<String> {
     let table: toml::Table = toml::from_str(settings).ok()?;
     table.get(key)?.as_str().map(String::from)
+}
+
+/// Returns the folder that these settings name as the bucket.
+fn bucket_folder(settings: &str) -> Option<PathBuf> {
+    let table: toml::Table = toml::from_str(settings).ok()?;
+    Some(bucket_url(&table)?.strip_prefix("file://")?.into())
 }
 
 fn stage(dir: &Path, staged: &Path, new: &Files) -> Result<()> {

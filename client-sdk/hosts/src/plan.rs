@@ -64,6 +64,28 @@ impl Plan {
         metad.insert("access".to_owned(), access.into());
     }
 
+    /// Gives all nodes the bucket at `url`. Refuses what is no such URL or may hold credentials,
+    /// and does not repeat it. A node checks the rest when its host joins.
+    pub fn use_bucket(&mut self, url: &str) -> Result<()> {
+        let starts = |start: &&str| url.len() > start.len() && url.starts_with(start);
+        let is_cloud = ["s3://", "gs://", "az://"].iter().any(starts) && !url.contains('@');
+        require(
+            (is_cloud || starts(&"file:///")) && !url.contains(['?', '#']),
+            "write the bucket as s3://NAME, gs://NAME, az://CONTAINER or file:///FOLDER, without \
+             credentials; those belong in /etc/seamlog/bucket.env on each host of segd",
+        )?;
+        let mut bucket = toml::Table::new();
+        bucket.insert("url".to_owned(), url.into());
+        let segd = self.settings.entry(Tier::Segd).or_default();
+        segd.insert("bucket".to_owned(), bucket.into());
+        Ok(())
+    }
+
+    /// Returns the URL of the nodes' bucket, if they have one.
+    pub fn bucket(&self) -> Option<&str> {
+        bucket_url(self.settings.get(&Tier::Segd)?)
+    }
+
     /// Returns the operator's first rules.
     pub(crate) fn first_rules(&self) -> Option<&toml::Value> {
         self.settings
@@ -217,6 +239,11 @@ impl Plan {
     }
 }
 
+/// Returns `bucket.url` from a node's settings.
+pub(crate) fn bucket_url(settings: &toml::Table) -> Option<&str> {
+    settings.get("bucket")?.get("url")?.as_str()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -258,6 +285,22 @@ mod tests {
         ] {
             let error = plan(common, metad).unwrap_err().to_string();
             assert!(error.contains(why), "{common}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_bucket_reaches_only_the_nodes_and_never_with_credentials() {
+        let mut plan = plan("a b c", "").unwrap();
+        for url in ["s3://id:key@b", "az://b?sig=key", "b", "s3://", "file://b"] {
+            let error = plan.use_bucket(url).unwrap_err().to_string();
+            assert!(!error.contains("key") && plan.bucket().is_none(), "{url}");
+        }
+        plan.use_bucket("s3://b/prefix").unwrap();
+        for process in plan.processes() {
+            let file = crate::settings::server(&plan, process).unwrap();
+            let is_node = process.slot.tier == Tier::Segd;
+            let url = is_node.then_some("s3://b/prefix");
+            assert_eq!(bucket_url(&toml::from_str(&file).unwrap()), url);
         }
     }
 

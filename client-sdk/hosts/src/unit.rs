@@ -13,14 +13,9 @@ pub fn require_writable(dir: &Path, slot: Slot, data_dir: &Path) -> Result<()> {
     if data_dir.starts_with(&own) {
         return Ok(());
     }
-    let is_allowed = property(slot, "ReadWritePaths")?
-        .split_whitespace()
-        .any(|path| data_dir.starts_with(path.trim_start_matches(['-', '+'])));
-    let group = written(dir, dir.metadata())?.gid();
-    let is_owned = data_dir.metadata().is_ok_and(|found| found.gid() == group);
     let (unit, shown) = (slot.unit(), data_dir.display());
     require(
-        is_allowed && is_owned,
+        may_write(dir, slot, data_dir)?,
         format!(
             "{unit} may not write to {shown}, so nothing has changed; remove data_dir from \
              hosts.toml, renew, and mount the disk at {own}\nor run `install -d -o seamlog -g \
@@ -28,6 +23,29 @@ pub fn require_writable(dir: &Path, slot: Slot, data_dir: &Path) -> Result<()> {
              {unit}`, and join again; then stop the unit, move its data, and start it"
         ),
     )
+}
+
+/// Refuses the `folder` of a bucket if the unit cannot write to it.
+pub fn require_bucket_folder(dir: &Path, slot: Slot, folder: &Path) -> Result<()> {
+    let (unit, shown) = (slot.unit(), folder.display());
+    require(
+        may_write(dir, slot, folder)?,
+        format!(
+            "{unit} may not write to the bucket {shown}, so nothing has changed; mount the shared \
+             file system, run `install -d -o seamlog -g seamlog {shown}`, and join again\nunless \
+             the folder is in /var/lib/seamlog/bucket, also add ReadWritePaths={shown} below \
+             [Service] with `systemctl edit {unit}`"
+        ),
+    )
+}
+
+/// Tells whether the unit's sandbox lets it write to `folder`, and that has the unit's group.
+fn may_write(dir: &Path, slot: Slot, folder: &Path) -> Result<bool> {
+    let is_allowed = property(slot, "ReadWritePaths")?
+        .split_whitespace()
+        .any(|path| folder.starts_with(path.trim_start_matches(['-', '+'])));
+    let group = written(dir, dir.metadata())?.gid();
+    Ok(is_allowed && folder.metadata().is_ok_and(|found| found.gid() == group))
 }
 
 /// Records that the unit's present process has not read the new settings in `dir`.

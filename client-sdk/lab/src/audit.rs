@@ -5,11 +5,15 @@ use crate::files::cannot;
 use crate::{Lab, LabRole};
 use anyhow::{Context, Result, ensure};
 use seam_wire::batch::BatchHeader;
+use seam_wire::bucket::ObjectName;
 use seam_wire::envelope::{self, EnvelopeKind};
-use seamlog::{Admin, HealthState, SegmentInfo, SegmentStatus, TopicInfo};
+use seam_wire::{RangeId, SegmentId};
+use seamlog::{
+    Admin, BucketHealth, ClusterHealth, HealthState, SegmentInfo, SegmentStatus, TopicInfo,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-use std::{fs, path::Path};
+use std::{fs, path::Path, path::PathBuf};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -23,6 +27,10 @@ pub struct CopyAudit {
     /// Number of files of sealed segments on nodes that are no longer their holders. metad has
     /// such a spare deleted after `repair.spare_ms`.
     pub spares: u64,
+    /// Number of sealed segments that only the bucket has.
+    pub offloaded: u64,
+    /// Number of objects that were read. It is 0 unless the bucket is a folder.
+    pub objects: u64,
 }
 
 impl Lab {
@@ -30,13 +38,16 @@ impl Lab {
     /// many complete and equal files as its topic asks for, and no node has a stray file other than
     /// a spare. After `timeout`, fails with one thing that is wrong. Never passes if a topic has
     /// more segments than metad lists. The cluster should not be under load.
+    ///
+    /// An offloaded segment needs no files. If the bucket is a folder, each good object is checked
+    /// like a copy.
     pub async fn audit(&self, admin: &Admin, timeout: Duration) -> Result<CopyAudit> {
         let began = Instant::now();
         let attempt = async || {
-            let copies = admin.health().await?.copies;
+            let ClusterHealth { copies, bucket, .. } = admin.health().await?;
             let is_settled = copies.state == HealthState::Healthy && copies.moving == 0;
             ensure!(is_settled, "metad reports {copies:?}");
-            self.audit_files(&admin.list_topics().await?)
+            self.audit_files(&admin.list_topics().await?, bucket.as_ref())
         };
         loop {
             match attempt().await {
@@ -46,7 +57,11 @@ impl Lab {
         }
     }
 
-    fn audit_files(&self, topics: &[TopicInfo]) -> Result<CopyAudit> {
+    fn audit_files(
+        &self,
+        topics: &[TopicInfo],
+        bucket: Option<&BucketHealth>,
+    ) -> Result<CopyAudit> {
         let mut ranges = topics.iter().flat_map(|topic| &topic.ranges);
         ensure!(
             !ranges.any(|range| range.truncated),
@@ -73,14 +88,15 @@ impl Lab {
         }
         let mut audit = CopyAudit::default();
         for topic in topics {
-            for segment in topic
-                .segments()
-                .filter(|one| one.state == SegmentStatus::Sealed)
-            {
+            let chains = topic.ranges.iter();
+            let chains = chains.flat_map(|range| range.chain().map(|one| (RangeId(range.id), one)));
+            for (range, segment) in chains.filter(|(_, one)| one.state == SegmentStatus::Sealed) {
                 let name = format!("segment {} of {}", segment.id, topic.name);
                 let (holders, wanted) = (&segment.copies.holders, topic.config.replicas);
+                let object = segment.object.filter(|object| !object.is_bad);
+                let is_offloaded = object.is_some() && holders.is_empty();
                 ensure!(
-                    holders.len() == usize::from(wanted),
+                    is_offloaded || holders.len() == usize::from(wanted),
                     "{name} has the holders {holders:?}"
                 );
                 let mut contents = BTreeSet::new();
@@ -90,13 +106,28 @@ impl Lab {
                     contents.insert(checksums(&path, segment).context(cannot("verify", &path))?);
                     audit.copies += 1;
                 }
-                ensure!(contents.len() == 1, "the copies of {name} differ");
+                let id = SegmentId(segment.id);
+                let object = object.zip(segment.start);
+                let object = object.map(|(it, start)| ObjectName::new(id, range, start, &it));
+                if let Some(path) = object.and_then(|name| object_file(bucket?, &name)) {
+                    contents.insert(checksums(&path, segment).context(cannot("verify", &path))?);
+                    audit.objects += 1;
+                }
+                ensure!(contents.len() <= 1, "the copies of {name} differ");
+                audit.offloaded += u64::from(is_offloaded);
                 audit.segments += 1;
             }
         }
         audit.spares = files.len() as u64;
         Ok(audit)
     }
+}
+
+/// Returns the file of an object, if the bucket is a folder.
+fn object_file(bucket: &BucketHealth, name: &ObjectName) -> Option<PathBuf> {
+    let url = bucket.nodes.iter().find_map(|node| node.url.as_ref())?;
+    let cluster = bucket.backups.last()?.name.cluster;
+    Some(Path::new(url.strip_prefix("file://")?).join(name.path(cluster)))
 }
 
 /// Returns the checksums of the batches in a file. Fails unless the file is closed and has every

@@ -1,6 +1,7 @@
 //! Writes the settings files of the processes and clients. Starting or growing the cluster
 //! overwrites them.
 
+use crate::bucket::{BACKUP_MS, SPARE_MS};
 use crate::files::{cannot, write_toml};
 use crate::relay::{LinkConfig, RelayConfig};
 use crate::{Lab, LabRole, Service, Topology, access, netns, topology::EtcdTable};
@@ -38,6 +39,10 @@ struct ServiceFile {
     quic: Option<QuicConfig>,
     /// For segd on a disk that can fail: a small journal and early syncs.
     limits: Option<toml::Table>,
+    /// With a bucket: its URL for segd, and frequent backups for metad.
+    bucket: Option<toml::Table>,
+    /// For metad with a bucket: a short life for spare copies.
+    repair: Option<toml::Table>,
     /// For routers.
     kafka: Option<KafkaTable>,
 }
@@ -106,6 +111,9 @@ impl Lab {
             sync_age_ms = 500
         };
         let nodes = topology.count(LabRole::Segd);
+        let table = |key: &str, value| toml::Table::from_iter([(key.to_owned(), value)]);
+        let millis = |ms: u64| toml::Value::Integer(ms as i64);
+        let url = topology.bucket.clone().filter(|_| has_data);
         ServiceFile {
             id: has_data.then_some(service.id),
             name: service.name(),
@@ -120,6 +128,11 @@ impl Lab {
             metad: (!is_metad).then(|| peers(topology, LabRole::Metad)),
             quic: (!is_metad).then(quic),
             limits: (service.role == LabRole::Segd && service.disk).then_some(small_journal),
+            repair: (is_metad && url.is_some()).then(|| table("spare_ms", millis(SPARE_MS))),
+            bucket: url.map(|url| match is_metad {
+                true => table("backup_ms", millis(BACKUP_MS)),
+                false => table("url", url.into()),
+            }),
             kafka: service.kafka.map(|listen| KafkaTable {
                 listen,
                 auth: "none",

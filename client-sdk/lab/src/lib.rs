@@ -21,6 +21,7 @@
 
 mod access;
 mod audit;
+mod bucket;
 mod certificates;
 mod config;
 mod console;
@@ -44,6 +45,7 @@ mod storage;
 mod topology;
 
 pub use audit::CopyAudit;
+pub use bucket::{BACKUP_MS, RestoreOptions, SPARE_MS};
 pub use console::NO_CONSOLE;
 pub use disks::{DiskFault, DiskReply};
 pub use files::write_atomically;

@@ -39,6 +39,10 @@ impl Lab {
             topology.overrides = planned.overrides;
             files::write_toml(&self.topology_file(), &topology)?;
         }
+        if let Some(place) = &options.bucket {
+            topology.bucket = Some(self.bucket_url(&topology, place.as_deref())?);
+            files::write_toml(&self.topology_file(), &topology)?;
+        }
         // The relay needs its file. An existing value stays.
         self.set_rtt(self.rtt())?;
         self.create_network(&topology)
@@ -105,13 +109,15 @@ impl Lab {
         stop_all(&processes)
     }
 
-    /// Like [`Lab::stop`], and then deletes the cluster's network and all its files.
+    /// Like [`Lab::stop`], and then deletes the cluster's network and all its files. A bucket
+    /// stays, unless it is [`Lab::own_bucket_dir`].
     pub fn wipe(&self) -> Result<Vec<(String, Shutdown)>> {
         let prefix = self.topology()?.netns;
         let _lock = self.lock()?;
         self.console().stop()?;
         let stopped = stop_all(&self.processes()?)?;
         prefix.as_deref().map_or(Ok(()), netns::remove)?;
+        self.remove_own_bucket()?;
         self.remove_files()?;
         Ok(stopped)
     }

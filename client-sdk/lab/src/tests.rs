@@ -223,3 +223,34 @@ fn wiping_leaves_other_files_alone() -> Result<()> {
     assert!(!lab.root().exists());
     Ok(())
 }
+
+#[test]
+fn a_bucket_reaches_all_nodes_and_only_the_clusters_own_is_deleted() -> Result<()> {
+    let (dir, lab, mut topology) = written("--set metad.repair.spare_ms=9s")?;
+    let outside = dir.path().join("cluster/../outside");
+    for place in [outside.to_str(), None] {
+        topology.bucket = None;
+        topology.bucket = Some(lab.bucket_url(&topology, place)?);
+        assert_eq!(lab.bucket_url(&topology, None).ok(), topology.bucket);
+        write_toml(&lab.topology_file(), &topology)?;
+        lab.write_service_files(&topology)?;
+        let node: Table = read_toml(&lab.config_file("segd-5"))?;
+        assert_eq!(node["bucket"]["url"].as_str(), topology.bucket.as_deref());
+        lab.remove_own_bucket()?;
+        assert!(outside.is_dir() && !lab.own_bucket_dir().exists());
+    }
+    let member: Table = read_toml(&lab.config_file("metad-1"))?;
+    assert_eq!(member["bucket"]["backup_ms"].as_integer(), Some(1_000));
+    assert_eq!(member["repair"]["spare_ms"].as_integer(), Some(9_000));
+    Ok(())
+}
+
+#[test]
+fn a_restore_refuses_a_cluster_with_data() -> Result<()> {
+    let (_dir, lab, _) = written("")?;
+    lab.ensure_no_data()?;
+    fs::write(lab.data_dir("segd-4").join("journal"), "")?;
+    let restored = lab.restore(&Default::default(), &crate::Progress::silent());
+    assert_fails(restored, "segd-4 has data");
+    Ok(())
+}

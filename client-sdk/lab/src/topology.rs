@@ -98,6 +98,10 @@ pub struct ClusterOptions {
     /// prefix. `seam dev down --wipe` does not delete the keys.
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub etcd: Vec<String>,
+    /// Give the nodes a bucket: a folder, or a URL such as s3://NAME with credentials from the
+    /// environment [default: the folder `bucket` in the cluster's directory]. The cluster keeps it.
+    #[arg(long, value_name = "FOLDER|URL")]
+    pub bucket: Option<Option<String>>,
     /// Change a setting of all services of a role, such as segd.limits.cache_bytes=16MiB. Can be
     /// repeated. For a stopped cluster, these flags replace all earlier changes.
     #[arg(long, value_name = "ROLE.KEY=VALUE")]
@@ -116,6 +120,8 @@ pub struct Topology {
     /// Whether metad and segd store their data on disks that can be made to fail.
     #[serde(default)]
     pub disks: bool,
+    /// The URL of the nodes' bucket, if they have one.
+    pub bucket: Option<String>,
     /// `None` if the metad members replicate their log themselves.
     pub(crate) etcd: Option<EtcdTable>,
     /// Changes to the services' settings, oldest first.
@@ -171,6 +177,7 @@ impl Topology {
             zones: count("zones", options.zones, 3)?,
             netns: options.netns.then(netns::new_prefix),
             disks: options.disks,
+            bucket: None,
             etcd: (!options.etcd.is_empty()).then(|| EtcdTable {
                 endpoints: options.etcd.clone(),
                 prefix: format!("/seamlog/dev-{:016x}", rand::random::<u64>()),

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 /// The most names that a sentence lists.
 const LISTED_MAX: usize = 10;
-pub(crate) const UNREADABLE_REMEDY: &str = "bring back absent nodes or disks, or the files that \
-    the nodes' logs name. Only if those are gone for good, see `seam range accept-loss --help`";
+pub(crate) const UNREADABLE_REMEDY: &str = "bring back absent nodes or disks, or the files or \
+    objects that the nodes' logs name. Only if those are gone for good, see \
+    `seam range accept-loss --help`";
 
 /// Joins the first few `items`, and counts the others.
 pub(crate) fn abridged(items: Vec<String>) -> String {

@@ -76,6 +76,24 @@ pub enum OpsError {
     /// metad stopped answering during a removal.
     #[error("cannot follow the removal, whose order stays")]
     RemovalUnobserved(#[source] seamlog::Error),
+    /// No running node has a bucket, and the cluster has never used one.
+    #[error(
+        "this cluster has no bucket: set bucket.url for each node, as docs/operating/bucket.md \
+         shows, or start a local cluster with `seam dev up --bucket`"
+    )]
+    NoBucket,
+    /// The cluster does not write to its bucket. Holds the reason and the remedy.
+    #[error("{0}")]
+    BucketReadOnly(String),
+    /// A flush or an adoption has not finished in time. The cluster goes on with it.
+    #[error("not finished after {} ({doing}): {cause}", span(*.waited))]
+    BucketTimedOut {
+        waited: Duration,
+        /// The step that was not finished.
+        doing: String,
+        /// What held it up, with the remedy.
+        cause: String,
+    },
 }
 
 impl OpsError {
@@ -93,7 +111,10 @@ impl OpsError {
             | Self::NeededNodeReserved(_)
             | Self::DrainTimedOut { .. }
             | Self::RemovalCancelled(_)
-            | Self::RemovalStalled(_) => None,
+            | Self::RemovalStalled(_)
+            | Self::NoBucket
+            | Self::BucketReadOnly(_) => None,
+            Self::BucketTimedOut { .. } => Some(seamlog::ErrorCode::Unavailable),
         }
     }
 }

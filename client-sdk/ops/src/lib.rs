@@ -1,5 +1,6 @@
 //! What operators do with a Seamlog cluster, as a library: judge its health, take samples, explain
-//! rolls, and check, drain or remove nodes. The `seam` command adds arguments and printing.
+//! rolls, flush or adopt the bucket, and check, drain or remove nodes. The `seam` command adds
+//! arguments and printing.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), seam_ops::OpsError> {
@@ -15,6 +16,7 @@
 //! are `Send`, and it prints nothing without [`Progress::on_stderr`] or [`activity::enable`].
 
 pub mod activity;
+pub mod bucket;
 pub mod copies_view;
 pub mod drain;
 mod error;
@@ -39,6 +41,13 @@ fn _futures_are_send(client: &seamlog::Client, sampler: &mut sample::Sampler, ch
     is_send(sample::Sampler::connect(client.config(), None));
     is_send(sampler.take());
     is_send(check.run(admin, "", progress));
+    is_send(bucket::adopt(
+        admin,
+        false,
+        std::time::Duration::ZERO,
+        progress,
+    ));
+    is_send(bucket::flush(admin, std::time::Duration::ZERO, progress));
     is_send(drain::run(admin, &[], progress));
     is_send(removal::order(admin, &[]));
     is_send(removal::wait(admin, &[], progress));

@@ -2,6 +2,7 @@
 //! the settings name no member.
 
 mod access;
+mod bucket;
 mod copies;
 pub(crate) mod forwarded;
 mod members;
@@ -33,7 +34,8 @@ use seam_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
 /// `request_timeout_ms`. Calls that name a missing topic fail with `UnknownTopic`.
 ///
 /// If the settings name no metad member, a router forwards the calls. Those that change nodes or
-/// members, accept or acknowledge a loss, or finish an upgrade then fail with `NotAuthorized`.
+/// members, accept or acknowledge a loss, adopt the bucket, or finish an upgrade then fail with
+/// `NotAuthorized`.
 ///
 /// ```
 /// # seamlog::example::run(async |client, _| {

@@ -190,7 +190,7 @@ impl RangeReader {
             };
             self.roll = frame.trace.map(|trace| (trace, Instant::now()));
             match frame.msg {
-                // The router reads ahead for the outcome of a transaction.
+                // The router reads ahead for the outcome of a transaction, or waits for the bucket.
                 FromRouter::Records { .. } if frame.payload.is_empty() => {
                     return TailInput::Throttled;
                 }

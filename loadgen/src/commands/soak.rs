@@ -8,7 +8,8 @@ use crate::report::claim::{self, JudgedClaim};
 use crate::report::contract::{Environment, RunReport};
 use crate::report::{text::duration, verify_table};
 use crate::verify::faults::{FaultKind, open_lab};
-use crate::verify::{self, FaultTarget, VerifySettings, leaks::LeakDetector};
+use crate::verify::{FaultTarget, VerifySettings, leaks::LeakDetector};
+use crate::verify::{bucket::BucketSizes, transactions};
 use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::SliceRandom};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -32,12 +33,16 @@ After each round, that topic is read back, and every sealed segment must have al
 disks. The first round that fails ends the run and keeps its topics. The run also fails if a process
 leaks memory, file descriptors or segment files.
 
+With --bucket, the run also fails if deleted topics pile up in the bucket. They stay there for
+metad's `bucket.keep_ms`, so start the cluster with `--bucket --set metad.bucket.keep_ms=12s`.
+
 Without --fault all kinds are used, which needs `seam dev up --netns --disks`. On other local
 clusters pass `--fault all,machines`. --rounds has no effect here.
 
 Examples:
   loadgen soak --json soak.json --minutes 10 --fault all
-  loadgen soak --json soak.json --minutes 60 --seed 7 --fault all,links,disks,machines";
+  loadgen soak --json soak.json --minutes 60 --seed 7 --fault all,links,disks,machines
+  loadgen soak --json soak.json --bucket --transactions --compact --fault all,machines,bucket";
 
 #[derive(clap::Args)]
 #[command(after_help = AFTER_HELP)]
@@ -68,13 +73,11 @@ pub async fn run(
     dir: Option<&Path>,
     machine: Environment,
 ) -> anyhow::Result<RunReport> {
-    anyhow::ensure!(
-        !args.verify.transactions,
-        "only `loadgen verify` takes --transactions"
-    );
+    let with_bucket = args.verify.lab_with_bucket(dir)?;
     let (template, mut kinds) = (args.verify.settings(), args.verify.faults.concat());
     if kinds.is_empty() {
         kinds = FaultKind::all().to_vec();
+        kinds.retain(|kind| kind.group() != "bucket" || args.verify.bucket);
     }
     let lab = open_lab(dir, &kinds)?;
     let (seed, count, minutes) = (template.seed, kinds.len(), args.minutes);
@@ -90,6 +93,7 @@ pub async fn run(
     let mut archive = Archive::create(target, name, &template.topic_config).await?;
     let (started, mut leaks) = (Instant::now(), LeakDetector::default());
     let (mut round, mut acked, mut rolls, mut faults) = (0, 0, 0, BTreeMap::new());
+    let mut sizes = BucketSizes::default();
     let mut report = loop {
         round += 1;
         if round * ARCHIVE_BYTES_PER_ROUND <= ARCHIVE_BYTES_MAX {
@@ -113,7 +117,11 @@ pub async fn run(
             // Short pauses stay short, to test victims that return before another node takes over.
             until_survived: false,
         };
-        let mut report = verify::run(target, &settings, Some(cluster), machine.clone()).await?;
+        let (cold, machine) = (with_bucket.as_ref(), machine.clone());
+        let work = args
+            .verify
+            .run(target, &settings, Some(cluster), cold, machine);
+        let mut report = work.await?;
         let audit = lab.audit(&target.client.admin(), template.patience).await;
         report
             .claims
@@ -122,6 +130,9 @@ pub async fn run(
             if let Some(pid) = process.pid()? {
                 leaks.sample(pid, &process.name);
             }
+        }
+        if args.verify.bucket {
+            sizes.sample(target, &lab).await?;
         }
         let found = report.verify.as_ref().expect("`verify` fills in its part");
         acked += found.records_acked;
@@ -144,8 +155,13 @@ pub async fn run(
             break report;
         }
         target.delete_topic(&settings.topic).await;
+        if args.verify.transactions {
+            let topic = transactions::topic_beside(&settings.topic);
+            target.delete_topic(&topic).await;
+        }
     };
     report.claims.push(nothing_grows(&leaks));
+    report.claims.extend(with_bucket.map(|_| sizes.claim()));
     let total: u64 = faults.values().sum();
     println!("{round} rounds: {acked} records acked, {rolls} rolls, {total} faults");
     faults.retain(|kind, _| kind.group() == "machines");

@@ -1,12 +1,18 @@
-//! The arguments of `loadgen verify`. The run itself is [`crate::verify::run`].
+//! The arguments of `loadgen verify`, and the loads that they add to [`crate::verify::run`].
 
-use super::{micros, topic_prefix};
+use super::{CommandError, micros, topic_prefix};
 use crate::cli::{ClusterArgs, TopicArgs};
-use crate::verify::VerifySettings;
-use crate::verify::faults::{FaultKind, parse_kinds};
+use crate::cluster::ClusterTarget;
+use crate::report::contract::{Environment, RunReport};
+use crate::verify::faults::{FaultKind, open_lab, parse_kinds};
+use crate::verify::{self, FaultTarget, VerifySettings, bucket, transactions};
+use futures::FutureExt;
+use lab::Lab;
 use seam_history::Requirements;
+use seam_wire::topic::BucketMode;
 use seam_wire::units::parse_bytes;
-use std::{path::PathBuf, time::Duration};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 const AFTER_HELP: &str = "\
 Producers and tails record everything they send and receive across many rolls. At the end the whole
@@ -22,14 +28,17 @@ until the cluster is healthy again. Name single faults or these groups:
             cut-primary-from-followers, cut-host, lose-packets, loss-and-zombie
   disks     power-loss, power-loss-all, lying-disk, full-disk, failing-disk, slow-disk
   machines  replace-disk, remove-node, remove-dead-node, wipe-member, replace-member
+  bucket    lose-bucket
 A host is metad's leader, the primary and, if there are several routers, one of them.
 `links` needs `seam dev up --netns`, and `disks` needs `seam dev up --disks`. Both need root.
 `machines` destroys disks, and with them the records of topics that have a single replica.
+`bucket` and --bucket need `seam dev up --bucket`.
 
 Examples:
   loadgen verify --json verify.json
   loadgen verify --fault kill-primary --rounds 30
   loadgen verify --fault all --pause-s 30 --transactions
+  loadgen verify --bucket --fault bucket,kill-primary --pause-s 10
   loadgen verify --fault cut-primary,lose-packets,power-loss-all --pause-s 20
   loadgen verify --rate 2000 --segment-bytes 1MiB --duration-s 120 --min-rolls 100";
 
@@ -104,23 +113,60 @@ pub struct VerifyArgs {
     /// records and its offsets.
     #[arg(long)]
     pub transactions: bool,
+    /// Compact the topic of the transactions meanwhile.
+    #[arg(long, requires = "transactions")]
+    compact: bool,
+    /// Move each segment to the bucket a second after its seal, and read it from there. The run
+    /// fails unless it reads segments that no node has.
+    #[arg(long)]
+    pub bucket: bool,
     /// Write the whole history to this file, as JSON.
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
 }
 
 impl VerifyArgs {
+    /// Opens the local cluster in `dir` if `--bucket` is given. Fails unless it has a bucket.
+    pub fn lab_with_bucket(&self, dir: Option<&Path>) -> anyhow::Result<Option<Lab>> {
+        let open = || open_lab(dir, &[FaultKind::LoseBucket]);
+        self.bucket.then(open).transpose()
+    }
+
+    /// Makes one run, with the loads that the flags add. `with_bucket` comes from
+    /// [`Self::lab_with_bucket`].
+    pub async fn run(
+        &self,
+        target: &ClusterTarget,
+        settings: &VerifySettings,
+        faults: Option<FaultTarget>,
+        with_bucket: Option<&Lab>,
+        machine: Environment,
+    ) -> Result<RunReport, CommandError> {
+        let mut work = verify::run(target, settings, faults, machine).boxed_local();
+        if self.transactions {
+            work = transactions::beside(target, settings, self.compact, work).boxed_local();
+        }
+        match with_bucket {
+            Some(lab) => bucket::beside(target, lab, settings, work).await,
+            None => work.await,
+        }
+    }
+
     /// Fills in the defaults, repeats the faults `rounds` times, and with faults raises the append
     /// deadline to 120 s. Each call draws a new topic name, and a new seed if none was given.
     pub fn settings(&self) -> VerifySettings {
         let whole_kib = self.rate * self.record_bytes * SEGMENT_S / 1024 * 1024;
         let default_size = whole_kib.clamp(64 << 10, 1 << 30);
         let deadline_min_s = if self.faults.is_empty() { 1 } else { 120 };
+        let segment_bytes = self.segment_bytes.unwrap_or(default_size);
+        let mut topic_config = self.topic.config(segment_bytes);
+        if self.bucket {
+            topic_config.bucket = BucketMode::On;
+            topic_config.local_age_ms = bucket::LOCAL_AGE_MS;
+        }
         VerifySettings {
             topic: topic_prefix() + "-verify",
-            topic_config: self
-                .topic
-                .config(self.segment_bytes.unwrap_or(default_size)),
+            topic_config,
             record_bytes: self.record_bytes,
             rate_per_s: self.rate,
             producers: self.producers,

@@ -2,6 +2,7 @@
 //! optionally under faults. At the end the run reads the whole topic, and `seam-history` checks the
 //! history.
 
+pub mod bucket;
 mod clients;
 mod compare;
 pub mod faults;

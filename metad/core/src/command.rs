@@ -272,6 +272,8 @@ pub enum Command {
     },
     /// Asks for passes that compact each range through this segment. It needs format level 4.
     RequestCompaction(Vec<(RangeId, SegmentId)>),
+    /// Records a backup in the bucket, or changes the cluster's use of it. It needs format level 4.
+    Bucket(crate::BucketStep),
 }
 
 impl Command {
@@ -289,7 +291,7 @@ impl Command {
             RegisterNode(_) | SetNodeState { .. } => None,
             CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
             AddRanges { .. } | DeleteRecords(_) | RequestCompaction(_) => None,
-            ChangeCopies(_) | AcceptHoles(_) | Depart { .. } => None,
+            ChangeCopies(_) | AcceptHoles(_) | Depart { .. } | Bucket(_) => None,
             PrepareRoot { range, .. } | Trim { range, .. } | Compact { range, .. } => Some(*range),
             AdvanceUptime { .. } | RaiseLevel(_) | RecordTimings { .. } => None,
             Prepare { prior: segment, .. }

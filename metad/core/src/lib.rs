@@ -28,3 +28,4 @@ pub use state::{
     Applied, BrokenInvariant, CandidateCounts, CopyChange, CopyStep, Departure, HistoryMismatch,
     Meta, RangeView, Reservation, RestoreError, SealInfo,
 };
+pub use state::{BucketStep, RestorePoint, Restored, backup_reuse_ms};

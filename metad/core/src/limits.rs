@@ -1,6 +1,6 @@
 //! Settings of the replicated state and of the planner.
 
-use crate::RepairSettings;
+use crate::{BucketSettings, RepairSettings};
 use serde::{Deserialize, Serialize};
 
 /// Time for all replicas of a head to return after the cluster was founded again.
@@ -65,6 +65,7 @@ pub struct PlannerTiming {
     /// Whether the leader moves heads from busy nodes to calm ones.
     pub balance: bool,
     pub repair: RepairSettings,
+    pub bucket: BucketSettings,
     /// The interval at which the leader rechecks ranges and applies their retention.
     pub sweep_ms: u64,
     /// The leader commits the cluster's uptime when the committed one is this far behind.
@@ -88,6 +89,7 @@ impl Default for PlannerTiming {
             rolls_per_node: 16,
             balance: true,
             repair: RepairSettings::default(),
+            bucket: BucketSettings::default(),
             sweep_ms: 1000,
             uptime_commit_ms: 60_000,
             propose_timeout_ms: 5000,

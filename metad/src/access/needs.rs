@@ -6,7 +6,7 @@ use seam_wire::admin::{AdminChange, AdminRequest, GroupNeeds, LogModel};
 use seam_wire::members::MembersRequest;
 use seam_wire::policy::Operation::{self, Alter, AlterConfigs, Create, Delete, Describe, Read};
 use seam_wire::policy::{AccessRequest, PolicyChange};
-use seam_wire::topic::is_internal;
+use seam_wire::topic::{is_group_log, is_internal};
 use seam_wire::txn;
 
 /// What a caller needs. An admin that dials metad has all of these but `Role`.
@@ -41,7 +41,12 @@ pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
         {
             Need::Role(Action::ActAsRouter, Cluster)
         }
+        // Only a router knows where a snapshot lets a group's log start.
+        AdminRequest::Change(AdminChange::DeleteRecords { name, .. }) if is_group_log(name) => {
+            Need::Role(Action::ActAsRouter, Cluster)
+        }
         AdminRequest::CheckIn(it) => Need::Role(Action::ActAsRouter, ProcessName(&it.router)),
+        AdminRequest::FindGarbage(_) => Need::Role(Action::ActAsNode, Cluster),
         AdminRequest::EnsureGroup(needs) => needed_for_group(needs),
         AdminRequest::Change(change) => needed_for_change(change),
         AdminRequest::Access(request) => needed_for_access(request),
@@ -102,6 +107,7 @@ fn needed_for_change(change: &AdminChange) -> Need<'_> {
         | AdminChange::EndReservation { .. }
         | AdminChange::AcceptLoss { .. }
         | AdminChange::AcceptSealedLoss { .. }
+        | AdminChange::AdoptBucket { .. }
         | AdminChange::AcknowledgeLosses => Need::Operate,
     }
 }

@@ -53,6 +53,8 @@ impl Settings for MetadConfig {
         mistakes.positive("limits.rolls_per_node", self.limits.rolls_per_node as u64);
         mistakes.positive("limits.watch_idle_ms", self.limits.watch_idle_ms);
         mistakes.positive("repair.queued_fills", self.repair.queued_fills as u64);
+        mistakes.within("bucket.backup_ms", self.bucket.backup_ms, 100..=1_800_000);
+        mistakes.within("bucket.keep_ms", self.bucket.keep_ms, 1000..=1 << 40);
         self.access.check(mistakes);
         check_members(self, mistakes);
         check_timing(&self.timing, mistakes);

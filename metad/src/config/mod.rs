@@ -7,7 +7,7 @@ mod etcd;
 pub use access::AccessConfig;
 pub use etcd::EtcdConfig;
 
-use metad_core::{PlannerTiming, RepairSettings};
+use metad_core::{BucketSettings, PlannerTiming, RepairSettings};
 use metad_log::LogLimits;
 use metad_log::raft::{RaftMember, RaftSettings, RaftStorageLimits, RaftTiming};
 use seam_transport::TlsPaths;
@@ -60,6 +60,9 @@ pub struct MetadConfig {
     /// Waits and limits for repairing and moving copies.
     #[serde(default)]
     pub repair: RepairSettings,
+    /// The backups of metad in the nodes' bucket. metad itself never talks to the bucket.
+    #[serde(default)]
+    pub bucket: BucketSettings,
     /// Bounds on the log and on watch streams.
     #[serde(default)]
     pub limits: LimitsConfig,
@@ -235,6 +238,7 @@ impl MetadConfig {
             sweep_ms: timing.sweep_ms,
             balance: self.balance,
             repair: self.repair,
+            bucket: self.bucket,
             rolls_per_node: self.limits.rolls_per_node,
             uptime_commit_ms: timing.uptime_commit_ms,
             propose_timeout_ms: timing.propose_timeout_ms,

@@ -1,11 +1,17 @@
 //! `metad --force-new-cluster`: starts a new lineage of a cluster whose log has lost its majority.
 //!
-//! The command takes the newest state that this member's folder or any reachable node has, and
-//! writes it as the start of a new log. It then exits, so that no restart can repeat it.
+//! The command takes the newest state that this member's folder or any reachable node has, or a
+//! backup from the bucket, and writes it as the start of a new log. It then exits, so that no
+//! restart can repeat it.
 //!
 //! A lineage is the cluster's history from one founding on.
 
+mod bucket;
+mod if_blank;
 mod nodes;
+
+pub use bucket::restore_from_bucket;
+pub use if_blank::restore_if_blank;
 
 use crate::config::MetadConfig;
 use crate::entry::LogEntry;
@@ -16,14 +22,23 @@ use metad_log::raft::StoppedMember;
 use seam_transport::TlsMaterial;
 use seam_wire::codec::OLDEST_LEVEL;
 use seam_wire::identity::Lineage;
+use std::path::PathBuf;
 
-/// Founds the cluster again and prints what it did. `from_node` is the address of any node, which
-/// is needed if the member has no log or uses etcd.
+/// Where the new lineage takes its state from.
+pub enum Source {
+    /// The member's folder and the nodes. It needs the address of any node if the member has no log
+    /// or uses etcd.
+    Nodes(Option<String>),
+    /// A file that `segd --fetch-backup` has written.
+    File(PathBuf),
+}
+
+/// Founds the cluster again and prints what it did.
 ///
 /// Fails and leaves the log as it is if a member still runs with a log, a node has a leader, or
-/// etcd has a log. So it does if `from_node` does not answer, no state is found, or the nodes know
-/// another history than this member, or the state's format level is too low.
-pub async fn run(config: &MetadConfig, from_node: Option<String>) -> Result<()> {
+/// etcd has a log. So it does if the named node does not answer, no state is found, or the nodes
+/// know another history than this member, or the state's format level is too low.
+pub async fn run(config: &MetadConfig, source: Source) -> Result<()> {
     let tls = TlsMaterial::load(&config.tls)?;
     claim_folder(
         &config.data_dir,
@@ -35,7 +50,7 @@ pub async fn run(config: &MetadConfig, from_node: Option<String>) -> Result<()> 
         #[cfg(feature = "etcd")]
         {
             let settings = _etcd.settings(config).await?;
-            let (_, state) = new_lineage(Meta::default(), from_node, &tls).await?;
+            let (_, state) = new_lineage(Meta::default(), source, &tls).await?;
             metad_etcd::fill_empty_log(&settings, &state).await?;
             println!("The cluster is founded again in etcd. Start all members as usual.");
             return Ok(());
@@ -45,7 +60,7 @@ pub async fn run(config: &MetadConfig, from_node: Option<String>) -> Result<()> 
     if let Some(name) = member.running_member(&dialer(config, &tls)).await {
         bail!("{name} still runs with a log: stop all members first; nothing was changed");
     }
-    let (lineage, state) = new_lineage(replay(&member)?, from_node, &tls).await?;
+    let (lineage, state) = new_lineage(replay(&member)?, source, &tls).await?;
     member.found_again(lineage.number.into(), &state).await?;
     println!(
         "The cluster is founded again. Start {} as usual, and the others with empty data folders.",
@@ -70,11 +85,11 @@ pub fn replay(member: &StoppedMember) -> Result<Meta> {
 }
 
 /// Returns a lineage above all that the nodes know, and the snapshot with which it starts.
-async fn new_lineage(
-    own: Meta,
-    from_node: Option<String>,
-    tls: &TlsMaterial,
-) -> Result<(Lineage, Vec<u8>)> {
+async fn new_lineage(own: Meta, source: Source, tls: &TlsMaterial) -> Result<(Lineage, Vec<u8>)> {
+    let from_node = match source {
+        Source::Nodes(address) => address,
+        Source::File(path) => return bucket::new_lineage(&own, &path),
+    };
     ensure!(
         from_node.is_some() || own.nodes().next().is_some(),
         "this member has no log that names a node: add --from-node with the address of any node"
@@ -113,11 +128,7 @@ async fn new_lineage(
             newest.version
         );
     }
-    println!(
-        "Warning: this version has its own rules, users and quotas, and the mode `{}`. Whatever \
-         was revoked later works again: check `seam acl list` and `seam user list`.",
-        meta.policy().mode()
-    );
+    warn_of_old_policy(&meta);
     let number = newest
         .lineage
         .number
@@ -128,5 +139,16 @@ async fn new_lineage(
         tag: rand::random(),
     };
     meta.found_again(lineage)?;
+    if !meta.kept_backups().is_empty() {
+        println!("The cluster will only read its bucket until you run `seam bucket adopt`.");
+    }
     Ok((lineage, meta.snapshot()))
+}
+
+fn warn_of_old_policy(meta: &Meta) {
+    println!(
+        "Warning: this version has its own rules, users and quotas, and the mode `{}`. Whatever \
+         was revoked later works again: check `seam acl list` and `seam user list`.",
+        meta.policy().mode()
+    );
 }

@@ -137,6 +137,7 @@ impl Cluster {
             tls: self.ca.paths(&name),
             members: members.collect(),
             etcd: None,
+            bucket: Default::default(),
             access: self.access.clone(),
             balance: true,
             repair: self.repair,

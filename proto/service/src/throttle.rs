@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 use seam_transport::clock::Clock;
-use seam_wire::bucket::TokenBucket;
+use seam_wire::token_bucket::TokenBucket;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -82,6 +82,9 @@ pub struct Inventory {
     /// Each heartbeat has it from format level 4 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub builder: Option<crate::compaction::BuilderReport>,
+    /// Each heartbeat of a node with a bucket has it, from format level 4 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bucket: Option<crate::bucket::BucketReport>,
 }
 
 /// A [`Fill`] that ended without a closed copy.
@@ -115,6 +118,8 @@ pub enum CopyOrder {
     Verify(Vec<SegmentId>),
     /// Build the outputs of a pass of compaction. It needs format level 4.
     Build(crate::compaction::Build),
+    /// Do some work in the bucket. It needs format level 4.
+    Bucket(crate::bucket::BucketJob),
 }
 
 /// An order to build a closed copy from the node's own sound batches and those of other nodes.
@@ -122,6 +127,7 @@ pub enum CopyOrder {
 pub struct Fill {
     pub segment: SegmentId,
     /// The live nodes that have any data of the segment, those with a confirmed copy first.
+    /// [`OBJECT_SOURCE`](crate::bucket::OBJECT_SOURCE) comes last if the segment has an object.
     pub sources: Vec<NodeId>,
     /// The digest that the copy must have; `None` until metad has committed one.
     pub digest: Option<Digest>,

@@ -64,7 +64,13 @@ pub enum FindingCode {
     RepairFailing,
     ZoneFull,
     VerificationOverdue,
+    BucketFailing,
+    BucketReadOnly,
+    BucketBehind,
+    ObjectsDamaged,
+    BucketPublic,
     CompactionOverdue,
+    ManySegments,
     MemberBehind,
     NodeFilling,
     UnderReplicated,
@@ -100,7 +106,8 @@ impl FindingCode {
             | CopiesDiffer | RepairBlocked | RepairFailing | ZoneFull | VerificationOverdue
             | CompactionOverdue | MemberBehind | UnderReplicated | DiskLow | ClockWrong
             | RulesNotEnforced | AdminsMisconfigured | ZoneIndispensable | DiskFilling
-            | Waiting => Severity::Warning,
+            | BucketFailing | BucketReadOnly | BucketBehind | ObjectsDamaged | BucketPublic
+            | ManySegments | Waiting => Severity::Warning,
             NodeFilling | RepairDelayed | Verifying | NodeLeaving | SegmentsCrowded
             | InventoryPending | SingleCopy | MixedReleases | UpgradeUnfinished => Severity::Info,
         }

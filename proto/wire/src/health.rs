@@ -38,6 +38,9 @@ pub struct ClusterHealth {
     /// The loads of the running routers, by name. Empty below format level 4.
     #[serde(default)]
     pub routers: Vec<crate::routers::RouterLoad>,
+    /// `None` if no node has a bucket, and the cluster has never used one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bucket: Option<crate::bucket::BucketHealth>,
 }
 
 /// One reason why writes or repairs do not go on.

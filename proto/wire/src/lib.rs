@@ -42,6 +42,7 @@ pub mod roll;
 pub mod routers;
 pub mod space;
 pub mod table;
+pub mod token_bucket;
 pub mod topic;
 pub mod traps;
 pub mod txn;

@@ -219,6 +219,10 @@ pub struct SegmentView {
     /// in, or has swapped it out. It needs format level 4.
     #[serde(default, skip_serializing_if = "is_default")]
     pub off_chain: bool,
+    /// The segment's object in the bucket. With one, `holders` may be empty. It needs format
+    /// level 4.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub object: Option<Box<crate::bucket::Object>>,
 }
 
 impl SegmentView {
@@ -228,6 +232,7 @@ impl SegmentView {
             holders: spec.replicas.clone(),
             holders_version: 0,
             off_chain: false,
+            object: None,
             spec,
             state,
             primary_incarnation: None,

@@ -258,10 +258,13 @@ pub enum FromSegd {
         #[serde(default)]
         bytes: Option<u64>,
     },
-    /// Answers `FindTime`. `None` while the node builds the index; the router then asks it again.
+    /// Answers `FindTime`. `None` while the node builds or fetches the index. The router then asks
+    /// again.
     TimeFound { hint: Option<TimeHint> },
     /// Answers `Producers`. `None` unless the segment is open, and the node is its primary.
     Producers { all: Option<Vec<ProducerState>> },
+    /// Says four times a second that the tail waits for the bucket. Needs format level 4.
+    Waiting,
 }
 
 /// The write rate and roll latency that the old primary passes on, so that the new primary can

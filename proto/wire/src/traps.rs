@@ -234,6 +234,22 @@ traps! {
     EndAnsweredEarly = "end-answered-early",
     /// A primary does not check the sequence of a transactional batch.
     TransactionalRetryWritten = "transactional-retry-written",
+    /// A sweep takes each object that the state does not name for garbage, even a running upload.
+    SweepTakesUnnamed = "sweep-takes-unnamed",
+    /// A sweep deletes garbage although a kept backup may still name it.
+    SweepBeforeBackup = "sweep-before-backup",
+    /// metad commits an object that no node has read back.
+    NoReadBack = "no-read-back",
+    /// The node that has uploaded an object also reads it back.
+    UploaderChecksItself = "uploader-checks-itself",
+    /// metad has the last copies deleted without a new reading of their object.
+    StaleReading = "stale-reading",
+    /// metad has the last copies deleted before a backup in the bucket names their object.
+    FreeBeforeBackup = "free-before-backup",
+    /// A node takes a get that fails for a damaged object.
+    TimeoutIsDamage = "timeout-is-damage",
+    /// A pass replaces uploaded inputs with outputs that have no objects.
+    SwapBeforeUpload = "swap-before-upload",
 }
 
 #[cfg(feature = "traps")]

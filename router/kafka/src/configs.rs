@@ -84,6 +84,7 @@ pub fn of_broker(
         value_type,
         source: Source::Broker,
     };
+    let defaults = defaults.into_iter().filter(|row| !row.0.is_empty());
     own.into_iter().chain(defaults).map(entry).collect()
 }
 
@@ -153,6 +154,8 @@ mod tests {
         let others = [
             ("cleanup.policy", "delete,compact"),
             ("compression.type", "lz4"),
+            ("local.retention.ms", "-2"),
+            ("local.retention.ms", "5"),
             ("max.message.bytes", "10485760"),
             ("message.timestamp.after.max.ms", "3600000"),
             ("message.timestamp.type", "LogAppendTime"),
@@ -197,6 +200,18 @@ mod tests {
         assert!(edited(&kept, key, Set("0")).unwrap().is_compacted());
         let stored = edited(&kept, key, Set("9223372036854775807")).unwrap();
         assert!(edited(&stored, key, Reset).unwrap().is_compacted());
+    }
+
+    #[test]
+    fn a_replacement_leaves_the_bucket_of_an_operator_alone() {
+        let old = TopicConfig {
+            bucket: seam_wire::topic::BucketMode::On,
+            local_age_ms: 5,
+            ..TopicConfig::default()
+        };
+        assert_eq!(own(&old), [""; 0]);
+        let replacement = resolve(&old, &[], true).unwrap();
+        assert_eq!(replacement.applied_to(&old), Ok(old));
     }
 
     #[test]

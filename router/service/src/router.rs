@@ -8,6 +8,7 @@ use crate::cluster::metadata::MetadataCache;
 use crate::cluster::nodes::NodeConnections;
 use crate::cluster::state::Cluster;
 use crate::cluster::{check_in, pings};
+use crate::groups::shortening;
 use crate::process::limits::RouterLimits;
 use crate::process::state::Process;
 use crate::read::state::Reads;
@@ -147,6 +148,7 @@ impl Router {
         tasks.spawn(seam_work::task(
             cluster.awaited.clone().report(metad.clone()),
         ));
+        tasks.spawn(seam_work::task(shortening::run(self.service.own_session())));
         if let Some(list) = self.brokers() {
             tasks.spawn(seam_work::task(list.keep_registered(metad.clone())));
         }

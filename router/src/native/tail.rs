@@ -11,13 +11,16 @@ use seam_wire::msg::FromRouter;
 use seam_wire::{ErrorCode, RangeId, WireError, batch};
 use std::pin::pin;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// A tail ends if its client has no room for a notice for this long, because the principal's other
 /// tails wait behind it meanwhile. The client then opens a new one.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
 /// An estimate of the memory of a notice, until its client acknowledges it.
 const NOTICE_BYTES: usize = 256;
+/// A tail that waits for the bucket sends an empty message this often. Its client then stays, and
+/// so gets the records or the error.
+const SIGN_OF_LIFE: Duration = Duration::from_millis(500);
 
 /// Writes `TailOpened` and the records to `client`. Returns the `TailEnd` or the error for the
 /// caller to send, or `None` if the client has left. `known_level` is that of its greeting.
@@ -36,18 +39,27 @@ pub async fn serve(
     let mut noticed = pin!(meter.notice_after(Notice::default()));
     loop {
         let item = {
+            // The SDK of release 0.2 takes no empty message.
+            let is_cold = known_level >= LEVEL_OF_0_3 && tail.is_cold();
+            let offset = tail.offset();
             // The call outlasts the notices, or it would lose its turn.
             let mut next = pin!(tail.next());
             loop {
-                let notice = tokio::select! {
+                let frame = tokio::select! {
                     biased;
                     item = &mut next => break item,
                     error = &mut revoked => return Some(Err(error)),
                     _ = client.stopped() => return None,
-                    notice = &mut noticed => notice,
+                    notice = &mut noticed => {
+                        noticed.set(meter.notice_after(notice));
+                        throttled::frame(notice)
+                    }
+                    // The timer is boxed, or every tail would have its size.
+                    () = async { Box::pin(sleep(SIGN_OF_LIFE)).await }, if is_cold => {
+                        Frame::new(FromRouter::Records { next: offset })
+                    }
                 };
-                noticed.set(meter.notice_after(notice));
-                let frame = throttled::frame(notice).range(range);
+                let frame = frame.range(range);
                 let held = session.shares().reads.force(NOTICE_BYTES);
                 let written = timeout(NOTICE_TIMEOUT, client.write_holding(&frame, held));
                 Box::pin(written).await.ok()?.ok()?;

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod batches;
+mod bucket;
 mod client;
 mod kafka;
 mod moves;

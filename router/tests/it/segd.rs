@@ -9,8 +9,8 @@ use seam_transport::quic::{self, Acceptor, Greeter, QuicConfig};
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::batch::{BatchHeader, gap, stamped};
 use seam_wire::frame::Frame;
-use seam_wire::msg::{FromSegd, ToSegd};
-use seam_wire::{Offset, ProducerId, SegmentId};
+use seam_wire::msg::{FromSegd, TimeHint, ToSegd};
+use seam_wire::{ErrorCode, Offset, ProducerId, SegmentId, WireError};
 use std::collections::BTreeMap;
 use tokio::sync::watch;
 
@@ -42,8 +42,16 @@ struct FakeState {
     tails_opened: u64,
     /// The read streams numbered 1 to this, in the order of their opening, send nothing more.
     frozen_tails: u64,
+    /// What the reads of each of these segments meet in the bucket.
+    troubles: BTreeMap<u64, Trouble>,
     /// Every connection accepted so far, closed ones included.
     connections: Vec<Connection>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Trouble {
+    Hangs,
+    Fails,
 }
 
 /// A handle to the node. Each change of its state wakes the tasks of all streams.
@@ -123,6 +131,18 @@ impl FakeNode {
             .send_modify(|state| state.frozen_tails = state.tails_opened);
     }
 
+    /// Sets what the bucket does to the reads of segment `id`. With `None` it works.
+    pub fn set_trouble(&self, id: u64, trouble: Option<Trouble>) {
+        self.0.send_modify(|state| {
+            state.troubles.remove(&id);
+            state.troubles.extend(trouble.map(|it| (id, it)));
+        });
+    }
+
+    fn trouble(&self, id: u64) -> Option<Trouble> {
+        self.0.borrow().troubles.get(&id).copied()
+    }
+
     /// Returns true once a router has opened an append stream to segment `id`.
     pub fn was_dialed(&self, id: u64) -> bool {
         self.segment(id).dialed
@@ -170,6 +190,13 @@ impl FakeNode {
                 gauge: None,
                 bytes: None,
             },
+            // A hint need only include the records that match.
+            ToSegd::FindTime { offsets, .. } => FromSegd::TimeFound {
+                hint: Some(TimeHint {
+                    largest_ms: i64::MAX,
+                    stretch: Some(offsets),
+                }),
+            },
             ToSegd::Committed => FromSegd::Committed {
                 start: segment.start,
                 committed: segment.end,
@@ -214,7 +241,7 @@ impl FakeNode {
                 panic!("{frame:?} on an append stream")
             };
             if self.0.borrow().forgets && frame.msg == (ToSegd::Append { seq }) {
-                let error = seam_wire::WireError::out_of_sequence(0);
+                let error = WireError::out_of_sequence(0);
                 acks.push(FromSegd::AppendError { seq, error });
                 continue;
             }
@@ -237,6 +264,14 @@ impl FakeNode {
         self.0.send_modify(|state| state.tails_opened += 1);
         let (number, start) = (self.tails_opened(), self.segment(id).start);
         send_message(writer, FromSegd::TailOpened { start }).await?;
+        while self.trouble(id) == Some(Trouble::Hangs) {
+            send_message(writer, FromSegd::Waiting).await?;
+            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        }
+        if self.trouble(id) == Some(Trouble::Fails) {
+            let error = WireError::retry(ErrorCode::Unavailable, "the bucket fails");
+            return Some(FromSegd::Error { error });
+        }
         let (mut changed, mut at) = (self.0.subscribe(), from.unwrap_or_default());
         loop {
             let segment = self.segment(id);

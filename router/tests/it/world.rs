@@ -121,6 +121,11 @@ impl World {
     }
 
     async fn publish_segment(&self, id: u64, state: SegmentState, node: NodeId) {
+        let view = World::view(id, state, node);
+        self.publish(MetaItem::Segment(view)).await;
+    }
+
+    pub fn view(id: u64, state: SegmentState, node: NodeId) -> SegmentView {
         let spec = SegmentSpec {
             id: SegmentId(id),
             topic: TopicId(1),
@@ -132,8 +137,7 @@ impl World {
             begin_right: BeginRight::Primary,
             config: Default::default(),
         };
-        let view = SegmentView::new(spec, state);
-        self.publish(MetaItem::Segment(view)).await;
+        SegmentView::new(spec, state)
     }
 
     /// Tells the router that segment `id` is open from offset `start`, on `node`, and waits until

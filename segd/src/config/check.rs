@@ -59,6 +59,10 @@ impl Settings for SegdConfig {
         mistakes.data_dir(&self.data_dir);
         mistakes.tls(&self.tls, name, Role::Segd);
         mistakes.metad(&self.metad);
+        if let Err(why) = self.bucket.url() {
+            mistakes.add("bucket.url", why);
+        }
+        mistakes.within("bucket.timeout_ms", self.bucket.timeout_ms, 10..=600_000);
         mistakes.quic(&self.quic);
         mistakes.grpc(&self.grpc);
         check_limits(&self.limits, mistakes);

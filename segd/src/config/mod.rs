@@ -7,6 +7,7 @@ use seam_transport::grpc::GrpcConfig;
 use seam_transport::meta_client::MetaMember;
 use seam_transport::quic::QuicConfig;
 use seam_transport::tls::TlsPaths;
+use segd_bucket::BucketUrl;
 use segd_core::node::NodeSettings;
 use segd_core::pace::Ceilings;
 use serde::Deserialize;
@@ -48,6 +49,9 @@ pub struct SegdConfig {
     pub tls: TlsPaths,
     /// All members of the metadata cluster.
     pub metad: Vec<MetaMember>,
+    /// The object store for sealed segments and backups of metad. Give all nodes the same.
+    #[serde(default)]
+    pub bucket: BucketConfig,
     /// Settings of the QUIC connections to routers and other nodes.
     #[serde(default)]
     pub quic: QuicConfig,
@@ -65,6 +69,34 @@ pub struct SegdConfig {
 
 fn default_listen() -> SocketAddr {
     (Ipv4Addr::UNSPECIFIED, SEGD_PORT).into()
+}
+
+/// The node's bucket. Its credentials come from the environment, or from the machine's cloud role.
+#[derive(Clone, Debug, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, default)]
+pub struct BucketConfig {
+    /// The bucket, with a prefix if you like: `s3://NAME/PREFIX`, `gs://NAME`, `az://CONTAINER`, or
+    /// `file:///FOLDER` for a folder that all nodes share. If empty, the node has no bucket.
+    pub url: String,
+    /// How many milliseconds the node waits for one request of up to 4 MiB.
+    pub timeout_ms: u64,
+}
+
+impl Default for BucketConfig {
+    fn default() -> Self {
+        BucketConfig {
+            url: String::new(),
+            timeout_ms: 10_000,
+        }
+    }
+}
+
+impl BucketConfig {
+    /// Parses `url`. Returns `None` if it is empty. An error does not repeat credentials.
+    pub fn url(&self) -> Result<Option<BucketUrl>, String> {
+        (!self.url.is_empty()).then(|| self.url.parse()).transpose()
+    }
 }
 
 /// Sizes and intervals for a node's disk, queues and caches.
@@ -100,8 +132,8 @@ pub struct SegdLimits {
     /// The number of threads that serve the network, up to 1024. 0 means one for each core, but
     /// only one on a machine with two cores.
     pub threads: usize,
-    /// The memory that the node may use, in bytes; at least 64 MiB. A quarter caches records. The
-    /// node first frees those of the segments that were not written or read for the longest time.
+    /// The memory that the node may use, in bytes; at least 64 MiB. A quarter caches records, and
+    /// an eighth blocks from the bucket. The node first frees what was unused for the longest time.
     /// The default is at most 80 % of the memory limit of the process's cgroup.
     pub memory_bytes: usize,
     /// The node frees the cache of a segment that was not written or read for this many

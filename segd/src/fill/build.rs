@@ -1,14 +1,15 @@
 //! Builds the outputs of a pass of compaction: the shell around [`segd_core::compaction`].
 //!
-//! The node reads the inputs as a fill does, from its own disk or from other holders, and in the
-//! same lane of the pace. It writes each output as a part, installs it, and reads it back. metad
-//! reclaims the outputs of a pass that fails, so the node need not clean up what it has installed.
+//! The node reads the inputs as a fill does, from its own disk, other holders or the bucket, and
+//! in the same lane of the pace. It writes each output as a part, installs it, and reads it back.
+//! metad reclaims the outputs of a pass that fails, so the node need not clean them up.
 
 use super::Fills;
 use super::copy::RunningFill;
 use crate::store::{CopyCheck, Part};
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
+use seam_wire::bucket::OBJECT_SOURCE;
 use seam_wire::compaction::{Build, BuildInput, BuildState, Built};
 use seam_wire::copies::{Digest, Fill};
 use seam_wire::meta::{SegmentState, SegmentView};
@@ -244,9 +245,10 @@ impl Fills {
     ) -> Result<S> {
         let segment = input.segment;
         let (view, start, decision) = self.sealed_view(segment).await?;
+        let (object, last) = (self.object_of(&view), view.object.map(|_| OBJECT_SOURCE));
         let order = Fill {
             segment,
-            sources: view.holders,
+            sources: view.holders.into_iter().chain(last).collect(),
             digest: Some(input.digest),
             holes: input.holes.clone(),
         };
@@ -258,6 +260,7 @@ impl Fills {
             decision,
             keeps_old: false,
             sources: self.facts(&order).await?.sources,
+            object,
         };
         let rankings = source_rankings(self.me, &order, |node| self.links.is_silent(node));
         let mut assembly = Assembly::new(&order, &rankings[0], start..decision.end, Digest::EMPTY);

@@ -3,11 +3,13 @@
 //! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
 
 use super::Fills;
+use crate::bucket::ObjectReader;
 use crate::node_loop::NodeEvent;
 use crate::store::{Part, TableAt};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use seam_journal::Disk;
+use seam_wire::bucket::OBJECT_SOURCE;
 use seam_wire::copies::{CopyState, FailedFill, Fill};
 use seam_wire::fetch::{Fetch, Fetched, Wanted};
 use seam_wire::frame::Frame;
@@ -50,6 +52,8 @@ pub(super) struct RunningFill<'a> {
     pub keeps_old: bool,
     /// The other nodes among the order's sources whose addresses were known when the fill began.
     pub sources: Vec<NodeView>,
+    /// Reads the segment's object, if it has one and the node has a bucket.
+    pub object: Option<tokio::sync::Mutex<ObjectReader>>,
 }
 
 /// Keeps background writes away from the last part of the disk, which is for appends.
@@ -102,6 +106,10 @@ impl Fills {
         facts.await.context("the node is stopping")
     }
 
+    pub(super) fn object_of(&self, view: &SegmentView) -> Option<tokio::sync::Mutex<ObjectReader>> {
+        Some(self.bucket.as_ref()?.reader_of(view)?.into())
+    }
+
     pub(super) fn disk_room(&self) -> DiskRoom {
         DiskRoom {
             disk: self.store.home(),
@@ -131,6 +139,7 @@ impl Fills {
             if let Some(view) = view.filter(|view| view.holders.contains(&self.me))
                 && let SegmentState::Sealed { start, end, next } = view.state
             {
+                let object = self.object_of(&view);
                 let (fills, spec, decision) = (self, view.spec, Decision { end, next });
                 return Ok(Some(RunningFill {
                     fills,
@@ -140,6 +149,7 @@ impl Fills {
                     decision,
                     keeps_old: is_disputed || !order.holes.is_empty(),
                     sources,
+                    object,
                 }));
             }
             ensure!(
@@ -225,7 +235,10 @@ impl RunningFill<'_> {
                 answer.map_or_else(|error| format!("{error:#}"), |_| "wrong answer".to_owned())
             }
         };
-        let why = format!("cannot read {} on {node}: {why}", self.spec.id);
+        let why = match node {
+            OBJECT_SOURCE => format!("cannot read {} in the bucket: {why}", self.spec.id),
+            _ => format!("cannot read {} on {node}: {why}", self.spec.id),
+        };
         self.fills.warn(format_args!("{why}"));
         Some(why)
     }
@@ -269,7 +282,7 @@ impl RunningFill<'_> {
     async fn find_table(&self, ranking: &[NodeId]) -> Result<Option<TableAt>> {
         let (mut found, mut failure) = (None, None);
         for &node in ranking {
-            if found.is_some() && self.fills.links.is_silent(node) {
+            if found.is_some() && (node == OBJECT_SOURCE || self.fills.links.is_silent(node)) {
                 continue;
             }
             match self.ask(node, Wanted::Table).await.map(|frame| frame.msg) {
@@ -288,6 +301,9 @@ impl RunningFill<'_> {
     }
 
     async fn ask(&self, node: NodeId, wanted: Wanted) -> Result<Frame<Fetched>> {
+        if node == OBJECT_SOURCE {
+            return self.ask_object(wanted).await;
+        }
         let request = Frame::new(Fetch {
             start: self.start,
             wanted,
@@ -303,5 +319,22 @@ impl RunningFill<'_> {
             bail!(error.detail);
         }
         Ok(answer)
+    }
+
+    /// Answers as a node would, from the segment's object.
+    async fn ask_object(&self, wanted: Wanted) -> Result<Frame<Fetched>> {
+        let reader = self.object.as_ref();
+        let mut reader = reader
+            .context("this node has no bucket, or its view no object")?
+            .lock()
+            .await;
+        Ok(match wanted {
+            Wanted::Batches { offsets, max_bytes } => Frame::new(Fetched::Batches)
+                .payload(reader.salvage(offsets, max_bytes as usize).await?),
+            Wanted::Table => {
+                let table = reader.table().await?;
+                Frame::new(Fetched::Table(table.map(|it| (self.decision.end, it))))
+            }
+        })
     }
 }

@@ -15,6 +15,7 @@ mod verify;
 pub use copy::FillFacts;
 
 use crate::background::Background;
+use crate::bucket::Bucket;
 use crate::config::SegdLimits;
 use crate::counters::NodeMetrics;
 use crate::node_loop::Inbox;
@@ -53,6 +54,7 @@ pub struct Fills {
     /// Wakes [`Fills::run_builds`].
     build_ordered: Notify,
     links: SourceLinks,
+    bucket: Option<Arc<Bucket>>,
     /// metad has accepted this disk. Before that, its data may be another cluster's (invariant H7).
     is_admitted: AtomicBool,
     background: Background,
@@ -71,6 +73,7 @@ impl Fills {
         inbox: &Inbox,
         counters: &Arc<NodeMetrics>,
         background: &Background,
+        bucket: Option<Arc<Bucket>>,
     ) -> Arc<Fills> {
         let (limits, clock) = (&config.limits, Clock::new());
         let timeout = Duration::from_millis(limits.repair_timeout_ms);
@@ -89,6 +92,7 @@ impl Fills {
             build_ordered: Notify::new(),
             is_admitted: AtomicBool::new(false),
             links: SourceLinks::new(nodes.clone(), timeout),
+            bucket,
             background: background.clone(),
             last_warning: Mutex::default(),
         })

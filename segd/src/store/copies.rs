@@ -6,12 +6,16 @@
 use super::closing::Closing;
 use super::file_writer::FileTask;
 use super::footer::SealedSegment;
+use super::read::OpenFile;
 use super::{Batches, ReadError, Store, Summary, TableAt};
+use seam_journal::DiskFile;
+use seam_wire::copies::Digest;
 use seam_wire::meta::SegmentSpec;
 use seam_wire::msg::Decision;
 use seam_wire::table::TableSnapshot;
 use seam_wire::{Offset, RangeId, SegmentId};
 use segd_core::io::Input;
+use std::sync::Arc;
 
 impl Store {
     /// Has `listener` called, on any thread, after a copy was closed, replaced or found damaged.
@@ -76,6 +80,22 @@ impl Store {
     /// Returns the summary of a closed copy, if it is readable. Blocks.
     pub fn summary(&self, segment: SegmentId) -> Option<Summary> {
         logged(self.log(segment)?.summary())
+    }
+
+    /// Opens the file of a closed copy, and returns it with its size. Fails unless the copy has
+    /// `digest` and no known damage. Blocks.
+    pub fn closed_file(
+        &self,
+        segment: SegmentId,
+        digest: Digest,
+    ) -> Result<(Arc<dyn DiskFile>, u64), ReadError> {
+        let log = self.log(segment).ok_or(ReadError::Unknown(segment))?;
+        let is_sound = log.summary()?.is_some() && log.copy().is_some_and(|it| !it.damaged);
+        let has_digest = |open: &OpenFile| open.closed.is_some_and(|it| it.0.digest == digest);
+        let open = log.open()?.filter(|open| is_sound && has_digest(open));
+        let file = open.ok_or(ReadError::Mismatch(segment))?.file;
+        let bytes = file.bytes().map_err(ReadError::io(segment))?;
+        Ok((file, bytes))
     }
 
     /// Returns the range and the first offset of this node's data of `segment`, if it knows them.

@@ -56,6 +56,26 @@ impl ReadError {
     }
 }
 
+/// Decodes the first envelope of `bytes`, and returns its content and size. Fails unless it belongs
+/// to `segment`, and a batch in it is sound.
+#[inline]
+pub fn decode_checked(segment: SegmentId, bytes: &Bytes) -> Result<(Content, usize), EntryError> {
+    let (found, item, len) = entry::decode(bytes)?;
+    if found != segment {
+        let expected = segment;
+        return Err(EnvelopeError::WrongSegment { expected, found }.into());
+    }
+    // The envelope's checksum misses a bit that flipped before the write.
+    if let Content::Batch {
+        base, ref batch, ..
+    } = item
+        && !batch::is_crc_proven(batch, envelope::body_crc(bytes))
+    {
+        batch::verify_crc(batch).map_err(|why| EntryError::Batch { segment, base, why })?;
+    }
+    Ok((item, len))
+}
+
 pub struct FileReader {
     /// The segment that every envelope in the file must name.
     pub segment: SegmentId,
@@ -108,24 +128,10 @@ impl FileReader {
             why,
         };
         while position < self.end {
-            match entry::decode(&self.buffer) {
-                Ok((owner, item, len)) if owner == segment => {
-                    // The envelope's checksum misses a bit that flipped before the write.
-                    if let Content::Batch {
-                        base, ref batch, ..
-                    } = item
-                        && !batch::is_crc_proven(batch, envelope::body_crc(&self.buffer))
-                    {
-                        batch::verify_crc(batch)
-                            .map_err(|why| corrupt(EntryError::Batch { segment, base, why }))?;
-                    }
+            match decode_checked(segment, &self.buffer) {
+                Ok((item, len)) => {
                     self.advance(len as u64);
                     return Ok(Some((position, item)));
-                }
-                Ok((found, _, _)) => {
-                    let expected = segment;
-                    let why = EnvelopeError::WrongSegment { expected, found };
-                    return Err(corrupt(why.into()));
                 }
                 Err(EntryError::Envelope(EnvelopeError::Truncated { need, .. }))
                     if need as u64 <= self.end - position =>

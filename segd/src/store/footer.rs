@@ -33,7 +33,7 @@ use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
 
-const TRAILER_BYTES: usize = ENVELOPE_HEADER_LEN + 16;
+pub const TRAILER_BYTES: usize = ENVELOPE_HEADER_LEN + 16;
 /// The byte position of the tag: the offset field of the file's first envelope.
 const TAG_AT: u64 = 16;
 /// A longer index is thinned out, so that it fits in an envelope.

@@ -39,14 +39,16 @@ mod tests;
 mod time_index;
 
 pub use checkpoint::Checkpoint;
+pub use contents::{Contents, Index};
 pub use copy_check::CopyCheck;
-pub use file_reader::ReadError;
+pub use file_reader::{ReadError, decode_checked};
 pub use folder::{file_name, segment_of};
-pub use footer::{Layout, Summary};
+pub use footer::{Layout, Summary, TRAILER_BYTES};
 pub use log::{Batches, Published, SegmentLog};
 pub use part::{ClosedPart, Part, PartError};
 pub use read::TableAt;
 pub use scrub::scrub;
+pub use time_index::{Stretches, look_up};
 
 use crate::completions::Completions;
 use crate::config::SegdLimits;

@@ -79,7 +79,7 @@ pub(crate) fn read_json<T: DeserializeOwned>(file: &Path) -> Result<T> {
 pub fn rule_of(what: &str) -> String {
     let is_name = |name: &str| {
         let numbered = name
-            .strip_prefix(['R', 'H', 'C', 'T'])
+            .strip_prefix(['R', 'H', 'C', 'T', 'B'])
             .is_some_and(|number| number.parse::<u8>().is_ok());
         numbered || NAMED_RULES.contains(&name)
     };

@@ -135,6 +135,12 @@ fn calmer(plan: &Plan) -> Vec<Plan> {
     add(|plan| plan.segd_limits.clear());
     add(|plan| plan.rebalance = false);
     add(|plan| plan.delete_after_us = None);
+    add(|plan| plan.bucket.iter_mut().for_each(|it| it.switches_us.clear()));
+    add(|plan| {
+        plan.bucket
+            .iter_mut()
+            .for_each(|it| it.hangs_at_probes = false)
+    });
     add(|plan| plan.candidates = 4);
     add(|plan| plan.load.tail_step_us = 0);
     add(|plan| plan.load.rolls_by_hand = 0);

@@ -13,6 +13,18 @@ use serde::Serialize;
 use std::path::Path;
 use std::time::Instant;
 
+/// Only a run with a bucket reaches these traps, so their campaign has one in every seed.
+const BUCKET_TRAPS: [Trap; 8] = [
+    Trap::SweepTakesUnnamed,
+    Trap::SweepBeforeBackup,
+    Trap::NoReadBack,
+    Trap::UploaderChecksItself,
+    Trap::StaleReading,
+    Trap::FreeBeforeBackup,
+    Trap::TimeoutIsDamage,
+    Trap::SwapBeforeUpload,
+];
+
 /// The options of `sim traps`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct TrapArgs {
@@ -182,6 +194,9 @@ fn try_to_catch(trap: Trap, args: &TrapArgs) -> TrapResult {
     }
     let mut campaign = Campaign::new(args.from..args.from + args.seeds, args.faults);
     campaign.jobs = args.jobs;
+    if BUCKET_TRAPS.contains(&trap) {
+        campaign.faults = FaultMode::Bucket;
+    }
     let summary = campaign.run(|_, _| ());
     if let Some(violation) = summary.violations.first() {
         let (seeds, seed) = (violation.seed - args.from + 1, violation.seed);

@@ -35,6 +35,11 @@ fn transactions_stay_atomic_under_faults() {
     check(3_000_000..3_000_025, FaultMode::Transactions);
 }
 
+#[test]
+fn with_a_failing_bucket_nothing_breaks() {
+    check(4_000_000..4_000_050, FaultMode::Bucket);
+}
+
 /// Each line of the file has a fault mode, a seed and a description of the bug.
 #[test]
 fn seeds_that_once_failed_now_pass() {
@@ -52,7 +57,8 @@ fn seeds_that_once_failed_now_pass() {
         let plan = match mode {
             FaultMode::None | FaultMode::All => Plan::draw_without_kafka(seed, mode),
             FaultMode::Kafka => Plan::draw_uncompacted(seed, mode),
-            FaultMode::Transactions => Plan::draw(seed, mode),
+            FaultMode::Transactions => Plan::draw_without_bucket(seed, mode),
+            FaultMode::Bucket => Plan::draw(seed, mode),
         };
         campaign::run_plan(plan, TraceMode::Off)
             .unwrap_or_else(|violation| panic!("{line}: {}", violation.what));

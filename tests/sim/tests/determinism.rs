@@ -20,10 +20,11 @@ fn sim(args: &[&str]) -> Output {
 #[test]
 fn two_processes_give_the_same_trace() {
     let mut hashes = Vec::new();
-    // The last two have Kafka clients.
-    for seed in ["3", "17", "42", "8", "20"] {
-        let first = sim(&["replay", seed, "--trace"]).stdout;
-        let second = sim(&["replay", seed, "--trace"]).stdout;
+    // Seeds 8 and 20 have Kafka clients.
+    let ordinary = ["3", "17", "42", "8", "20"].map(|seed| (seed, "all"));
+    for (seed, faults) in ordinary.into_iter().chain([("1", "bucket")]) {
+        let replay = |flag| sim(&["replay", seed, "--faults", faults, flag]).stdout;
+        let (first, second) = (replay("--trace"), replay("--trace"));
         assert!(
             first.len() > 100_000,
             "a trace of a whole run: {} bytes",
@@ -33,11 +34,11 @@ fn two_processes_give_the_same_trace() {
             first == second,
             "seed {seed} ran differently in another process"
         );
-        let hash = sim(&["replay", seed, "--trace-hash"]).stdout;
-        assert_eq!(hash, sim(&["replay", seed, "--trace-hash"]).stdout);
+        let hash = replay("--trace-hash");
+        assert_eq!(hash, replay("--trace-hash"));
         hashes.push(hash);
     }
     hashes.sort();
     hashes.dedup();
-    assert_eq!(hashes.len(), 5, "different seeds gave the same trace");
+    assert_eq!(hashes.len(), 6, "different seeds gave the same trace");
 }

@@ -65,6 +65,28 @@ fn a_trap_proves_each_check_of_transactions() {
 }
 
 #[test]
+fn the_campaign_catches_each_trap_of_the_bucket() {
+    for (trap, rule) in [
+        ("sweep-takes-unnamed", "B3"),
+        ("sweep-before-backup", "B3"),
+        ("no-read-back", "B1"),
+        ("uploader-checks-itself", "B1"),
+        ("stale-reading", "B2"),
+        ("free-before-backup", "B2"),
+        ("timeout-is-damage", "B5"),
+        ("swap-before-upload", "B5"),
+    ] {
+        let flags = "--seeds 300 --jobs 1 --campaign-only --json";
+        let output = sim(&format!("traps --only {trap} {flags}"));
+        let rows: serde_json::Value = serde_json::from_slice(&output.stdout).expect("a list");
+        assert_eq!(rows[0]["breaks"], rule, "{rows}");
+        let seed = &rows[0]["caught"]["seed"];
+        let replay = sim(&format!("replay {seed} --faults bucket"));
+        assert!(replay.status.success(), "{seed} fails without {trap}");
+    }
+}
+
+#[test]
 fn a_trap_that_is_not_caught_fails_the_command() {
     // This trap lies in Raft, which the simulator replaces.
     let output = sim("traps --only blank-member-votes --seeds 1 --campaign-only");

@@ -17,6 +17,7 @@ Examples:
   seam cluster init m1 m2 m3                          every host runs all three tiers
   seam cluster init m1=east m2=west m3=north          with zones
   seam cluster init m1 m2 m3 --kafka sasl             also for Kafka clients
+  seam cluster init m1 m2 m3 --bucket s3://logs       topics may keep old records there
   seam cluster init m1 m2 m3 --per-host 4             every host has four disks
   seam cluster init m1 m2 m3 --segd d1,d2,d3,d4       segd runs on hosts of its own")]
     Init(Init),
@@ -97,6 +98,10 @@ pub struct Init {
     /// which has no rules at first.
     #[arg(long, value_name = "AUTH", value_parser = ["sasl", "mtls", "none"])]
     kafka: Option<String>,
+    /// The nodes' bucket: s3://NAME, gs://NAME, az://CONTAINER, or file:///FOLDER for a folder that
+    /// all hosts of segd share. Its credentials belong in /etc/seamlog/bucket.env on those hosts.
+    #[arg(long, value_name = "URL")]
+    bucket: Option<String>,
     /// One more rule to start with, such as "allow User:CN=shop write topic:orders". Repeat the
     /// flag for several.
     #[arg(long, value_name = "RULE")]
@@ -160,6 +165,9 @@ impl Init {
         if let Some(auth) = &self.kafka {
             plan.serve_kafka(auth);
         }
+        if let Some(url) = &self.bucket {
+            plan.use_bucket(url)?;
+        }
         if !self.first_rule.is_empty() {
             plan.start_with(self.first_rule.iter().map(ToString::to_string).collect());
         }
@@ -168,8 +176,16 @@ impl Init {
             false => "already holds this cluster, and keeps its keys",
         };
         warn(&plan.warnings());
+        let credentials = match plan.bucket() {
+            Some(url) if !url.starts_with("file:") => {
+                "Unless the hosts of segd have a cloud role, give each the bucket's credentials in \
+                 /etc/seamlog/bucket.env before it joins.\n"
+            }
+            _ => "",
+        };
         let next = format!(
-            "The folder {} {state}.\nInstall the package on each host, and type:\n{}\n  \
+            "The folder {} {state}.\n{credentials}\
+             Install the package on each host, and type:\n{}\n  \
              export SEAM_CONFIG={}\n  seam status --wait 2m\n\
              Give client.tar to applications, and monitor.tar to your monitoring.",
             dir.display(),

@@ -2,6 +2,7 @@
 //! type whose `run` method carries it out and prints the result.
 
 pub mod access;
+pub mod bucket;
 pub mod cluster;
 pub mod completion;
 pub mod console;

@@ -31,6 +31,8 @@ The last line gives one of four states. With --check or --wait, so does the exit
 A segment is under-replicated because a copy is missing (a live node lacks it), damaged (its node
 cannot read it), away (its node is down), or disputed (it differs from another).
 
+Trouble with the bucket is a finding, and leaves the state alone. See also `seam bucket status`.
+
 Examples:
   seam status
   seam status --check                for monitoring
@@ -84,6 +86,8 @@ fn print(survey: &Survey, out: &mut Out) -> Result<()> {
 
     let mut lines = vec![String::new()];
     lines.extend(survey.findings.iter().flat_map(finding_lines));
+    let loss = |bucket| format!("bucket: {}", seam_ops::bucket::view::loss(bucket));
+    lines.extend(survey.bucket.as_ref().map(loss));
     lines.push(last_line(survey));
     out.line(lines.join("\n"))
 }

@@ -9,8 +9,11 @@ use crate::session;
 use anyhow::Result;
 use clap::Subcommand;
 use seam_ops::activity;
-use seamlog::{AlterTopic, Offset, TopicConfig};
+use seamlog::{Admin, AlterTopic, Offset, TopicConfig};
 use serde_json::json;
+
+const STAYS_IN_BUCKET: &str =
+    "\nthe deleted records stay in the bucket for a day more (metad's bucket.keep_ms)";
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum TopicCommand {
@@ -20,6 +23,7 @@ Examples:
   seam topic create events
   seam topic create events --segment-bytes 64MiB --max-age 10m --ranges 4
   seam topic create logs --retention-bytes 10GiB --retention-age 7d
+  seam topic create clicks --bucket on --local-age 1d      the disks keep only the last day
   seam topic create slow --anticipation off       prepare no segment ahead, for comparison")]
     Create {
         /// The name: 1 to 249 of the characters a-z A-Z 0-9 . _ -, not beginning with `.`, `-` or
@@ -35,7 +39,7 @@ Examples:
         #[arg(long)]
         all: bool,
     },
-    /// Show a topic's settings, and the segments of each range with their nodes.
+    /// Show a topic's settings, and where the segments of each range are.
     #[command(after_help = "\
 Examples:
   seam topic describe events
@@ -47,6 +51,7 @@ Examples:
 Examples:
   seam topic alter events --segment-bytes 256MiB --max-age 0
   seam topic alter events --retention-bytes 1GiB --yes
+  seam topic alter events --bucket on      old segments too; `seam bucket status` shows the progress
   seam topic alter events --replicas 5     old segments too; `seam status` shows the progress")]
     Alter {
         topic: String,
@@ -79,6 +84,8 @@ Compaction also runs by itself. See docs/guides/compaction.md.")]
     },
     /// Delete the oldest records of a range.
     #[command(after_help = "\
+Records in the bucket stay there for a day more.
+
 Example:
   seam topic delete-records events --range 0 --before 1000 --yes")]
     DeleteRecords {
@@ -93,7 +100,11 @@ Example:
         consent: Consent,
     },
     /// Delete a topic and all its records.
-    #[command(after_help = "Example:\n  seam topic delete events --yes")]
+    #[command(after_help = "\
+Records in the bucket stay there for a day more.
+
+Example:
+  seam topic delete events --yes")]
     Delete {
         topic: String,
         #[command(flatten)]
@@ -132,8 +143,15 @@ impl TopicCommand {
                 {
                     consent.ask(&format!("delete {what} from {topic}"))?;
                 }
-                topic_view::settings(&admin.alter_topic(&topic, changes).await?, out)?;
-                if changes.replicas.is_some() && !out.is_json() {
+                let info = admin.alter_topic(&topic, changes).await?;
+                topic_view::settings(&info, out)?;
+                let moves = changes.bucket.is_some() || changes.local_age_ms.is_some();
+                if moves && info.bucket.is_some() && !out.is_json() {
+                    let command = format!("seam topic describe {topic}");
+                    out.line(format!(
+                        "old segments follow in the background: see `{command}`"
+                    ))?;
+                } else if changes.replicas.is_some() && !out.is_json() {
                     out.line("old segments follow in the background: see `seam status`")?;
                 }
                 Ok(())
@@ -168,7 +186,8 @@ impl TopicCommand {
                 activity::set("waiting for the range's primary and for metad's leader");
                 let start = admin.delete_records(&topic, range, Offset(before)).await?;
                 let json = json!({ "topic": topic, "range": range, "start": start });
-                out.json_or_line(&json, format!("{place} starts at offset {start}"))
+                let note = bucket_note(&admin, &topic).await;
+                out.json_or_line(&json, format!("{place} starts at offset {start}{note}"))
             }
             TopicCommand::Delete { topic, consent } => {
                 consent.ask(&if topic == seam_wire::txn::LOG_TOPIC {
@@ -176,10 +195,21 @@ impl TopicCommand {
                 } else {
                     format!("delete {topic} with all its records")
                 })?;
-                admin().await?.delete_topic(&topic).await?;
-                out.json_or_line(&json!({ "deleted": topic }), format!("{topic} is deleted"))
+                let admin = admin().await?;
+                let text = format!("{topic} is deleted{}", bucket_note(&admin, &topic).await);
+                admin.delete_topic(&topic).await?;
+                out.json_or_line(&json!({ "deleted": topic }), text)
             }
         }
+    }
+}
+
+/// Returns a further line for a deletion, if the topic has a bucket. A failure to find that out
+/// must not fail the deletion.
+async fn bucket_note(admin: &Admin, topic: &str) -> &'static str {
+    match admin.describe_topic(topic).await {
+        Ok(info) if info.bucket.is_some() => STAYS_IN_BUCKET,
+        Ok(_) | Err(_) => "",
     }
 }
 

@@ -1,11 +1,12 @@
 //! Prints topics as text. With `--json`, each function prints the whole [`TopicInfo`] instead.
 
-use crate::output::{Out, or_dash, spaced};
+use crate::output::{Out, or_dash};
 use crate::units;
 use anyhow::Result;
-use seam_ops::copies_view;
-use seam_wire::topic::{SettingUnit, kafka};
+use seam_ops::{bucket, copies_view};
+use seam_wire::topic::{BUCKET_ROLL_AGE_MS, SettingUnit, kafka};
 use seamlog::{CompactionInfo, HealthState, RangeInfo, SegmentInfo, TopicConfig, TopicInfo};
+use std::time::Duration;
 
 /// Prints a table with one row for each topic.
 pub fn list(topics: &[TopicInfo], out: &mut Out) -> Result<()> {
@@ -88,6 +89,9 @@ pub fn describe(topic: &TopicInfo, out: &mut Out) -> Result<()> {
         out.table(&headings, range.segments.iter().map(segment_row))?;
     }
     out.line(format!("\n{}", copies_view::summary(&topic.copies)))?;
+    if let Some(totals) = &topic.bucket {
+        out.line(bucket::view::totals(totals))?;
+    }
     copies_view::remedies(&topic.copies).try_for_each(|remedy| out.line(remedy))
 }
 
@@ -99,6 +103,9 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
     out.line(format!("topic {}", topic.name))?;
     for setting in TopicConfig::SETTINGS {
         let value = match (setting.value)(&topic.config) {
+            0 if setting.flag == "max-age" && topic.config.uploads() => {
+                units::millis(BUCKET_ROLL_AGE_MS) + ", because of the bucket"
+            }
             0 if setting.zero_is_unlimited() => "no limit".to_owned(),
             bytes if matches!(setting.unit, SettingUnit::Bytes) => units::bytes_rough(bytes),
             value => setting.unit.format(value),
@@ -116,6 +123,12 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
         let command = format!("seam topic alter {} --min-compaction-lag 0", topic.name);
         out.line(format!(
             "this topic keeps its history: `{command}` starts its compaction"
+        ))?;
+    }
+    if topic.config.uploads() {
+        let age = units::span(Duration::from_millis(topic.config.roll_age_ms()));
+        out.line(format!(
+            "a restore from the bucket loses about the last {age}; --max-age changes that"
         ))?;
     }
     if topic.config.replicas == 1 {
@@ -166,7 +179,7 @@ fn segment_row(segment: &SegmentInfo) -> [String; 7] {
         or_dash(segment.end),
         or_dash(offsets.map(|(start, end)| start.until(end))),
         or_dash(segment.end.map(|_| units::bytes_rough(segment.bytes))),
-        spaced(segment.copies.holders.iter().map(copies_view::holder)),
+        bucket::view::place(segment),
     ]
 }
 

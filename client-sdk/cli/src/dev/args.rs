@@ -144,9 +144,12 @@ Example:
     /// Stop every process.
     #[command(after_help = "Examples:
   seam dev down            keeps data, certificates and logs for the next `seam dev up`
-  seam dev down --wipe     deletes them")]
+  seam dev down --wipe     deletes them
+
+--wipe also deletes the bucket of a plain `seam dev up --bucket`, which is the folder `bucket` in
+the cluster's directory. It leaves any other bucket as it is.")]
     Down {
-        /// Also delete the cluster's data, certificates, settings, logs and network.
+        /// Also delete the cluster's data, certificates, settings, logs, network and own bucket.
         #[arg(long)]
         wipe: bool,
     },

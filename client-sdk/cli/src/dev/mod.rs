@@ -115,6 +115,7 @@ pub fn exec(args: &ExecArgs) -> Result<()> {
 }
 
 fn down(lab: &Lab, wipe: bool, out: &mut Out) -> Result<()> {
+    let bucket = lab.outside_bucket()?.filter(|_| wipe);
     let stopped = if wipe { lab.wipe()? } else { lab.stop()? };
     let (mut names, mut killed, mut text) = (Vec::new(), Vec::new(), String::new());
     for (name, shutdown) in &stopped {
@@ -131,6 +132,9 @@ fn down(lab: &Lab, wipe: bool, out: &mut Out) -> Result<()> {
     } else {
         format!("stopped {count} and kept the data: `{up}` starts the cluster again")
     };
+    if let Some(url) = bucket {
+        text += &format!("; its bucket {url} stays");
+    }
     let json = json!({ "stopped": names, "killed": killed, "wiped": wipe });
     out.json_or_line(&json, text)
 }
@@ -160,6 +164,7 @@ fn status(lab: &Lab, out: &mut Out) -> Result<()> {
             "metad_rtt_ms": rtt_ms,
             "netns": topology.netns.is_some(),
             "disks": topology.disks,
+            "bucket": topology.bucket,
             "processes": processes,
         }));
     }
@@ -174,6 +179,9 @@ fn status(lab: &Lab, out: &mut Out) -> Result<()> {
     out.table(&headings, processes.iter().map(row))?;
     out.line(kafka_line(lab)?)?;
     out.line(console_line(lab)?)?;
+    if let Some(url) = &topology.bucket {
+        out.line(format!("the bucket is {url}"))?;
+    }
     out.line(format!("round trip added to metad's links: {rtt_ms} ms"))
 }
 

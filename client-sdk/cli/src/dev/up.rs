@@ -15,11 +15,15 @@ use std::time::{Duration, Instant};
   seam dev up --metad 1 --segd 3 --router 1 --dir small
   seam dev up --netns --disks               links and disks can be broken too; needs root
   seam dev up --etcd http://127.0.0.1:2379  metad keeps its log in a running etcd cluster
+  seam dev up --bucket                      topics can keep their records in a folder, .seam/bucket
+  seam dev up --bucket .seam/bucket --restore --dir drill     a second cluster from that bucket
 
 If the directory holds a stopped cluster, that cluster starts again with its data.")]
 pub struct UpArgs {
     #[command(flatten)]
     cluster: lab::ClusterOptions,
+    #[command(flatten)]
+    source: lab::RestoreOptions,
     /// Round-trip time added to every connection to metad, such as 20ms. `seam dev rtt` changes it
     /// later.
     #[arg(long, value_name = "TIME", value_parser = parse_duration, allow_hyphen_values = true)]
@@ -39,10 +43,15 @@ impl UpArgs {
     /// stops the processes that were started.
     pub async fn run(self, lab: &Lab, out: &mut Out) -> Result<()> {
         lab::relay::check_rtt(self.metad_rtt)?;
+        if self.source.restore {
+            lab.ensure_restorable(&self.cluster)?;
+        }
         lab.prepare(&self.cluster)?;
         lab.enter_network()?;
         lab.set_rtt(self.metad_rtt)?;
         let (began, progress) = (Instant::now(), Progress::on_stderr());
+        let restore = || lab.restore(&self.source, &progress);
+        let restored = self.source.restore.then(restore).transpose()?;
         let mut signals = interrupt::Signals::watch()?;
         tokio::select! {
             started = lab.start(self.timeout, &progress) => started?,
@@ -55,28 +64,43 @@ impl UpArgs {
         }
 
         let (client, ready_s) = (lab.client_file(), began.elapsed().as_secs_f64());
+        let bucket = lab.topology()?.bucket;
         if out.is_json() {
             return out.json(&serde_json::json!({
                 "dir": lab.root(),
                 "config": client,
                 "kafka": lab.topology()?.kafka_addrs().first(),
                 "console": lab.console_url()?,
+                "bucket": bucket,
+                "restored": restored,
                 "ready_s": ready_s,
                 "processes": process_names(lab)?,
             }));
         }
         let (path, kafka, console) = (client.display(), kafka_line(lab)?, console_line(lab)?);
+        restored.iter().try_for_each(|report| out.line(report))?;
         out.line(format!(
-            "ready after {ready_s:.1} s; settings for clients: {path}\n{kafka}\n{console}\nnext:"
+            "ready after {ready_s:.1} s; settings for clients: {path}\n{kafka}\n{console}"
         ))?;
+        bucket
+            .iter()
+            .try_for_each(|url| out.line(bucket_lines(url)))?;
+        out.line("next:")?;
         let mut steps = Vec::from_iter(export_line(
             &client,
             std::env::var_os("SEAM_CONFIG").map(PathBuf::from),
         ));
         let topic = existing_topic(lab).await;
-        steps.extend(suggestions(topic.as_deref(), self.segment_bytes_hint));
-        let down = command_line(lab, "down");
-        steps.push(format!("{down:<52} # stop; --wipe deletes everything"));
+        let (topic, size) = (topic.as_deref(), self.segment_bytes_hint);
+        match bucket {
+            Some(_) => steps.extend(bucket_suggestions(topic, size)),
+            None => steps.extend(suggestions(topic, size)),
+        }
+        let wipe = match lab.outside_bucket()? {
+            Some(_) => "stop; --wipe deletes all but the bucket",
+            None => "stop; --wipe deletes everything",
+        };
+        steps.push(step(&command_line(lab, "down"), wipe));
         out.line(format!("  {}", steps.join("\n  ")))
     }
 }
@@ -98,11 +122,51 @@ async fn existing_topic(lab: &Lab) -> Option<String> {
     names.find(|name| !seamlog::is_internal(name))
 }
 
+fn step(command: &str, comment: &str) -> String {
+    format!("{command:<52} # {comment}")
+}
+
+fn bucket_lines(url: &str) -> String {
+    format!(
+        "the bucket is {url}\nits waits are short here, unless you change them with --set:\n  \
+         metad.bucket.backup_ms={} metad.repair.spare_ms={}",
+        units::millis(lab::BACKUP_MS),
+        units::millis(lab::SPARE_MS)
+    )
+}
+
+fn bucket_suggestions(existing_topic: Option<&str>, segment_bytes: u64) -> Vec<String> {
+    let (topic, size) = (
+        existing_topic.unwrap_or("events"),
+        units::bytes(segment_bytes),
+    );
+    let flags = format!("--segment-bytes {size} --bucket on --local-age 5s --max-age 10s");
+    let mut steps = match existing_topic {
+        Some(_) => vec![step("seam topic list", "the topics are there")],
+        None => vec![
+            format!("seam topic create {topic} {flags}"),
+            step(
+                &format!("seq 1000000 | seam produce {topic}"),
+                "one record per line",
+            ),
+            step("seam bucket flush", "wait until the bucket has them all"),
+        ],
+    };
+    steps.extend([
+        step(
+            &format!("seam topic describe {topic}"),
+            "which segments have left the disks?",
+        ),
+        format!("seam consume {topic} --from earliest --count 5"),
+        step("seam bucket status", "what would a restore lose?"),
+    ]);
+    steps
+}
+
 fn suggestions(existing_topic: Option<&str>, segment_bytes: u64) -> [String; 5] {
     let topic = existing_topic.unwrap_or("events");
     let size = units::bytes(segment_bytes);
     let create = format!("seam topic create {topic} --segment-bytes {size}");
-    let step = |command: &str, comment: &str| format!("{command:<52} # {comment}");
     [
         match existing_topic {
             Some(_) => step("seam topic list", "the data is still there"),

@@ -18,7 +18,7 @@ mod tests;
 pub use clocks::WrongClock;
 pub use finding::Finding;
 pub use members::{PeerState, PeerStatus};
-pub(crate) use obstacle::obstacle;
+pub(crate) use obstacle::{bucket_obstacle, obstacle};
 pub use releases::Releases;
 pub use seam_wire::finding::{FindingCode, Severity};
 pub use space::DiskWarning;

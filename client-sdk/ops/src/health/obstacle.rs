@@ -1,4 +1,5 @@
-//! Finds what keeps segments from leaving a node, for the commands that wait for that.
+//! Finds what keeps segments from leaving a node or from reaching the bucket, for the commands that
+//! wait for that.
 
 use super::{Finding, Survey};
 use crate::copies_view::abridged;
@@ -32,7 +33,34 @@ pub(crate) fn obstacle(health: ClusterHealth, node_ids: &[u32]) -> Option<Findin
         SegmentsCrowded,
         SingleCopy,
         ZoneIndispensable,
+        BucketFailing,
+        BucketReadOnly,
+        BucketBehind,
+        ObjectsDamaged,
+        BucketPublic,
+        ManySegments,
     ];
     found.retain(|finding| !harmless.contains(&finding.code));
     found.into_iter().chain(lost).min_by_key(|it| it.code)
+}
+
+/// Returns the finding that holds up uploads and backups, or else the rolls before them.
+pub(crate) fn bucket_obstacle(health: ClusterHealth) -> Option<Finding> {
+    let mut survey = Survey::default();
+    survey.note_health(health);
+    let causes = [
+        BucketFailing,
+        BucketBehind,
+        RangeStuck,
+        RangeUnserved,
+        RecoveryFailing,
+        RecoveryWaiting,
+        RollFailing,
+        NoPlacement,
+        SegmentsUnreadable,
+        CopiesDiffer,
+    ];
+    let found = survey.record_findings();
+    let first = |code| found.iter().find(|finding| finding.code == code).cloned();
+    causes.into_iter().find_map(first)
 }

@@ -123,6 +123,9 @@ fn of_wait(wait: &Wait, all_nodes: &[String]) -> Finding {
         finding.making(NeedsOperator, "refused")
     } else if code == NoPlacement {
         finding.needing(all_nodes.to_vec())
+    } else if code == BucketFailing {
+        // These nodes run, and no failure of one of them explains why they all miss the bucket.
+        finding
     } else {
         finding.needing(wait.nodes.clone())
     }

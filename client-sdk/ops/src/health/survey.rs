@@ -12,8 +12,8 @@ use crate::error::Result;
 use futures::future::{join, join_all, join3};
 use seam_wire::units::count;
 use seamlog::{
-    Client, ClientConfig, ClusterHealth, CopyHealth, CutFrom, ErrorCode, HealthState, NodeInfo,
-    RangeHealth, RouterCut, RouterLoad, Wait,
+    BucketHealth, Client, ClientConfig, ClusterHealth, CopyHealth, CutFrom, ErrorCode, HealthState,
+    NodeInfo, RangeHealth, RouterCut, RouterLoad, Wait,
 };
 use serde::Serialize;
 
@@ -52,8 +52,10 @@ pub struct Survey {
     pub zone_dependent: Vec<String>,
     /// The losses of records that no operator has acknowledged, a sentence for each.
     pub losses: Vec<String>,
-    /// What the cluster waits for. The state of `copies` accounts for it.
+    /// What the cluster waits for. The state of `copies` accounts for all but the bucket's waits.
     pub waits: Vec<Wait>,
+    /// `None` if the cluster has no bucket, or if `unknown` is set. It leaves `state` alone.
+    pub bucket: Option<BucketHealth>,
     /// The nodes that are not dead and have not listed their copies to the leader.
     pub unknown_nodes: Vec<String>,
     /// The members and nodes whose wall clocks are more than a minute from the median.
@@ -166,6 +168,7 @@ impl Survey {
         self.zone_dependent = health.zone_dependent;
         self.losses = health.losses;
         self.waits = health.waits;
+        self.bucket = health.bucket;
         self.router_loads = health.routers;
         self.router_cuts = health.router_cuts;
         self.unknown_nodes = health.unknown_nodes;

@@ -129,6 +129,27 @@ fn a_removal_names_the_topic_in_its_way() {
 }
 
 #[test]
+fn a_failing_bucket_is_its_own_cause_and_holds_up_only_uploads() {
+    let mut health = cluster(Live);
+    (health.copies.state, health.ranges) = (HealthState::Healthy, Vec::new());
+    assert!(bucket_obstacle(health.clone()).is_none());
+    health.waits.push(Wait {
+        why: "segd-1, segd-2 cannot list it: start the store".into(),
+        code: "bucket-failing".into(),
+        remedy: "start the store".into(),
+        nodes: vec!["segd-1".into(), "segd-2".into()],
+        ..Wait::default()
+    });
+    assert!(survey(health.clone()).healthy);
+    assert!(obstacle(health.clone(), &[1]).is_none());
+    let cause = bucket_obstacle(health.clone()).expect("an obstacle");
+    assert_eq!(cause.remedy, "start the store");
+    health.nodes[0].disk_failed = true;
+    let causes = ["warning disk-failed", "warning bucket-failing"];
+    assert_eq!(outline(&survey(health))[..2], causes);
+}
+
+#[test]
 fn the_page_has_each_code_with_its_severity() {
     let page = include_str!("../../../../docs/reference/findings.md");
     let rows = page.lines().filter(|line| line.starts_with("| `"));

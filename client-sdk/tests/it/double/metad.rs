@@ -51,6 +51,7 @@ impl MetadDouble {
             ..Default::default()
         };
         TopicInfo {
+            bucket: None,
             copies: Default::default(),
             id: self
                 .plan

@@ -6,7 +6,7 @@ use std::fmt;
 
 /// One way to break a cluster. "The primary" is that of the loaded topic's head.
 ///
-/// The order matters: process faults come first, then those of links, disks and machines.
+/// The order matters: process faults come first, then those of links, disks, machines, the bucket.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum,
 )]
@@ -75,6 +75,8 @@ pub enum FaultKind {
     WipeMember,
     /// Adds a metad member, and removes another.
     ReplaceMember,
+    /// Renames the bucket's folder.
+    LoseBucket,
 }
 
 impl FaultKind {
@@ -83,10 +85,11 @@ impl FaultKind {
         Self::value_variants()
     }
 
-    /// The group name that selects this kind on the command line: `links`, `disks`, `machines`, or
-    /// `all` for the kinds that affect nothing but processes.
+    /// The group name that selects this kind on the command line: `links`, `disks`, `machines`,
+    /// `bucket`, or `all` for the kinds that affect nothing but processes.
     pub fn group(self) -> &'static str {
         match self {
+            kind if kind >= Self::LoseBucket => "bucket",
             kind if kind >= Self::ReplaceDisk => "machines",
             kind if kind >= Self::PowerLoss => "disks",
             kind if kind >= Self::CutPrimary => "links",
@@ -110,7 +113,7 @@ pub fn parse_kinds(text: &str) -> Result<Vec<FaultKind>, String> {
         if !all.clone().any(|kind| matches(&kind)) {
             let names = all.map(ToString::to_string).collect::<Vec<_>>().join(", ");
             return Err(format!(
-                "unknown fault {word:?}: use all, links, disks, machines, {names}"
+                "unknown fault {word:?}: use all, links, disks, machines, bucket, {names}"
             ));
         }
         kinds.extend(all.filter(matches));
@@ -130,7 +133,7 @@ mod tests {
         }
         let two = [FaultKind::KillRouter, FaultKind::KillAgent];
         assert_eq!(parse("kill-router,kill-agent"), two);
-        assert_eq!(parse("all,links,disks,machines"), FaultKind::all());
+        assert_eq!(parse("all,links,disks,machines,bucket"), FaultKind::all());
         assert_eq!((parse("all").len(), parse("links").len()), (12, 9));
         let error = parse_kinds("kill-primry").expect_err("a typo");
         assert!(error.contains("kill-primary, kill-follower"), "{error}");

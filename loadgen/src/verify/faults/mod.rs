@@ -2,6 +2,7 @@
 //! the cluster cope, undo the damage, and wait until the cluster is healthy. Every wait has a time
 //! limit, and a timeout counts as a failure of that fault.
 
+mod bucket;
 mod disks;
 mod hosts;
 mod kind;
@@ -27,7 +28,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Opens the local cluster in `dir`, the `[dev] dir` of the client settings. Fails if there is
-/// none, or if it lacks the `--netns`, `--disks` or members that one of `kinds` needs.
+/// none, or if it lacks the `--netns`, `--disks`, `--bucket` or members that `kinds` need.
 pub fn open_lab(dir: Option<&Path>, kinds: &[FaultKind]) -> Result<Lab> {
     let lab = Lab::at(dir.context("faults need a local cluster, started with `seam dev up`")?)?;
     let topology = lab.topology()?;
@@ -42,6 +43,10 @@ pub fn open_lab(dir: Option<&Path>, kinds: &[FaultKind]) -> Result<Lab> {
             "{kind} needs at least 3 metad members"
         );
         let flag = match kind.group() {
+            "bucket" => {
+                super::bucket::folder(&lab)?;
+                continue;
+            }
             "links" if topology.netns.is_none() => "--netns",
             "disks" if !topology.disks => "--disks",
             _ => continue,
@@ -156,6 +161,7 @@ impl Attempt<'_> {
             FaultKind::RemoveDeadNode => self.replace_node(true).await,
             FaultKind::WipeMember => self.wipe_member(choice).await,
             FaultKind::ReplaceMember => self.replace_member(choice).await,
+            FaultKind::LoseBucket => self.lose_bucket().await,
         };
         let repaired = self.repair().await;
         let healthy = self.await_healthy().await;

@@ -7,7 +7,7 @@ use crate::verify::compare;
 use crate::verify::transactions;
 use anyhow::{Context, Result, ensure};
 use lab::{Progress, Signal};
-use seamlog::{SegmentInfo, SegmentStatus};
+use seamlog::{SegmentInfo, SegmentStatus, TopicInfo};
 use std::{collections::BTreeSet, time::Duration};
 
 /// How many successors may be skipped because their primary is also the head's. Killing that node
@@ -150,7 +150,11 @@ impl Attempt<'_> {
         // Transactions go on meanwhile, and their own history checks them.
         let busy = transactions::topic_beside(topic);
         offsets.retain(|(_, topic, _), _| *topic != busy);
-        topics.retain(|it| !transactions::is_log_of(&busy, &it.name));
+        let is_steady = |it: &TopicInfo| {
+            let is_rewritten = it.name == busy && it.config.is_compacted();
+            !is_rewritten && !transactions::is_log_of(&busy, &it.name)
+        };
+        topics.retain(is_steady);
         self.aim_at_head().await?;
         if self.outcome.kind == FaultKind::PowerLossAll {
             self.power_loss("all", power_loss_seed)?;
@@ -161,7 +165,7 @@ impl Attempt<'_> {
 
         let failures = &mut self.outcome.failures;
         let mut topics_now = client.admin().list_topics().await?;
-        topics_now.retain(|it| !transactions::is_log_of(&busy, &it.name));
+        topics_now.retain(is_steady);
         failures.extend(compare::changed_topics(&topics, &topics_now));
         let offsets_now = compare::group_offsets(client).await?;
         failures.extend(compare::changed_offsets(&offsets, &offsets_now));

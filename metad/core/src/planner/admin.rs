@@ -1,6 +1,6 @@
 //! Turns operators' requests into commands, and a node's request to give up its journal.
 
-use super::copies::reservation_request;
+use super::copies::{group_roll_age_ms, reservation_request, settings_of_group};
 use super::outbox::Waiter;
 use super::requests::{find_heads, find_range, find_topic, invalid, unavailable};
 use super::rolls::roll_request;
@@ -12,12 +12,15 @@ use seam_wire::error::WireError;
 use seam_wire::health::{CheckAnswer, CheckFor};
 use seam_wire::meta::{NodeState, RollReason, TopicView};
 use seam_wire::topic::{
-    AlterTopic, MAX_RANGES_OF_0_2, TopicConfig, is_internal, kafka, validate_name,
+    AlterTopic, MAX_RANGES_OF_0_2, TopicConfig, is_group_log, is_internal, kafka, validate_name,
     validate_user_name,
 };
 use seam_wire::traps::{self, Trap};
 use seam_wire::{ErrorCode, NodeId, Offset, RangeId, TopicId};
 use std::collections::BTreeMap;
+
+const OWN_BUCKET: &str =
+    "metad sets the bucket of internal topics: groups use it while any topic does";
 
 impl Planner {
     /// Proposes the commands for `request`, or answers immediately if it is invalid or needs none.
@@ -63,12 +66,20 @@ impl Planner {
             AdminChange::CreateTopic { name, config } => {
                 validate_name(&name).map_err(invalid)?;
                 check_config(cx.meta, &config)?;
-                let config = kafka::reconcile(config).map_err(invalid)?;
+                let mut config = kafka::reconcile(config).map_err(invalid)?;
                 if cx.meta.topic_named(&name).is_some() {
                     return Err(WireError::from(&Refusal::TopicExists { name }));
                 }
                 self.check_ranges_quota(cx.meta, tenant.as_deref(), config.ranges)?;
                 self.nodes.check_room_for_topic(cx, &config)?;
+                if is_internal(&name) && config.uploads() {
+                    return Err(invalid(OWN_BUCKET));
+                }
+                self.copies
+                    .check_bucket_change(cx, &self.nodes, None, &config)?;
+                if is_group_log(&name) {
+                    config = settings_of_group(&config, group_roll_age_ms(cx.meta));
+                }
                 Command::CreateTopic {
                     id: self.unused_topic_id(cx.meta),
                     placements: self
@@ -83,22 +94,14 @@ impl Planner {
             AdminChange::AlterTopic { name, patch } => {
                 let topic = find_topic(cx.meta, &name)?;
                 let config = altered_config(cx.meta, &topic, patch)?;
-                Command::AlterTopic {
-                    topic: topic.id,
-                    expected: topic.config,
-                    config,
-                }
+                self.alter_topic(cx, topic, config)?
             }
             AdminChange::AlterKafkaSettings { name, edits } => {
                 validate_user_name(&name).map_err(invalid)?;
                 let topic = find_topic(cx.meta, &name)?;
                 let config = edits.applied_to(&topic.config).map_err(invalid)?;
                 check_config(cx.meta, &config)?;
-                Command::AlterTopic {
-                    topic: topic.id,
-                    expected: topic.config,
-                    config,
-                }
+                self.alter_topic(cx, topic, config)?
             }
             AdminChange::AddRanges { name, total } => self.add_ranges(cx, &name, total)?,
             AdminChange::DeleteRecords { name, id, starts } => {
@@ -185,6 +188,7 @@ impl Planner {
                 .copies
                 .accept_sealed_loss(cx, &self.nodes, &name, range_index, &consent)?,
             AdminChange::AcknowledgeLosses => Command::AcknowledgeLosses,
+            AdminChange::AdoptBucket { force } => self.copies.adopt_bucket(cx, force)?,
             AdminChange::RegisterRouter(router) => {
                 // A registration beyond the bounds must not reach the log.
                 cx.meta.check_router(&router).map_err(invalid)?;
@@ -209,6 +213,27 @@ impl Planner {
         };
         self.out.propose_for(cx, command, Waiter::Request(reply));
         Ok(())
+    }
+
+    /// Returns the command that gives `topic` the settings `config`, if its bucket allows them.
+    fn alter_topic(
+        &self,
+        cx: Context<'_>,
+        topic: TopicView,
+        config: TopicConfig,
+    ) -> Result<Command, WireError> {
+        let bucket = |it: &TopicConfig| (it.bucket, it.local_age_ms);
+        if is_internal(&topic.name) && bucket(&config) != bucket(&topic.config) {
+            return Err(invalid(OWN_BUCKET));
+        }
+        let old = Some((topic.id, &topic.config));
+        self.copies
+            .check_bucket_change(cx, &self.nodes, old, &config)?;
+        Ok(Command::AlterTopic {
+            topic: topic.id,
+            expected: topic.config,
+            config,
+        })
     }
 
     /// Returns the command that gives the topic `total` ranges.
@@ -309,7 +334,9 @@ fn delete_records(
     id: TopicId,
     starts: &[(u32, Offset)],
 ) -> Result<Command, WireError> {
-    validate_user_name(name).map_err(invalid)?;
+    if !is_group_log(name) {
+        validate_user_name(name).map_err(invalid)?;
+    }
     let topic = find_topic(meta, name)?;
     if topic.id != id {
         return Err(WireError::from(&Refusal::TopicDeleted(id)));

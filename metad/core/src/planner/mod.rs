@@ -31,7 +31,7 @@ mod rolls;
 mod schedule;
 mod waits;
 
-pub use copies::{InventoryPage, RepairSettings};
+pub use copies::{BucketSettings, InventoryPage, RepairSettings};
 pub use io::*;
 pub use nodes::NodeReport;
 pub use queries::Backlog;
@@ -252,10 +252,15 @@ impl Planner {
         if ends_round {
             self.forget_finished_segments(cx.meta);
         }
+        let group_roll_age_ms = copies::group_roll_age_ms(cx.meta);
         for range in &ranges {
             retention::sweep(cx, &mut self.out, *range);
             self.compaction.sweep(cx, &mut self.out, *range);
+            copies::sweep_group(cx, &mut self.out, *range, group_roll_age_ms);
         }
+        let outputs = self.compaction.built_outputs(cx, &self.nodes, &self.copies);
+        self.copies
+            .sweep_bucket(cx, &self.rolls, &mut self.out, &outputs);
         self.compaction
             .advance(cx, &self.nodes, &self.copies, &mut self.out);
         if self.balance.starts_round(cx) {
@@ -352,11 +357,15 @@ impl Planner {
             self.compaction
                 .note_report(cx.now, node, page.incarnation, report);
         }
+        let bucket = inventory.bucket.take();
         self.copies.note_inventory(cx, node, inventory);
         self.nodes
             .note_silent_peers(cx, &mut self.out, node, page.number == 0, silent);
         self.count_copies(cx);
+        // A suspect object must be known before the deletion of its spares is ordered.
+        let jobs = bucket.map(|it| self.copies.bucket_orders(cx, &mut self.out, node, it));
         let mut orders = self.copies.orders_for(cx, &self.nodes, node, &filling);
+        orders.extend(jobs.into_iter().flatten());
         let (nodes, copies, out) = (&self.nodes, &self.copies, &mut self.out);
         orders.extend(self.compaction.answer(cx, nodes, copies, out, node));
         self.out.reply(reply, Answer::Orders(orders));

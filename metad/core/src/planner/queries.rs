@@ -5,6 +5,7 @@ use super::nodes::NodeReport;
 use super::requests::invalid;
 use crate::Meta;
 use seam_wire::admin::NodeOrphans;
+use seam_wire::bucket::BucketHealth;
 use seam_wire::compaction::CompactionInfo;
 use seam_wire::error::WireError;
 use seam_wire::health::{
@@ -65,6 +66,11 @@ impl Planner {
     /// Describes the compaction of a range. `None` if it needs no passes.
     pub fn compaction(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<CompactionInfo> {
         self.compaction.describe(self.context(now, meta), range)
+    }
+
+    /// Describes the bucket. `None` if no node has one, and the cluster has never used one.
+    pub fn bucket_health(&self, now: Tick, meta: &Meta) -> Option<BucketHealth> {
+        self.copies.bucket_health(self.context(now, meta))
     }
 
     /// Returns the number of ranges that wait for a pass of compaction. 0 on other members.

@@ -16,6 +16,8 @@ use std::time::Duration;
 
 /// After this many failed agents or candidates in a row, another one is unlikely to help.
 const MAX_FAILURES: usize = 3;
+/// Operators hear of this many segments. Every process keeps all of them in memory.
+const MANY_SEGMENTS: usize = 500_000;
 
 /// `why` is the cause, and behind its last colon the remedy if there is one.
 fn passing(code: FindingCode, nodes: Vec<String>, why: String) -> Wait {
@@ -77,6 +79,14 @@ impl Planner {
                 .filter_map(|node| self.maintenance_wait(cx, node)),
         );
         waits.extend(meta.nodes().filter_map(|node| self.reading_wait(cx, node)));
+        // The copies on the nodes do not depend on the bucket, so their state ignores these.
+        for (code, nodes, why) in self.copies.bucket_troubles(cx) {
+            let needs_operator = matches!(code, BucketReadOnly | BucketPublic);
+            waits.push(if needs_operator { lasting } else { passing }(
+                code, nodes, why,
+            ));
+        }
+        waits.extend(size_wait(meta));
         waits
     }
 
@@ -280,6 +290,21 @@ impl Planner {
             passing(ReservedNodeNeeded, vec![name.clone()], why)
         })
     }
+}
+
+/// Names the topics with the most segments, if the cluster has too many.
+fn size_wait(meta: &Meta) -> Option<Wait> {
+    let all = Some(meta.segments.len()).filter(|all| *all >= MANY_SEGMENTS)?;
+    let mut topics = Vec::from_iter(meta.holdings.by_topic.range(..));
+    topics.sort_by_key(|(_, amount)| std::cmp::Reverse(amount.count));
+    let largest = topics.iter().take(3);
+    let largest = largest.map(|(id, it)| format!("{} has {}", meta.topic_name(*id), it.count));
+    let why = format!(
+        "the cluster has {all} segments, and each process needs memory for all ({}): raise \
+         --segment-bytes and --max-age, or shorten the retention",
+        Vec::from_iter(largest).join(", ")
+    );
+    Some(passing(ManySegments, Vec::new(), why))
 }
 
 /// Returns the drains or reservations that leave fewer than `wanted` of the `working` nodes for a

@@ -8,6 +8,7 @@
 use super::records::SegmentRecord;
 use super::{CommandResult, Meta};
 use crate::Outcome;
+use seam_wire::bucket::Object;
 use seam_wire::copies::Digest;
 use seam_wire::traps::{self, Trap};
 use seam_wire::{Incarnation, NodeId, SegmentId};
@@ -42,6 +43,14 @@ pub enum CopyStep {
         #[serde(rename = "witnesses")]
         good_holders: Vec<(NodeId, Incarnation)>,
     },
+    /// Gives the segment its first object, or replaces a bad one. Skipped unless the topic uploads,
+    /// and all older segments have objects. This step and the next two need format level 4.
+    SetObject(Object),
+    /// Records whether the segment's object is missing or damaged.
+    MarkObject { is_bad: bool },
+    /// Removes all holders of a segment with a good object. Their copies stay until the leader
+    /// orders the deletion.
+    Offload,
 }
 
 impl Meta {
@@ -55,8 +64,12 @@ impl Meta {
         self.sealed(id)?.digest
     }
 
-    /// Returns the number of copies that the segment's topic asks for now.
+    /// Returns the number of copies that the segment's topic asks for now, or 0 if the segment is
+    /// offloaded.
     pub(crate) fn wanted_copies(&self, segment: &SegmentRecord) -> usize {
+        if self.is_offloaded(segment) {
+            return 0;
+        }
         self.config_of(segment).replicas.into()
     }
 
@@ -79,6 +92,9 @@ impl Meta {
                 CopyStep::DropHolder { node, .. } => {
                     self.set_holders(id, holders.filter(|other| *other != node).collect());
                 }
+                CopyStep::SetObject(object) => self.add_object(id, object),
+                CopyStep::MarkObject { is_bad } => self.mark_object(id, is_bad),
+                CopyStep::Offload => self.set_holders(id, Vec::new()),
             }
         }
         Ok(Outcome::Done)
@@ -108,6 +124,11 @@ impl Meta {
                     || traps::active(Trap::GoodHoldersNotRechecked);
                 enough && segment.digest.is_some() && holders.contains(node)
             }
+            CopyStep::SetObject(object) => self.takes_object(change.segment, object),
+            CopyStep::MarkObject { is_bad } => {
+                segment.object().is_some_and(|it| it.is_bad != *is_bad)
+            }
+            CopyStep::Offload => self.may_offload(change.segment, segment),
         }
     }
 

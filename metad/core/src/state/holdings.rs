@@ -3,6 +3,7 @@
 
 use super::records::SegmentRecord;
 use crate::tally::Tally;
+use seam_wire::codec::is_default;
 use seam_wire::{NodeId, TopicId};
 use serde::{Deserialize, Serialize};
 
@@ -13,14 +14,42 @@ pub(crate) struct Holdings {
     pub by_topic: Tally<TopicId>,
     pub by_node: Tally<NodeId>,
     pub by_node_and_topic: Tally<(NodeId, TopicId)>,
+    /// The segments with an object.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub uploaded: Tally<TopicId>,
+    /// The segments without holders.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub offloaded: Tally<TopicId>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub with_bad_object: Tally<TopicId>,
 }
 
 impl Holdings {
+    /// Returns the tallies by topic in which a sealed segment counts.
+    fn topic_tallies(
+        &mut self,
+        segment: &SegmentRecord,
+    ) -> impl Iterator<Item = &mut Tally<TopicId>> + use<'_> {
+        let object = segment.object();
+        let all = [
+            (true, &mut self.by_topic),
+            (object.is_some(), &mut self.uploaded),
+            (segment.holders().is_empty(), &mut self.offloaded),
+            (
+                object.is_some_and(|it| it.is_bad),
+                &mut self.with_bad_object,
+            ),
+        ];
+        all.into_iter().filter(|it| it.0).map(|it| it.1)
+    }
+
     /// Counts the segment if it is sealed.
     pub(super) fn add(&mut self, segment: &SegmentRecord) {
         if segment.is_sealed() {
             let SegmentRecord { topic, bytes, .. } = *segment;
-            self.by_topic.add(topic, bytes);
+            for tally in self.topic_tallies(segment) {
+                tally.add(topic, bytes);
+            }
             for &node in segment.holders() {
                 self.by_node.add(node, bytes);
                 self.by_node_and_topic.add((node, topic), bytes);
@@ -32,7 +61,9 @@ impl Holdings {
     pub(super) fn remove(&mut self, segment: &SegmentRecord) {
         if segment.is_sealed() {
             let SegmentRecord { topic, bytes, .. } = *segment;
-            self.by_topic.remove(topic, bytes);
+            for tally in self.topic_tallies(segment) {
+                tally.remove(topic, bytes);
+            }
             for &node in segment.holders() {
                 self.by_node.remove(node, bytes);
                 self.by_node_and_topic.remove((node, topic), bytes);

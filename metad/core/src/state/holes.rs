@@ -74,6 +74,8 @@ impl Meta {
             segment.holes = new.holes.clone();
             segment.digest = Some(new.digest);
             self.set_holders(new.segment, new.holders.clone());
+            // The object keeps the sound records for the fills, and a new upload replaces it.
+            self.mark_object(new.segment, true);
         }
         Ok(Outcome::Done)
     }

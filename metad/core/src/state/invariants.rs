@@ -7,6 +7,7 @@ use super::holdings::Holdings;
 use super::records::SegmentRecord;
 use super::{CandidateCounts, Meta};
 use seam_wire::meta::{BeginRight, SegmentState};
+use seam_wire::traps::{self, Trap};
 use seam_wire::{Epoch, NodeId, RangeId, SegmentId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -111,8 +112,10 @@ impl Meta {
         let distinct = BTreeSet::from_iter(&s.replicas).len() == replicas;
         check(distinct, "R1: replicas are on distinct nodes")?;
         let holders = s.holders();
-        let distinct = !holders.is_empty() && BTreeSet::from_iter(holders).len() == holders.len();
-        check(distinct, "H3: a segment keeps holders, on distinct nodes")?;
+        let distinct = BTreeSet::from_iter(holders).len() == holders.len();
+        check(distinct, "H3: holders are distinct nodes")?;
+        let is_kept = !holders.is_empty() || s.object.is_some();
+        check(is_kept, "B2: a segment without holders has an object")?;
         let is_unneeded = s.state.is_discarded() || s.off_chain;
         let known = is_unneeded || holders.iter().all(|n| self.nodes.contains_key(n));
         check(known, "H10: no segment names a removed node as a holder")?;
@@ -187,7 +190,7 @@ impl Meta {
     fn check_chain(&self, id: RangeId) -> Result<(), BrokenInvariant> {
         let range = &self.ranges[&id];
         let (mut offset, mut last) = (range.start, None);
-        let (mut sealed_bytes, mut last_filled) = (0, None);
+        let (mut sealed_bytes, mut last_filled, mut last_uploaded) = (0, None, None);
         for id in self.chain(id) {
             let segment = self.record(id);
             let dense = segment.state.retained_start() == Some(offset);
@@ -201,11 +204,18 @@ impl Meta {
                     last_filled
                 };
             }
+            if segment.object.is_some() {
+                let is_front = last_uploaded == last || traps::active(Trap::SwapBeforeUpload);
+                checker((id, segment))(is_front, "B5: the objects are the front of a chain")?;
+                last_uploaded = Some(id);
+            }
             last = Some(id);
         }
         let check = checker((id, range));
         let equal = (sealed_bytes, last_filled) == (range.sealed_bytes, range.last_filled);
         check(equal, "a range's totals match its chain")?;
+        let equal = last_uploaded == range.last_uploaded || traps::active(Trap::SwapBeforeUpload);
+        check(equal, "B5: a range names its last object")?;
         check(last == range.head, "R4: the chain ends in the head")
     }
 

@@ -39,6 +39,8 @@ impl Meta {
         // The state cannot know which disks a node has used since.
         self.nodes.values_mut().for_each(|node| node.disks.clear());
 
+        self.await_adoption();
+
         let first = lineage.first_id();
         let skipped = self.next_segment()..SegmentId(first);
         self.history.skipped_ids.push(skipped);

@@ -4,6 +4,7 @@
 //! Each command's handler checks first and changes afterwards, so a refused command changes only
 //! the version.
 
+pub(crate) mod bucket;
 pub(crate) mod compaction;
 mod departures;
 mod disks;
@@ -31,6 +32,7 @@ mod topics;
 mod transitions;
 mod trim;
 
+pub use bucket::{BucketStep, RestorePoint, Restored, backup_reuse_ms};
 pub use compaction::{CompactionStep, PassFailure, PassPlan};
 pub use departures::{Departure, Reservation};
 pub use history::HistoryMismatch;
@@ -110,6 +112,8 @@ pub struct Meta {
     policy: policy::PolicyRecord,
     #[serde(default, skip_serializing_if = "compaction::Compaction::is_unused")]
     pub(crate) compaction: compaction::Compaction,
+    #[serde(default, skip_serializing_if = "bucket::BucketRecord::is_unused")]
+    pub(crate) bucket: bucket::BucketRecord,
     /// The views that the current command has changed. Empty except during [`Meta::apply`].
     #[serde(skip)]
     changed: ChangedViews,
@@ -187,6 +191,7 @@ impl Meta {
             routers: Default::default(),
             policy: Default::default(),
             compaction: Default::default(),
+            bucket: Default::default(),
             changed: ChangedViews::default(),
         }
     }
@@ -298,6 +303,7 @@ impl Meta {
             Trim { range, first, keep } => self.trim(*range, *first, *keep),
             Compact { range, step } => self.compact(*range, step),
             RequestCompaction(heads) => self.request_compaction(heads),
+            Bucket(step) => self.change_bucket(step),
             AdvanceUptime { uptime_ms } => {
                 self.uptime_ms = self.uptime_ms.max(*uptime_ms);
                 Ok(Outcome::Done)

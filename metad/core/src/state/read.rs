@@ -164,6 +164,7 @@ impl Meta {
             holders: s.holders().to_vec(),
             holders_version: s.holders_version,
             off_chain: s.off_chain,
+            object: s.object().map(Box::new),
             primary_incarnation: s.primary_incarnation,
             recovery: s.recovery.as_deref().cloned(),
             release_asked: s.release_asked,

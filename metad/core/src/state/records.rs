@@ -1,6 +1,7 @@
 //! The stored form of nodes, topics, ranges and segments. The names of the fields are part of the
 //! snapshot format.
 
+use super::bucket::StoredObject;
 use super::disks::DiskRecord;
 use super::recent_rolls::RecentRolls;
 use seam_wire::codec::is_default;
@@ -94,6 +95,9 @@ pub(crate) struct RangeRecord {
     /// it, because a new primary may need that table. `None` if there is none, or the topic is
     /// deleted.
     pub last_filled: Option<SegmentId>,
+    /// The newest segment with an object. All older segments of the chain have one too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_uploaded: Option<SegmentId>,
     /// The open segment. `None` until the first segment opens, and after the topic is deleted.
     pub head: Option<SegmentId>,
     /// Number of candidates ever prepared for the range's first segment.
@@ -132,6 +136,9 @@ pub(crate) struct SegmentRecord {
     pub digest: Option<Digest>,
     /// The offsets of the sealed segment whose loss an operator accepted, in order.
     pub holes: Vec<Range<Offset>>,
+    /// The segment's object in the bucket. Only a segment with one may have no holders.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object: Option<Box<StoredObject>>,
     /// The number of replicas that must hold a record before it is acknowledged.
     pub ack_quorum: u8,
     /// The one party that may begin the segment, that is, set its start offset: the primary or the

@@ -20,6 +20,20 @@ impl Meta {
         Ok(topic.ok_or(Refusal::TopicDeleted(range.topic))?.config())
     }
 
+    pub(crate) fn topic_record(&self, id: TopicId) -> Option<&TopicRecord> {
+        self.topics.get(&id)
+    }
+
+    /// Returns the name of a topic that exists or was deleted.
+    pub(crate) fn topic_name(&self, id: TopicId) -> &str {
+        &self.topics[&id].name
+    }
+
+    /// Iterates over the topics that are not deleted, by name.
+    pub(crate) fn live_topics(&self) -> impl Iterator<Item = (TopicId, &TopicRecord)> + Clone {
+        self.names.values().map(|id| (*id, &self.topics[id]))
+    }
+
     /// Returns the current settings of the segment's topic, which may be newer than the segment's
     /// own.
     pub(crate) fn config_of(&self, segment: &SegmentRecord) -> &TopicConfig {
@@ -43,7 +57,7 @@ impl Meta {
 
     /// Returns the number of ranges in the topics of `owner` that are not deleted.
     pub(crate) fn ranges_owned_by(&self, owner: &str) -> usize {
-        let topics = self.names.values().map(|id| &self.topics[id]);
+        let topics = self.live_topics().map(|(_, topic)| topic);
         let owned = topics.filter(|topic| topic.owner.as_deref() == Some(owner));
         owned.map(|topic| topic.ranges.len()).sum()
     }
@@ -169,6 +183,9 @@ impl Meta {
         config.validate().map_err(bad_config)?;
         topic.set_config(config.clone());
         self.changed.topics.insert(id);
+        if expected.uploads() && !config.uploads() {
+            self.end_uploads(id);
+        }
         Ok(Outcome::Done)
     }
 
@@ -189,6 +206,7 @@ impl Meta {
             range.head = None;
             range.sealed_bytes = 0;
             range.last_filled = None;
+            range.last_uploaded = None;
             range.history = Default::default();
             let oldest = range.first.iter().chain(&range.roots).copied().collect();
             self.reclaim_trees(oldest);

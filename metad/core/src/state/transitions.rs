@@ -63,6 +63,7 @@ impl Meta {
             holders_version: 0,
             digest: None,
             holes: Vec::new(),
+            object: None,
             ack_quorum: self.topics[&topic].config().ack_quorum,
             begin_right,
             config_index: self.config_index(topic),
@@ -215,7 +216,7 @@ impl Meta {
     }
 
     /// Calls `update` on each load counter in which the segment counts.
-    fn update_loads(&mut self, id: SegmentId, update: fn(&mut u32)) {
+    pub(super) fn update_loads(&mut self, id: SegmentId, update: fn(&mut u32)) {
         for (position, node) in self.segments[&id].replicas.iter().enumerate() {
             let node = self.nodes.get_mut(node).expect("H10: a used node stays");
             update(&mut node.replicas);

@@ -61,6 +61,7 @@ impl Meta {
             record.start = log_start;
         }
         record.sealed_bytes -= trimmed_bytes;
+        record.last_uploaded.take_if(|id| trimmed.contains(id));
         for id in trimmed {
             if let SegmentState::Sealed { start, end, next } = self.record(id).state {
                 let state = SegmentState::Trimmed {

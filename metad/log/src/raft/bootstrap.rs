@@ -3,9 +3,11 @@
 //! The member with the lowest id founds the cluster, but only if every other member in its settings
 //! is blank, and no member of an existing cluster has called it.
 
+use super::damage::ask_all;
 use super::greeting::cofounders;
-use super::member_file::LogName;
-use super::peers::Peers;
+use super::member_file::{LogName, MemberFile};
+use super::peers::{Dialer, Peers};
+use super::settings::RaftSettings;
 use super::types::Raft;
 use openraft::async_runtime::WatchReceiver;
 use std::sync::Arc;
@@ -14,6 +16,44 @@ use std::time::Duration;
 /// How many early elections a restarted leader starts. Each one discards the votes of the one
 /// before, so on a slow link nobody can win until they end.
 const EARLY_ELECTIONS: u32 = 16;
+const LOWEST_FOUNDS: &str = "the member with the lowest id founds the cluster";
+
+/// Whether a stopped member would found a new cluster if it started now.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Founding {
+    Due,
+    /// It would not, for this reason.
+    NotDue(String),
+    /// That depends on this member, which does not answer.
+    Awaits(String),
+}
+
+/// Reads the stopped member's folder without locking it, and greets the others if it is blank. A
+/// folder that cannot be read does not count as blank: the member's start deals with it.
+pub async fn founding(settings: &RaftSettings, dial: &Dialer) -> Founding {
+    if !has_lowest_id(settings) {
+        return Founding::NotDue(LOWEST_FOUNDS.to_owned());
+    }
+    let home = seam_journal::open_shared_dir(&settings.data_dir).map_err(|why| why.to_string());
+    match home.and_then(|home| MemberFile::read(&*home).map_err(|why| why.to_string())) {
+        Err(why) => return Founding::NotDue(format!("this member's folder is unusable: {why}")),
+        Ok(Some(file)) if file.log.is_some() && !file.founding_again => {
+            return Founding::NotDue("this member has a log".to_owned());
+        }
+        Ok(_) => {}
+    }
+    let answers = ask_all(settings, settings.others(), dial).await;
+    if let Some(used) = answers.iter().find(|answer| answer.log.is_some()) {
+        return Founding::NotDue(format!("{} has a log", used.member.name));
+    }
+    let mut others = settings.others().into_iter().map(|member| member.name);
+    let silent = others.find(|name| answers.iter().all(|answer| answer.member.name != *name));
+    silent.map_or(Founding::Due, Founding::Awaits)
+}
+
+fn has_lowest_id(settings: &RaftSettings) -> bool {
+    settings.members.iter().all(|other| other.id >= settings.id)
+}
 
 /// Returns once this member belongs to a cluster, and founds the cluster if that is its job. Also
 /// returns if the log stops.
@@ -45,12 +85,8 @@ async fn try_to_found(raft: &Raft, peers: &Peers) -> Result<(), String> {
             .filter(|caller| caller.log.is_some()),
     );
     let mut voters = cofounders(&settings.others(), &heard)?;
-    if settings
-        .members
-        .iter()
-        .any(|member| member.id < settings.id)
-    {
-        return Err("the member with the lowest id founds the cluster".to_owned());
+    if !has_lowest_id(settings) {
+        return Err(LOWEST_FOUNDS.to_owned());
     }
     let joined = peers
         .identity

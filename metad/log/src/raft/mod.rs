@@ -47,6 +47,7 @@ mod tests;
 mod types;
 mod upkeep;
 
+pub use bootstrap::{Founding, founding};
 pub use damage::{CHECK_FILES_EVERY, give_up_folder};
 pub use found_again::StoppedMember;
 pub use membership::MembersError;

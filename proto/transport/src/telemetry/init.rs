@@ -28,7 +28,7 @@ const FORMATS: &str = if cfg!(feature = "json-logs") {
 /// The default log levels of libraries. They log every packet, and tracing them would trace the
 /// export of traces without end. rustls and quinn_proto warn of each bad packet of a stranger.
 const QUIET: &str = "h2=warn,hyper=warn,quinn=warn,quinn_proto=error,quinn_udp=error,tonic=warn,\
-                     tower=warn,rustls=error,openraft=error,opentelemetry=warn";
+                     tower=warn,rustls=error,openraft=error,opentelemetry=warn,object_store=warn";
 
 /// Why logs and traces could not be set up.
 #[derive(Debug, Error)]

@@ -60,6 +60,8 @@ pub enum AdminRequest {
     CheckIn(crate::routers::CheckIn),
     /// Asks whether all nodes of the host with this name may be stopped at once.
     CheckHost(String),
+    /// A node asks which objects in the bucket are garbage. It needs format level 4.
+    FindGarbage(crate::bucket::GarbageQuestion),
 }
 
 /// An operator's request that changes the cluster's state. `name` is the name of a topic.
@@ -134,6 +136,9 @@ pub enum AdminChange {
     /// Has passes compact each range up to its present end. metad answers as soon as the request is
     /// recorded. It needs format level 4.
     CompactTopic { name: String },
+    /// Lets a cluster that was founded again write to its bucket. Without `force` it is refused if
+    /// the old cluster has written a backup since, or if the bucket lacks the cluster's backups.
+    AdoptBucket { force: bool },
 }
 
 impl From<AdminChange> for AdminRequest {
@@ -190,6 +195,9 @@ pub struct TopicInfo {
     pub config: TopicConfig,
     pub ranges: Vec<RangeInfo>,
     pub copies: CopyHealth,
+    /// `None` if the topic has `bucket = off` and no objects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bucket: Option<crate::bucket::TopicBucket>,
 }
 
 impl TopicInfo {
@@ -269,6 +277,9 @@ pub struct SegmentInfo {
     pub bytes: u64,
     /// When the segment was sealed, in Unix milliseconds on the metad leader's clock; 0 before.
     pub sealed_at_ms: u64,
+    /// The segment's object in the bucket. The segment is offloaded if it also has no holders.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object: Option<crate::bucket::Object>,
 }
 
 /// A recovery of a segment whose primary failed.

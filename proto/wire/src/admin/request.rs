@@ -7,6 +7,7 @@ use super::{
     AcceptedLoss, AdminChange, AdminRequest, GroupNeeds, NodeInfo, NodeOrphans, RecentSegments,
     TopicInfo, TopicSummary, TracedRoll,
 };
+use crate::bucket::{GarbageAnswer, GarbageQuestion};
 use crate::gauges::RangeSpan;
 use crate::health::{CheckFor, ClusterHealth, NodeCheck};
 use crate::loss::{self, LossConsent};
@@ -113,6 +114,9 @@ requests! {
     AcceptSealedLoss { name: String, range_index: u32, consent: LossConsent } -> ()
         = Self::Change(AdminChange::AcceptSealedLoss { name, range_index, consent });
     AcknowledgeLosses -> () = Self::Change(AdminChange::AcknowledgeLosses);
+
+    AdoptBucket { force: bool } -> () = Self::Change(AdminChange::AdoptBucket { force });
+    FindGarbage { question: GarbageQuestion } -> GarbageAnswer = Self::FindGarbage(question);
 
     ListMembers -> Vec<MemberInfo> = Self::Members(MembersRequest::List);
     AddMember { member: MemberAddr } -> () = Self::Members(MembersRequest::Add(member));

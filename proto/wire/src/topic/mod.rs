@@ -29,7 +29,11 @@ pub const MAX_RANGES_OF_0_2: u32 = 256;
 /// The most characters in a topic's name.
 pub const MAX_NAME_LEN: usize = 249;
 
-const DAY_MS: u64 = 24 * 3_600_000;
+const HOUR_MS: u64 = 3_600_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
+
+/// With a bucket and no `max-age`, a segment with records rolls at this age.
+pub const BUCKET_ROLL_AGE_MS: u64 = HOUR_MS;
 
 /// Retention and compaction make no segment roll that is younger than this.
 pub const MIN_ROLL_AGE_MS: u64 = 5_000;
@@ -59,7 +63,8 @@ topic_settings! {
         segment_bytes: u64 = 1 << 30, "segment-bytes", Bytes, 16 << 10..=64 << 30;
         /// The number of records at which a segment rolls; 0 means no limit.
         segment_records: u64 = 0, "segment-records", Count, ANY;
-        /// The age, such as 10m, at which a segment that has records rolls; 0 means no limit.
+        /// The age, such as 10m, at which a segment that has records rolls; 0 means no limit, or 1h
+        /// with a bucket. A restore from the bucket loses about this much.
         max_age_ms: u64 = 0, "max-age", Millis, ANY;
         /// metad deletes the whole topic when nobody has written to it for this long; 0 means no
         /// limit. This removes the logs of unused consumer groups. It needs a topic with one range
@@ -92,6 +97,12 @@ topic_settings! {
         /// How long readers get a tombstone after compaction has removed its key's older records.
         tombstone_retention_ms: u64 = DAY_MS,
             "tombstone-retention", Millis, 0..=FOREVER_MS, LEVEL_OF_0_3;
+        /// Whether sealed segments go to the cluster's bucket. A change applies to old ones too.
+        bucket: BucketMode = BucketMode::default(),
+            "bucket", Word(BucketMode::words), ANY, LEVEL_OF_0_3;
+        /// With a bucket, the nodes keep a segment for this long after its seal, or less if their
+        /// disks run low. With forever they keep all, and the bucket only serves restores.
+        local_age_ms: u64 = HOUR_MS, "local-age", Millis, 0..=FOREVER_MS, LEVEL_OF_0_3;
     }
 }
 
@@ -143,6 +154,24 @@ pub enum Timestamps {
 
 impl Choice for Timestamps {
     const SETTING: &str = "timestamps";
+}
+
+/// Whether a topic uses the cluster's bucket. It is Kafka's `remote.storage.enable`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[derive(Display, EnumMessage, EnumString, VariantArray, VariantNames)]
+#[strum(serialize_all = "kebab-case")]
+#[strum(parse_err_ty = UnknownWord, parse_err_fn = Self::unknown)]
+pub enum BucketMode {
+    /// All records stay on the nodes. Those in the bucket come back.
+    #[default]
+    Off,
+    /// The nodes upload each sealed segment, and delete their copies after the local age.
+    On,
+}
+
+impl Choice for BucketMode {
+    const SETTING: &str = "bucket";
 }
 
 /// When the primary announces a roll. The modes differ only in the soft mark.
@@ -244,9 +273,20 @@ impl TopicConfig {
     #[doc(hidden)]
     pub fn roll_age_ms(&self) -> u64 {
         let own = (self.max_age_ms > 0).then_some(self.max_age_ms);
+        let own = own.or(self.uploads().then_some(BUCKET_ROLL_AGE_MS));
         let tenth = (self.retention_ms > 0).then(|| (self.retention_ms / 10).max(MIN_ROLL_AGE_MS));
         let limits = [own, tenth, self.half_compaction_lag_ms()];
         limits.into_iter().flatten().min().unwrap_or(0)
+    }
+
+    /// Returns whether the topic's sealed segments go to the bucket.
+    pub fn uploads(&self) -> bool {
+        self.bucket == BucketMode::On
+    }
+
+    /// Returns whether uploaded segments also leave the nodes' disks.
+    pub fn offloads(&self) -> bool {
+        self.uploads() && self.local_age_ms < FOREVER_MS
     }
 
     /// Returns whether passes of compaction run for the topic, from format level 4 on.

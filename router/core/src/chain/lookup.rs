@@ -2,6 +2,7 @@
 
 use super::{Chains, deleted_error};
 use seam_wire::meta::{NodeState, NodeView, SegmentView, TopicView};
+use seam_wire::mix::SplitMix64;
 use seam_wire::msg::Decision;
 use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, TopicId, TraceContext, WireError};
 
@@ -247,7 +248,8 @@ impl Chains {
 
     /// Returns the nodes that can serve `segment`: its live or draining holders once it is sealed,
     /// and before that only its primary, even a dead one. Empty for an unknown or discarded
-    /// segment.
+    /// segment. If it has an object, the other live nodes follow, in the same order for the whole
+    /// range, so that one node can read ahead across its segments.
     pub fn readable_replicas(&self, segment: SegmentId) -> Vec<NodeId> {
         let Some(view) = self.segment(segment).filter(|_| !self.discarded(segment)) else {
             return Vec::new();
@@ -257,7 +259,20 @@ impl Chains {
             Some(_) => self.is_alive(*id),
             None => *id == view.spec.primary() && self.nodes.contains_key(id),
         });
+        if view.object.is_some() {
+            let is_other = |id: &NodeId| self.is_alive(*id) && !view.holders.contains(id);
+            let mut others = Vec::from_iter(self.nodes.keys().copied().filter(is_other));
+            let range = view.spec.range.0;
+            others.sort_by_cached_key(|id| SplitMix64(range << 32 ^ u64::from(id.0)).next_u64());
+            nodes.extend(others);
+        }
         nodes
+    }
+
+    /// Returns whether `node` should have a copy of `segment`.
+    pub fn is_holder(&self, segment: SegmentId, node: NodeId) -> bool {
+        self.segment(segment)
+            .is_some_and(|view| view.holders.contains(&node))
     }
 
     /// Returns the end of the run of sealed segments at the start of `range`, or `None` if its
@@ -293,7 +308,17 @@ impl Chains {
         let place = self.describe(view.spec.id);
         let accept = format!("`seam range accept-loss {name} --range {index}`");
         // The router cannot tell a damaged copy from a live node that it does not reach.
-        let detail = if view.holders.iter().any(|id| self.is_alive(*id)) {
+        let detail = if view.object.as_ref().is_some_and(|it| !it.is_bad) {
+            format!(
+                "no node can read offset {from} from the bucket, and perhaps {rest}: {place}; the \
+                 records may be intact, so try again, and run `seam status` for the cause"
+            )
+        } else if view.object.is_some() {
+            format!(
+                "the bucket has lost or damaged offset {from}, and perhaps {rest}: {place}; put \
+                 the object back, or give the records up with {accept}"
+            )
+        } else if view.holders.iter().any(|id| self.is_alive(*id)) {
             format!(
                 "this router cannot read offset {from}, and perhaps {rest}: {place}; the records \
                  may be intact, so run `seam status` and check that the router reaches these \
@@ -321,6 +346,9 @@ impl Chains {
         };
         let nodes: Vec<String> = view.holders.iter().map(describe_node).collect();
         let state = view.state.name();
+        if nodes.is_empty() {
+            return format!("{segment} ({state}) is only in the bucket");
+        }
         format!("{segment} ({state}) is on {}", nodes.join(", "))
     }
 }

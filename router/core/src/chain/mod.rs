@@ -3,6 +3,7 @@
 //! segd announces a roll with `Moved` and `End` before metad records it. Forwarders and tails keep
 //! that newer knowledge to themselves.
 
+mod bucket;
 mod copies;
 mod lookup;
 mod quorum;

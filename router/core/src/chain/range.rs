@@ -14,6 +14,10 @@ pub(super) struct RangeIndex {
     pub chain: BTreeSet<(Offset, SegmentId)>,
     /// The open segments with their starts. There are two only while a roll's updates arrive.
     pub open: BTreeSet<(Offset, SegmentId)>,
+    /// The sealed segments that have a good object, with their ends.
+    pub uploaded: BTreeSet<(Offset, SegmentId)>,
+    /// The sealed segments that have an object and no holders, with their ends.
+    pub offloaded: BTreeSet<(Offset, SegmentId)>,
     /// Maps each ready candidate to the segment that it would succeed, or to `None` if it would be
     /// the range's first.
     pub ready: BTreeMap<SegmentId, Option<SegmentId>>,
@@ -25,6 +29,14 @@ impl RangeIndex {
         let id = view.spec.id;
         if let Some(start) = view.state.retained_start() {
             self.chain.insert((start, id));
+        }
+        if let (SegmentState::Sealed { end, .. }, Some(object)) = (&view.state, &view.object) {
+            if !object.is_bad {
+                self.uploaded.insert((*end, id));
+            }
+            if view.holders.is_empty() {
+                self.offloaded.insert((*end, id));
+            }
         }
         if let SegmentState::Open { start } = view.state {
             self.open.insert((start, id));
@@ -39,6 +51,10 @@ impl RangeIndex {
         if let Some(start) = view.state.retained_start() {
             self.chain.remove(&(start, id));
             self.open.remove(&(start, id));
+        }
+        if let SegmentState::Sealed { end, .. } = view.state {
+            self.uploaded.remove(&(end, id));
+            self.offloaded.remove(&(end, id));
         }
         self.ready.remove(&id);
     }

@@ -73,6 +73,8 @@ pub struct TailRelay {
     next_stream: u64,
     /// Selects a replica, modulo their number. It rises each time the relay leaves a failing one.
     rotation: u64,
+    /// Selects the node that reads objects. It stays across segments, and rises when that fails.
+    object_turn: usize,
     /// Counts the replicas left since the last delivery or handover.
     failures: u32,
     /// Since when no replica has served the tail; it fails `patience_us` later. `None` while one
@@ -160,6 +162,7 @@ impl TailRelay {
             successors: BTreeMap::new(),
             next_stream: 0,
             rotation,
+            object_turn: 0,
             failures: 0,
             unserved_since: None,
             no_copy_at: None,

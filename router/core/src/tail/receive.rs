@@ -23,7 +23,7 @@ impl TailRelay {
         self.restart_silence_timer(cx.now);
         // A replica of a sealed segment must do more than open the stream to count as serving.
         let only_opened = matches!(msg, FromSegd::TailOpened { .. }) && source.silence.is_sealed();
-        if !only_opened && !matches!(msg, FromSegd::Error { .. }) {
+        if !only_opened && !matches!(msg, FromSegd::Error { .. } | FromSegd::Waiting) {
             self.unserved_since = None;
             self.no_copy_at = None;
             self.last_error = None;
@@ -31,6 +31,11 @@ impl TailRelay {
         let from = self.next_offset;
         let fault = match msg {
             FromSegd::TailOpened { .. } => return,
+            // The first node that waits in vain costs no error, because another may do better.
+            FromSegd::Waiting if self.failures == 0 => {
+                return (self.no_copy_at, self.unserved_since) = (None, None);
+            }
+            FromSegd::Waiting => return,
             FromSegd::Records { next } => {
                 match undelivered_batches(payload, from, self.until, next) {
                     Ok((batches, next)) => return self.deliver(cx, next, batches),

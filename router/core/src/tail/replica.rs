@@ -7,10 +7,10 @@ use seam_wire::{Certainty, ErrorCode, NodeId, Offset, SegmentId, WireError};
 /// The relay believes `OffsetOutOfRange` after this many rounds over all replicas.
 const OUT_OF_RANGE_ROUNDS: u32 = 2;
 
-/// Returns the nodes that can serve `segment` and are not avoided.
+/// Returns the holders that can serve `segment` and are not avoided.
 fn preferred(chains: &Chains, segment: SegmentId) -> Vec<NodeId> {
     let mut nodes = chains.readable_replicas(segment);
-    nodes.retain(|node| !chains.avoided.contains(node));
+    nodes.retain(|node| !chains.avoided.contains(node) && chains.is_holder(segment, *node));
     nodes
 }
 
@@ -113,22 +113,42 @@ impl TailRelay {
         // Without a replica the relay waits for the next change of the metadata.
         self.state = RelayState::searching(segment);
         if let Some(segment) = segment.filter(|_| !nodes.is_empty()) {
-            // An avoided node may have the only copy, so it gets its turn after the others failed.
-            let better = preferred(chains, segment);
-            let untried = !better.is_empty() && self.failures as usize <= better.len();
-            let nodes = if untried { better } else { nodes };
-            let node_at = |turn: u64| nodes[(turn % nodes.len() as u64) as usize];
-            // A node in this zone goes first. After a failure the others follow it in turn.
-            if self.failures == 0 {
-                let mut turns = (0..nodes.len() as u64).map(|it| self.rotation.wrapping_add(it));
-                let near = turns.find(|turn| chains.is_near(node_at(*turn)));
-                self.rotation = near.unwrap_or(self.rotation);
-            }
-            let node = node_at(self.rotation);
+            let node = self.choose_node(chains, segment, nodes);
             let source = self.open(cx, segment, node, Some(from));
             self.state = RelayState::Reading(source);
             self.notice_seal(cx);
         }
+    }
+
+    /// Picks one of `nodes`, which can serve `segment`.
+    fn choose_node(&mut self, chains: &Chains, segment: SegmentId, nodes: Vec<NodeId>) -> NodeId {
+        let (mut holders, mut others): (Vec<_>, Vec<_>) = nodes
+            .into_iter()
+            .partition(|id| chains.is_holder(segment, *id));
+        // Once the holders have failed, every other try goes to the object.
+        let failures = self.failures as usize;
+        let is_turn_of_object =
+            failures >= holders.len() && (failures - holders.len()).is_multiple_of(2);
+        if holders.is_empty() || (is_turn_of_object && !others.is_empty()) {
+            others.sort_by_key(|id| (chains.avoided.contains(id), !chains.is_near(*id)));
+            self.object_turn += usize::from(failures > holders.len());
+            // The holders keep their turns.
+            self.rotation = self.rotation.wrapping_sub(1);
+            return others[self.object_turn % others.len()];
+        }
+        // An avoided node may have the only copy, so it gets its turn after the others failed.
+        let better = preferred(chains, segment);
+        if !better.is_empty() && failures <= better.len() {
+            holders = better;
+        }
+        let node_at = |turn: u64| holders[(turn % holders.len() as u64) as usize];
+        // A node in this zone goes first. After a failure the others follow it in turn.
+        if failures == 0 {
+            let mut turns = (0..holders.len() as u64).map(|it| self.rotation.wrapping_add(it));
+            let near = turns.find(|turn| chains.is_near(node_at(*turn)));
+            self.rotation = near.unwrap_or(self.rotation);
+        }
+        node_at(self.rotation)
     }
 
     /// Describes the segment that no replica serves, with its nodes and the last error.

@@ -3,7 +3,9 @@
 use crate::support::*;
 use router_core::Chains;
 use router_core::tail::{Effect, Input, RelaySettings, TailRelay};
+use seam_wire::bucket::Object;
 use seam_wire::meta::{MetaItem, NodeState};
+use seam_wire::msg::FromSegd;
 use seam_wire::{ErrorCode, Machine, NodeId, Offset, WireError};
 use std::collections::BTreeSet;
 
@@ -96,4 +98,51 @@ fn a_reader_is_advised_to_give_records_up_only_when_all_holders_are_dead() {
         let expected = [id == 12, id == 12, id != 12];
         assert_eq!(says.map(|it| detail.contains(it)), expected, "{detail}");
     }
+}
+
+/// Returns a sealed segment that has an object, and these holders.
+fn uploaded(holders: &[u32]) -> MetaItem {
+    let mut view = view(1, None, sealed(0, 9, 2));
+    view.holders = holders.iter().copied().map(NodeId).collect();
+    view.object = Some(Box::new(Object {
+        version: 0,
+        tag: 1,
+        bytes: 100,
+        footer_at: 50,
+        largest_ms: 0,
+        is_bad: false,
+    }));
+    MetaItem::Segment(view)
+}
+
+#[test]
+fn a_tail_tries_all_holders_and_then_other_nodes_for_the_object() {
+    for holders in [&[][..], &[30, 31]] {
+        let (error, seconds, tried) = read_in_vain(&chains([uploaded(holders)]), true);
+        assert!(matches!(error.code, ErrorCode::NoCopy { .. }) && seconds == 3);
+        assert!(error.detail.contains("from the bucket"), "{error}");
+        assert!(holders.iter().all(|it| tried.contains(it)) && tried.len() >= holders.len() + 3);
+    }
+}
+
+#[test]
+fn a_node_that_waits_for_the_bucket_is_not_left_and_the_next_gets_its_chance() {
+    let chains = chains([uploaded(&[])]);
+    let mut tail = TailRelay::new(RANGE, Offset(2), None, 0, RelaySettings::default());
+    let [Effect::Open { stream, node, .. }] = step(&mut tail, 0, Input::ChainChanged, &chains)[..]
+    else {
+        panic!("the tail opens no stream");
+    };
+    for now_us in (0..20_000_000).step_by(250_000) {
+        let (msg, payload) = (FromSegd::Waiting, Default::default());
+        let waiting = Input::FromSegd {
+            stream,
+            msg,
+            payload,
+        };
+        assert_eq!(step(&mut tail, now_us, Input::Tick, &chains), []);
+        assert_eq!(step(&mut tail, now_us, waiting, &chains), []);
+    }
+    let effects = step(&mut tail, 20_000_000, Input::Broken { stream }, &chains);
+    assert!(matches!(effects[..], [_, Effect::Open { node: next, .. }] if next != node));
 }

@@ -1,4 +1,5 @@
-//! `ListOffsets`: the log start, the committed or the stable end, or the offset of a timestamp.
+//! `ListOffsets`: the log start, the committed or the stable end, the offset of a timestamp, or how
+//! far the bucket reaches.
 
 use crate::charges::each_item;
 use kafka_core::fetch::isolation_of;
@@ -89,8 +90,9 @@ async fn look_up(
             .offsets(paid, name, isolation)
             .await
             .map(|ends| untimed(ends.limit)),
-        EARLIEST | EARLIEST_LOCAL => session.earliest(name).map(untimed),
-        LATEST_IN_OBJECT_STORAGE => session.earliest(name).map(|_| None),
+        EARLIEST => session.earliest(name).map(untimed),
+        EARLIEST_LOCAL => session.earliest_local(name).map(untimed),
+        LATEST_IN_OBJECT_STORAGE => session.last_uploaded(name).map(|it| it.and_then(untimed)),
         MAX_TIMESTAMP => session.max_timestamp(paid, name, isolation).await,
         _ => return Err(ResponseError::UnsupportedVersion),
     };

@@ -1,8 +1,8 @@
 //! Keeps the logs of consumer groups, and serves Kafka's members and the SDK's operators (ADR 87).
 //!
 //! `find` opens a log, `fold` reads it into the group's state, `log` writes to it, `upkeep` adds
-//! what the log itself needs, and `deletion` ends it. `kafka` and `admin` serve the clients, and
-//! `transactions` the coordinator of transactions.
+//! what the log itself needs, `shortening` bounds its segments, and `deletion` ends it. `kafka` and
+//! `admin` serve the clients, and `transactions` the coordinator of transactions.
 
 mod admin;
 mod deletion;
@@ -13,5 +13,6 @@ mod freshness;
 mod growth;
 pub mod kafka;
 mod log;
+pub(crate) mod shortening;
 pub(crate) mod transactions;
 mod upkeep;

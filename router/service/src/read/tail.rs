@@ -12,7 +12,7 @@ use crate::process::topic_metrics::TopicMetrics;
 use crate::tenants::client::Client;
 use crate::tenants::grant::Grant;
 use crate::tenants::meter::Meter;
-use crate::tenants::quotas::WASTED_READ_BYTES;
+use crate::tenants::quotas::{COLD_READ_BYTES, WASTED_READ_BYTES};
 use seam_transport::pool::{Held, Tally};
 use seam_wire::msg::TailFrom;
 use seam_wire::policy::Operation;
@@ -43,6 +43,10 @@ pub struct Tail<'a> {
     reserved: Option<Held>,
     /// The meter that pays for the node's read, if the client leaves before its first records.
     payer: Option<&'a Meter>,
+    /// True until a tail that starts in the bucket has paid for that.
+    owes_cold_read: bool,
+    /// What the tail may still read for that payment.
+    prepaid_bytes: usize,
     tally: Tally,
     _place: Held,
 }
@@ -70,6 +74,7 @@ impl<'a> Tail<'a> {
         });
         let (next, until) = (bounds.start, bounds.until);
         cluster.process.metrics.tails.inc();
+        let owes_cold_read = cluster.metadata.read().is_cold(range, next);
         Ok(Tail {
             cluster,
             feeds: &reads.feeds,
@@ -87,6 +92,8 @@ impl<'a> Tail<'a> {
             awaits_real_end: false,
             reserved: None,
             payer: bounds.may_lag.then(|| client.requests()),
+            owes_cold_read,
+            prepaid_bytes: 0,
             tally: Tally::default(),
             _place: place,
         })
@@ -105,6 +112,12 @@ impl<'a> Tail<'a> {
         self.position.next
     }
 
+    /// Returns whether the next records must come from the bucket, which may take many seconds.
+    pub fn is_cold(&self) -> bool {
+        let Position { range, next, .. } = self.position;
+        self.cluster.metadata.read().is_cold(range, next)
+    }
+
     /// Waits until the client may no longer read the topic. [`Self::next`] notices that only when
     /// records come.
     pub fn until_revoked(&self) -> impl Future<Output = WireError> + use<> {
@@ -115,6 +128,11 @@ impl<'a> Tail<'a> {
     /// Waits for the next records or the tail's end. No call may follow the end. A message is empty
     /// if the tail still reads ahead for a transaction's outcome. Cancel safe.
     pub async fn next(&mut self) -> FeedItem {
+        if self.owes_cold_read {
+            // The tail pays first, or a client that leaves at once would cause gets for free.
+            Box::pin(self.meter.pass(COLD_READ_BYTES)).await;
+            (self.owes_cold_read, self.prepaid_bytes) = (false, COLD_READ_BYTES);
+        }
         let end = loop {
             if self.awaits_real_end
                 && let Err(error) = self.extend_to_real_end().await
@@ -137,9 +155,11 @@ impl<'a> Tail<'a> {
                         Some(lookahead) => std::mem::take(&mut lookahead.unpaid_bytes),
                         None => records.payload.len(),
                     };
-                    if self.meter.throttle.rate().is_some() {
+                    let prepaid = read_bytes.min(self.prepaid_bytes);
+                    self.prepaid_bytes -= prepaid;
+                    if self.prepaid_bytes == 0 && self.meter.throttle.rate().is_some() {
                         // The wait is boxed, or every tail would have its size.
-                        Box::pin(self.wait_for_quota(read_bytes)).await;
+                        Box::pin(self.wait_for_quota(read_bytes - prepaid)).await;
                     }
                     if let Err(error) = self.grant.check() {
                         return FeedItem::End(Err(error));

@@ -117,6 +117,19 @@ impl Session {
         Ok(start.unwrap_or_default())
     }
 
+    /// Like [`Self::earliest`], for the offset from which the nodes' disks have all records.
+    pub fn earliest_local(&self, name: RangeName) -> Result<Offset, WireError> {
+        let range = self.resolve(Operation::Describe, name)?;
+        let start = self.cluster.metadata.read().earliest_local(range);
+        Ok(start.unwrap_or_default())
+    }
+
+    /// Like [`Self::earliest`], for the last offset in the bucket. `None` if the bucket has none.
+    pub fn last_uploaded(&self, name: RangeName) -> Result<Option<Offset>, WireError> {
+        let range = self.resolve(Operation::Describe, name)?;
+        Ok(self.cluster.metadata.read().last_uploaded(range))
+    }
+
     /// Searches for the first record whose timestamp is at least `target_ms` (ADR 85).
     pub fn first_since(
         &self,

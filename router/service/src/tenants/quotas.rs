@@ -16,6 +16,8 @@ pub const REQUEST_BYTES: usize = 8 << 10;
 /// What a tail counts as a request if its client leaves before the first records. A node has read
 /// a message for it, which the rate for reads never sees.
 pub const WASTED_READ_BYTES: usize = 8 * REQUEST_BYTES;
+/// The least that a read from the bucket counts. A node gets a whole block for it.
+pub const COLD_READ_BYTES: usize = 256 << 10;
 /// A client that starts opens a stream for each of its ranges at once.
 const REQUEST_BURST_US: u64 = 10_000_000;
 

@@ -2,6 +2,7 @@
 
 mod access;
 mod amplification;
+mod bucket;
 mod client;
 mod configs;
 mod connection;

@@ -112,7 +112,10 @@ impl Node {
     pub(super) fn on_delete_order(&mut self, order: &CopyOrder, age_us: u64, out: &mut Outbox) {
         let view = |segment| self.metadata.views.get(&segment);
         let (segment, obey) = match *order {
-            CopyOrder::Fill(_) | CopyOrder::Verify(_) | CopyOrder::Build(_) => return,
+            CopyOrder::Fill(_)
+            | CopyOrder::Verify(_)
+            | CopyOrder::Build(_)
+            | CopyOrder::Bucket(_) => return,
             CopyOrder::DeleteSpare {
                 segment,
                 holders_version,

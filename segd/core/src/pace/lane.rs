@@ -13,6 +13,8 @@ pub enum Lane {
     Verifications,
     /// The node reads copies for the scrub, or to build a time index.
     Scans,
+    /// The node uploads copies to the bucket, or reads objects in full.
+    Transfers,
 }
 
 /// The operator's ceilings in bytes a second. `u64::MAX` sets none.
@@ -51,6 +53,8 @@ impl Lane {
             Lane::Fills | Lane::Serves => (Class::Upkeep, ceilings.repairs, 0),
             Lane::Verifications => (Class::Upkeep, ceilings.verifications, 0),
             Lane::Scans => (Class::Upkeep, u64::MAX, 0),
+            // Each byte goes up once and comes down twice, and uploads must gain on the writers.
+            Lane::Transfers => (Class::Upkeep, u64::MAX, 3 * appended_bytes_per_s),
         };
         Row {
             class,

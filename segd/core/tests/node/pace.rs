@@ -68,7 +68,11 @@ impl Disk {
             wait += self.harm_percent;
             match lane {
                 Lane::Reads => sum.reads += 100,
-                Lane::Fills | Lane::Serves | Lane::Verifications | Lane::Scans => sum.copies += 100,
+                Lane::Fills
+                | Lane::Serves
+                | Lane::Verifications
+                | Lane::Scans
+                | Lane::Transfers => sum.copies += 100,
             }
         }
         sum.wait += wait;

@@ -7,6 +7,7 @@
 //! Only one cluster runs at a time. `SEAM_FULL=1` selects the long variants.
 
 mod bad_input;
+mod bucket;
 mod certificates;
 mod compaction;
 mod credentials;
@@ -52,6 +53,7 @@ mod scale;
 mod sealed_loss;
 mod settings;
 mod shell;
+mod slow_group;
 mod soft_mark;
 mod spread;
 mod stalled_readers;

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, net::TcpStream, process::Stdio};
 
 #[test]
 fn metrics_and_top_tell_what_happens() {
-    let cluster = Cluster::up("--metad 3 --segd 3 --router 1");
+    let cluster = Cluster::up("--metad 3 --segd 3 --router 1 --bucket");
     cluster.seam("topic create events");
     cluster.feed("produce events", &"line\n".repeat(100));
     for count in [10, 20, 30] {

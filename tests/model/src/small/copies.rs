@@ -372,7 +372,7 @@ impl Copies {
                 state.heard[usize::from(n)] = Some(CopyState::Absent);
             }
             Some(CopyOrder::DeleteDiscarded { .. }) => panic!("H6: the segment is not discarded"),
-            Some(CopyOrder::Verify(_) | CopyOrder::Build(_)) | None => {}
+            Some(CopyOrder::Verify(_) | CopyOrder::Build(_) | CopyOrder::Bucket(_)) | None => {}
         }
         Some(())
     }

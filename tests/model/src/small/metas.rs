@@ -10,12 +10,14 @@ use std::rc::Rc;
 pub const SEGMENT: SegmentId = SegmentId(1);
 pub const TOPIC: TopicId = TopicId(1);
 
-/// The number of a state in [`Metas`]. States that differ only in their version share one.
+/// The number of a state in [`Metas`]. States that differ only in their version share one, unless
+/// the model has asked for versions.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct MetaId(u32);
 
 #[derive(Default)]
 pub struct Metas {
+    keeps_versions: bool,
     /// Indexed by [`MetaId`].
     states: Vec<Rc<Meta>>,
     ids: HashMap<Rc<Meta>, MetaId>,
@@ -24,6 +26,14 @@ pub struct Metas {
 }
 
 impl Metas {
+    /// For a model whose commands compare versions. It must bound the number of its commands.
+    pub fn with_versions() -> Metas {
+        Metas {
+            keeps_versions: true,
+            ..Metas::default()
+        }
+    }
+
     /// Returns the state of a new cluster after `commands`. Panics if one is refused.
     pub fn after(&mut self, commands: impl IntoIterator<Item = Command>) -> MetaId {
         let mut meta = Meta::default();
@@ -51,8 +61,10 @@ impl Metas {
         result.map(|next| *id = next)
     }
 
-    fn number(&mut self, mut meta: Meta) -> MetaId {
-        meta.forget_version();
+    pub fn number(&mut self, mut meta: Meta) -> MetaId {
+        if !self.keeps_versions {
+            meta.forget_version();
+        }
         *self.ids.entry(Rc::new(meta)).or_insert_with_key(|meta| {
             self.states.push(meta.clone());
             MetaId(self.states.len() as u32 - 1)

@@ -1,8 +1,10 @@
-//! Small models of healing and of transactions, each explored to its last state.
+//! Small models of healing, of the bucket and of transactions, each explored to its last state.
 //!
 //! `copies` follows one sealed segment through repairs and moves, with metad's real state and
 //! planner. `disks` follows one node through starts from any disk, with its real identity file and
 //! metad's real verdicts. The rest of a node is a few lines in each model.
+//!
+//! `objects` follows one sealed segment into the bucket, with metad's real state and planner.
 //!
 //! `commits` follows one producer's transactions, with the real coordinator, producer table and
 //! filter. `reads` follows one reader across a pass, with the real filter and rewriter.
@@ -13,6 +15,7 @@ mod disks;
 mod explore;
 mod leader;
 mod metas;
+mod objects;
 mod reads;
 
 pub use explore::SmallReport;
@@ -55,6 +58,19 @@ pub const SMALL: &[SmallModel] = &[
             (Trap::AnyHistoryAccepted, "H7"),
         ],
         check: |more| explore::explore(disks::Disks::default(), 4 + more),
+    },
+    SmallModel {
+        name: "objects",
+        about: "a sealed segment is uploaded, offloaded, swept and restored, under any two faults",
+        catches: &[
+            (Trap::NoReadBack, "B1"),
+            (Trap::UploaderChecksItself, "B1"),
+            (Trap::StaleReading, "B2"),
+            (Trap::FreeBeforeBackup, "B2"),
+            (Trap::SweepTakesUnnamed, "B3"),
+            (Trap::SweepBeforeBackup, "B3"),
+        ],
+        check: |more| explore::explore(objects::Objects::new(), 2 + more),
     },
     SmallModel {
         name: "commits",

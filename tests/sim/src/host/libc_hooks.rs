@@ -13,7 +13,7 @@ use std::ffi::{c_int, c_uint, c_void};
 use std::task::{Poll, Waker};
 
 /// All clocks start at 2030-01-01, 00:00 UTC.
-const START_S: u64 = 1_893_456_000;
+pub const START_S: u64 = 1_893_456_000;
 
 thread_local! {
     /// The running process's clock, in microseconds; `None` on threads that do not simulate.

@@ -103,6 +103,11 @@ pub fn now_us() -> u64 {
     NOW_US.get()
 }
 
+/// Returns the time since the start of the run at which an exact wall clock shows `unix_ms`, or 0.
+pub fn us_at(unix_ms: u64) -> u64 {
+    unix_ms.saturating_sub(libc_hooks::START_S * 1_000) * 1_000
+}
+
 /// Returns the number of events scheduled so far: packets, timers and disk operations.
 pub fn events() -> u64 {
     with(|cluster| cluster.scheduled)

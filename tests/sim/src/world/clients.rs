@@ -35,9 +35,9 @@ pub struct ConsumerProgress {
     pub in_final_read: bool,
 }
 
-/// Runs client `n`. The producers come first, then the consumers. Client 0 is also the operator.
-pub async fn run(n: u8) {
-    let (who, plan) = (Proc::Client(n), plan());
+/// Returns a client of the SDK for the running process `who`.
+pub fn connect(who: Proc) -> Client {
+    let plan = plan();
     let routers = peers(Proc::Router, plan.sizes.routers);
     let mut config = ClientConfig::new(
         routers,
@@ -45,7 +45,13 @@ pub async fn run(n: u8) {
         host::tls(who),
     );
     config.connect_timeout_ms = 300;
-    let client = Client::connect(config).expect("the settings are valid");
+    Client::connect(config).expect("the settings are valid")
+}
+
+/// Runs client `n`. The producers come first, then the consumers. Client 0 is also the operator.
+pub async fn run(n: u8) {
+    let (who, plan) = (Proc::Client(n), plan());
+    let client = connect(who);
     if n == 0 {
         operator::start(client.clone()).await;
     }

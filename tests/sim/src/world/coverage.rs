@@ -31,12 +31,14 @@ pub enum Situation { $(#[doc = $description] $name),* }
 /// Which campaigns must reach a situation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Required {
-    /// Every campaign with the usual load.
+    /// Every campaign with the usual load and the usual share of buckets.
     Always,
     /// Those of them with faults.
     WithFaults,
     /// Campaigns of transactions.
     WithTransactions,
+    /// Campaigns in which every seed has a bucket.
+    WithBucket,
     /// No campaign. The situation is too rare and is only counted.
     Never,
 }
@@ -169,6 +171,31 @@ situations! {
     CommitUnanswered Never "a producer never learns the outcome of its commit",
     GroupLogRecovered WithFaults "the Kafka group's log is recovered",
     GroupLogLost Never "an operator accepts a loss in the Kafka group's log",
+    BucketHangs WithBucket "a call of the bucket hangs",
+    BucketRenamed WithBucket "a call meets a renamed bucket",
+    OtherBucket WithBucket "a node uses another bucket",
+    LateCall WithBucket "a put or a deletion takes effect after its failure",
+    NamesOmitted WithBucket "a listing of the bucket leaves names out",
+    PutSpoiled WithBucket "the bucket cuts, flips or drops what a node puts",
+    GetFlipped WithBucket "a bit flips in the answer to a get",
+    ObjectHarmed WithBucket "the bucket cuts, flips or drops a committed object",
+    LastObjectHarmed Never "all copies of a segment and its object are harmed",
+    ObjectCommitted WithBucket "metad commits an object",
+    OutputUploaded WithBucket "a pass is swapped in with its objects",
+    Offloaded WithBucket "metad offloads a segment",
+    LastCopyDeleted WithBucket "the leader has a copy of an offloaded segment deleted",
+    ObjectCondemned WithBucket "metad marks an object as bad",
+    ObjectCleared Never "a node finds a bad object sound again",
+    ObjectReplaced WithBucket "an upload replaces a bad object",
+    ObjectGivenUp Never "an operator gives up records of a segment with an object",
+    OffloadedReturns WithBucket "an offloaded segment gets holders again",
+    ObjectForgotten WithBucket "a topic without a bucket forgets an object",
+    ObjectSwept WithBucket "a sweep deletes an object",
+    RepairedDuringHang WithBucket "a lost disk is repaired while the bucket hangs",
+    AckedDuringHang WithBucket "all probes get their acks while the bucket hangs",
+    RecordsRestored WithBucket "a restore from the bucket brings records back",
+    RestorePointKept WithBucket "a restore has the records from before its point",
+    GroupRestored Never "a restore from the bucket brings a commit back",
 }
 
 /// A count for each situation, indexed by the variant's number.
@@ -212,9 +239,10 @@ impl Coverage {
     /// Returns the situations that `mode` requires and whose count is 0.
     pub fn missing(&self, mode: FaultMode) -> impl Iterator<Item = Situation> + '_ {
         let due = move |state: &Situation| match state.required() {
-            Required::Always => mode != FaultMode::Transactions,
+            Required::Always => !matches!(mode, FaultMode::Transactions | FaultMode::Bucket),
             Required::WithFaults => matches!(mode, FaultMode::All | FaultMode::Kafka),
             Required::WithTransactions => mode == FaultMode::Transactions,
+            Required::WithBucket => mode == FaultMode::Bucket,
             Required::Never => false,
         };
         Situation::ALL

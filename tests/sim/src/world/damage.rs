@@ -85,10 +85,11 @@ pub fn rot_heads() {
 /// together. With `away_us`, one holder keeps its copy but is down for that time.
 pub fn harm_all_copies(harm: Harm, batches: usize, away_us: Option<u64>) -> Option<SegmentView> {
     let view = world(World::pick_closed_segment)?;
-    let spared = away_us.map(|down_us| {
-        crash(Proc::Segd(index_of(view.holders[0])), down_us);
-        view.holders[0]
+    let spared = away_us.zip(view.holders.first()).map(|(down_us, &node)| {
+        crash(Proc::Segd(index_of(node)), down_us);
+        node
     });
+    world(|world| world.harm_last_object(&view, harm));
     for n in (0..plan().sizes.segds).filter(|n| Some(id_of(*n)) != spared) {
         let sound = sound_batches(id_of(n), view.spec.id).unwrap_or_default();
         let hit = draw(Proc::Segd(n), |rng| rng.index(batches.min(sound.len())));

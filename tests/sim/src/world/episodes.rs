@@ -67,7 +67,8 @@ impl World {
 
     /// Returns whether the leader's latest answer came after the time `since` (in microseconds) and
     /// was "healthy", all nodes were admitted before it, and none is leaving. Until the faults end,
-    /// no node may have a harmed copy either, because the leader may not know of that yet.
+    /// no node may have a harmed copy either, and no offloaded segment a harmed object, because the
+    /// leader may not know of that yet.
     pub(super) fn looks_healthy(&self, since: u64) -> bool {
         let Some(said_at) = self.oracle.health.healthy_at.filter(|at| since < *at) else {
             return false;
@@ -77,7 +78,8 @@ impl World {
             let stays = self.meta.node(node).is_some() && !self.meta.is_leaving(node);
             stays && admitted_at.is_some_and(|at| at < said_at)
         };
+        let has_harm = || self.has_harmed_file() || self.has_harmed_object();
         (0..self.plan.sizes.segds).map(id_of).all(is_back)
-            && (self.stage != super::Stage::Faults || !self.has_harmed_file())
+            && (self.stage != super::Stage::Faults || !has_harm())
     }
 }

@@ -3,6 +3,7 @@
 //! `node` is the index of a segd process, from 0. `down_us` is the time until a stopped process
 //! restarts, and `for_us` is the duration of a fault.
 
+use super::bucket::faults::{BucketFault, ObjectHarm};
 use super::process::Proc;
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +28,12 @@ pub enum Moment {
     MoveFrom,
     /// metad plans to move a head for load, with this node as its new primary.
     MoveTo,
+    /// The leader orders the node to put a copy or a backup into the bucket.
+    PutOrdered,
+    /// The leader orders the node to read an object or a backup.
+    CheckOrdered,
+    /// The leader orders the node to sweep the bucket.
+    SweepOrdered,
 }
 
 /// What a [`Fault::OldDisk`] brings back.
@@ -170,7 +177,7 @@ pub enum Fault {
     RotHeads,
     /// Each copy of one sealed segment is deleted, or damaged in one of its first `batches`, and an
     /// operator accepts any loss. With `away_us`, one node keeps its copy but is down for that
-    /// time.
+    /// time. The segment's object may be harmed too.
     HarmAllCopies {
         harm: Harm,
         batches: usize,
@@ -186,6 +193,10 @@ pub enum Fault {
     SetReplicas { replicas: u8, ack_quorum: u8 },
     /// An operator rolls all ranges.
     Roll,
+    /// The bucket's calls go wrong for a while.
+    Bucket(BucketFault),
+    /// Each object that the cluster can still repair is harmed with a chance of `percent`.
+    HarmObjects { harm: ObjectHarm, percent: u32 },
 }
 
 impl Fault {

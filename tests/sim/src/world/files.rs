@@ -42,6 +42,10 @@ pub fn segments_on(n: u8) -> Vec<SegmentId> {
 /// damage. `None` if it has no such file.
 pub fn sound_batches(node: NodeId, segment: SegmentId) -> Option<Vec<SoundBatch>> {
     let file = Bytes::from(node_dir(index_of(node), "segments").contents(&file_name(segment))?);
+    Some(batches_in(&file, segment))
+}
+
+fn batches_in(file: &Bytes, segment: SegmentId) -> Vec<SoundBatch> {
     let (mut batches, mut at) = (Vec::new(), 0);
     while at < file.len() {
         let Ok((envelope, body, length)) = envelope::decode(&file[at..]) else {
@@ -59,14 +63,20 @@ pub fn sound_batches(node: NodeId, segment: SegmentId) -> Option<Vec<SoundBatch>
         }
         at += length;
     }
-    Some(batches)
+    batches
 }
 
 /// Returns the hash of the segment's batches in the node's file. `None` unless the segment is
 /// sealed and retained, and the file has all its batches undamaged.
 pub fn digest_on(node: NodeId, view: &SegmentView) -> Option<Digest> {
+    let file = node_dir(index_of(node), "segments").contents(&file_name(view.spec.id))?;
+    digest_in(&file.into(), view)
+}
+
+/// Like [`digest_on`], for the bytes of a file or an object.
+pub fn digest_in(file: &Bytes, view: &SegmentView) -> Option<Digest> {
     let (mut rest, mut digest) = (sealed_offsets(view)?, Digest::EMPTY);
-    for batch in sound_batches(node, view.spec.id)? {
+    for batch in batches_in(file, view.spec.id) {
         if !rest.is_empty() && batch.offsets().start == rest.start {
             (rest.start, digest) = (batch.offsets().end, digest.with(&batch.header));
         }

@@ -40,6 +40,16 @@ impl World {
             .unwrap_or_default()
     }
 
+    /// Like [`Self::unhealed`], but ignores the spares and the passes, which may need the bucket.
+    pub(super) fn unrepaired(&self) -> String {
+        let health = &self.oracle.health;
+        if !self.looks_healthy(health.log_changed_at) {
+            return format!("the leader says {:?}", health.said);
+        }
+        let flaw = self.sealed().find_map(|view| self.find_flaw(&view));
+        flaw.unwrap_or_default()
+    }
+
     /// Describes one segment in metad or one file that is left of the deleted topic; empty if none
     /// is.
     pub(super) fn undeleted(&self) -> String {

@@ -176,6 +176,8 @@ pub fn inject(fault: Fault) {
             ack_quorum,
         } => maintenance::start(|client| maintenance::set_replicas(client, replicas, ack_quorum)),
         Fault::Roll => maintenance::start(maintenance::roll),
+        Fault::Bucket(fault) => world(|world| world.bucket.begin(fault)),
+        Fault::HarmObjects { harm, percent } => world(|world| world.harm_objects(harm, percent)),
         Fault::BreakPipes { who, percent } => {
             host::break_connections(who, |_| draw(who, |rng| rng.percent(percent)))
         }
@@ -188,6 +190,7 @@ pub fn heal() {
         trace!(world, "the faults end");
         world.stage = Stage::Recovering;
         world.see_clocks();
+        world.bucket.heal();
     });
     host::heal();
     log().set_slow(0);
@@ -301,14 +304,11 @@ impl World {
         let log_head = self.group.log.and_then(|log| self.meta.range(log)?.head);
         let log_head =
             log_head.filter(|id| self.meta.segment(*id).is_some_and(|it| self.is_open(&it)));
-        let survives = |SegmentView {
-                            spec,
-                            state,
-                            holders,
-                            ..
-                        }| {
+        let survives = |view: SegmentView| {
+            let (spec, holders) = (&view.spec, &view.holders);
             let mut others = holders.iter().filter(|node| !victims.contains(node));
-            match state {
+            match view.state {
+                _ if holders.is_empty() => self.has_sound_object(&view),
                 SegmentState::Sealed { start, end, .. } => others
                     .any(|node| start == end || self.node_by_id(*node).synced(spec.id).end >= end),
                 _ if spec.id == head.spec.id || Some(spec.id) == log_head => true,

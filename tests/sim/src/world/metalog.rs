@@ -171,6 +171,16 @@ impl SimLog {
             .push(move |log| log.depose(kept_percent, for_us, zombie_us));
     }
 
+    /// Goes on from `meta`, as a new founding does. All members must be down.
+    pub fn replace_state(&self, meta: Meta) {
+        self.jobs.push(move |log| {
+            log.uncommitted.clear();
+            let mut reference = log.log.reference.borrow_mut();
+            reference.snapshot = (meta.snapshot().into(), reference.entries.len());
+            reference.meta = meta;
+        });
+    }
+
     /// Makes every later proposal take `extra_us` longer. Replaces the previous value.
     pub fn set_slow(&self, extra_us: u64) {
         self.jobs.push(move |log| log.slow_us = extra_us);

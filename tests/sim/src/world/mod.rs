@@ -4,11 +4,12 @@
 //! `servers` starts the services, `clients` and `operator` use them, and `inject` breaks them as
 //! the seed's `plan` says. `probe` shows every step of the cores to the `oracle`, and `settle` ends
 //! the run. `episodes` destroy data each time that the cluster has healed. A violation panics, and
-//! the campaign reports the seed. Some plans also have the clients of `kafka`.
+//! the campaign reports the seed. Some plans also have the clients of `kafka`, or a `bucket`.
 //!
 //! In these modules `n` is the index of a process among those of its kind, from 0. Times are
 //! microseconds since the start of the run.
 
+pub mod bucket;
 mod clients;
 mod compaction;
 pub mod coverage;
@@ -85,6 +86,7 @@ struct World {
     /// The run state of every process, indexed by `Sizes::index`.
     procs: Vec<ProcState>,
     nodes: Vec<NodeShadow>,
+    bucket: bucket::SimBucket,
     consumers: Vec<ConsumerProgress>,
     group: kafka::progress::GroupProgress,
     /// The number of producers that have not finished the batches of the current stage.
@@ -132,6 +134,7 @@ pub async fn run(plan: Plan, mode: TraceMode) -> Outcome {
         backlog: Backlog::default(),
         procs: sizes.procs().map(state).collect(),
         nodes: (0..sizes.segds).map(|_| NodeShadow::default()).collect(),
+        bucket: bucket::SimBucket::new(plan.seed),
         consumers: vec![ConsumerProgress::default(); sizes.consumers.into()],
         group: Default::default(),
         busy_producers: sizes.producers + sizes.kafka_producers,

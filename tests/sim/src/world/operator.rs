@@ -8,7 +8,7 @@ use super::kafka::{GROUP_LOG, progress};
 use super::rng::Rng;
 use super::settle::Stage;
 use super::trace::trace;
-use super::{MS, TOPIC, compaction, plan, world};
+use super::{MS, TOPIC, bucket, compaction, plan, world};
 use crate::host;
 use seamlog::{Client, Offset};
 use std::collections::BTreeMap;
@@ -27,6 +27,7 @@ pub async fn start(client: Client) {
     if plan.upgrade_at_us.is_some() {
         config = compaction::before_upgrade(config);
     }
+    plan.bucket.iter().for_each(|it| it.apply_to(&mut config));
     while world(|world| world.ranges().is_empty()) {
         host::sleep_us(120 * MS).await;
         let _ = client.admin().create_topic(TOPIC, config.clone()).await;
@@ -54,6 +55,9 @@ pub async fn start(client: Client) {
     if let Some(interval_us) = plan.reshape_every_us {
         tokio::spawn(add_ranges(client.clone(), interval_us));
         tokio::spawn(delete_records(client.clone(), interval_us));
+    }
+    if let Some(settings) = &plan.bucket {
+        bucket::operator::start(&client, settings);
     }
     if plan.kafka.is_some() {
         tokio::spawn(progress::audit(client.clone()));

@@ -4,6 +4,7 @@
 //! microseconds, and those that end in `_ppm` are chances per million.
 
 use super::MS;
+use super::bucket::{self, plan::BucketPlan};
 use super::compaction::{self, CompactionPlan};
 use super::fault::Fault;
 use super::kafka::{self, plan::KafkaPlan};
@@ -195,6 +196,8 @@ pub enum FaultMode {
     Kafka,
     /// Every seed runs transactions under faults, in place of the usual load.
     Transactions,
+    /// Like `all`, but every seed has a bucket, and not only every third.
+    Bucket,
 }
 
 /// Everything that determines a run.
@@ -211,6 +214,9 @@ pub struct Plan {
     /// If set, the topic is compacted.
     #[serde(default)]
     pub compaction: Option<CompactionPlan>,
+    /// If set, the nodes have a bucket.
+    #[serde(default)]
+    pub bucket: Option<BucketPlan>,
     pub net: NetPlan,
     pub disk: DiskPlan,
     pub metad: MetadPlan,
@@ -261,6 +267,13 @@ pub struct Plan {
 impl Plan {
     /// Derives the plan of `seed`.
     pub fn draw(seed: u64, mode: FaultMode) -> Plan {
+        let mut plan = Plan::draw_without_bucket(seed, mode);
+        bucket::plan::draw(&mut plan, mode, &mut Rng::new(seed, 103));
+        plan
+    }
+
+    /// Derives the plan of `seed` with nodes that have no bucket.
+    pub fn draw_without_bucket(seed: u64, mode: FaultMode) -> Plan {
         if mode == FaultMode::Transactions {
             return kafka::transactions::draw(seed);
         }
@@ -304,6 +317,7 @@ impl Plan {
             load,
             kafka: None,
             compaction: None,
+            bucket: None,
             net: draw_net(&mut rng),
             disk: DiskPlan {
                 sync_min_us: 50,
@@ -406,19 +420,20 @@ fn draw_topic(rng: &mut Rng, load: &LoadPlan, mode: FaultMode) -> TopicConfig {
     let (replicas, ack_quorum) = match mode {
         FaultMode::None => rng.pick(&[(3, 2), (3, 2), (3, 2), (3, 3), (2, 2), (4, 3), (1, 1)]),
         // `draw_damage` destroys no disk where the recovery quorum is smaller than the ack quorum.
-        FaultMode::All | FaultMode::Kafka | FaultMode::Transactions => rng.pick(&[
-            (3, 2),
-            (3, 2),
-            (3, 2),
-            (3, 2),
-            (4, 2),
-            (5, 3),
-            (5, 3),
-            (1, 1),
-            (3, 3),
-            (2, 2),
-            (4, 3),
-        ]),
+        FaultMode::All | FaultMode::Kafka | FaultMode::Transactions | FaultMode::Bucket => rng
+            .pick(&[
+                (3, 2),
+                (3, 2),
+                (3, 2),
+                (3, 2),
+                (4, 2),
+                (5, 3),
+                (5, 3),
+                (1, 1),
+                (3, 3),
+                (2, 2),
+                (4, 3),
+            ]),
     };
     let records = u64::from(load.batches) * u64::from(load.max_records + 1) / 2;
     TopicConfig {

@@ -10,7 +10,7 @@ use super::settle::Stage;
 use super::trace::trace;
 use super::{MS, World, after};
 use crate::host::{self, Seen};
-use metad_core::Command;
+use metad_core::{Answer, Command};
 use seam_wire::identity::Verdict;
 use seam_wire::meta::MetaItem;
 use seam_wire::msg::{FromSegd, Peer};
@@ -40,6 +40,13 @@ impl World {
                 "liveness: {who:?} is still busy: {}",
                 self.unsettled()
             );
+        }
+        if self.leader.map(Proc::Metad) == Some(who)
+            && let Seen::Effect(effect) = seen
+            && let metad_core::Effect::Reply { answer, .. } = cast(effect)
+            && let Answer::Orders(orders) = answer
+        {
+            self.check_bucket_orders(orders);
         }
         match (who, seen) {
             (_, seen) if self.stage == Stage::Drill => self.see_in_drill(seen),
@@ -366,6 +373,7 @@ impl World {
             LogEvent::Committed(command, applied, meta) => {
                 trace!(self, "metad commits {command:?}: {:?}", applied.outcome);
                 let before = std::mem::replace(&mut self.meta, meta.clone());
+                self.check_objects(&before, command, applied);
                 if self.stage == Stage::Drill {
                     return;
                 }

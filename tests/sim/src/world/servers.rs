@@ -1,6 +1,7 @@
 //! Starts, crashes and pauses the simulated processes, and holds the services' settings. Timeouts
 //! and buffers are much smaller than by default, so that a short run exhausts them.
 
+use super::bucket::SimStore;
 use super::coverage::Situation;
 use super::kafka::drills::Drill;
 use super::metalog::SimLog;
@@ -12,9 +13,11 @@ use super::trace::trace;
 use super::{MS, after, clients, kafka, log, plan, world};
 use crate::host;
 use seam_journal::sim::{Fault as DiskFault, SimDisk};
+use segd_bucket::ObjectStore;
 use segd_core::node::NodeSettings;
 use serde_json::{Value, json};
 use std::future::pending;
+use std::sync::Arc;
 
 const HEARTBEAT_MS: u64 = 100;
 /// The time that metad gives a node to report a new replica, or its complete copy after a seal.
@@ -226,6 +229,9 @@ async fn run_metad(n: u8) {
             "rebalance_ms": if plan.rebalance { 1_500 } else { 0 },
         },
     });
+    if let Some(bucket) = &plan.bucket {
+        settings["bucket"] = json!({ "backup_ms": bucket.backup_ms, "keep_ms": bucket.keep_ms });
+    }
     if plan.has_rules {
         let mut rules = vec!["allow User:* write topic:*", "allow User:* read topic:*"];
         rules.extend(plan.kafka.map(|_| "allow User:* all group:*"));
@@ -305,6 +311,9 @@ pub fn segd_config(n: u8) -> segd::SegdConfig {
     for (name, value) in &plan().segd_limits {
         settings["limits"][name] = json!(value);
     }
+    if let Some(bucket) = &plan().bucket {
+        settings["bucket"] = json!({ "url": "file:///bucket", "timeout_ms": bucket.timeout_ms });
+    }
     config(who, settings)
 }
 
@@ -341,7 +350,8 @@ async fn run_segd(n: u8) {
     } else {
         core
     };
-    let started = segd::Server::start_with(config, core).await;
+    let store: Arc<dyn ObjectStore> = Arc::new(SimStore { node: Some(n) });
+    let started = segd::Server::start_with(config, core, Some(store)).await;
     let is_foreign = world(|world| world.node(n).has_foreign_disk);
     let mut server = match started {
         Ok(server) => server,

@@ -2,6 +2,7 @@
 //! outcome, every tail is at the end, every roll is finished, and no stray candidate is left.
 //! Finally the log is read once more and checked, and every segment must have all its copies.
 
+use super::bucket::{ending, restore};
 use super::coverage::Situation;
 use super::files::segments_on;
 use super::servers::replace_disk;
@@ -32,13 +33,18 @@ pub enum Stage {
     FinalRead,
     /// An operator deletes the topic during a repair. Only some plans have this stage.
     Deleting,
-    /// A drill aims scripted faults at groups. It has its own checks, and the oracle ignores it.
+    /// A drill aims scripted faults at groups, or a restore runs. Both have their own checks, and
+    /// the oracle follows only the bucket.
     Drill,
 }
 
 /// Ends the faults, runs the remaining stages and makes the final checks.
 pub async fn settle() {
     let kafka = plan().kafka;
+    if plan().bucket.as_ref().is_some_and(|it| it.restores) {
+        restore::run().await;
+        return log().check_replay();
+    }
     if kafka.is_some_and(|it| it.only_drill) {
         wait_for(World::uncreated).await;
     } else {
@@ -50,6 +56,9 @@ pub async fn settle() {
         host::sleep_us(delay_us).await;
         maintenance::start(maintenance::delete_topic);
         wait_for(World::undeleted).await;
+        if plan().bucket.is_some() {
+            wait_for(World::unswept).await;
+        }
     } else if let Some(drill) = kafka.and_then(|it| it.drill) {
         world(|world| world.stage = Stage::Drill);
         drill.run().await;
@@ -62,10 +71,17 @@ async fn settle_load() {
     inject::heal();
     host::spawn(maintenance::end_mutual_wait());
     wait_for(World::unsettled).await;
+    let hangs = plan().bucket.as_ref().is_some_and(|it| it.hangs_at_probes);
+    if hangs {
+        ending::repair_during_hang().await;
+    }
     world(|world| {
         world.stage = Stage::Probing;
         world.busy_producers = world.plan.sizes.producers + world.plan.sizes.kafka_producers;
     });
+    if hangs {
+        ending::end_hang().await;
+    }
     wait_for(World::unsettled).await;
     // The final read must see the whole log, so no record may come after it has begun.
     if let Some(left_us) = world(|world| world.abandoned_until_us).checked_sub(host::now_us()) {
@@ -75,6 +91,11 @@ async fn settle_load() {
     if plan().compaction.is_some() {
         maintenance::start(compaction::request);
         wait_for(World::uncompacted).await;
+    }
+    // The final read then gets the old records from their objects.
+    if plan().bucket.is_some() {
+        wait_for(World::unuploaded).await;
+        wait_for(World::unhealed).await;
     }
     world(|world| {
         world.stage = Stage::FinalRead;
@@ -86,12 +107,15 @@ async fn settle_load() {
         }
     });
     wait_for(World::unsettled).await;
+    if plan().bucket.is_some() {
+        wait_for(World::unswept).await;
+    }
     wait_for(World::unhealed).await;
     world(World::finish);
 }
 
 /// Waits until `missing` describes nothing. Panics if the plan's time for that runs out.
-async fn wait_for(missing: fn(&World) -> String) {
+pub(super) async fn wait_for(missing: fn(&World) -> String) {
     let deadline = world(|world| world.plan.heal_at_us + world.plan.settle_us);
     loop {
         host::sleep_us(CHECK_INTERVAL_US).await;

@@ -1,16 +1,18 @@
 //! Ends passes, by a swap or by a failure.
 //!
 //! A pass is swapped in only if all its builders report the same result, and each lists a sound
-//! copy of each output. One node's bad memory therefore costs a pass, and no record.
+//! copy of each output. One node's bad memory therefore costs a pass, and no record. In a range
+//! with objects, the outputs must be uploaded too.
 
 use super::Compaction;
 use crate::planner::{Context, Copies, Nodes, Outbox};
 use crate::state::compaction::Pass;
 use crate::{Command, CompactionStep, PassFailure};
+use seam_wire::bucket::Object;
 use seam_wire::compaction::{BuildState, Built};
-use seam_wire::copies::CopyState;
+use seam_wire::copies::{CopyState, Digest};
 use seam_wire::traps::{self, Trap};
-use seam_wire::{NodeId, RangeId};
+use seam_wire::{NodeId, RangeId, SegmentId};
 
 /// The state keeps this many characters of a builder's reason.
 const MAX_REASON_CHARS: usize = 300;
@@ -30,13 +32,18 @@ impl Compaction {
             Some(failure) => Err(failure),
             None => self.agreed_result(cx, nodes, copies, running),
         };
+        let outcome = outcome.and_then(|built| match built {
+            Some(built) => Ok(objects_of(cx, copies, range)?.map(|objects| (built, objects))),
+            None => Ok(None),
+        });
         let (pass, uptime_ms) = (running.order.pass, cx.uptime_ms());
         let step = match outcome {
             Ok(None) => return,
-            Ok(Some(built)) => CompactionStep::Swap {
+            Ok(Some((built, objects))) => CompactionStep::Swap {
                 pass,
                 built: built.clone(),
                 uptime_ms,
+                objects,
             },
             Err(failure) => CompactionStep::Fail {
                 pass,
@@ -45,6 +52,22 @@ impl Compaction {
             },
         };
         out.propose(cx, Command::Compact { range, step });
+    }
+
+    /// Returns the outputs of the passes on whose result all builders agree, with their digests.
+    pub fn built_outputs(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        copies: &Copies,
+    ) -> Vec<(SegmentId, Digest)> {
+        let mut outputs = Vec::new();
+        for pass in cx.meta.compaction.passes.values() {
+            if let Ok(Some(built)) = self.agreed_result(cx, nodes, copies, pass) {
+                outputs.extend(pass.outputs().zip(built.outputs.iter().map(|it| it.0)));
+            }
+        }
+        outputs
     }
 
     /// Returns what all builders have built, or `None` while one of them is still at work.
@@ -114,5 +137,32 @@ impl Compaction {
             }
         }
         Ok(Some(built))
+    }
+}
+
+/// Returns the objects that the swap of the range's pass needs, or `None` while they are on their
+/// way. Fails if the bucket does, because the builders must be free for other topics.
+fn objects_of(
+    cx: Context<'_>,
+    copies: &Copies,
+    range: RangeId,
+) -> Result<Option<Vec<Object>>, PassFailure> {
+    if cx.meta.ranges[&range].last_uploaded.is_none() || traps::active(Trap::SwapBeforeUpload) {
+        return Ok(Some(Vec::new()));
+    }
+    let pass = &cx.meta.compaction.passes[&range];
+    let (objects, fails) = (
+        copies.objects_of(pass.outputs()),
+        pass.outputs().any(|id| copies.upload_fails(id)),
+    );
+    let obstacle = copies
+        .bucket_obstacle(cx)
+        .or(fails.then_some("the upload keeps failing"));
+    match obstacle.filter(|_| objects.is_none()) {
+        None => Ok(objects),
+        Some(why) => Err(PassFailure {
+            why: format!("its outputs need objects, and {why}"),
+            node: None,
+        }),
     }
 }

@@ -77,6 +77,11 @@ impl Compaction {
             let why = format!("{id} has no confirmed copy; see `seam status` if that lasts");
             return Err(Obstacle::Other(why));
         }
+        if cx.meta.ranges[&range].last_uploaded.is_some()
+            && let Some(why) = copies.bucket_obstacle(cx)
+        {
+            return Err(Obstacle::Other(why.to_owned()));
+        }
 
         let (wanted, ids) = (usize::from(config.replicas), cx.meta.nodes.keys().copied());
         let is_able =

@@ -18,7 +18,7 @@ impl Assessment {
     }
 
     /// Makes `task` due from `at` on.
-    fn schedule(&mut self, now: Tick, at: Tick, task: Task) {
+    pub(super) fn schedule(&mut self, now: Tick, at: Tick, task: Task) {
         self.findings
             .extend((at <= now).then_some(Finding::Due(task)));
         self.review(now, Some(at));
@@ -67,6 +67,7 @@ impl Survey<'_> {
             found.review(self.cx.now, self.known.catch_up_deadline(self.cx, self.id));
         }
         self.plan_deletions(&mut found);
+        self.plan_object(&mut found);
         found
     }
 
@@ -119,6 +120,9 @@ impl Survey<'_> {
                 continue;
             }
             found.findings.push(Finding::ToFill(copy.node));
+            if self.needs_bucket() {
+                found.findings.push(Finding::ToDownload(copy.node));
+            }
             if disputed || copy.keeps_failing() || self.is_unreadable() {
                 found.findings.push(Finding::Hopeless(copy.node));
             }
@@ -130,12 +134,18 @@ impl Survey<'_> {
                 let at = copy
                     .failure
                     .map_or(Tick(0), |failure| failure.retry_at(self.segment));
-                found.schedule(self.cx.now, at, Task::Fill(copy.node));
+                let task = if self.needs_bucket() {
+                    Task::Download
+                } else {
+                    Task::Fill
+                };
+                found.schedule(self.cx.now, at, task(copy.node));
             }
         }
     }
 
-    /// Schedules the deletion of spares, while the holders have all copies (invariant H2).
+    /// Schedules the deletion of spares, while the holders have all copies (invariant H2), or the
+    /// segment is offloaded.
     fn plan_deletions(&self, found: &mut Assessment) {
         if !self.is_vouched_for() && !traps::active(Trap::SpareDeletedBlindly) {
             return;
@@ -149,7 +159,9 @@ impl Survey<'_> {
                 let since = self.known.spares[&(self.id, spare.node)];
                 let at = since.after_ms(self.cx.timing.repair.spare_ms);
                 found.review(self.cx.now, Some(at));
-                if at <= self.cx.now {
+                if at <= self.cx.now && self.wanted == 0 {
+                    self.plan_freeing(found, Task::DeleteSpare(spare.node));
+                } else if at <= self.cx.now {
                     self.plan_after_reading(found, Task::DeleteSpare(spare.node));
                 }
             }

@@ -28,9 +28,10 @@ impl Copies {
         Some(inventory.copies.get(id))
     }
 
-    /// Returns whether a sealed segment has its digest, and a holder has a copy with that digest.
+    /// Returns whether a sealed segment has its digest, and a good copy or object.
     pub fn has_confirmed(&self, cx: Context<'_>, id: SegmentId) -> bool {
-        self.survey(cx, id)
-            .is_some_and(|it| it.segment.digest.is_some() && it.count(Confirmed) > 0)
+        self.survey(cx, id).is_some_and(|it| {
+            it.segment.has_good_object() || (it.segment.digest.is_some() && it.count(Confirmed) > 0)
+        })
     }
 }

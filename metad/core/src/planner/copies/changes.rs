@@ -83,7 +83,7 @@ impl Survey<'_> {
     fn needs_holder(&self) -> bool {
         let counted = || self.holders.iter().filter(|copy| self.is_counted_on(copy));
         let outside_outage = counted().filter(|copy| copy.standing.presence != Presence::InOutage);
-        let can_be_filled = self.copies().any(NodeCopy::is_source) || !self.has_records();
+        let can_be_filled = self.has_source() || !self.has_records();
         can_be_filled
             && (counted().count() < self.wanted || outside_outage.count() < self.wanted.min(2))
     }
@@ -188,6 +188,8 @@ impl Copies {
         if !heads_move || self.standings.values().any(|node| node.lacks_room) {
             changes.extend(self.rebalance(cx, &mut spread, MAX_CHANGES - changes.len()));
         }
+        // An object takes the version of its upload, so it must come before a change of holders.
+        changes.splice(..0, self.object_changes(cx));
         if !changes.is_empty() {
             out.propose(cx, Command::ChangeCopies(changes));
         }

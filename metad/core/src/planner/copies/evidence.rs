@@ -18,7 +18,7 @@ use seam_wire::traps::{self, Trap};
 use seam_wire::{NodeId, SegmentId, Tick};
 
 /// A good holder reads its copy again if the others need this much longer for theirs.
-const VALID_MS: u64 = 3_600_000;
+pub(super) const VALID_MS: u64 = 3_600_000;
 
 /// How far one good holder is with reading its copy of one segment.
 #[derive(Clone, Copy, Debug)]
@@ -121,5 +121,6 @@ impl Copies {
     pub(super) fn forget_readings(&mut self, id: SegmentId) {
         let readings = self.readings.extract_if(copies_of(id), |_, _| true);
         readings.for_each(drop);
+        self.bucket.forget_reading(id);
     }
 }

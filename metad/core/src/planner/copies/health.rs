@@ -214,14 +214,20 @@ impl Copies {
     pub fn is_filling(&self, meta: &Meta, node: NodeId, copies: &NodeCopies) -> bool {
         let is_used = copies.held > 0 || meta.nodes.get(&node).is_some_and(|n| n.replicas > 0);
         let counted = self.present_inventory(node).is_some_and(|i| i.counted);
-        copies.to_fill + copies.open_lacking > 0 || (is_used && !counted)
+        self.has_fills(node) || copies.open_lacking > 0 || (is_used && !counted)
+    }
+
+    /// Returns whether the node lacks a copy that another node has. No start waits for the bucket.
+    fn has_fills(&self, node: NodeId) -> bool {
+        let count = |finding| self.ledger.total(finding).count;
+        count(Finding::ToFill(node)) > count(Finding::ToDownload(node))
     }
 
     /// Answers [`crate::Planner::is_still_filling`].
     pub fn is_still_filling(&self, cx: Context<'_>, rolls: &Rolls, node: NodeId) -> bool {
         let lagging = (node, Lagging);
         // The first test spares each heartbeat of a long fill the walk over all unsealed segments.
-        self.ledger.total(Finding::ToFill(node)).count > 0
+        self.has_fills(node)
             || self
                 .node_copies(cx, rolls)
                 .get(&node)

@@ -7,7 +7,7 @@
 //! that have some, its sources. A hole is a run of offsets that none of them can read.
 
 use super::Copies;
-use super::survey::{NodeCopy, Survey};
+use super::survey::Survey;
 use crate::planner::requests::{find_heads, invalid, unavailable};
 use crate::planner::{Context, Nodes};
 use crate::{AcceptedHoles, Command, SegmentHoles};
@@ -168,7 +168,7 @@ impl Survey<'_> {
         if let Some(best) = reports.into_iter().min_by_key(|report| lost(&report.holes)) {
             return Some((best.holes.clone(), best.patched?));
         }
-        if self.copies().any(NodeCopy::is_source) {
+        if self.has_source() {
             return None;
         }
         let all = self.segment.state.start()?..self.segment.state.decision()?.end;

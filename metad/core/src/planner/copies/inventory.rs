@@ -148,6 +148,7 @@ impl Copies {
     /// Forgets the node's list of copies, its spares, its readings and its failed fills.
     pub(super) fn forget_inventory(&mut self, node: NodeId) {
         self.inventories.remove(&node);
+        self.bucket.forget(node);
         self.spares.retain(|(_, on), _| *on != node);
         self.readings.retain(|(_, on), _| *on != node);
         self.failures.retain(|(_, on), _| *on != node);

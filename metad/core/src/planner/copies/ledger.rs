@@ -53,6 +53,10 @@ pub(super) enum Finding {
     ForbidsWipe(NodeId),
     /// Some records of this replicated segment may be only in this node's journal.
     NeedsJournal(NodeId),
+    /// This holder has to fill its copy, and only the segment's object has the records.
+    ToDownload(NodeId),
+    /// The topic has `bucket = off`, and the segment does not have all its copies yet.
+    NeedsObject,
     /// The leader can act now.
     Due(Task),
 }
@@ -62,12 +66,22 @@ pub(super) enum Finding {
 pub(super) enum Task {
     /// Order this holder to fill its copy.
     Fill(NodeId),
+    /// Order this holder to fill its copy from the segment's object.
+    Download(NodeId),
     /// Order this holder to read its copy, because a drop or a deletion relies on it.
     Read(NodeId),
     /// Order this node, which is no holder, to delete its copy.
     DeleteSpare(NodeId),
     /// Commit the digest or a change of holders.
     Change,
+    /// Drop all holders, because the object takes their place.
+    Offload,
+    /// Have a node read the object, because a deletion relies on it or it is marked as bad.
+    ReadObject,
+    /// Have a node upload the segment in the place of its bad object.
+    Replace,
+    /// Assess the segment again when the bucket has a newer backup.
+    AwaitBackup,
 }
 
 /// The findings of one segment.
@@ -80,7 +94,7 @@ pub(super) struct Assessment {
     /// segment has enough of them or is unreadable.
     pub rank: u8,
     pub findings: Vec<Finding>,
-    /// A drop or a deletion is due, or waits only for the holders to read their copies.
+    /// A drop or a deletion is due, or waits only for readings. Or the object is bad.
     pub needs_readings: bool,
     /// When the earliest wait ends, so that the findings may change without any event.
     pub review_at: Option<Tick>,

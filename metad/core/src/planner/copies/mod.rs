@@ -4,7 +4,8 @@
 //! [`Meta`](crate::Meta) names each sealed segment's holders, and each node's `inventory` says what
 //! it has. A `survey` compares the two for one segment, and `assess` turns it into findings. The
 //! `ledger` sums the findings for `health` and `check`, and queues them for `orders` and `changes`.
-//! Drops and deletions also wait for `evidence`: a reading of the copies that stay.
+//! Drops and deletions also wait for `evidence`: a reading of the copies that stay. The
+//! `bucket` takes the place of the holders of old segments.
 //!
 //! A segment is assessed again when its record or one of its copies changes, or when a wait ends.
 //! Only a change of a node's `standing` or of a replica count starts a scan of all segments, which
@@ -14,6 +15,7 @@
 //! A holder is a node that should have a copy. In a fill, it fetches the records from other nodes.
 
 mod assess;
+mod bucket;
 mod builders;
 mod changes;
 mod check;
@@ -35,6 +37,8 @@ mod unsealed;
 mod verify;
 mod zones;
 
+pub use bucket::BucketSettings;
+pub(super) use bucket::{group_roll_age_ms, settings_of_group, sweep_group};
 pub(super) use departures::{departure_answer, reservation_request};
 pub use inventory::InventoryPage;
 pub use settings::RepairSettings;
@@ -91,6 +95,7 @@ pub(super) struct Copies {
     /// When the next step may run. `None` if the last step left no work.
     next_step: Option<Tick>,
     rebalancing: Rebalancing,
+    bucket: bucket::BucketWork,
     /// The readings that checks have started, by the node that is to be wiped.
     verifications: BTreeMap<NodeId, verify::Verification>,
     /// Number of fills that succeeded since the shell last asked.
@@ -134,6 +139,7 @@ impl Copies {
         segments: &[SegmentId],
     ) {
         self.dirty.extend(segments);
+        self.note_bucket_changes(cx, command);
         match command {
             Command::CommitRoll(roll) if segments.contains(&roll.segment) => {
                 self.sealed_at.insert(roll.segment, cx.now);

@@ -9,6 +9,7 @@ use super::ledger::Task;
 use super::{Copies, copies_of};
 use crate::planner::{Context, Nodes};
 use crate::state::records::SegmentRecord;
+use seam_wire::bucket::OBJECT_SOURCE;
 use seam_wire::copies::{CopyOrder, CopyState, FailedFill, Fill};
 use seam_wire::{NodeId, SegmentId, Tick, backoff};
 use std::collections::BTreeSet;
@@ -19,6 +20,10 @@ const MAX_QUEUED_BYTES: u64 = 1 << 30;
 /// A node gets this many fills whatever their size, if `queued_fills` allows, so that it does not
 /// idle between heartbeats.
 const MIN_QUEUED_FILLS: usize = 4;
+/// A node runs this many fills from the bucket, so that a slow one leaves places for repairs.
+const DOWNLOADS: usize = 2;
+/// It gets up to the first number of them while they have less than the second size.
+const SMALL_DOWNLOADS: (usize, u64) = (8, 4 << 20);
 /// One answer orders at most this many deletions of each kind.
 const MAX_DELETIONS: usize = 256;
 /// So many failures in a row need an operator. With the default backoff they take 15 seconds.
@@ -32,6 +37,8 @@ pub(super) struct FillOrder {
     /// A node has arrived since the order, or a closed copy since its failure. The failure then
     /// proves no loss.
     outdated: bool,
+    /// Only the segment's object has the records.
+    is_download: bool,
 }
 
 /// How much a node has filled since it last had no fills.
@@ -112,14 +119,19 @@ impl Copies {
         }
         for order in &orders {
             match *order {
-                CopyOrder::Fill(Fill { segment, .. }) => {
+                CopyOrder::Fill(Fill {
+                    segment,
+                    ref sources,
+                    ..
+                }) => {
                     let order = FillOrder {
                         holders_version: cx.meta.record(segment).holders_version,
                         outdated: false,
+                        is_download: *sources == [OBJECT_SOURCE],
                     };
                     self.inventory_mut(node).ordered.insert(segment, order);
                 }
-                CopyOrder::Verify(_) | CopyOrder::Build(_) => {}
+                CopyOrder::Verify(_) | CopyOrder::Build(_) | CopyOrder::Bucket(_) => {}
                 // From now on the copy may vanish at any time. A node that keeps it lists it again.
                 CopyOrder::DeleteSpare { segment, .. } | CopyOrder::DeleteDiscarded { segment } => {
                     self.note_copy(cx, node, segment, CopyState::Absent);
@@ -149,36 +161,67 @@ impl Copies {
             .collect()
     }
 
+    /// Returns the fills from other nodes that are due, and then those from the bucket. Each kind
+    /// has its own limit, so that no repair waits for the bucket (invariant B4).
     fn due_fills(
         &self,
         cx: Context<'_>,
         node: NodeId,
         filling: &BTreeSet<SegmentId>,
     ) -> Vec<CopyOrder> {
-        let (settings, task) = (&cx.timing.repair, Task::Fill(node));
-        let sizes = filling
+        let ordered = &self.inventories[&node].ordered;
+        let is_download = |id: &SegmentId| ordered.get(id).is_some_and(|it| it.is_download);
+        let (downloads, others) = filling.iter().copied().partition(is_download);
+        let has_room = |count, bytes| count < MIN_QUEUED_FILLS || bytes < MAX_QUEUED_BYTES;
+        let mut orders = self.next_fills(cx, node, Task::Fill(node), others, has_room);
+        if self.bucket.is_reached_by(node) {
+            let (small_count, small_bytes) = SMALL_DOWNLOADS;
+            let has_room =
+                |count, bytes| count < DOWNLOADS || (count < small_count && bytes < small_bytes);
+            orders.extend(self.next_fills(cx, node, Task::Download(node), downloads, has_room));
+        }
+        orders.retain(|order| !filling.contains(&order.segment));
+        orders.into_iter().map(CopyOrder::Fill).collect()
+    }
+
+    /// Takes fills from the queue of `task` while the number and the size of the `queued` ones and
+    /// these leave room.
+    fn next_fills(
+        &self,
+        cx: Context<'_>,
+        node: NodeId,
+        task: Task,
+        queued: BTreeSet<SegmentId>,
+        has_room: impl Fn(usize, u64) -> bool,
+    ) -> Vec<Fill> {
+        let sizes = queued
             .iter()
             .filter_map(|id| Some(cx.meta.sealed(*id)?.bytes));
         let mut queued_bytes = sizes.fold(0, u64::saturating_add);
-        let due = self.ledger.queue(task).filter(|id| !filling.contains(id));
-        let due = due.take(settings.queued_fills.max(1).saturating_sub(filling.len()));
-        let mut orders = Vec::new();
+        let due = self.ledger.queue(task).filter(|id| !queued.contains(id));
+        let due = due.take(
+            cx.timing
+                .repair
+                .queued_fills
+                .max(1)
+                .saturating_sub(queued.len()),
+        );
+        let mut fills = Vec::new();
         for survey in due.filter_map(|id| self.survey(cx, id)) {
-            let queued = filling.len() + orders.len();
-            if queued >= MIN_QUEUED_FILLS && queued_bytes >= MAX_QUEUED_BYTES {
+            if !has_room(queued.len() + fills.len(), queued_bytes) {
                 break;
             }
             if survey.is_due(task) {
                 queued_bytes = queued_bytes.saturating_add(survey.segment.bytes);
-                orders.push(CopyOrder::Fill(Fill {
+                fills.push(Fill {
                     segment: survey.id,
                     sources: survey.sources(node),
                     digest: survey.segment.digest,
                     holes: survey.segment.holes.to_vec(),
-                }));
+                });
             }
         }
-        orders
+        fills
     }
 
     /// Records the failure and starts the backoff. Ignores a fill that this session did not order.

@@ -70,7 +70,7 @@ impl Copies {
             search.cursor = id;
             let Some(survey) = self
                 .survey(cx, id)
-                .filter(|s| s.is_settled() && s.has_records() && !s.is_crowded())
+                .filter(|s| s.wanted > 0 && s.is_settled() && s.has_records() && !s.is_crowded())
             else {
                 continue;
             };

@@ -11,6 +11,7 @@ use super::standing::Standing;
 use super::{Copies, copies_of};
 use crate::planner::Context;
 use crate::state::records::SegmentRecord;
+use seam_wire::bucket::OBJECT_SOURCE;
 use seam_wire::copies::{CopyState, Digest};
 use seam_wire::health::CopyCondition::{self, *};
 use seam_wire::{NodeId, SegmentId, Tick};
@@ -54,7 +55,7 @@ pub(super) struct Survey<'a> {
     pub(super) cx: Context<'a>,
     pub id: SegmentId,
     pub segment: &'a SegmentRecord,
-    /// The topic's replica count.
+    /// The topic's replica count, or 0 if the segment is offloaded.
     pub wanted: usize,
     /// The right digest. `None` if none is committed, and the holders report none or are tied.
     pub digest: Option<Digest>,
@@ -177,19 +178,26 @@ impl<'a> Survey<'a> {
         state.start().map(|start| start.plus(lost)) < state.decision().map(|decision| decision.end)
     }
 
-    /// Returns whether some records are known to be readable on no live node.
+    /// Returns whether a present node or an object may have some of the records.
+    pub(super) fn has_source(&self) -> bool {
+        self.copies().any(NodeCopy::is_source) || self.segment.object.is_some()
+    }
+
+    /// Returns whether some records are known to be readable on no live node, nor in the bucket.
     pub fn is_unreadable(&self) -> bool {
         let may_be_whole =
             |copy: &NodeCopy<'_>| !matches!(copy.condition, Missing | Damaged | Away);
         let mut failures = self.holders.iter().filter_map(|copy| copy.failure);
         self.has_records()
+            && !self.segment.has_good_object()
             && !self.copies().any(may_be_whole)
             && (!self.copies().any(NodeCopy::is_source)
                 || failures.any(|failure| failure.holes_in(self.segment).is_some()))
     }
 
     /// Returns the nodes from which `receiver` can fill its copy, the confirmed ones first. The
-    /// order among equals varies with the segment, to spread the reads, and with each failure.
+    /// order among equals varies with the segment, to spread the reads, and with each failure. The
+    /// object comes last.
     pub fn sources(&self, receiver: NodeId) -> Vec<NodeId> {
         let others = self.copies().filter(|copy| copy.node != receiver);
         let mut sources: Vec<_> = others.filter(|copy| copy.is_source()).collect();
@@ -198,6 +206,7 @@ impl<'a> Survey<'a> {
         let first = turn % sources.len().max(1) as u64;
         sources.rotate_left(first as usize);
         sources.sort_by_key(|copy| (copy.condition != Confirmed, copy.condition == Damaged));
-        sources.iter().map(|copy| copy.node).collect()
+        let object = self.segment.object().map(|_| OBJECT_SOURCE);
+        sources.iter().map(|copy| copy.node).chain(object).collect()
     }
 }

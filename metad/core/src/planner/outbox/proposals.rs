@@ -7,7 +7,7 @@
 use super::Outbox;
 use crate::planner::copies::departure_answer;
 use crate::planner::{Answer, Context, Effect, ProposalId, ReplyId};
-use crate::{Command, Outcome, PlannerTiming};
+use crate::{BucketStep, Command, Outcome, PlannerTiming};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::identity::Admission;
 use seam_wire::{NodeId, Offset, RangeId, SegmentId, Tick, TopicId};
@@ -41,6 +41,9 @@ pub(in crate::planner) enum Subject {
     /// Floors only rise, so different commands for one range do not conflict.
     DeleteRecords(Vec<(RangeId, Offset)>),
     ChangeCopies,
+    /// The kept backups, or the right to write to the bucket.
+    Bucket,
+    ForgetObjects(RangeId),
     AcceptHoles,
     Depart(NodeId),
     RecordShortened(SegmentId),
@@ -83,6 +86,8 @@ impl Subject {
             Compact { range, .. } => Subject::Compact(*range),
             RequestCompaction(heads) => Subject::RequestCompaction(heads.clone()),
             ChangeCopies(_) => Subject::ChangeCopies,
+            Bucket(BucketStep::ForgetObjects(range)) => Subject::ForgetObjects(*range),
+            Bucket(_) => Subject::Bucket,
             AcceptHoles(_) => Subject::AcceptHoles,
             Depart { node, .. } => Subject::Depart(*node),
             AdvanceUptime { .. } => Subject::AdvanceUptime,
@@ -321,6 +326,7 @@ fn success_answer(cx: Context<'_>, command: &Command, outcome: &Outcome) -> Answ
             | Command::RemoveRouter { .. }
             | Command::DeleteRecords(_)
             | Command::RequestCompaction(_)
+            | Command::Bucket(_)
             | Command::SetNodeState { .. },
             _,
         ) => Answer::Recorded,

@@ -32,7 +32,8 @@ impl Recoveries {
         let problems: Vec<String> = head.replicas.iter().filter_map(problem).collect();
         let (needed, all) = (head.quorum().recovery(), head.replicas.len());
         let is_short = all - problems.len() < needed && !self.is_primarys_turn(cx, nodes, id);
-        (self.needs_recovery(cx, nodes, out, id) && is_short).then(|| {
+        let is_given_up = cx.meta.bucket.is_restored && cx.meta.is_inherited(id);
+        (self.needs_recovery(cx, nodes, out, id) && is_short && !is_given_up).then(|| {
             let range = &cx.meta.ranges[&range];
             let topic = cx.meta.topic(range.topic).map(|topic| topic.name);
             let config = cx.meta.config_of(head);
@@ -63,6 +64,7 @@ impl Recoveries {
     /// waits for more replicas to register.
     pub fn awaits_replicas(&self, cx: Context<'_>, nodes: &Nodes, id: SegmentId) -> bool {
         cx.meta.is_inherited(id)
+            && !cx.meta.bucket.is_restored
             && !cx.meta.record(id).last_records_given_up()
             && !self.may_end_inherited(cx, nodes, id)
     }

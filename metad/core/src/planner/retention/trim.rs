@@ -9,6 +9,7 @@ use crate::Command;
 use crate::planner::Context;
 use crate::planner::rolls::roll_request;
 use seam_wire::meta::RollReason;
+use seam_wire::topic::MIN_ROLL_AGE_MS;
 use seam_wire::traps::{self, Trap};
 use seam_wire::{RangeId, backoff};
 
@@ -20,7 +21,7 @@ const MAX_SEGMENTS_PER_TRIM: usize = 64;
 const PASS_PATIENCE_MS: (u64, u64) = (600_000, 24 * 3_600_000);
 
 /// Returns the request to roll the head of `range`, if its primary goes by an outdated age
-/// limit, or if records that are too old stay only for their producer table.
+/// limit, or if records that are too old stay on the nodes only for their producer table.
 pub(super) fn due_retention_roll(cx: Context<'_>, range: RangeId) -> Option<Command> {
     let config = cx.meta.live_config(range).ok()?;
     let range = &cx.meta.ranges[&range];
@@ -33,9 +34,13 @@ pub(super) fn due_retention_roll(cx: Context<'_>, range: RangeId) -> Option<Comm
     let is_overdue = range.last_filled.is_some_and(|id| {
         let kept = cx.meta.record(id);
         let age_ms = cx.uptime_ms().saturating_sub(kept.sealed_uptime_ms);
-        config.cleanup.applies_retention()
-            && kept.has_sealed_records()
-            && (1..=age_ms).contains(&config.retention_ms)
+        let is_expired =
+            config.cleanup.applies_retention() && (1..=age_ms).contains(&config.retention_ms);
+        // A head with records would have rolled by now, so this makes no small segments.
+        let is_cold = config.offloads()
+            && kept.has_good_object()
+            && age_ms >= config.local_age_ms.max(limit_ms).max(MIN_ROLL_AGE_MS);
+        kept.has_sealed_records() && (is_expired || (is_cold && !kept.holders().is_empty()))
     });
     (is_outdated || is_overdue).then(|| roll_request(cx.meta, id, RollReason::Retention))
 }

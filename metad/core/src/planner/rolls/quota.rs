@@ -5,8 +5,8 @@
 
 use super::Rolls;
 use crate::planner::Context;
-use seam_wire::bucket::TokenBucket;
 use seam_wire::meta::RollReason;
+use seam_wire::token_bucket::TokenBucket;
 use seam_wire::{SegmentId, Tick};
 use std::collections::BTreeMap;
 

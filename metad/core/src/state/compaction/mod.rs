@@ -12,6 +12,7 @@ pub use plan::PassPlan;
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
+use seam_wire::bucket::Object;
 use seam_wire::compaction::{Build, Built};
 use seam_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,10 @@ pub enum CompactionStep {
         pass: SegmentId,
         built: Built,
         uptime_ms: u64,
+        /// The object of each output. A range that has objects needs them, or a restore would lose
+        /// all that the inputs have kept.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        objects: Vec<Object>,
     },
     /// Ends the pass without a swap, and reclaims its outputs.
     Fail {
@@ -166,7 +171,8 @@ impl Meta {
                 pass,
                 built,
                 uptime_ms,
-            } => self.swap(range, *pass, built, *uptime_ms),
+                objects,
+            } => self.swap(range, *pass, (built, objects), *uptime_ms),
             CompactionStep::Fail {
                 pass,
                 failure,

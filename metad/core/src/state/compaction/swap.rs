@@ -5,7 +5,9 @@
 use super::{CompactedRange, PassFailure, Replaced};
 use crate::state::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
+use seam_wire::bucket::Object;
 use seam_wire::compaction::Built;
+use seam_wire::traps::{self, Trap};
 use seam_wire::{RangeId, SegmentId, backoff};
 
 /// A range remembers this many swaps that kept new tombstones.
@@ -44,7 +46,7 @@ impl Meta {
         &mut self,
         range: RangeId,
         id: SegmentId,
-        built: &Built,
+        (built, objects): (&Built, &[Object]),
         uptime_ms: u64,
     ) -> CommandResult {
         if self.ranges[&range].first == Some(id) {
@@ -55,7 +57,10 @@ impl Meta {
         let pass = pass.ok_or(Refusal::StalePass("the pass has ended, or must fail"))?;
         let last = pass.outputs().last().map(|id| &self.record(id).state);
         let end = last.and_then(|state| state.decision()).map(|it| it.end);
+        let needs_objects =
+            self.ranges[&range].last_uploaded.is_some() && !traps::active(Trap::SwapBeforeUpload);
         if built.outputs.len() != pass.order.outputs.len()
+            || (needs_objects && objects.len() != built.outputs.len())
             || built.clean < pass.order.rules.clean
             || Some(built.clean) > end
         {
@@ -80,6 +85,7 @@ impl Meta {
         }
         let record = self.range_mut(range);
         (record.first, record.sealed_bytes) = (Some(id), sealed_bytes);
+        self.swap_objects(range, &Vec::from_iter(pass.outputs()), objects);
         let swaps = self.compaction.replaced.entry(range).or_default();
         swaps.push(Replaced {
             version: self.version,

@@ -2,10 +2,12 @@
 //!
 //! A holder is a node that should have a copy. In a fill, it fetches that copy from other nodes.
 
+use super::fake_bucket::FakeBucket;
 use crate::common::registration;
 use crate::rig::{Rig, SEGMENT_BYTES};
 use metad_core::*;
 use seam_wire::admin::AdminChange;
+use seam_wire::bucket::{JobResult, OBJECT_SOURCE, ObjectName};
 use seam_wire::compaction::{Build, BuildState, BuilderReport, Built};
 use seam_wire::copies::{CopyOrder, CopyState, Digest, FailedFill, Fill, Inventory};
 use seam_wire::health::{CopyHealth, HealthState};
@@ -61,6 +63,8 @@ pub struct Disk {
     pub map_ends_at: Option<Offset>,
     /// If set, the node's backup of metad stays at this version.
     pub backup_version: Option<u64>,
+    /// The results of jobs in the bucket, for the next heartbeat.
+    results: Vec<(u64, JobResult)>,
     /// The session, its next page, and what its pages have listed.
     told: (SessionId, u64, BTreeMap<SegmentId, CopyState>),
 }
@@ -71,6 +75,8 @@ pub struct Fleet {
     disks: BTreeMap<u32, Disk>,
     /// While set, the head rolls as fast as it can. Otherwise it rolls only if metad asks.
     pub writing: bool,
+    /// If set, all nodes have this bucket.
+    pub bucket: Option<FakeBucket>,
 }
 
 impl Fleet {
@@ -96,6 +102,7 @@ impl Fleet {
             rig,
             disks: BTreeMap::new(),
             writing: false,
+            bucket: None,
         };
         fleet.run(1500);
         let ack_quorum = replicas / 2 + 1;
@@ -207,6 +214,14 @@ impl Fleet {
             .collect()
     }
 
+    /// Returns whether the bucket really has the object that metad names for the segment.
+    pub fn has_object(&self, id: SegmentId) -> bool {
+        let name = self.rig.meta.segment(id).as_ref().and_then(ObjectName::of);
+        let bucket = self.bucket.as_ref();
+        name.zip(bucket)
+            .is_some_and(|(name, it)| it.objects.contains_key(&name))
+    }
+
     /// Seals `count` more segments, and clears `writing`. Panics after a simulated minute.
     pub fn write(&mut self, count: u64) {
         let sealed = self.health().sealed + count;
@@ -269,6 +284,9 @@ impl Fleet {
     }
 
     fn assert_replicated(&self, rule: &str, view: &SegmentView) {
+        if view.holders.is_empty() {
+            return;
+        }
         let wanted = self.rig.meta.topic_named("t").unwrap().config.replicas;
         let mut good = self.copies(view.spec.id);
         good.retain(|node| view.holders.contains(&NodeId(*node)));
@@ -311,10 +329,10 @@ impl Fleet {
             disk.copies.insert(segment, CopyState::Closed(patched));
             return None;
         }
-        let readable = fill
-            .sources
-            .iter()
-            .any(|id| self.copies(segment).contains(&id.0));
+        let readable = fill.sources.iter().any(|id| match *id {
+            OBJECT_SOURCE => self.has_object(segment),
+            NodeId(node) => self.copies(segment).contains(&node),
+        });
         if readable && !self.disk(node).fills_fail {
             self.disk(node).copies.insert(segment, GOOD);
             return None;
@@ -370,6 +388,8 @@ impl Fleet {
         }
         let failed = Vec::from_iter(self.fill_one(node));
         let builder = Some(self.builder_report(node));
+        let results = std::mem::take(&mut self.disk(node).results);
+        let bucket = self.bucket.as_mut().map(|it| it.report(results));
         let (session, disk) = (self.rig.sessions[&node], self.disk(node));
         if disk.told.0 != session {
             disk.told = (session, 0, BTreeMap::new());
@@ -387,6 +407,7 @@ impl Fleet {
             failed,
             repair_bytes_per_s: 1000,
             builder,
+            bucket,
             disk_bytes: disk.bytes.unwrap_or(1 << 41),
             ..disk.links.clone()
         };
@@ -412,6 +433,11 @@ impl Fleet {
                 self.disk(node).ordered += 1;
             }
             CopyOrder::Build(order) => self.disk(node).build = Some(order),
+            CopyOrder::Bucket(job) => {
+                let bucket = self.bucket.as_mut().expect("only workers get jobs");
+                let result = bucket.run(&self.rig.meta, node, job.task);
+                self.disk(node).results.push((job.id, result));
+            }
             CopyOrder::Verify(ids) => {
                 let disk = self.disk(node);
                 let found = disk.rotten.extract_if(.., |id| ids.contains(id));

@@ -1,8 +1,10 @@
 //! Tests of repairs, moves and checks, with fake nodes that keep copies and obey orders.
 
+mod bucket;
 mod checks;
 mod compaction;
 mod evidence;
+mod fake_bucket;
 mod fleet;
 mod holes;
 mod hosts;

@@ -21,7 +21,7 @@ structs! {
     AgentStats { fence_us, begin_us, safe_us, promised, copied_records, bytes }
     Inventory {
         copies, complete, filling, failed, verifying, lagging, silent_peers, repair_bytes_per_s,
-        disk_bytes; load, builder
+        disk_bytes; load, builder, bucket
     }
     Digest { 0 }
     FailedFill { segment, holes, patched }

@@ -22,7 +22,7 @@ structs! {
     Additions { topic, max_record_bytes, cleanup, has_grown }
     SegmentView {
         spec, state, primary_incarnation, recovery, release_asked, roll_requested, roll_reason,
-        trace, holders, holders_version; off_chain
+        trace, holders, holders_version; off_chain, object
     }
     SegmentSpec { id, topic, range, prior, attempt, replicas, ack_quorum, begin_right, config }
     Recovery { epoch, agent, agent_incarnation, candidate, start, loss_accepted }

@@ -3,6 +3,7 @@
 //! A topic stores each key as its client wrote it, so that the client reads the same back. Only
 //! the topic's own settings have an effect, and a stored value goes once they contradict it.
 
+mod bucket;
 mod stored;
 mod unused;
 mod value;
@@ -43,10 +44,10 @@ pub fn with_replicas(replicas: u8) -> TopicConfig {
     }
 }
 
-/// Returns the keys that every topic shows. Each has the broker's key for its default, its type,
-/// and the value in effect.
-pub fn rows(config: &TopicConfig) -> [(&'static str, &'static str, ValueType, String); 13] {
-    use ValueType::{Double, Int, List, Long, Text};
+/// Returns the keys that every topic shows. Each has the broker's key for its default, which is
+/// empty if Kafka has none, its type, and the value in effect.
+pub fn rows(config: &TopicConfig) -> [(&'static str, &'static str, ValueType, String); 15] {
+    use ValueType::{Boolean, Double, Int, List, Long, Text};
     let limit = |value: u64, none: &str| match i64::try_from(value) {
         Ok(1..) => value.to_string(),
         Ok(_) | Err(_) => none.to_owned(),
@@ -65,6 +66,7 @@ pub fn rows(config: &TopicConfig) -> [(&'static str, &'static str, ValueType, St
     let min_lag = config.min_compaction_lag_ms.to_string();
     let max_lag = limit(config.max_compaction_lag_ms, UNLIMITED);
     let tombstones = config.tombstone_retention_ms.to_string();
+    let local_age = bucket::local_age_text(config.local_age_ms);
     [
         (CLEANUP, "log.cleanup.policy", List, policy.to_owned()),
         (COMPRESSION, COMPRESSION, Text, "producer".to_owned()),
@@ -94,6 +96,8 @@ pub fn rows(config: &TopicConfig) -> [(&'static str, &'static str, ValueType, St
             Long,
             tombstones,
         ),
+        (bucket::ENABLE, "", Boolean, config.uploads().to_string()),
+        (bucket::LOCAL_AGE, "log.local.retention.ms", Long, local_age),
     ]
 }
 
@@ -116,6 +120,7 @@ pub fn defaults_of(config: &TopicConfig) -> TopicConfig {
     if keeps_history(config) {
         defaults.min_compaction_lag_ms = FOREVER_MS;
     }
+    bucket::keep_own(config, &mut defaults, |_| true);
     defaults
 }
 
@@ -145,6 +150,7 @@ impl KafkaEdits {
         if self.0.get(MIN_LAG) == Some(&None) && keeps_history(config) {
             new.min_compaction_lag_ms = FOREVER_MS;
         }
+        bucket::keep_own(config, &mut new, |key| self.0.get(key) == Some(&None));
         let mut values = config.kafka.to_map();
         for (key, value) in self.0.clone() {
             match value {
@@ -154,6 +160,7 @@ impl KafkaEdits {
         }
         new.kafka = KafkaSettings::new(values);
         new.validate().map_err(|why| why.to_string())?;
+        bucket::check(self, config, &new)?;
         reconcile(new)
     }
 }
@@ -176,6 +183,8 @@ fn set(patch: &mut AlterTopic, replicas: u8, key: &str, value: &str) -> Result<(
         MIN_LAG => patch.min_compaction_lag_ms = Some(time(value)?),
         MAX_LAG => patch.max_compaction_lag_ms = Some(positive::<u64>(value).and(limit(value))?),
         TOMBSTONES => patch.tombstone_retention_ms = Some(time(value)?),
+        bucket::ENABLE => patch.bucket = Some(bucket::mode(value)?),
+        bucket::LOCAL_AGE => patch.local_age_ms = Some(bucket::local_age(value)?),
         _ => unused::check(key, value)?,
     }
     Ok(())
@@ -211,6 +220,9 @@ pub fn reconcile(mut config: TopicConfig) -> Result<TopicConfig, String> {
             kept.remove(key);
         }
     }
+    if bucket::uploads_against_key(&config) {
+        kept.remove(bucket::NO_COPIES);
+    }
     config.kafka = KafkaSettings::new(kept);
     Ok(config)
 }
@@ -241,7 +253,10 @@ pub fn remark(config: &TopicConfig, key: &str) -> Option<String> {
         }
         SEGMENT_MS if config.roll_age_ms() != config.max_age_ms => {
             let age = crate::units::millis(config.roll_age_ms());
-            format!("stricter: retention or compaction makes segments roll after {age}")
+            format!("stricter: retention, compaction or the bucket rolls segments after {age}")
+        }
+        bucket::LOCAL_AGE if !config.uploads() => {
+            format!("no effect: {} is false", bucket::ENABLE)
         }
         _ => format!("no effect: {}", unused::find(key)?.1),
     })

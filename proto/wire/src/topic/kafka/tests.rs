@@ -1,7 +1,14 @@
 //! Tests what Kafka's keys do to a topic, and how a topic stores them.
 
+use super::bucket::{ENABLE, LOCAL_AGE, MAY_DISABLE, NO_COPIES};
 use super::*;
 use crate::codec::{self, LEVEL_OF_0_2};
+use crate::topic::BucketMode;
+
+fn edited(config: &TopicConfig, edits: &[(&str, Option<&str>)]) -> Result<TopicConfig, String> {
+    let edits = edits.iter().map(|it| (it.0.into(), it.1.map(Into::into)));
+    KafkaEdits(edits.collect()).applied_to(config)
+}
 
 fn with(key: &str, value: &str) -> Result<TopicConfig, String> {
     KafkaEdits([(key.into(), Some(value.into()))].into()).applied_to(&TopicConfig::default())
@@ -38,6 +45,52 @@ fn the_keys_of_compaction_have_an_effect() {
 }
 
 #[test]
+fn the_keys_of_tiered_storage_set_the_bucket() {
+    let on = with(ENABLE, "TRUE").unwrap();
+    assert!(on.offloads());
+    for (value, ms) in [("0", 0), ("9", 9), ("-1", FOREVER_MS), ("-2", FOREVER_MS)] {
+        let config = edited(&on, &[(LOCAL_AGE, Some(value))]).unwrap();
+        assert_eq!(config.local_age_ms, ms);
+        assert_eq!(config.kafka.get(LOCAL_AGE), Some(value));
+        assert_eq!(remark(&config, LOCAL_AGE), None);
+        assert_eq!(edited(&config, &[(LOCAL_AGE, None)]).as_ref(), Ok(&on));
+    }
+    assert!(remark(&with(LOCAL_AGE, "9").unwrap(), LOCAL_AGE).is_some());
+}
+
+#[test]
+fn a_reset_alone_never_switches_the_bucket_off() {
+    let of_operator = TopicConfig {
+        bucket: BucketMode::On,
+        local_age_ms: FOREVER_MS,
+        ..TopicConfig::default()
+    };
+    let reset = edited(&of_operator, &[(ENABLE, None), (LOCAL_AGE, None)]);
+    assert_eq!(reset.as_ref(), Ok(&of_operator));
+    assert_eq!(defaults_of(&of_operator), of_operator);
+
+    let on = with(ENABLE, "true").unwrap();
+    let why = edited(&on, &[(ENABLE, None)]).unwrap_err();
+    assert!(why.contains("would reset"), "{why}");
+    let is_off = |config, edits| !edited(config, edits).unwrap().uploads();
+    assert!(is_off(&on, &[(ENABLE, None), (MAY_DISABLE, Some("true"))]));
+    assert!(is_off(&on, &[(ENABLE, Some("false"))]));
+    assert!(is_off(&of_operator, &[(ENABLE, Some("false"))]));
+}
+
+#[test]
+fn no_topic_uploads_while_a_key_says_that_it_does_not() {
+    let (on, no_copies) = (with(ENABLE, "true"), with(NO_COPIES, "true").unwrap());
+    assert!(edited(&on.unwrap(), &[(NO_COPIES, Some("true"))]).is_err());
+    assert!(edited(&no_copies, &[(ENABLE, Some("true"))]).is_err());
+    let of_operator = TopicConfig {
+        bucket: BucketMode::On,
+        ..no_copies
+    };
+    assert!(reconcile(of_operator).unwrap().kafka.is_empty());
+}
+
+#[test]
 fn a_refusal_gives_its_reason() {
     for (key, value, reason) in [
         ("retention", "1", "no such setting"),
@@ -47,7 +100,8 @@ fn a_refusal_gives_its_reason() {
         (DIRTY_RATIO, "NaN", "from 0 to 1"),
         (TOMBSTONES, "-1", "0 or more"),
         ("flush.ms", "soon", "a whole number"),
-        ("remote.storage.enable", "TRUE", "give false"),
+        (ENABLE, "on", "true or false"),
+        (LOCAL_AGE, "-3", "or -2"),
         ("message.format.version", "\x1b[2J", "printable"),
         ("message.format.version", &"9".repeat(5_000), "shorten"),
     ] {

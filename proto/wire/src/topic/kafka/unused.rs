@@ -1,14 +1,16 @@
 //! Lists the keys of Kafka that a topic stores although they have no effect, each with the reason.
 
+use super::bucket::{MAY_DISABLE, NO_COPIES};
 use super::value::ValueType::{self, Boolean, Int, List, Long, Text};
 
 pub const COMPRESSION: &str = "compression.type";
-const REMOTE: &str = "remote.storage.enable";
 
 const KEEPS_CODEC: &str = "a batch keeps its producer's compression";
 const SYNCS: &str = "the topic's ack mode decides when nodes sync";
 const PACED: &str = "nodes pace their repairs themselves";
-const NO_TIERS: &str = "all records stay on the nodes";
+const BY_AGE: &str = "records leave the nodes by their age, or when a disk runs low";
+const AT_SEAL: &str = "with a bucket, the nodes upload each segment once it is sealed";
+const COMES_BACK: &str = "when the bucket goes off, its records come back to the nodes";
 const ANY_TIME: &str = "routers accept any timestamp";
 const BROKERS: &str = "it tunes only a Kafka broker";
 const NO_SHARES: &str = "routers offer no share groups";
@@ -27,8 +29,7 @@ pub const UNUSED: &[(&str, ValueType, &str)] = &[
     ("follower.replication.throttled.replicas", List, PACED),
     ("index.interval.bytes", Int, BROKERS),
     ("leader.replication.throttled.replicas", List, PACED),
-    ("local.retention.bytes", Long, NO_TIERS),
-    ("local.retention.ms", Long, NO_TIERS),
+    ("local.retention.bytes", Long, BY_AGE),
     ("max.decompressed.message.bytes", Int, OWN_LIMIT),
     ("message.downconversion.enable", Boolean, BROKERS),
     ("message.format.version", Text, BROKERS),
@@ -36,11 +37,10 @@ pub const UNUSED: &[(&str, ValueType, &str)] = &[
     ("message.timestamp.before.max.ms", Long, ANY_TIME),
     ("message.timestamp.difference.max.ms", Long, ANY_TIME),
     ("preallocate", Boolean, BROKERS),
-    ("remote.copy.lag.bytes", Long, NO_TIERS),
-    ("remote.copy.lag.ms", Long, NO_TIERS),
-    ("remote.log.copy.disable", Boolean, NO_TIERS),
-    ("remote.log.delete.on.disable", Boolean, NO_TIERS),
-    (REMOTE, Boolean, NO_TIERS),
+    ("remote.copy.lag.bytes", Long, AT_SEAL),
+    ("remote.copy.lag.ms", Long, AT_SEAL),
+    (NO_COPIES, Boolean, AT_SEAL),
+    (MAY_DISABLE, Boolean, COMES_BACK),
     ("segment.index.bytes", Int, BROKERS),
     ("segment.jitter.ms", Long, BROKERS),
     ("unclean.leader.election.enable", Boolean, NO_LOSS),
@@ -59,7 +59,6 @@ pub fn check(key: &str, value: &str) -> Result<(), String> {
     value_type.check(value)?;
     match key {
         COMPRESSION if !CODECS.contains(&value) => Err(format!("give one of {CODECS:?}")),
-        REMOTE if value.eq_ignore_ascii_case("true") => Err(format!("{NO_TIERS}; give false")),
         _ => Ok(()),
     }
 }

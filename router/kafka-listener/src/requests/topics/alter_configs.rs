@@ -3,7 +3,7 @@
 
 use super::{
     BROKER_RESOURCE, DEFAULT_TIMEOUT_MS, Deadline, Named, Refusal, TOPIC_RESOURCE, TOPICS_AT_ONCE,
-    distinct, find, require, status,
+    check_bucket, distinct, find, require, status,
 };
 use crate::requests::context::Context;
 use futures::future::join_all;
@@ -103,13 +103,14 @@ async fn alter(
     let topic = find(session, Operation::AlterConfigs, &resource.resource_name)?;
     let invalid = |why: String| Refusal::new(InvalidConfig, why);
     let edits = configs::resolve(&topic.config, &edits, replaces).map_err(invalid)?;
-    edits.applied_to(&topic.config).map_err(invalid)?;
+    check_bucket(session, &edits.applied_to(&topic.config).map_err(invalid)?)?;
     if only_checks || edits.0.is_empty() {
         return Ok(());
     }
     let altered = if session.format_level() < LEVEL_OF_0_3 {
         let patch = edits.patch(topic.config.replicas).map_err(invalid)?;
-        let patch = patch.without_compaction();
+        let mut patch = patch.without_compaction();
+        (patch.bucket, patch.local_age_ms) = (None, None);
         session.alter_topic(&topic.name, patch, by.left()).await
     } else {
         session

@@ -1,6 +1,6 @@
 //! Answers `CreateTopics`. metad places the replicas, so an assignment gives only their number.
 
-use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, require, status};
+use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, check_bucket, distinct, require, status};
 use crate::config::default_topic;
 use crate::requests::context::Context;
 use futures::future::join_all;
@@ -67,9 +67,11 @@ async fn create(
         ));
     }
     let mut config = config?;
+    check_bucket(session, &config)?;
     if session.format_level() < LEVEL_OF_0_3 {
         // Release 0.2 drops the keys of compaction too. The topic then keeps its history.
         config = config.without_kafka().with_default_compaction();
+        config.local_age_ms = TopicConfig::default().local_age_ms;
     }
     if only_checks {
         return Ok((Uuid::nil(), config));

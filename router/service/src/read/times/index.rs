@@ -5,6 +5,7 @@ use crate::cluster::replica::ReplicaAddress;
 use crate::cluster::state::Cluster;
 use crate::process::error::unavailable;
 use parking_lot::Mutex;
+use router_core::Chains;
 use seam_wire::msg::{Decision, TimeHint};
 use seam_wire::{Offset, RangeId, SegmentId, WireError};
 use std::collections::BTreeMap;
@@ -65,7 +66,13 @@ impl TimeIndexes {
                 let known = self.known.lock().spans.get(&segment).cloned();
                 let known =
                     known.filter(|it| it.offsets.start <= offsets.start && end <= it.offsets.end);
-                let largest_ms = known.map_or(i64::MAX, |it| it.largest_ms);
+                let stored_ms =
+                    |chains: &Chains| Some(chains.segment(segment)?.object.as_ref()?.largest_ms);
+                let stored_ms = stored_ms(&self.cluster.metadata.read());
+                let largest_ms = known
+                    .map(|it| it.largest_ms)
+                    .or(stored_ms)
+                    .unwrap_or(i64::MAX);
                 spans.push(Span {
                     segment,
                     offsets,
@@ -134,7 +141,9 @@ impl TimeIndexes {
                         return Ok(hint);
                     }
                     Ok(None) => {
-                        let why = format!("{node} is still building the time index of {segment}");
+                        let why = format!(
+                            "{node} is still building or fetching the time index of {segment}"
+                        );
                         return Err(unavailable(format!("{why}; try again shortly")));
                     }
                     Err(newer) => error = newer,

@@ -4,13 +4,15 @@ use crate::read::feeds::{FeedItem, FeedReader, Feeds, Position};
 use crate::read::relay::join_feed;
 use crate::tenants::client::Client;
 use crate::tenants::meter::Meter;
-use crate::tenants::quotas::bytes_worth;
+use crate::tenants::quotas::{COLD_READ_BYTES, bytes_worth};
 use crate::tenants::unpack::{UnpackError, unpack};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use router_core::seek::{Seek, SeekStep};
 use seam_wire::batch::{self, BatchHeader, BatchLimits, EntryKind};
-use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+use seam_wire::{ErrorCode, Offset, RangeId, SegmentId, WireError};
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -39,9 +41,27 @@ pub struct Scanner<'a> {
     pub range: RangeId,
     /// Each batch counts as a read, so the principal's next search waits.
     pub meter: Meter,
+    /// The segments that nodes have read from the bucket for this search.
+    pub cold: Mutex<BTreeSet<SegmentId>>,
+}
+
+/// A search pays for the bucket at its end, so that it does not wait for its own debt.
+impl Drop for Scanner<'_> {
+    fn drop(&mut self) {
+        let segments = self.cold.get_mut().len();
+        self.meter.charge(segments * COLD_READ_BYTES);
+    }
 }
 
 impl Scanner<'_> {
+    /// Notes the segment of `offset` if a node must read it from the bucket.
+    pub fn note_if_cold(&self, offset: Offset) {
+        let chains = self.feeds.cluster.metadata.read();
+        if chains.is_cold(self.range, offset) {
+            self.cold.lock().extend(chains.locate(self.range, offset));
+        }
+    }
+
     /// Returns the first record among `offsets` whose timestamp is at least `target_ms`.
     pub async fn first_since(
         &self,
@@ -163,6 +183,7 @@ struct Scan<'a> {
 impl<'a> Scan<'a> {
     fn new(search: &'a Scanner<'a>, offsets: Range<Offset>) -> Self {
         let (range, next, until) = (search.range, offsets.start, Some(offsets.end));
+        search.note_if_cold(next);
         Scan {
             search,
             position: Position { range, next, until },

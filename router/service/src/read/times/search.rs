@@ -51,6 +51,7 @@ impl<'a> Search<'a> {
                 client,
                 range,
                 meter,
+                cold: Default::default(),
             },
             indexes,
         })
@@ -154,6 +155,7 @@ impl<'a> Search<'a> {
 
     async fn look_up(&self, span: &Span, target_ms: i64) -> Result<TimeHint, WireError> {
         self.scanner.client.pay_for_call().await;
+        self.scanner.note_if_cold(span.offsets.start);
         self.indexes
             .look_up(self.scanner.range, span, target_ms)
             .await

@@ -173,7 +173,8 @@ impl Writer {
             return self.begin_at(start, table, cx);
         }
         pending.table_rounds += 1;
-        let table_lost = follows_loss(&self.spec) && pending.table_rounds > TABLE_ROUNDS_AFTER_LOSS;
+        let table_lost = pending.table_rounds > TABLE_ROUNDS_AFTER_LOSS
+            && losses_before(&self.spec, start, cx) > 0;
         if self.spec.prior.is_none() || start == Offset(0) || table_lost {
             return self.begin_at(start, ProducerTable::default(), cx);
         }
@@ -244,10 +245,7 @@ impl Writer {
     /// again (invariant R7). An empty predecessor that followed a loss has no gap entry in the log,
     /// so its gap is added to this one.
     fn write_gap_if_due(&mut self, cx: &mut Context<'_>) {
-        let predecessors = cx.metadata.predecessors(cx.segment);
-        let empty = predecessors.take_while(|view| view.state.start() == self.primary.start());
-        let specs = empty.map(|view| &view.spec).chain([&self.spec]);
-        let span = specs.filter(|spec| follows_loss(spec)).count() as u64 * LOSS_GAP;
+        let span = losses_before(&self.spec, self.start(), cx) * LOSS_GAP;
         if span > 0 {
             // An earlier lineage may have accepted losses of which this one knows nothing.
             let span = span + self.start().until(Lineage::unused_offset(cx.segment));
@@ -291,9 +289,17 @@ impl Writer {
     }
 }
 
-/// Returns true if the segment was prepared to continue its range after an accepted loss.
-fn follows_loss(spec: &SegmentSpec) -> bool {
-    matches!(spec.begin_right, BeginRight::Loss(_))
+/// Counts the accepted losses that a segment with this `spec` and `start` follows, directly or
+/// behind empty segments.
+fn losses_before(spec: &SegmentSpec, start: Offset, cx: &Context<'_>) -> u64 {
+    let predecessors = cx.metadata.predecessors(cx.segment);
+    let empty = predecessors.take_while(|view| view.state.start() == Some(start));
+    let rights = empty
+        .map(|view| view.spec.begin_right)
+        .chain([spec.begin_right]);
+    rights
+        .filter(|it| matches!(it, BeginRight::Loss(_)))
+        .count() as u64
 }
 
 /// Returns the segments that end with the producer table at `offset`: the predecessors, back to and

@@ -14,7 +14,7 @@ pub mod plan;
 mod producer;
 pub mod progress;
 pub mod transactions;
-mod visitor;
+pub mod visitor;
 
 use super::clients::wait_until;
 use super::process::Proc;

@@ -143,6 +143,11 @@ impl World {
             self.oracle.copies.ruined.contains(&id),
             "R1: {id} has lost {holes:?}"
         );
+        assert!(
+            !self.is_stored(before, view),
+            "H3: {holes:?} of {id} are given up, and its object is sound"
+        );
+        self.reached(Situation::ObjectGivenUp, view.object.is_some());
         let range = self.range_index(view.spec.range);
         for hole in &holes {
             self.oracle.readers.hole_accepted(range, hole.clone());

@@ -70,6 +70,12 @@ impl Commits {
         kept.rfind(|it| it.partition == partition && it.confirmed_at.is_some_and(|it| it < at))
     }
 
+    /// Returns whether some member has sent this commit, confirmed or not.
+    pub fn was_sent(&self, partition: u32, offset: Offset) -> bool {
+        let mut all = self.all.iter();
+        all.any(|it| (it.partition, it.offset) == (partition, offset))
+    }
+
     pub fn last_confirmed(&self, partition: u32) -> Option<Offset> {
         Some(self.confirmed_before(u64::MAX, partition)?.offset)
     }

@@ -34,9 +34,12 @@ pub struct Copies {
 }
 
 impl World {
-    /// Returns the replica count of the segment's topic, or 0 if that is deleted.
+    /// Returns the replica count of the segment's topic, or 0 if that is deleted. An offloaded
+    /// segment needs no copies either, while its object counts as good and its topic offloads.
     pub(in crate::world) fn wanted_copies(&self, view: &SegmentView) -> usize {
+        let has_object = view.object.as_ref().is_some_and(|it| !it.is_bad);
         let config = self.config_of(view.spec.range);
+        let config = config.filter(|it| !(it.offloads() && has_object && view.holders.is_empty()));
         config.map_or(0, |config| config.replicas.into())
     }
 

@@ -13,6 +13,7 @@ use crate::world::trace::trace;
 use crate::world::{MS, World};
 use metad_core::{Answer, Command, CopyStep, Effect, Input, InventoryPage, Planner};
 use seam_transport::clock::Clock;
+use seam_wire::bucket::BucketTask;
 use seam_wire::copies::CopyOrder;
 use seam_wire::health::{CopyCondition, CopyHealth, HealthState};
 use seam_wire::{NodeId, SegmentId, Tick};
@@ -107,7 +108,9 @@ impl World {
         let InventoryPage {
             node, inventory, ..
         } = page;
-        if !inventory.copies.is_empty() || !inventory.failed.is_empty() || page.number == 0 {
+        let has_results = (inventory.bucket.as_ref()).is_some_and(|it| !it.results.is_empty());
+        let has_news = !inventory.copies.is_empty() || !inventory.failed.is_empty() || has_results;
+        if has_news || page.number == 0 {
             trace!(self, "the leader hears {page:?}");
         }
         // Fills of an earlier session may still be running.
@@ -145,6 +148,16 @@ impl World {
                 self.reach_moment(node, Moment::DeleteOrdered);
             }
             CopyOrder::Build(_) => self.reach_moment(node, Moment::FillOrdered),
+            CopyOrder::Bucket(ref job) => match job.task {
+                BucketTask::Put { .. } | BucketTask::PutBackup { .. } => {
+                    self.reach_moment(node, Moment::PutOrdered);
+                }
+                BucketTask::Check { .. } | BucketTask::CheckBackup { .. } => {
+                    self.reach_moment(node, Moment::CheckOrdered);
+                }
+                BucketTask::Sweep { .. } => self.reach_moment(node, Moment::SweepOrdered),
+                BucketTask::Probe { .. } => {}
+            },
             CopyOrder::Verify(ref segments) => self.note_reading(node, segments),
             CopyOrder::DeleteDiscarded { segment } => {
                 let is_gone =

@@ -3,6 +3,7 @@
 //! named by their index.
 
 mod acks;
+mod backups;
 mod commands;
 mod commits;
 mod copies;
@@ -10,6 +11,7 @@ mod decided;
 mod fetches;
 mod health;
 mod log;
+mod objects;
 mod passes;
 mod precautions;
 mod promises;
@@ -47,6 +49,8 @@ pub struct Oracle {
     pub copies: copies::Copies,
     /// What metad's leader says about copies.
     pub health: health::Health,
+    /// What has happened to each object in the bucket.
+    pub objects: objects::Objects,
     /// What the passes of compaction have read and replaced.
     pub passes: passes::Passes,
     /// The outcome of each record that a producer sent.
@@ -68,10 +72,11 @@ impl Oracle {
             commits: Default::default(),
             copies: Default::default(),
             health: Default::default(),
+            objects: Default::default(),
             passes: Default::default(),
             records: Records::default(),
-            // The last range is the log of the Kafka group.
-            readers: Readers::new(plan.topic.ranges + 1, plan.sizes.consumers),
+            // The last range is the log of the Kafka group, and the last consumer is the operator.
+            readers: Readers::new(plan.topic.ranges + 1, plan.sizes.consumers + 1),
             decided: Boundaries::default(),
             promises: Promises::default(),
             testimony: Default::default(),

@@ -52,7 +52,8 @@ impl World {
     /// Remembers the entries of a copy that `node` lists as closed, if its file has that digest.
     pub(super) fn note_entries(&mut self, node: NodeId, segment: SegmentId, digest: Digest) {
         let known = &mut self.oracle.passes.entries;
-        if self.plan.compaction.is_none() || known.contains_key(&(segment, digest)) {
+        let restores = self.plan.bucket.as_ref().is_some_and(|it| it.restores);
+        if (self.plan.compaction.is_none() && !restores) || known.contains_key(&(segment, digest)) {
             return;
         }
         let (mut entries, mut sum, mut next) = (Vec::new(), Digest::EMPTY, None);
@@ -130,6 +131,19 @@ impl World {
         }
         self.reached(Situation::PassSwapped, true);
         self.reached(Situation::SeveralOutputs, outputs.len() > 1);
+    }
+
+    /// Returns the records that the nodes have had in consecutive sealed segments of `meta`.
+    pub(in crate::world) fn records_in(
+        &self,
+        meta: &Meta,
+        segments: &[SegmentId],
+    ) -> Vec<(Offset, RecordId)> {
+        let records = self.contents(meta, segments).records.into_values();
+        let id_of = |it: &DecodedRecord| {
+            RecordId::of(it.value.as_ref(), it.headers.first().map(|it| &it.1))
+        };
+        records.map(|it| (it.offset, id_of(&it))).collect()
     }
 
     fn contents(&self, meta: &Meta, segments: &[SegmentId]) -> Contents {

@@ -82,9 +82,19 @@ struct Record {
     keeps_order: bool,
 }
 
+#[derive(Clone, Copy, Debug)]
+pub struct Ack {
+    pub id: RecordId,
+    pub offset: Offset,
+    /// When the producer got the ack.
+    pub at_us: u64,
+}
+
 #[derive(Default)]
 pub struct Records {
     records: BTreeMap<RecordId, Record>,
+    /// Each ack, with the index of its range.
+    acks: Vec<(u32, Ack)>,
     /// For each producer, the number and offset of the record that was acked last.
     last_acked: BTreeMap<u8, (u32, Offset)>,
     /// (range index, first offset after the gap) of each accepted loss.
@@ -142,6 +152,8 @@ impl Records {
         );
         record.result = AppendResult::Acked(offset);
         let range = record.range;
+        let (id, at_us) = (value, now);
+        self.acks.push((range, Ack { id, offset, at_us }));
         self.ack_latencies.push((now, now - record.sent_at));
         if record.keeps_order
             && let Some((last, at)) = self
@@ -157,6 +169,11 @@ impl Records {
                 value.record
             );
         }
+    }
+
+    pub fn acks(&self, range: u32) -> impl Iterator<Item = Ack> {
+        let acks = self.acks.iter().filter(move |it| it.0 == range);
+        acks.map(|it| it.1)
     }
 
     /// Measures the latency of a record's first delivery.

@@ -55,6 +55,8 @@ pub async fn run(client: Client) {
         ranges: RANGES,
         replicas: usual.replicas,
         ack_quorum: usual.ack_quorum,
+        bucket: usual.bucket,
+        local_age_ms: usual.local_age_ms,
         segment_records: rng.pick(&[20, 60, 1_000]),
         cleanup: rng.pick(&[Cleanup::Delete, Cleanup::Delete, Cleanup::Compact]),
         ..TopicConfig::default()

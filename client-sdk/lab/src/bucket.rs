@@ -1,0 +1,152 @@
+//! Gives a local cluster a bucket, and restores one from a bucket.
+
+use crate::files::{self, cannot, if_exists};
+use crate::process::program;
+use crate::{ClusterOptions, Lab, LabRole, Progress, Topology};
+use anyhow::{Context, Result, bail, ensure};
+use std::path::{Path, PathBuf};
+use std::{fs, process::Command};
+
+/// With a bucket, metad backs itself up this often, so that nobody waits a minute for a flush.
+pub const BACKUP_MS: u64 = 1_000;
+/// With a bucket, the nodes delete a copy this long after its offload.
+pub const SPARE_MS: u64 = 5_000;
+
+/// Whether a cluster starts from a backup in its bucket, and from which.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct RestoreOptions {
+    /// Start from the newest backup in the bucket. The directory must have no data. In a new one
+    /// this is a drill: the cluster gets its own CA, and only reads the bucket.
+    #[arg(long, requires = "bucket", conflicts_with = "disks")]
+    pub restore: bool,
+    /// Restore the newest backup from before this time, such as 2026-11-29T12:00:00Z.
+    #[arg(long, value_name = "TIME", requires = "restore")]
+    pub before: Option<String>,
+    /// Restore this cluster, if several share the bucket.
+    #[arg(long, value_name = "ID", requires = "restore")]
+    pub cluster: Option<String>,
+}
+
+impl Lab {
+    /// The folder that is the cluster's bucket unless somebody names another.
+    pub fn own_bucket_dir(&self) -> PathBuf {
+        self.root.join("bucket")
+    }
+
+    /// Returns the URL for the value of `--bucket`, and creates a missing folder. Without a value,
+    /// a cluster keeps the bucket that it has.
+    pub(crate) fn bucket_url(&self, topology: &Topology, place: Option<&str>) -> Result<String> {
+        match (place, &topology.bucket) {
+            (None, Some(url)) => Ok(url.clone()),
+            (None, None) => create_folder(&self.own_bucket_dir()),
+            (Some(url), _) if url.contains("://") => Ok(url.to_owned()),
+            (Some(folder), _) => create_folder(folder.as_ref()),
+        }
+    }
+
+    /// Returns the URL of the bucket if that outlives [`Lab::wipe`].
+    pub fn outside_bucket(&self) -> Result<Option<String>> {
+        let own = folder_url(&self.own_bucket_dir()).ok();
+        let url = self.topology()?.bucket;
+        Ok(url.filter(|url| own.as_ref() != Some(url)))
+    }
+
+    /// Deletes the bucket if it is [`Lab::own_bucket_dir`].
+    pub(crate) fn remove_own_bucket(&self) -> Result<()> {
+        if self.topology()?.bucket.is_some() && self.outside_bucket()?.is_none() {
+            let dir = self.own_bucket_dir();
+            fs::remove_dir_all(&dir).context(cannot("remove", &dir))?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the directory has data, or if `options` name a folder that does not exist. Call it
+    /// before [`Lab::prepare`], so that a refused restore changes nothing.
+    pub fn ensure_restorable(&self, options: &ClusterOptions) -> Result<()> {
+        let place = options.bucket.iter().flatten().next();
+        if let Some(folder) = place.filter(|place| !place.contains("://")) {
+            folder_url(folder.as_ref())?;
+        }
+        self.ensure_no_data()
+    }
+
+    /// Fails if a member or a node in the directory has any file.
+    pub(crate) fn ensure_no_data(&self) -> Result<()> {
+        if !self.topology_file().exists() {
+            return Ok(());
+        }
+        for service in self.topology()?.services {
+            let dir = self.stored_dir(&service.name())?;
+            let entries = if_exists(&dir, "list", fs::read_dir(&dir))?;
+            ensure!(
+                entries.is_none_or(|mut entries| entries.next().is_none()),
+                "{} has data, and a restore needs a cluster without any: use another --dir; \
+                 nothing was changed",
+                dir.display()
+            );
+        }
+        Ok(())
+    }
+
+    /// Fetches a backup from the bucket of a prepared cluster without data, and founds the cluster
+    /// again on its first member. Returns what metad says about it. [`Lab::start`] comes next.
+    pub fn restore(&self, options: &RestoreOptions, progress: &Progress) -> Result<String> {
+        let _lock = self.lock()?;
+        self.ensure_no_data()?;
+        let topology = self.topology()?;
+        ensure!(!topology.disks, "a restore needs a cluster without --disks");
+        self.write_service_files(&topology)?;
+        let first = |role| {
+            let service = topology.of(role).next();
+            let name = service.context(format!("there is no {role}"))?.name();
+            let mut command = Command::new(program(role)?);
+            command.arg("--config").arg(self.config_file(&name));
+            anyhow::Ok((name, command))
+        };
+        let ((_, mut fetch), (member, mut found)) = (first(LabRole::Segd)?, first(LabRole::Metad)?);
+        let file = self.root.join("run/backup");
+        fetch.arg("--fetch-backup").arg(&file);
+        for (flag, value) in [("before", &options.before), ("cluster", &options.cluster)] {
+            fetch.args(value.as_ref().map(|value| format!("--{flag}={value}")));
+        }
+        progress.show("fetching a backup from the bucket");
+        output_of(&mut fetch)?;
+        progress.show("founding the cluster again");
+        let report = output_of(
+            found
+                .args(["--force-new-cluster", "--from-file"])
+                .arg(&file),
+        );
+        files::remove(&file)?;
+        if report.is_err() {
+            self.delete_data(&member)?;
+        }
+        // The last line tells an operator to start the members, which the caller does.
+        let report = report?;
+        let (report, _) = report.rsplit_once('\n').unwrap_or_default();
+        Ok(report.to_owned())
+    }
+}
+
+fn create_folder(dir: &Path) -> Result<String> {
+    fs::create_dir_all(dir).context(cannot("create", dir))?;
+    folder_url(dir)
+}
+
+fn folder_url(dir: &Path) -> Result<String> {
+    let dir = dir.canonicalize().context(cannot("resolve", dir))?;
+    Ok(format!("file://{}", dir.display()))
+}
+
+/// Runs `command`, and returns its output. Passes its warnings on, or makes them the error.
+fn output_of(command: &mut Command) -> Result<String> {
+    let ran = command.env("RUST_LIB_BACKTRACE", "0").output();
+    let ran = ran.context(cannot("run", command.get_program().as_ref()))?;
+    let errors = String::from_utf8_lossy(&ran.stderr);
+    if !ran.status.success() {
+        let line = Vec::from_iter(errors.split_whitespace()).join(" ");
+        bail!(line.replace("Error: ", "").replace(" Caused by:", ":"));
+    }
+    eprint!("{errors}");
+    Ok(String::from_utf8_lossy(&ran.stdout).trim().to_owned())
+}

@@ -1,0 +1,113 @@
+//! What operators do with the cluster's bucket: look at it, adopt it after a restore, and flush the
+//! newest records into it.
+
+pub mod view;
+mod watch;
+
+use crate::Progress;
+use crate::error::{OpsError, Result};
+use futures::{StreamExt, stream};
+use seam_wire::topic::is_group_log;
+use seam_wire::units::{bytes_rough, count};
+use seamlog::{Admin, BucketHealth, ErrorCode};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use watch::Watch;
+
+/// A flush asks this many topics at once to roll.
+const ROLLS_AT_ONCE: usize = 16;
+
+/// Returns the state of the bucket. Fails if the cluster has none.
+pub async fn status(admin: &Admin) -> Result<BucketHealth> {
+    admin.health().await?.bucket.ok_or(OpsError::NoBucket)
+}
+
+/// Lets the cluster write to the bucket, and waits until that keeps a backup of the cluster's own
+/// lineage. See [`Admin::adopt_bucket`] for `force`. Fails with the cause after `timeout`.
+pub async fn adopt(
+    admin: &Admin,
+    force: bool,
+    timeout: Duration,
+    progress: &Progress,
+) -> Result<BucketHealth> {
+    let mut watch = Watch::new(admin, timeout, progress);
+    while let Err(error) = admin.adopt_bucket(force).await {
+        if !error.is_retryable() || watch.is_late() {
+            return Err(error.into());
+        }
+        watch
+            .wait("waiting for the nodes to list the bucket")
+            .await?;
+    }
+    loop {
+        let bucket = watch.look().await?;
+        let newest = bucket.backups.last();
+        if newest.is_some_and(|it| it.name.lineage == bucket.lineage) {
+            return Ok(bucket);
+        }
+        let doing = "the bucket is adopted; waiting for this cluster's first backup";
+        watch.wait(doing).await?;
+    }
+}
+
+/// Rolls the heads of all topics with a bucket and of the groups' logs. Then waits until a restore
+/// would have all that they acknowledged before this call. Fails with the cause after `timeout`,
+/// and at once if the cluster only reads the bucket.
+pub async fn flush(admin: &Admin, timeout: Duration, progress: &Progress) -> Result<BucketHealth> {
+    let mut watch = Watch::new(admin, timeout, progress);
+    let start_ms = watch.look().await?.now_ms;
+    let (mut rolled, mut has_rolled_all) = (BTreeSet::new(), false);
+    loop {
+        let bucket = watch.look().await?;
+        if has_rolled_all && bucket.complete_until_ms >= Some(start_ms) {
+            return Ok(bucket);
+        }
+        // A topic that was created meanwhile counts as behind until it has rolled too.
+        let slowest = bucket.slowest_topic.as_ref();
+        if !has_rolled_all || slowest.is_some_and(|name| !rolled.contains(name)) {
+            progress.show("rolling the heads");
+            has_rolled_all = roll_others(admin, &mut rolled).await?;
+        }
+        let pending = bucket.total.pending;
+        let doing = match pending.segments {
+            _ if !has_rolled_all => "rolling the heads".to_owned(),
+            0 => "waiting for the last rolls and the next backup of metad".to_owned(),
+            segments => format!(
+                "{} with {} to upload",
+                count(segments, "segment"),
+                bytes_rough(pending.bytes)
+            ),
+        };
+        watch.wait(&doing).await?;
+    }
+}
+
+/// Asks the uploading topics that are not in `rolled` to roll, and adds them. Returns whether none
+/// is left for another try.
+async fn roll_others(admin: &Admin, rolled: &mut BTreeSet<String>) -> Result<bool> {
+    let topics = match admin.list_topics().await {
+        Err(error) if error.is_retryable() => return Ok(false),
+        listed => listed?,
+    };
+    let (on, off): (Vec<_>, Vec<_>) = topics.into_iter().partition(|it| it.config.uploads());
+    // metad switches a new group's log on within moments. Until then its figures leave it out.
+    if !on.is_empty() && off.iter().any(|topic| is_group_log(&topic.name)) {
+        return Ok(false);
+    }
+    let mut names = Vec::from_iter(on.into_iter().map(|topic| topic.name));
+    names.retain(|name| !rolled.contains(name));
+    let roll = |name: String| async move { (admin.roll_topic(&name, None).await, name) };
+    let mut answers = stream::iter(names)
+        .map(roll)
+        .buffer_unordered(ROLLS_AT_ONCE);
+    let mut is_complete = true;
+    while let Some((answer, name)) = answers.next().await {
+        match answer {
+            Ok(_) => drop(rolled.insert(name)),
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {}
+            Err(error) if error.is_retryable() => is_complete = false,
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(is_complete)
+}

@@ -1,0 +1,77 @@
+//! Follows the bucket while an operation waits for it, and names the cause if the time runs out.
+
+use crate::Progress;
+use crate::error::{OpsError, Result};
+use crate::health::{Finding, bucket_obstacle};
+use seamlog::{Admin, BucketHealth, HealthState};
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(super) struct Watch<'a> {
+    admin: &'a Admin,
+    progress: &'a Progress,
+    began: Instant,
+    timeout: Duration,
+    /// What held the uploads up at the last look, as a sentence.
+    cause: Option<String>,
+}
+
+impl<'a> Watch<'a> {
+    pub fn new(admin: &'a Admin, timeout: Duration, progress: &'a Progress) -> Self {
+        Watch {
+            admin,
+            progress,
+            began: Instant::now(),
+            timeout,
+            cause: None,
+        }
+    }
+
+    pub fn is_late(&self) -> bool {
+        self.began.elapsed() >= self.timeout
+    }
+
+    /// Returns the state of the bucket, and waits out a change of metad's leader. Fails if the
+    /// cluster has no bucket, or only reads it.
+    pub async fn look(&mut self) -> Result<BucketHealth> {
+        loop {
+            match self.admin.health().await {
+                Ok(mut health) => match health.bucket.take() {
+                    Some(BucketHealth {
+                        read_only: Some(why),
+                        ..
+                    }) => return Err(OpsError::BucketReadOnly(why)),
+                    Some(bucket) => {
+                        let obstacle = bucket_obstacle(health);
+                        self.cause = obstacle.as_ref().map(Finding::sentence);
+                        self.progress.explain(obstacle);
+                        return Ok(bucket);
+                    }
+                    // A new leader may not have heard from the nodes yet.
+                    None if health.copies.state == HealthState::Unknown => {}
+                    None => return Err(OpsError::NoBucket),
+                },
+                Err(error) if error.is_retryable() => self.cause = Some(error.to_string()),
+                Err(error) => return Err(error.into()),
+            }
+            self.wait("waiting for metad's leader").await?;
+        }
+    }
+
+    /// Shows what the operation is `doing`, and pauses. Fails if the time has run out.
+    pub async fn wait(&mut self, doing: &str) -> Result<()> {
+        if self.is_late() {
+            let slow =
+                "nothing fails, so give it a longer --timeout, and watch `seam bucket status`";
+            return Err(OpsError::BucketTimedOut {
+                waited: self.timeout,
+                doing: doing.to_owned(),
+                cause: self.cause.take().unwrap_or_else(|| slow.to_owned()),
+            });
+        }
+        self.progress.show(doing);
+        tokio::time::sleep(POLL_INTERVAL).await;
+        Ok(())
+    }
+}

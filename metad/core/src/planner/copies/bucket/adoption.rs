@@ -1,0 +1,138 @@
+//! Decides which history of the cluster may write to the bucket, and which topics may use it.
+//!
+//! A cluster that was founded again only reads the bucket, so a drill disturbs nobody. An operator
+//! ends that. The first backup of the new lineage then makes the old one yield.
+
+use crate::planner::copies::Copies;
+use crate::planner::requests::{invalid, unavailable};
+use crate::planner::{Context, Nodes};
+use crate::state::bucket::ReadOnly;
+use crate::{BucketStep, Command};
+use seam_wire::bucket::{BackupListing, DatedName, Folder};
+use seam_wire::topic::TopicConfig;
+use seam_wire::units::bytes_rough;
+use seam_wire::{TopicId, WireError};
+
+/// An adoption goes by listings that are at most this old.
+const FRESH_MS: u64 = 2_000;
+
+/// Returns the backup of a history that has a better claim to the bucket: a later founding, or a
+/// future of this one that metad has lost.
+pub(super) fn rival(cx: Context<'_>, backups: &BackupListing) -> Option<DatedName> {
+    let now = cx.meta.history_point()?;
+    let ahead = backups.own.filter(|it| it.version > now.version);
+    backups.rival(now.lineage).or(ahead)
+}
+
+/// Says what an operator can do about the backup of a `rival`.
+pub(super) fn explain_rival(rival: &DatedName) -> String {
+    format!(
+        "another history of this cluster, {}, writes to the bucket: if that is the real cluster, \
+         stop this one; if not, stop it, delete {} from the bucket, and run `seam bucket adopt \
+         --force`",
+        rival.lineage,
+        rival.folder(Folder::Backups)
+    )
+}
+
+impl Copies {
+    /// Returns the command that lets the cluster write to the bucket. Asks for a retry until a node
+    /// has just listed the backups.
+    pub fn adopt_bucket(&mut self, cx: Context<'_>, force: bool) -> Result<Command, WireError> {
+        self.require_workers(cx)?;
+        let workers = self.bucket.workers.values();
+        let probes = workers.filter_map(|worker| worker.probed);
+        let fresh = Vec::from_iter(probes.filter(|it| cx.now < it.at.after_ms(FRESH_MS)));
+        let is_lost = !fresh.iter().any(|it| it.is_ours);
+        // One node with a wrong address must not make the cluster forget its backups.
+        if fresh.is_empty() || (is_lost && fresh.len() < self.bucket.workers.len()) {
+            self.bucket.probe_all(cx);
+            let mut failures = self.bucket.workers.values().filter_map(|it| it.failure());
+            let why = failures.next().map_or("they are at it", |it| it.1);
+            return Err(unavailable(format!(
+                "the nodes must list the bucket first ({why}); try again"
+            )));
+        }
+        let newest = fresh
+            .iter()
+            .filter_map(|it| it.backups.other)
+            .max_by_key(|it| it.version);
+        let is_alive = |known_version| newest.is_some_and(|it| it.version > known_version);
+        let why = if let Some(rival) = fresh.iter().find_map(|it| rival(cx, &it.backups)) {
+            explain_rival(&rival)
+        } else if force {
+            return Ok(Command::Bucket(BucketStep::Adopt {
+                starts_anew: is_lost,
+            }));
+        } else if is_lost {
+            "the bucket lacks this cluster's backups: correct the nodes' bucket.url, or add --force \
+             if the old bucket is gone for good"
+                .to_owned()
+        } else if matches!(cx.meta.bucket.read_only,
+            Some(ReadOnly::Unadopted { known_version }) if is_alive(known_version))
+        {
+            "the old cluster has written a backup since this one was founded, so it may still run. \
+             A drill needs no adoption. To replace the old cluster, stop it and add --force"
+                .to_owned()
+        } else {
+            return Ok(Command::Bucket(BucketStep::Adopt { starts_anew: false }));
+        };
+        Err(invalid(format!("nothing was changed, because {why}")))
+    }
+
+    fn require_workers(&self, cx: Context<'_>) -> Result<(), WireError> {
+        if !self.bucket.workers.is_empty() {
+            Ok(())
+        } else if self.awaits_inventory() || cx.meta.nodes.is_empty() {
+            Err(unavailable(
+                "the leader has not heard from all nodes yet; try again",
+            ))
+        } else {
+            Err(invalid(
+                "no running node has a bucket: set bucket.url for each node, as \
+                 docs/operating/bucket.md shows, or start with `seam dev up --bucket`",
+            ))
+        }
+    }
+
+    /// Refuses to switch a topic's bucket on if the cluster has none, and to bring its records back
+    /// if they do not fit. `old` has the id and the settings of a topic that exists.
+    pub fn check_bucket_change(
+        &self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        old: Option<(TopicId, &TopicConfig)>,
+        new: &TopicConfig,
+    ) -> Result<(), WireError> {
+        if new.uploads() && !cx.meta.bucket.is_used && old.is_none_or(|it| !it.1.uploads()) {
+            self.require_workers(cx)?;
+        }
+        let Some((topic, _)) = old.filter(|it| it.1.offloads() && !new.offloads()) else {
+            return Ok(());
+        };
+        let bytes = cx.meta.holdings.offloaded.get(topic).bytes;
+        let needed = bytes.saturating_mul(new.replicas.into());
+        // No node holds two copies, and each keeps a tenth of its disk for appends.
+        let room_of = |node: crate::NodeReport| {
+            let inventory = self.present_inventory(node.view.id)?;
+            Some(
+                node.free_bytes?
+                    .saturating_sub(inventory.disk_bytes / 10)
+                    .min(bytes),
+            )
+        };
+        let room = nodes.describe(cx).into_iter().filter_map(room_of);
+        match room.fold(0, u64::saturating_add) {
+            room if room >= needed => Ok(()),
+            _ if self.awaits_inventory() => {
+                Err(unavailable("the leader is counting copies; try again"))
+            }
+            room => Err(invalid(format!(
+                "the copies of the records in the bucket need {}, and the nodes have room for {}: \
+                 add disks, or shorten the topic's retention first",
+                bytes_rough(needed),
+                bytes_rough(room)
+            ))),
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Has nodes read committed objects: before the last copies go (invariant B2), when a reader or a
+//! sweep suspects one, and now and then while one is marked as bad.
+//!
+//! Only two nodes together condemn an object, and one clears it. A job that fails says nothing.
+
+use super::workers::{Failures, JobKind};
+use super::{BucketWork, JobId, Work};
+use crate::planner::Context;
+use crate::planner::copies::Copies;
+use crate::planner::copies::ledger::Task;
+use crate::{CopyChange, CopyStep};
+use seam_wire::bucket::{BucketTask, JobResult, MAX_SUSPECTS, Object};
+use seam_wire::copies::CopyOrder;
+use seam_wire::{NodeId, SegmentId, Tick};
+
+#[derive(Clone, Debug)]
+pub(super) struct Audit {
+    object: Object,
+    job: Option<JobId>,
+    /// The node that has found the object bad.
+    accuser: Option<NodeId>,
+    /// The nodes contradict the object's mark, so metad must change it.
+    is_overturned: bool,
+    pub failures: Failures,
+}
+
+/// A reading that has agreed with the object's mark.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ObjectReading {
+    pub object: Object,
+    pub at: Tick,
+}
+
+impl Copies {
+    /// Starts an audit of the segment's good object. Its spares stay until the audit has passed.
+    pub(super) fn note_suspect(&mut self, cx: Context<'_>, id: SegmentId) {
+        if cx.meta.sealed(id).is_some_and(|it| it.has_good_object()) {
+            self.bucket.readings.remove(&id);
+            self.dirty.insert(id);
+            self.bucket.begin_audit(cx, id, 2 * MAX_SUSPECTS);
+        }
+    }
+
+    /// Drops the audits of objects that have changed, and starts those that the ledger asks for.
+    pub(super) fn refresh_audits(&mut self, cx: Context<'_>) {
+        let object_of = |id: SegmentId| cx.meta.sealed(id)?.object();
+        let audits = &mut self.bucket.audits;
+        audits.retain(|id, audit| object_of(*id) == Some(audit.object));
+        for id in self.ledger.queue(Task::ReadObject).take(MAX_SUSPECTS) {
+            // The ledger is late for a reading that has only just passed.
+            if !self.dirty.contains(&id) {
+                self.bucket.begin_audit(cx, id, MAX_SUSPECTS);
+            }
+        }
+    }
+
+    /// Takes the result of `job`, if that belongs to the audit of segment `id`.
+    pub(super) fn note_audit(
+        &mut self,
+        cx: Context<'_>,
+        job: JobId,
+        id: SegmentId,
+        result: &JobResult,
+    ) {
+        let work = &mut self.bucket;
+        let Some(audit) = work.audits.get_mut(&id).filter(|it| it.job == Some(job)) else {
+            return;
+        };
+        if let JobResult::Failed(why) | JobResult::Skipped(why) = result {
+            return audit.failures.note(cx, why);
+        }
+        let is_bad = !matches!(result, JobResult::Sound { .. });
+        if is_bad == audit.object.is_bad {
+            let (object, at) = (audit.object, cx.now);
+            work.audits.remove(&id);
+            work.readings.insert(id, ObjectReading { object, at });
+            self.dirty.insert(id);
+        } else if is_bad && audit.accuser.is_none() {
+            audit.accuser = Some(job.0);
+        } else {
+            audit.is_overturned = true;
+        }
+    }
+}
+
+impl BucketWork {
+    fn begin_audit(&mut self, cx: Context<'_>, id: SegmentId, most: usize) {
+        let object = cx.meta.sealed(id).and_then(|segment| segment.object());
+        if let Some(object) = object.filter(|_| self.audits.len() < most) {
+            self.audits.entry(id).or_insert(Audit {
+                object,
+                job: None,
+                accuser: None,
+                is_overturned: false,
+                failures: Failures::default(),
+            });
+        }
+    }
+
+    pub(super) fn order_audits(&mut self, cx: Context<'_>, node: NodeId, to: &mut Vec<CopyOrder>) {
+        let mut from = SegmentId(0);
+        while self.workers[&node].has_room(cx.now, JobKind::Read) {
+            let work_for = |(&id, audit): (&SegmentId, &Audit)| {
+                let is_second = |accuser| BucketWork::may_read_back(cx, accuser, node);
+                let is_due = !audit.is_overturned
+                    && cx.now >= audit.failures.retry_at
+                    && !self.is_running(audit.job)
+                    && audit.accuser.is_none_or(is_second);
+                let segment = is_due.then(|| cx.meta.sealed(id))??;
+                let bytes = segment.object().filter(|it| *it == audit.object)?.bytes;
+                let task = BucketTask::Check {
+                    name: segment.object_name(id)?,
+                    bytes,
+                    end: segment.state.decision()?.end,
+                    digest: segment.digest?,
+                };
+                Some((id, Work { task, bytes }))
+            };
+            let Some((id, work)) = self.audits.range(from..).find_map(work_for) else {
+                return;
+            };
+            let job = Some(self.order(node, work, to));
+            self.audits.entry(id).and_modify(|it| it.job = job);
+            from = id;
+        }
+    }
+
+    /// Returns the changes of the marks that audits have overturned.
+    pub(super) fn verdicts(&self, cx: Context<'_>) -> impl Iterator<Item = CopyChange> {
+        let overturned = self.audits.iter().filter(|(_, it)| it.is_overturned);
+        overturned.filter_map(move |(&id, audit)| {
+            let segment = cx.meta.sealed(id)?;
+            let is_bad = !segment.object().filter(|it| *it == audit.object)?.is_bad;
+            Some(CopyChange {
+                segment: id,
+                holders_version: segment.holders_version,
+                step: CopyStep::MarkObject { is_bad },
+            })
+        })
+    }
+}

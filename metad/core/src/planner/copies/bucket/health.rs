@@ -1,0 +1,200 @@
+//! Describes the bucket for operators: what it holds, what a restore would lose, and what fails.
+
+use super::adoption::explain_rival;
+use super::workers::{JobKind, Worker};
+use crate::planner::Context;
+use crate::planner::copies::Copies;
+use crate::state::bucket::ReadOnly;
+use seam_wire::NodeId;
+use seam_wire::bucket::{BucketHealth, BucketNode};
+use seam_wire::finding::FindingCode::{self, *};
+use seam_wire::topic::is_internal;
+use seam_wire::units::count;
+use std::collections::BTreeMap;
+
+/// An upload or a backup is overdue after this many failures in a row.
+pub(super) const OVERDUE_FAILURES: u32 = 3;
+
+/// A finding's code, the names of the nodes that it concerns, and its cause with the remedy behind
+/// the last colon.
+pub type Trouble = (FindingCode, Vec<String>, String);
+
+fn explain_read_only(why: &ReadOnly) -> String {
+    match why {
+        ReadOnly::Unadopted { .. } => {
+            "this cluster was founded again, so it only reads the bucket, and uploads nothing: \
+             unless this is a drill, run `seam bucket adopt`"
+                .to_owned()
+        }
+        ReadOnly::Superseded(rival) => explain_rival(rival),
+    }
+}
+
+fn explain_failure(worker: &Worker) -> Option<String> {
+    let ((kind, why), url) = (worker.failure()?, &worker.url);
+    Some(if kind == JobKind::List && worker.probed.is_some() {
+        format!(
+            "cannot use {url}, because {why}: correct bucket.url, or mount the folder; if the old \
+             bucket is gone for good, run `seam bucket adopt --force`"
+        )
+    } else {
+        format!(
+            "cannot {} {url} ({why}): check that the store runs, and that bucket.url and the \
+             node's credentials are right",
+            kind.verb()
+        )
+    })
+}
+
+impl Copies {
+    /// Returns why no upload can be expected to succeed now, if none can.
+    pub fn bucket_obstacle(&self, cx: Context<'_>) -> Option<&'static str> {
+        let workers = self.bucket.workers.values();
+        let needed = cx.meta.nodes.len().min(2);
+        if cx.meta.bucket.read_only.is_some() {
+            Some("the cluster only reads the bucket")
+        } else if workers.filter(|it| !it.fails()).count() < needed && !self.awaits_inventory() {
+            Some("too few nodes reach the bucket")
+        } else {
+            None
+        }
+    }
+
+    fn uses_bucket(&self, cx: Context<'_>) -> bool {
+        cx.meta.bucket.is_used || !self.bucket.workers.is_empty()
+    }
+
+    fn present_nodes(&self, cx: Context<'_>) -> impl Iterator<Item = (NodeId, String)> {
+        let present = cx
+            .meta
+            .nodes()
+            .filter(|it| self.standing(it.id).is_present());
+        present.map(|node| (node.id, node.name.clone()))
+    }
+
+    /// Answers [`crate::Planner::bucket_health`].
+    pub fn bucket_health(&self, cx: Context<'_>) -> Option<BucketHealth> {
+        let meta = cx.meta;
+        let describe = |(id, name)| {
+            let worker = self.bucket.workers.get(&id);
+            BucketNode {
+                name,
+                url: worker.map(|it| it.url.clone()),
+                failure: worker.and_then(explain_failure),
+            }
+        };
+        // A topic may have got its bucket after the newest backup.
+        let point = self.bucket.backups.present_point();
+        let kept_ms = meta.bucket.backups.last().map(|it| it.complete_until_ms);
+        let until_ms = kept_ms.map(|ms| ms.min(point.map_or(ms, |it| it.unix_ms)));
+        let topics = meta.live_topics().filter(|it| !is_internal(&it.1.name));
+        let on = topics.clone().filter(|it| it.1.config().uploads()).count() as u64;
+        let slowest = point.and_then(|it| it.topic);
+        let total = meta.bucket_use(meta.live_topics().map(|it| it.0));
+        self.uses_bucket(cx).then(|| BucketHealth {
+            nodes: self.present_nodes(cx).map(describe).collect(),
+            lineage: meta.history_point().unwrap_or_default().lineage,
+            read_only: meta.bucket.read_only.as_ref().map(explain_read_only),
+            backups: meta.bucket.backups.clone(),
+            now_ms: cx.unix_ms(),
+            complete_until_ms: until_ms.filter(|ms| *ms > 0 && total.bad.segments == 0),
+            slowest_topic: slowest.map(|id| meta.topic_name(id).to_owned()),
+            topics_on: on,
+            topics_off: topics.count() as u64 - on,
+            total,
+        })
+    }
+
+    /// Lists what is wrong with the bucket. Nodes with the same failure share one entry.
+    pub fn bucket_troubles(&self, cx: Context<'_>) -> Vec<Trouble> {
+        if !self.uses_bucket(cx) {
+            return Vec::new();
+        }
+        let mut by_failure = BTreeMap::<String, Vec<String>>::new();
+        for (id, name) in self.present_nodes(cx) {
+            let lacks = "cannot use the bucket: set bucket.url, and restart the node";
+            let worker = self.bucket.workers.get(&id);
+            if let Some(why) = worker.map_or(Some(lacks.to_owned()), explain_failure) {
+                by_failure.entry(why).or_default().push(name);
+            }
+        }
+        let failing = |(why, names): (String, Vec<String>)| {
+            let why = format!("{} {why}", names.join(", "));
+            (BucketFailing, names, why)
+        };
+        let mut troubles = Vec::from_iter(by_failure.into_iter().map(failing));
+        let others = [
+            (
+                BucketReadOnly,
+                cx.meta.bucket.read_only.as_ref().map(explain_read_only),
+            ),
+            (
+                BucketBehind,
+                self.explain_delay(cx).filter(|_| troubles.is_empty()),
+            ),
+            (ObjectsDamaged, explain_bad_objects(cx)),
+            (BucketPublic, self.explain_exposure()),
+        ];
+        troubles.extend(
+            others
+                .into_iter()
+                .filter_map(|(code, why)| Some((code, Vec::new(), why?))),
+        );
+        troubles
+    }
+
+    /// Says why backups or uploads do not finish although the bucket answers.
+    fn explain_delay(&self, cx: Context<'_>) -> Option<String> {
+        let remedy = "check that all nodes have the same bucket, that the store is sound, and the \
+                      nodes' logs";
+        let backup = &self.bucket.backups.failures;
+        let (mut uploads, mut audits) = (self.bucket.uploads.iter(), self.bucket.audits.iter());
+        if backup.count >= OVERDUE_FAILURES {
+            Some(format!(
+                "backups of metad keep failing ({}): {remedy}",
+                backup.why
+            ))
+        } else if let Some((id, upload)) = uploads.find(|it| self.upload_fails(*it.0)) {
+            let why = &upload.failures.why;
+            Some(format!(
+                "the upload of {id} keeps failing ({why}): {remedy}"
+            ))
+        } else if let Some((id, audit)) = audits.find(|it| it.1.failures.count >= OVERDUE_FAILURES)
+        {
+            Some(format!(
+                "no node can read the object of {id} ({}), so its copies stay: look for a \
+                 lifecycle rule that archives objects, and check the nodes' permissions",
+                audit.failures.why
+            ))
+        } else if cx.meta.bucket.read_only.is_none() && self.bucket_obstacle(cx).is_some() {
+            let why = "uploads wait for a second node to read them back: start one, or remove the \
+                       dead ones with `seam nodes remove`";
+            Some(why.to_owned())
+        } else {
+            None
+        }
+    }
+
+    fn explain_exposure(&self) -> Option<String> {
+        let mut workers = self.bucket.workers.values();
+        let url = &workers
+            .find(|it| it.probed.is_some_and(|it| it.is_public))?
+            .url;
+        Some(format!(
+            "anybody can read {url} without credentials, and its backups hold the verifiers of the \
+             users' passwords: make the bucket private, and give the users new passwords"
+        ))
+    }
+}
+
+fn explain_bad_objects(cx: Context<'_>) -> Option<String> {
+    let bad = Vec::from_iter(cx.meta.holdings.with_bad_object.range(..));
+    let (first, objects) = (bad.first()?.0, bad.iter().map(|it| it.1.count).sum());
+    Some(format!(
+        "the bucket has lost or damaged {}, some of topic {}, and metad uploads them again if a \
+         node has a copy: look for a lifecycle rule that archives or deletes objects, and put back \
+         those that no node has",
+        count(objects, "object"),
+        cx.meta.topic_name(first)
+    ))
+}

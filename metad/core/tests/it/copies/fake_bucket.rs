@@ -1,0 +1,86 @@
+//! A bucket for the fleet's nodes. It carries out each job at once, as a node would.
+
+use metad_core::Meta;
+use seam_wire::SegmentId;
+use seam_wire::bucket::{
+    BackupListing, BucketReport, BucketTask, DatedName, JobResult, ObjectName,
+};
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+pub struct FakeBucket {
+    /// Each object with the node that has put it.
+    pub objects: BTreeMap<ObjectName, u32>,
+    /// Each backup with its state.
+    pub backups: Vec<(DatedName, Meta)>,
+    /// While set, every job fails.
+    pub is_away: bool,
+    /// While set, puts of objects succeed and store nothing.
+    pub loses_puts: bool,
+    /// The store refuses to read the objects of these segments.
+    pub archived: Vec<SegmentId>,
+    /// What the next heartbeat names as suspects.
+    pub suspects: Vec<SegmentId>,
+    /// The version that the latest probe has expected.
+    expected: Option<u64>,
+    puts: u64,
+}
+
+impl FakeBucket {
+    pub fn report(&mut self, results: Vec<(u64, JobResult)>) -> BucketReport {
+        BucketReport {
+            url: "s3://fake".to_owned(),
+            suspects: std::mem::take(&mut self.suspects),
+            results,
+        }
+    }
+
+    pub fn run(&mut self, meta: &Meta, node: u32, task: BucketTask) -> JobResult {
+        let at = meta.history_point().unwrap();
+        let backups = BackupListing::new(self.backups.iter().map(|it| it.0), at.lineage);
+        self.puts += 1;
+        let tag = self.puts;
+        match task {
+            _ if self.is_away => JobResult::Failed("connection refused".to_owned()),
+            BucketTask::Probe { expected } => {
+                self.expected = expected;
+                let is_public = false;
+                JobResult::Listed { backups, is_public }
+            }
+            BucketTask::Put { name, .. } => {
+                let stored = (!self.loses_puts).then_some((ObjectName { tag, ..name }, node));
+                self.objects.extend(stored);
+                JobResult::Put { tag, bytes: 100 }
+            }
+            BucketTask::Check { name, .. } if self.archived.contains(&name.segment) => {
+                JobResult::Failed("it is archived".to_owned())
+            }
+            BucketTask::Check { name, .. } if self.objects.contains_key(&name) => {
+                let is_read_back = !meta.is_garbage(&ObjectName { tag: 0, ..name });
+                assert!(self.objects[&name] != node || !is_read_back, "B1: {name:?}");
+                let (footer_at, largest_ms) = (50, 0);
+                JobResult::Sound {
+                    footer_at,
+                    largest_ms,
+                }
+            }
+            _ if !backups.has(self.expected) => JobResult::Failed("another bucket".to_owned()),
+            BucketTask::Check { .. } => JobResult::Bad("it is missing".to_owned()),
+            BucketTask::PutBackup { unix_ms, .. } => {
+                let name = DatedName {
+                    cluster: at.cluster,
+                    lineage: at.lineage,
+                    version: at.version,
+                    unix_ms,
+                    tag,
+                };
+                self.backups.push((name, meta.clone()));
+                JobResult::BackupPut(Some((name, 100)))
+            }
+            BucketTask::CheckBackup { .. } => JobResult::BackupSound,
+            BucketTask::Sweep { .. } => JobResult::Swept {
+                lacks_objects: false,
+            },
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! What operators see of the bucket.
+
+use super::KeptBackup;
+use crate::identity::Lineage;
+use serde::{Deserialize, Serialize};
+
+/// The state of the cluster's bucket. Its size does not depend on the number of segments.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketHealth {
+    /// The nodes that have listed their copies to the leader.
+    pub nodes: Vec<BucketNode>,
+    /// The cluster's lineage. The kept backups of earlier ones have another.
+    pub lineage: Lineage,
+    /// Why the cluster only reads the bucket, with the remedy. `None` if it also writes.
+    pub read_only: Option<String>,
+    /// The backups of metad that the bucket keeps, oldest first.
+    pub backups: Vec<KeptBackup>,
+    /// The Unix time on the leader's clock.
+    pub now_ms: u64,
+    /// If all disks were lost now, a restore would have the records that topics with a bucket and
+    /// their groups acknowledged before this Unix time. `None` if it may lack records of any age.
+    pub complete_until_ms: Option<u64>,
+    /// The topic whose uploads are furthest behind, or the log of a group.
+    pub slowest_topic: Option<String>,
+    /// Number of topics with `bucket = on`, without the groups' logs.
+    pub topics_on: u64,
+    /// Number of other topics. A restore brings them back empty.
+    pub topics_off: u64,
+    /// Sums all topics and the groups' logs.
+    pub total: TopicBucket,
+}
+
+impl BucketHealth {
+    /// Returns the age of the oldest record that a restore may lack now; `None` if it has no bound.
+    pub fn loss_ms(&self) -> Option<u64> {
+        Some(self.now_ms.saturating_sub(self.complete_until_ms?))
+    }
+}
+
+/// One node's access to the bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketNode {
+    pub name: String,
+    /// `None` if the node has no `bucket.url`.
+    pub url: Option<String>,
+    /// Why the node's jobs keep failing, if they do.
+    pub failure: Option<String>,
+}
+
+/// Where the sealed segments of a topic are.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopicBucket {
+    /// The segments that have an object.
+    pub uploaded: BucketUse,
+    /// Those of them that have no holders.
+    pub offloaded: BucketUse,
+    /// Those of them whose object is missing or damaged.
+    pub bad: BucketUse,
+    /// The segments that wait for their first upload.
+    pub pending: BucketUse,
+}
+
+/// A number of sealed segments, and the size of their batches.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketUse {
+    pub segments: u64,
+    pub bytes: u64,
+}

@@ -1,0 +1,86 @@
+//! What the tiers say about the bucket: the object store that keeps sealed segments and backups of
+//! metad (ADR 103). All of it needs format level 4.
+//!
+//! An **object** is a closed copy of a segment, byte for byte. A segment is **offloaded** when it
+//! has an object and no holders. Only nodes talk to the bucket, on the leader's orders.
+
+mod health;
+mod jobs;
+mod names;
+
+pub use health::{BucketHealth, BucketNode, BucketUse, TopicBucket};
+pub use jobs::{BackupListing, BucketJob, BucketReport, BucketTask, JobResult, MAX_SUSPECTS};
+pub use names::{DatedName, Folder, ObjectName};
+
+use crate::identity::HistoryPoint;
+use crate::{NodeId, SegmentId};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+
+/// Stands for the segment's object among the sources of a fill. No node has this id.
+pub const OBJECT_SOURCE: NodeId = NodeId(0);
+
+/// The object of a sealed segment. A second node has read it back (invariant B1).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Object {
+    /// The version of the segment's holders at the order to upload. metad commits the object only
+    /// at this version, and then raises it.
+    pub version: u32,
+    /// A random number of the uploader, so that no name is written twice.
+    pub tag: u64,
+    pub bytes: u64,
+    /// The byte position of the footer.
+    pub footer_at: u64,
+    /// No record has a larger timestamp. It is `i64::MIN` without records.
+    pub largest_ms: i64,
+    /// Two nodes have found the object missing or damaged, or an accepted loss has changed the
+    /// segment. The segment then needs holders again.
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub is_bad: bool,
+}
+
+/// A backup of metad that a second node has read back, and that the bucket keeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct KeptBackup {
+    pub name: DatedName,
+    /// The cluster's uptime when the leader recorded the backup.
+    pub uptime_ms: u64,
+    /// A restore from it has all records that topics with a bucket acknowledged before this Unix
+    /// time. It is 0 if some of these topics may lack records of any age.
+    pub complete_until_ms: u64,
+}
+
+/// The file that `segd --fetch-backup` writes and `metad --from-file` reads.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FetchedBackup {
+    pub name: DatedName,
+    /// The cluster's newest backup at the fetch. The restore starts a lineage above its own.
+    pub newest: DatedName,
+    /// The backup, as [`crate::backup`] encodes it.
+    pub backup: Bytes,
+}
+
+/// The most names in one [`GarbageQuestion`].
+pub const MAX_QUESTION_NAMES: usize = 1024;
+
+/// A page of a listing, which a sweeping node shows to metad's leader.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GarbageQuestion {
+    pub names: Vec<ObjectName>,
+    /// `names` has all that the listing has of these segments.
+    pub covers: Range<SegmentId>,
+    /// metad's state had at least this version when the listing began.
+    pub listed_at: u64,
+}
+
+/// The leader's answer to a [`GarbageQuestion`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GarbageAnswer {
+    /// The state by which the leader has judged.
+    pub at: HistoryPoint,
+    /// The objects that neither this state nor any later one names.
+    pub garbage: Vec<ObjectName>,
+    /// At most [`MAX_SUSPECTS`] of the covered segments whose objects the listing lacks.
+    pub unlisted: Vec<SegmentId>,
+}

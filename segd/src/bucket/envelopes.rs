@@ -1,0 +1,160 @@
+//! Reads the envelopes and the footer of an object, and checks each as a read of a file does.
+
+use super::ObjectError;
+use crate::entry::{Content, EntryError};
+use crate::store::{Summary, TRAILER_BYTES, decode_checked};
+use bytes::{Buf, Bytes};
+use seam_wire::envelope::{self, ENVELOPE_HEADER_LEN, EnvelopeError};
+use seam_wire::{Offset, SegmentId, codec};
+use serde::de::DeserializeOwned;
+
+/// Supplies the bytes of one object.
+pub trait Source: Send {
+    /// Returns at least one byte from `position` on, which lies inside the object.
+    fn bytes_at(
+        &mut self,
+        position: u64,
+    ) -> impl Future<Output = Result<Bytes, ObjectError>> + Send;
+}
+
+pub struct Envelopes<S> {
+    pub source: S,
+    segment: SegmentId,
+    /// The size of the object.
+    bytes: u64,
+    /// The byte position of the next envelope.
+    position: u64,
+    /// The bytes from `position` on that are at hand.
+    buffer: Bytes,
+}
+
+/// One batch with the offsets `base..next`.
+pub struct Batch {
+    pub base: Offset,
+    pub next: Offset,
+    pub bytes: Bytes,
+    /// The byte position of its envelope.
+    pub position: u64,
+}
+
+impl<S: Source> Envelopes<S> {
+    pub fn new(source: S, segment: SegmentId, bytes: u64) -> Self {
+        Envelopes {
+            source,
+            segment,
+            bytes,
+            position: 0,
+            buffer: Bytes::new(),
+        }
+    }
+
+    pub fn position(&self) -> u64 {
+        self.position
+    }
+
+    /// Goes on at `position`, where an envelope must start.
+    pub fn seek(&mut self, position: u64) {
+        (self.position, self.buffer) = (position, Bytes::new());
+    }
+
+    /// Returns the size of the next envelope, and reads only its header.
+    pub async fn next_len(&mut self) -> Result<usize, ObjectError> {
+        self.fill(ENVELOPE_HEADER_LEN).await?;
+        match envelope::decode(&self.buffer[..ENVELOPE_HEADER_LEN]) {
+            Ok((_, _, len)) | Err(EnvelopeError::Truncated { need: len, .. }) => Ok(len),
+            Err(why) => Err(self.refuse(why.into())),
+        }
+    }
+
+    async fn next(&mut self) -> Result<Content, ObjectError> {
+        let len = self.next_len().await?;
+        self.fill(len).await?;
+        let decoded = decode_checked(self.segment, &self.buffer);
+        let (content, _) = decoded.map_err(|why| self.refuse(why))?;
+        self.buffer.advance(len);
+        self.position += len as u64;
+        Ok(content)
+    }
+
+    /// Returns the next batch. The caller must know that one follows.
+    pub async fn next_batch(&mut self) -> Result<Batch, ObjectError> {
+        loop {
+            let position = self.position;
+            match self.next().await? {
+                Content::Batch {
+                    base, next, batch, ..
+                } => {
+                    return Ok(Batch {
+                        base,
+                        next,
+                        bytes: batch,
+                        position,
+                    });
+                }
+                // The file of a fill or of a pass begins with a note of this kind.
+                Content::Footer(_) if position == 0 => {}
+                Content::Footer(_) => return Err(ObjectError::damaged("it ends too early")),
+                Content::Header(_)
+                | Content::Start { .. }
+                | Content::Seal(_)
+                | Content::Promise(_)
+                | Content::Decided(_)
+                | Content::Reclaimed => {}
+            }
+        }
+    }
+
+    /// Reads the footer's summary.
+    pub async fn summary(&mut self) -> Result<Summary, ObjectError> {
+        let trailer_at = self.bytes.saturating_sub(TRAILER_BYTES as u64);
+        let trailer = self.footer_body(trailer_at).await?;
+        let summary_at = trailer.first_chunk().copied().map(u64::from_le_bytes);
+        self.piece(summary_at.ok_or_else(|| ObjectError::damaged("it has no trailer"))?)
+            .await
+    }
+
+    /// Decodes the piece of the footer at the byte `position`.
+    pub async fn piece<T: DeserializeOwned>(&mut self, position: u64) -> Result<T, ObjectError> {
+        codec::load(&self.footer_body(position).await?).map_err(ObjectError::damaged)
+    }
+
+    async fn footer_body(&mut self, position: u64) -> Result<Bytes, ObjectError> {
+        self.seek(position);
+        let Content::Footer(body) = self.next().await? else {
+            return Err(ObjectError::damaged("it does not match its footer"));
+        };
+        Ok(body)
+    }
+
+    /// Makes the buffer hold at least `need` bytes. Only an envelope across two blocks is copied.
+    async fn fill(&mut self, need: usize) -> Result<(), ObjectError> {
+        if self.position.saturating_add(need as u64) > self.bytes {
+            return Err(ObjectError::damaged("an envelope goes beyond its end"));
+        }
+        if self.buffer.is_empty() {
+            self.buffer = self.source.bytes_at(self.position).await?;
+        }
+        if self.buffer.len() < need {
+            let mut joined = Vec::with_capacity(need);
+            joined.extend_from_slice(&std::mem::take(&mut self.buffer));
+            while joined.len() < need {
+                let more = self
+                    .source
+                    .bytes_at(self.position + joined.len() as u64)
+                    .await?;
+                joined.extend_from_slice(&more[..more.len().min(need - joined.len())]);
+            }
+            self.buffer = joined.into();
+        }
+        Ok(())
+    }
+
+    fn refuse(&self, why: EntryError) -> ObjectError {
+        let text = format!("at byte {}, {why}", self.position);
+        if why.is_newer() {
+            ObjectError::Unreachable(text)
+        } else {
+            ObjectError::Damaged(text)
+        }
+    }
+}

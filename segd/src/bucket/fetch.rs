@@ -1,0 +1,64 @@
+//! `segd --fetch-backup`: finds the backup from which a restore starts (ADR 104). It only reads.
+
+use super::{ObjectError, Remote};
+use anyhow::{Context, Result, bail};
+use seam_wire::bucket::{DatedName, FetchedBackup, Folder};
+use std::collections::BTreeSet;
+
+/// A running cluster may delete the chosen backup, so the fetch lists the bucket this often.
+const ROUNDS: usize = 3;
+
+/// Returns the newest intact backup of `cluster` that is dated before `before_ms`. Without a name,
+/// the bucket must have only one cluster. `on_damage` hears of each newer backup that it passes.
+pub async fn fetch_backup(
+    remote: &Remote,
+    cluster: Option<&str>,
+    before_ms: u64,
+    on_damage: impl Fn(&DatedName, &ObjectError),
+) -> Result<FetchedBackup> {
+    'listing: for round in 1..=ROUNDS {
+        let backups = list(remote, cluster).await?;
+        let (newest, oldest) = (backups[0].0, backups[backups.len() - 1].0);
+        for (name, bytes) in backups.into_iter().filter(|it| it.0.unix_ms < before_ms) {
+            match remote.backup(&name, bytes).await {
+                Ok(backup) => {
+                    return Ok(FetchedBackup {
+                        name,
+                        newest,
+                        backup,
+                    });
+                }
+                Err(ObjectError::NotFound) if round < ROUNDS => continue 'listing,
+                Err(why @ (ObjectError::NotFound | ObjectError::Damaged(_))) => {
+                    on_damage(&name, &why)
+                }
+                Err(ObjectError::Unreachable(why)) => bail!("cannot read the backup: {why}"),
+            }
+        }
+        if oldest.unix_ms >= before_ms {
+            let time = jiff::Timestamp::from_millisecond(oldest.unix_ms as i64)?;
+            bail!("the oldest backup is from {time}: give --before a later time");
+        }
+        break;
+    }
+    bail!("all these backups are damaged")
+}
+
+/// Lists the backups of one cluster with their sizes, newest first. It has at least one.
+async fn list(remote: &Remote, cluster: Option<&str>) -> Result<Vec<(DatedName, u64)>> {
+    let folder = format!("{}/", Folder::Backups);
+    let listed = remote.dated_names(Folder::Backups, &folder).await;
+    let mut backups =
+        listed.context("cannot list the bucket; check its URL and the credentials")?;
+    let clusters = BTreeSet::from_iter(backups.iter().map(|it| it.0.cluster.to_string()));
+    let all = Vec::from_iter(clusters.iter().map(String::as_str)).join(", ");
+    match (cluster, clusters.len()) {
+        (_, 0) => bail!("the bucket has no backup of metad: check its URL, also the prefix"),
+        (Some(name), _) if !clusters.contains(name) => bail!("the bucket has only {all}"),
+        (Some(name), _) => backups.retain(|it| it.0.cluster.to_string() == name),
+        (None, 1) => {}
+        (None, _) => bail!("the bucket has the backups of {all}: choose one with --cluster"),
+    }
+    backups.sort_by_key(|(name, _)| std::cmp::Reverse((name.version, name.unix_ms)));
+    Ok(backups)
+}

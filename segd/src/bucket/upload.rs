@@ -1,0 +1,63 @@
+//! Uploads the node's closed copy of a segment, byte for byte. Another node then checks it.
+
+use super::Bucket;
+use super::jobs::JobError;
+use bytes::Bytes;
+use futures::StreamExt;
+use parking_lot::Mutex;
+use seam_wire::bucket::{JobResult, ObjectName};
+use seam_wire::copies::Digest;
+use seam_work::blocking;
+use segd_bucket::StoreError;
+use segd_core::pace::Lane;
+use std::sync::Arc;
+
+/// The size of one read of the file. Larger ones would hold up the journal's syncs.
+const STEP_BYTES: u64 = 512 << 10;
+/// A store buffers about this much of one upload.
+const BUFFERED_BYTES: u64 = 24 << 20;
+
+impl Bucket {
+    /// Uploads the copy that has `digest`, under `name` with a new tag.
+    pub(super) async fn upload(
+        &self,
+        name: ObjectName,
+        digest: Digest,
+    ) -> Result<JobResult, JobError> {
+        let (store, segment) = (Arc::clone(&self.store), name.segment);
+        let unreadable = |why: &dyn std::fmt::Display| {
+            JobError::Skipped(format!("cannot read its copy of {segment}: {why}"))
+        };
+        let opened = blocking(move || store.closed_file(segment, digest)).await;
+        let opened = opened.map_err(|why| unreadable(&why))?;
+        let (file, bytes) = opened.map_err(|why| unreadable(&why))?;
+        let _turn = self.transfer_turn(bytes.min(BUFFERED_BYTES)).await;
+
+        let read_error = Mutex::new(None);
+        let steps = futures::stream::iter((0..bytes).step_by(STEP_BYTES as usize));
+        let pieces = steps.then(|at| {
+            let (file, range) = (Arc::clone(&file), at..bytes.min(at + STEP_BYTES));
+            let read_error = &read_error;
+            async move {
+                let len = (range.end - at) as usize;
+                self.background.wait(Lane::Transfers, len).await;
+                let read = blocking(move || {
+                    let mut piece = Vec::with_capacity(len);
+                    file.read_appending(&mut piece, range).map(|()| piece)
+                });
+                let piece = read.await.unwrap_or_else(|why| Err(why.into()));
+                piece
+                    .map(Bytes::from)
+                    .map_err(|why| StoreError::Failed(read_error.lock().insert(why).to_string()))
+            }
+        });
+        let tag = rand::random();
+        let path = ObjectName { tag, ..name }.path(self.seen()?.cluster);
+        let outcome = self.remote.put(&path, pieces).await;
+        if let Some(why) = read_error.into_inner() {
+            return Err(unreadable(&why));
+        }
+        outcome?;
+        Ok(JobResult::Put { tag, bytes })
+    }
+}
