@@ -24,8 +24,24 @@ x-metad: &metad
   <<: *service
   healthcheck: { <<: *check, test: [CMD, seam, ready, "127.0.0.1:7202"] }
 
+# Only the nodes and the service `restore` get the variables for the bucket.
+x-bucket-variables: &bucket-variables
+  - SEAM_CONFIG=/cluster/admin.toml
+  - SEAM_LOG
+  - OTEL_EXPORTER_OTLP_ENDPOINT
+  - AWS_ACCESS_KEY_ID
+  - AWS_SECRET_ACCESS_KEY
+  - AWS_SESSION_TOKEN
+  - AWS_REGION
+  - AWS_ENDPOINT_URL
+  - AWS_ALLOW_HTTP
+  - GOOGLE_SERVICE_ACCOUNT_KEY
+  - AZURE_STORAGE_ACCOUNT_NAME
+  - AZURE_STORAGE_ACCOUNT_KEY
+
 x-segd: &segd
   <<: *service
+  environment: *bucket-variables
   healthcheck: { <<: *check, test: [CMD, seam, ready, "127.0.0.1:7201"] }
 
 x-router: &router
@@ -60,17 +76,36 @@ services:
     command: metad --config /cluster/metad-3.toml --set data_dir=/data
     volumes: ["cluster:/cluster:ro", "metad-3:/data"]
 
+  # After all volumes are lost, `docker compose run --rm restore` fills that of metad-1 from the
+  # bucket. The other two members may run, because only metad-1 founds a cluster.
+  restore:
+    <<: *program
+    profiles: [restore]
+    init: true
+    depends_on: [metad-2, metad-3]
+    environment: *bucket-variables
+    entrypoint: >-
+      metad --config /cluster/metad-1.toml --set data_dir=/data
+      --restore-if-blank -- --bucket=${SEAMLOG_BUCKET:-}
+    volumes: ["cluster:/cluster:ro", "metad-1:/data"]
+
   segd-1:
     <<: *segd
-    command: segd --config /cluster/segd-1.toml --set data_dir=/data
+    command: >-
+      segd --config /cluster/segd-1.toml --set data_dir=/data
+      --set bucket.url=${SEAMLOG_BUCKET:-}
     volumes: ["cluster:/cluster:ro", "segd-1:/data"]
   segd-2:
     <<: *segd
-    command: segd --config /cluster/segd-2.toml --set data_dir=/data
+    command: >-
+      segd --config /cluster/segd-2.toml --set data_dir=/data
+      --set bucket.url=${SEAMLOG_BUCKET:-}
     volumes: ["cluster:/cluster:ro", "segd-2:/data"]
   segd-3:
     <<: *segd
-    command: segd --config /cluster/segd-3.toml --set data_dir=/data
+    command: >-
+      segd --config /cluster/segd-3.toml --set data_dir=/data
+      --set bucket.url=${SEAMLOG_BUCKET:-}
     volumes: ["cluster:/cluster:ro", "segd-3:/data"]
 
   # Kafka clients act as User:ANONYMOUS without a login, so only this machine may reach them.

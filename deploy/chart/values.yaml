@@ -55,6 +55,26 @@ kafka:
   # Each router gets such a Service. Clients outside Kubernetes need the type LoadBalancer.
   service: { type: ClusterIP, annotations: {} }
 
+# Topics can keep their sealed segments in a bucket. See docs/operating/bucket.md.
+bucket:
+  # This is s3://NAME, gs://NAME or az://CONTAINER, with /PREFIX if you like.
+  url: ""
+  # The nodes get each key of this Secret as a variable, such as AWS_SECRET_ACCESS_KEY.
+  secret: ""
+  # They also get these variables, which must not be secret, such as AWS_REGION or AWS_ENDPOINT_URL.
+  env: {}
+  # This Secret has ca.crt. The nodes then trust only that CA for the bucket.
+  caSecret: ""
+  # The nodes run as the ServiceAccount `bucket`. Its annotations can give them a cloud role.
+  serviceAccount: { annotations: {} }
+  # If all members are blank, metad-1 restores the cluster from the bucket before it starts.
+  restore:
+    enabled: false
+    # It takes the newest backup from before this time, such as "2026-11-29T12:00:00Z".
+    before: ""
+    # It takes the backup of the cluster with this id, if several share the bucket.
+    cluster: ""
+
 # This pod runs `seam metrics` and your commands. The chart's Jobs take these values too.
 seam:
   resources:

@@ -14,13 +14,14 @@ import yaml
 WORK = pathlib.Path(sys.argv[2])
 TIERS = ["metad", "segd", "router"]
 KINDS = {
-    "v1": ["Secret", "ConfigMap", "Service", "Node"],
+    "v1": ["Secret", "ConfigMap", "Service", "ServiceAccount", "Node"],
     "apps/v1": ["StatefulSet", "Deployment"],
     "batch/v1": ["Job"],
     "policy/v1": ["PodDisruptionBudget"],
 }
 ISSUER = "tls.issuerRef.name=mine"
 ETCD = "etcd.endpoints={http://etcd:2379}"
+BUCKET, RESTORE = "bucket.url=s3://logs/prod", "bucket.restore.enabled=true"
 ZONE = "topology.kubernetes.io/zone"
 # The objects that Helm's `lookup` finds, by keys such as "secret/client".
 live = {}
@@ -87,6 +88,7 @@ def apply(*values):
 def refused(text, *values, **how):
     result = helm(*values, **how)
     assert result.returncode != 0 and text in result.stderr, (values, result.stderr)
+    return result.stderr
 
 
 def add(kind, name, labels=None, **fields):
@@ -236,6 +238,62 @@ def test_kafka():
     assert "router-2.log.example" in outside["certificate/router-2"]["spec"]["dnsNames"]
     refused("Set kafka.domain", "kafka.auth=mtls,kafka.service.type=LoadBalancer")
     refused("Set kafka.auth", "kafka.domain=log.example")
+
+
+def containers(objects):
+    """Returns the containers of all pods, by keys such as "segd/segd"."""
+    specs = {item["metadata"]["name"]: item["spec"]["template"]["spec"] for item in objects.values()
+             if "template" in item.get("spec", {})}
+    return {f"{name}/{it['name']}": it for name, spec in specs.items()
+            for it in spec["containers"] + spec.get("initContainers", [])}
+
+
+def test_bucket():
+    values = [BUCKET, "bucket.secret=keys,bucket.caSecret=keys,bucket.env.AWS_REGION=north",
+              "console.enabled=true"]
+    refused("has no Secret keys", *values)
+    add("Secret", "keys", data={"ca.crt": "", "accessKey": ""})
+    refused("whose keys are variables", *values)
+    add("Secret", "keys", data={"ca.crt": "", "AWS_SECRET_ACCESS_KEY": "aHVudGVyMg=="})
+    apply()
+    assert "serviceaccount/bucket" not in live
+    used = render(*values, "image.tag=next")
+    restoring = render(*values, RESTORE, "bucket.restore.before=2026-11-29T12:00:00Z")
+    for objects, users in [(used, {"segd/segd"}), (restoring, {"segd/segd", "metad/restore"})]:
+        for text in ["'secretRef': {'name': 'keys'}", "AWS_REGION", "SSL_CERT_FILE"]:
+            assert {key for key, it in containers(objects).items() if text in str(it)} == users
+        for text in ["'serviceAccountName': 'bucket'", "'path': 'bucket-ca.crt'"]:
+            tiers = {tier for tier in TIERS if text in str(pod(objects, tier))}
+            assert tiers == {user.split("/")[0] for user in users}
+        assert "aHVudGVyMg" not in str(objects) and "hunter2" not in str(objects)
+    for name in ["segd/segd", "check/segd"]:
+        assert "--set=bucket.url=s3://logs/prod" in containers(used)[name]["command"]
+    assert containers(restoring)["metad/restore"]["command"] == command(restoring, "metad") + [
+        "--restore-if-blank", "--", "--bucket=s3://logs/prod", "--before=2026-11-29T12:00:00Z"]
+    assert restarted(render(), render(*values)) == ["segd"]
+    assert restarted(render(*values), restoring) == ["metad"]
+    with_role = render(BUCKET, "bucket.serviceAccount.annotations.role=writer")
+    assert with_role["serviceaccount/bucket"]["metadata"]["annotations"] == {"role": "writer"}
+    assert restarted(render(BUCKET), with_role) == ["segd"]
+
+
+def test_wrong_bucket():
+    render(BUCKET, ETCD, "bucket.env.AWS_WEB_IDENTITY_TOKEN_FILE=/token")
+    for text, *values in [
+        ("Set bucket.url", "bucket.secret=keys"),
+        ("Set bucket.url", RESTORE),
+        ("Write bucket.url", "bucket.url=s3://id:hunter2@logs"),
+        ("Write bucket.url", "bucket.url=file:///shared"),
+        ("bucket.secret", BUCKET, "bucket.env.AWS_SECRET_ACCESS_KEY=hunter2"),
+        ("bucket.secret", BUCKET, "bucket.env.AWS_ENDPOINT_URL=https://id:hunter2@store"),
+        ("bucket.secret", BUCKET, "env.AZURE_STORAGE_ACCOUNT_KEY=hunter2"),
+        ("belongs to the chart", "segd.settings.bucket.url=s3://logs"),
+        ("Set bucket.restore.enabled", BUCKET, "bucket.restore.before=2026-11-29T12:00:00Z"),
+        ("before", BUCKET, RESTORE, "bucket.restore.before=yesterday"),
+        ("with etcd", BUCKET, RESTORE, ETCD),
+        ("would replace the step", BUCKET, RESTORE, "podTemplate.spec.initContainers[0].name=a"),
+    ]:
+        assert "hunter2" not in refused(text, *values)
 
 
 def test_wrong_values():

@@ -53,6 +53,9 @@ file, so a wrong one cannot reach an old pod that restarts during the rollout.
 - --set=tls.key=/etc/seamlog/{{ $name }}.key
 {{- if eq $tier "segd" }}
 - --set=advertise=$(POD_IP)
+{{- with $.Values.bucket.url }}
+- --set=bucket.url={{ . }}
+{{- end }}
 {{- else if and (eq $tier "router") $.Values.kafka.auth }}
 - --set=advertise=$(POD_IP)
 - --set=kafka.auth={{ $.Values.kafka.auth }}
@@ -112,6 +115,9 @@ projected:
     {{- end }}
     {{- with and (eq $role "console") $.Values.console.tokenSecret }}
     - secret: { name: {{ quote . }}, items: [{ key: token, path: token }] }
+    {{- end }}
+    {{- with and (include "seamlog.usesBucket" .) $.Values.bucket.caSecret }}
+    - secret: { name: {{ quote . }}, items: [{ key: ca.crt, path: bucket-ca.crt }] }
     {{- end }}
     {{- if eq $role "metad" }}
     {{- with $.Values.etcd.caSecret }}

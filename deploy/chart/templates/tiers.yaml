@@ -4,18 +4,30 @@
 {{- $ := first . }}{{ $tier := last . }}{{ $values := get $.Values $tier }}
 {{- $zone := ternary (include "seamlog.zoneSource" $) "" (ne $tier "metad") }}
 {{- $labels := include "seamlog.labels" $tier | fromYaml | toJson }}
+{{- $usesBucket := include "seamlog.usesBucket" . }}
 metadata:
   labels: {{ $labels }}
-  {{- if $.Values.etcd.endpoints }}
+  {{- if or $.Values.etcd.endpoints $usesBucket }}
   annotations:
-    {{- if eq $tier "metad" }}
+    {{- if and $.Values.etcd.endpoints (eq $tier "metad") }}
     seamlog/etcd: {{ toJson $.Values.etcd | sha256sum | quote }}
-    {{- else }}
+    {{- else if $.Values.etcd.endpoints }}
     # etcd keeps no list of members, so a process learns of a new one only when it starts.
     seamlog/members: {{ quote $.Values.metad.replicas }}
     {{- end }}
+    {{- if $usesBucket }}
+    # A pod gets its cloud role when it is made.
+    seamlog/role: {{ toJson $.Values.bucket.serviceAccount | sha256sum | quote }}
+    {{- end }}
   {{- end }}
 spec:
+  {{- if $usesBucket }}
+  serviceAccountName: bucket
+  {{- end }}
+  {{- if and $usesBucket (eq $tier "metad") }}
+  initContainers:
+    - {{- include "seamlog.restoreStep" $ | nindent 6 }}
+  {{- end }}
   topologySpreadConstraints:
     - topologyKey: kubernetes.io/hostname
       maxSkew: 1
@@ -49,6 +61,9 @@ spec:
         - name: ZONE
           valueFrom: { fieldRef: { fieldPath: "metadata.labels['{{ $.Values.zoneLabel }}']" } }
         {{- end }}
+      {{- if eq $tier "segd" }}
+      {{- include "seamlog.bucketVariables" $ | indent 6 }}
+      {{- end }}
       ports:
         - { name: metrics, containerPort: {{ include "seamlog.metricsPort" $tier }} }
       # There is no liveness probe: it would kill a process that only waits for metad.

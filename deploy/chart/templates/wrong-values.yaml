@@ -66,7 +66,7 @@
   {{- include "seamlog.needKeys" (list $ .passwordSecret (list "password")) }}
 {{- end }}
 
-{{- $single := "id|name|zone|host|advertise|data_dir|(metrics_)?listen" }}
+{{- $single := "id|name|zone|host|advertise|data_dir|(metrics_)?listen|bucket\\.url" }}
 {{- $owned := print "^(" $single "|(tls|metad|members)(\\..*)?)$" }}
 {{- range $tier := list "metad" "segd" "router" }}
   {{- $values := get $.Values $tier }}
