@@ -1,13 +1,9 @@
 """Names the tests, and runs each in an empty folder. tests/kafka/run starts this file."""
 
 import os
-import shutil
-import signal
 import sys
 import time
-import traceback
 from functools import partial
-from pathlib import Path
 
 import access
 import apache
@@ -24,7 +20,7 @@ import spread
 import transactions
 import upgrade
 from cluster import Cluster, has_transactions, killing_routers, rolling
-from rig import check, installed, tally
+from rig import installed, run_tests
 
 # A judge gets an address, and some also run `seam`. Beside each stands what it needs installed.
 JUDGES = {
@@ -92,32 +88,4 @@ TESTS |= {"differential": differential.sequences, "differences-page": differenti
 TESTS["coordinator-dies"] = groups.coordinator_dies
 TESTS |= {"upgrade": upgrade.both_ways, "speed": speed.throughput, "idle": speed.idle}
 
-
-def run_test(name):
-    folder = Path(os.environ["LOGS"], name)
-    shutil.rmtree(folder, ignore_errors=True)
-    folder.mkdir(parents=True)
-    os.chdir(folder)
-    print(f"\n-- {name}, with logs in {folder}")
-    began, before = time.monotonic(), tally.copy()
-    try:
-        TESTS[name]()
-        assert tally != before, "it has checked nothing"
-    except Exception:
-        check("the test runs to its end", False, traceback.format_exc())
-    own = tally - before
-    return f"{name:42} {time.monotonic() - began:5.0f} s  {own[True]} ok, {own[False]} not"
-
-
-def main(names):
-    if names == ["--list"]:
-        return print("\n".join(TESTS))
-    if unknown := set(names) - set(TESTS):
-        return f"{', '.join(unknown)}: no such test; see tests/kafka/run --list"
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    print("", *[run_test(name) for name in names or TESTS], sep="\n")
-    print(f"{tally[True]} passed, {tally[False]} failed")
-    return 1 if tally[False] else 0
-
-
-sys.exit(main(sys.argv[1:]))
+sys.exit(run_tests(TESTS, sys.argv[1:]))

@@ -3,10 +3,12 @@
 import contextlib
 import functools
 import os
+import shutil
 import signal
 import socket
 import subprocess
 import time
+import traceback
 import uuid
 from collections import Counter
 from pathlib import Path
@@ -21,6 +23,34 @@ def check(claim, holds, evidence=""):
     """Counts and prints one result. The test goes on after a failure."""
     tally[bool(holds)] += 1
     print(f"{'ok' if holds else 'FAILED':7}{claim}" + (f": {evidence}" if evidence else ""))
+
+
+def run_test(name, test):
+    folder = Path(os.environ["LOGS"], name)
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
+    os.chdir(folder)
+    print(f"\n-- {name}, with logs in {folder}")
+    began, before = time.monotonic(), tally.copy()
+    try:
+        test()
+        assert tally != before, "it has checked nothing"
+    except Exception:
+        check("the test runs to its end", False, traceback.format_exc())
+    own = tally - before
+    return f"{name:42} {time.monotonic() - began:5.0f} s  {own[True]} ok, {own[False]} not"
+
+
+def run_tests(tests, names):
+    """Runs the named tests, or all, each in an empty folder. Returns what `sys.exit` takes."""
+    if names == ["--list"]:
+        return print("\n".join(tests))
+    if unknown := set(names) - set(tests):
+        return f"{', '.join(unknown)}: no such test; see --list"
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    print("", *[run_test(name, tests[name]) for name in names or tests], sep="\n")
+    print(f"{tally[True]} passed, {tally[False]} failed")
+    return 1 if tally[False] else 0
 
 
 def attempt(*command, stdin="", timeout_s=180, **options):

@@ -54,7 +54,7 @@ count_libtest() {
     settle "$1" "$(total "$lines" passed)" "$(total "$lines" '(failed|ignored)')"
 }
 
-# A judge in tests/ship, tests/kafka or tests/speed: "5 passed, 1 failed".
+# A judge in tests/ship, tests/kafka, tests/bucket or tests/speed: "5 passed, 1 failed".
 count_summary() {
     local line
     line=$(grep -E '^[0-9]+ passed, ' "$2" | tail -n 1)

@@ -15,6 +15,7 @@ faults          7        2  kills, cut links and failing disks        root, FUSE
 upgrade        35           from the last release and back            git history, a quiet machine
 ship           50           the package, image, chart and alerts      root, Debian 12, micromamba
 kafka         145        8  Kafka's clients, their tests and tools    Python, Go, Java**, npm**
+bucket         50        1  offloads and restores with MinIO          MinIO*, Python, Go, kcat**
 console        11           its pages in a browser, and their cost    chromium**, npm**
 fuzz           25        5  the parsers of clients' bytes             g++**
 costs           2           instructions and allocations per append   valgrind**
@@ -122,8 +123,8 @@ suite_cluster() {
     local filters=() other
     for other in "${default_tests[@]}" "${docs_tests[@]}" "${etcd_tests[@]}" "${faults_tests[@]}"
     do filters+=(--skip "$other"); done
-    [ "$length" != short ] || filters+=(bad_input:: recoveries:: restarts:: strangers:: traces::
-        transactions::)
+    [ "$length" != short ] || filters+=(bad_input:: bucket::a_ recoveries:: restarts:: strangers::
+        traces:: transactions::)
     build && cluster_tests "${filters[@]}"
 }
 
@@ -159,6 +160,16 @@ suite_kafka() {
             compacted differences-page
     else
         step tests count_summary tests/kafka/run
+    fi
+}
+
+# The short form needs no Go, and leaves out the tests that measure.
+suite_bucket() {
+    if [ "$length" = short ]; then
+        build && PROGRAMS=$bin step tests count_summary tests/bucket/run \
+            conformance file tls12 mistakes restore
+    else
+        step tests count_summary tests/bucket/run
     fi
 }
 

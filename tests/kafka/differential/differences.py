@@ -158,8 +158,8 @@ def limits(it, _):
 @named
 def defaults(it, _):
     """A topic lists most keys only once they are set. `max.message.bytes`, `min.insync.replicas`,
-    `max.compaction.lag.ms`, `retention.ms`, `segment.bytes` and `segment.ms` have other
-    defaults."""
+    `max.compaction.lag.ms`, `local.retention.ms`, `retention.ms`, `segment.bytes` and `segment.ms`
+    have other defaults."""
     if item_of(it, "configs"):
         return it.ours == ABSENT and it.theirs["config_source"] != SET_ON_TOPIC
     return (it.field in ("value", "config_source") and f"`{it.path[-2]}`" in defaults.__doc__

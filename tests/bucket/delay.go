@@ -1,0 +1,84 @@
+// This proxy holds each HTTP/1.1 request back, as the way to a distant store would. The kernel
+// splices the bodies and the answers, so it limits no bandwidth and takes little processor time.
+//
+//	delay UPSTREAM 50ms      prints the address at which it listens
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+)
+
+func main() {
+	delay, err := time.ParseDuration(os.Args[2])
+	must(err)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(err)
+	fmt.Println(listener.Addr())
+	for {
+		client, err := listener.Accept()
+		must(err)
+		go relay(client, os.Args[1], delay)
+	}
+}
+
+func must(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func relay(client net.Conn, upstream string, delay time.Duration) {
+	defer client.Close()
+	server, err := net.Dial("tcp", upstream)
+	if err != nil {
+		return
+	}
+	defer server.Close()
+	go func() {
+		io.Copy(client, server)
+		client.Close()
+	}()
+	requests := bufio.NewReader(client)
+	for {
+		head, length, err := readHead(requests)
+		if err != nil {
+			return
+		}
+		time.Sleep(delay)
+		// Only what the reader has not buffered yet can be spliced.
+		early := make([]byte, min(length, int64(requests.Buffered())))
+		io.ReadFull(requests, early)
+		if _, err = server.Write(append(head, early...)); err != nil {
+			return
+		}
+		if _, err = io.CopyN(server, client, length-int64(len(early))); err != nil {
+			return
+		}
+	}
+}
+
+// readHead returns the head of the next request, and the length of its body.
+func readHead(requests *bufio.Reader) (head []byte, length int64, err error) {
+	for line := ""; line != "\r\n"; {
+		if line, err = requests.ReadString('\n'); err != nil {
+			return
+		}
+		head = append(head, line...)
+		switch name, value, _ := strings.Cut(strings.ToLower(line), ":"); name {
+		case "content-length":
+			length, err = strconv.ParseInt(strings.TrimSpace(value), 10, 64)
+			must(err)
+		case "transfer-encoding":
+			log.Fatal("a request has no length, so this proxy cannot find its end")
+		}
+	}
+	return
+}
