@@ -137,6 +137,11 @@ impl ObjectReader {
         self.own.decision
     }
 
+    /// Returns whether a read has returned batches.
+    pub fn has_read(&self) -> bool {
+        self.marks[1].0 > self.start()
+    }
+
     pub fn bucket(&self) -> &Arc<Bucket> {
         &self.bucket
     }

@@ -280,12 +280,18 @@ impl RunningFill<'_> {
     /// Returns the producer table at the segment's end, or else at its start. Returns `None` if no
     /// source has one. Fails if only a source that gave no answer may have a table.
     async fn find_table(&self, ranking: &[NodeId]) -> Result<Option<TableAt>> {
-        let (mut found, mut failure) = (None, None);
+        let (mut found, mut failure, mut has_answer) = (None, None, false);
         for &node in ranking {
             if found.is_some() && (node == OBJECT_SOURCE || self.fills.links.is_silent(node)) {
                 continue;
             }
-            match self.ask(node, Wanted::Table).await.map(|frame| frame.msg) {
+            // Some segments have no table, and their repair must not wait for the bucket.
+            if node == OBJECT_SOURCE && has_answer && !self.has_read_object().await {
+                continue;
+            }
+            let answer = self.ask(node, Wanted::Table).await.map(|frame| frame.msg);
+            has_answer |= answer.is_ok() && node != self.fills.me;
+            match answer {
                 Ok(Fetched::Table(Some(table))) if table.0 == self.decision.end => {
                     return Ok(Some(table));
                 }
@@ -298,6 +304,13 @@ impl RunningFill<'_> {
             return Err(error);
         }
         Ok(found)
+    }
+
+    async fn has_read_object(&self) -> bool {
+        match &self.object {
+            Some(reader) => reader.lock().await.has_read(),
+            None => false,
+        }
     }
 
     async fn ask(&self, node: NodeId, wanted: Wanted) -> Result<Frame<Fetched>> {

@@ -64,7 +64,9 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
     if bucket.restores {
         prepare_restore(plan, rng);
     }
-    if plan.upgrade_at_us.is_none() && plan.episodes.is_empty() && rng.percent(20) {
+    // In an added range a router makes a commit of its own, which the oracle would not know.
+    let may_grow = plan.kafka.is_none() || plan.topic.ranges == 1;
+    if plan.upgrade_at_us.is_none() && plan.episodes.is_empty() && rng.percent(20) && may_grow {
         plan.reshape_every_us = Some(rng.pick(&[200 * MS, 700 * MS]));
     }
     let first_us = plan.load.warm_up.map_or(300 * MS, |it| it.faults_us);

@@ -13,7 +13,7 @@ use crate::world::trace::trace;
 use crate::world::{MS, World};
 use metad_core::{Answer, Command, CopyStep, Effect, Input, InventoryPage, Planner};
 use seam_transport::clock::Clock;
-use seam_wire::bucket::BucketTask;
+use seam_wire::bucket::{BucketTask, OBJECT_SOURCE};
 use seam_wire::copies::CopyOrder;
 use seam_wire::health::{CopyCondition, CopyHealth, HealthState};
 use seam_wire::{NodeId, SegmentId, Tick};
@@ -139,7 +139,7 @@ impl World {
                     .or_default()
                     .push(fill.segment);
                 self.reach_moment(node, Moment::FillOrdered);
-                if let Some(source) = fill.sources.first() {
+                if let Some(source) = fill.sources.first().filter(|it| **it != OBJECT_SOURCE) {
                     self.reach_moment(*source, Moment::SourceNamed);
                 }
             }
