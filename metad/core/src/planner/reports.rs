@@ -10,6 +10,7 @@ use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId, SegmentId};
 
 /// What the planner does about a report.
+#[expect(clippy::large_enum_variant, reason = "nobody stores it")]
 enum ReportAction {
     /// Answer that the report is handled.
     Done,

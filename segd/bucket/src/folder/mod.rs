@@ -160,6 +160,6 @@ mod tests {
         let free = folder.threads.available_permits();
         mount.wait();
         assert_eq!(free, 0);
-        folder.run("read", |_| Ok(())).await.unwrap();
+        folder.run("read", |_| Ok(())).await.expect("a free thread");
     }
 }

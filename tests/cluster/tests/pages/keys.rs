@@ -16,7 +16,7 @@ const STABLE: &[(&str, &str)] = &[
         "Names, addresses and folders",
         "id name zone host data_dir listen advertise metrics_listen [[members]] members.id \
          members.name members.addr [[metad]] metad.name metad.addr [[routers]] routers.name \
-         routers.addr",
+         routers.addr bucket.url",
     ),
     (
         "Certificates and access",
@@ -26,7 +26,7 @@ const STABLE: &[(&str, &str)] = &[
     (
         "Resources and waits",
         "limits.memory_bytes limits.threads limits.repair_bytes_per_s limits.old_read_bytes_per_s \
-         repair.away_ms balance quic.max_mtu request_timeout_ms",
+         repair.away_ms balance bucket.keep_ms quic.max_mtu request_timeout_ms",
     ),
     (
         "The Kafka listener",

@@ -374,3 +374,34 @@ fn a_restore_keeps_the_uploaded_front_and_the_old_cluster_yields_to_its_backup()
             .contains("delete backups/cluster-")
     );
 }
+
+#[test]
+fn a_restore_claims_no_time_for_a_reused_backup_or_a_stuck_head() {
+    const HOUR_MS: u64 = 3_600_000;
+    let mut fleet = Fleet::offloaded();
+    fleet.write(2);
+    fleet.until(8_000, |it| {
+        it.sealed().iter().all(|view| it.has_object(view.spec.id))
+    });
+    let mut name = fleet.fake().backups.last().unwrap().0;
+    name.unix_ms += 24 * HOUR_MS;
+    let loss_ms = |fleet: &Fleet, backup_bytes: usize| {
+        let fetched = FetchedBackup {
+            name,
+            newest: name,
+            backup: vec![0; backup_bytes].into(),
+        };
+        let (mut meta, lineage) = (fleet.rig.meta.clone(), Lineage { number: 1, tag: 9 });
+        let restored = meta.found_from_bucket(lineage, &fetched).unwrap();
+        name.unix_ms - restored.point.unix_ms
+    };
+    assert_eq!(loss_ms(&fleet, 0), HOUR_MS);
+    assert_eq!(loss_ms(&fleet, 640 << 10), HOUR_MS + 10_000);
+
+    let primary = fleet.rig.primary(fleet.rig.head().unwrap().0);
+    fleet.rig.kill(primary);
+    fleet
+        .rig
+        .run_until(60_000, |it| it.dead_nodes() == [primary]);
+    assert!(loss_ms(&fleet, 0) > 23 * HOUR_MS);
+}

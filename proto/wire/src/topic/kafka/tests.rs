@@ -46,16 +46,16 @@ fn the_keys_of_compaction_have_an_effect() {
 
 #[test]
 fn the_keys_of_tiered_storage_set_the_bucket() {
-    let on = with(ENABLE, "TRUE").unwrap();
+    let on = with(ENABLE, "TRUE").expect("valid");
     assert!(on.offloads());
     for (value, ms) in [("0", 0), ("9", 9), ("-1", FOREVER_MS), ("-2", FOREVER_MS)] {
-        let config = edited(&on, &[(LOCAL_AGE, Some(value))]).unwrap();
+        let config = edited(&on, &[(LOCAL_AGE, Some(value))]).expect("valid");
         assert_eq!(config.local_age_ms, ms);
         assert_eq!(config.kafka.get(LOCAL_AGE), Some(value));
         assert_eq!(remark(&config, LOCAL_AGE), None);
         assert_eq!(edited(&config, &[(LOCAL_AGE, None)]).as_ref(), Ok(&on));
     }
-    assert!(remark(&with(LOCAL_AGE, "9").unwrap(), LOCAL_AGE).is_some());
+    assert!(remark(&with(LOCAL_AGE, "9").expect("valid"), LOCAL_AGE).is_some());
 }
 
 #[test]
@@ -69,10 +69,10 @@ fn a_reset_alone_never_switches_the_bucket_off() {
     assert_eq!(reset.as_ref(), Ok(&of_operator));
     assert_eq!(defaults_of(&of_operator), of_operator);
 
-    let on = with(ENABLE, "true").unwrap();
-    let why = edited(&on, &[(ENABLE, None)]).unwrap_err();
+    let on = with(ENABLE, "true").expect("valid");
+    let why = edited(&on, &[(ENABLE, None)]).expect_err("refused");
     assert!(why.contains("would reset"), "{why}");
-    let is_off = |config, edits| !edited(config, edits).unwrap().uploads();
+    let is_off = |config, edits| !edited(config, edits).expect("valid").uploads();
     assert!(is_off(&on, &[(ENABLE, None), (MAY_DISABLE, Some("true"))]));
     assert!(is_off(&on, &[(ENABLE, Some("false"))]));
     assert!(is_off(&of_operator, &[(ENABLE, Some("false"))]));
@@ -80,14 +80,17 @@ fn a_reset_alone_never_switches_the_bucket_off() {
 
 #[test]
 fn no_topic_uploads_while_a_key_says_that_it_does_not() {
-    let (on, no_copies) = (with(ENABLE, "true"), with(NO_COPIES, "true").unwrap());
-    assert!(edited(&on.unwrap(), &[(NO_COPIES, Some("true"))]).is_err());
+    let (on, no_copies) = (
+        with(ENABLE, "true"),
+        with(NO_COPIES, "true").expect("valid"),
+    );
+    assert!(edited(&on.expect("valid"), &[(NO_COPIES, Some("true"))]).is_err());
     assert!(edited(&no_copies, &[(ENABLE, Some("true"))]).is_err());
     let of_operator = TopicConfig {
         bucket: BucketMode::On,
         ..no_copies
     };
-    assert!(reconcile(of_operator).unwrap().kafka.is_empty());
+    assert!(reconcile(of_operator).expect("valid").kafka.is_empty());
 }
 
 #[test]

@@ -90,10 +90,13 @@ pub enum Step {
     Restore,
 }
 
+/// All that a leader's decisions depend on: its state, and what the nodes find in the bucket.
+type Situation = (MetaId, [bool; 2], [Option<DatedName>; 2]);
+
 /// The model. It has only caches, which all states share.
 pub struct Objects {
     metas: Metas,
-    decisions: HashMap<(MetaId, [bool; 2], [Option<DatedName>; 2]), Rc<Decisions>>,
+    decisions: HashMap<Situation, Rc<Decisions>>,
 }
 
 fn object_of(meta: &Meta) -> Option<ObjectName> {
