@@ -72,7 +72,8 @@ impl Bucket {
                     .is_none_or(|at| at.elapsed() >= WARNING_PAUSE)
             {
                 jobs.warned_at = Some(Instant::now());
-                tracing::warn!(url = %self.url, "a job in the bucket has failed, and metad repeats it: {why}");
+                let url = &self.url;
+                tracing::warn!(%url, "a job in the bucket has failed, and metad repeats it: {why}");
             }
             results.push((id, result));
         }

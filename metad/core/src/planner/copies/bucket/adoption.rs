@@ -65,8 +65,8 @@ impl Copies {
                 starts_anew: is_lost,
             }));
         } else if is_lost {
-            "the bucket lacks this cluster's backups: correct the nodes' bucket.url, or add --force \
-             if the old bucket is gone for good"
+            "the bucket lacks this cluster's backups: correct the nodes' bucket.url, or add \
+             --force if the old bucket is gone for good"
                 .to_owned()
         } else if matches!(cx.meta.bucket.read_only,
             Some(ReadOnly::Unadopted { known_version }) if is_alive(known_version))

@@ -147,8 +147,8 @@ impl Copies {
             .collect()
     }
 
-    /// Returns some ranges of topics with `bucket = off` whose segments have all their copies again,
-    /// and still have objects.
+    /// Returns some ranges of topics with `bucket = off` whose segments have all their copies
+    /// again, and still have objects.
     pub(super) fn ranges_at_home(&self, cx: Context<'_>) -> Vec<RangeId> {
         let uploaded = cx.meta.holdings.uploaded.range(..);
         let topics = uploaded.filter_map(|(id, _)| cx.meta.topic_record(id));
