@@ -32,7 +32,7 @@ pub struct Object {
     pub bytes: u64,
     /// The byte position of the footer.
     pub footer_at: u64,
-    /// No record has a larger timestamp. It is `i64::MIN` without records.
+    /// The largest timestamp of the records, in Unix milliseconds; `i64::MIN` if there are none.
     pub largest_ms: i64,
     /// Two nodes have found the object missing or damaged, or an accepted loss has changed the
     /// segment. The segment then needs holders again.

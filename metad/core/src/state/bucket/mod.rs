@@ -53,7 +53,7 @@ pub(crate) struct BucketRecord {
 }
 
 impl BucketRecord {
-    /// Returns whether a snapshot can leave this out, so that release 0.2 reads the same state.
+    /// Returns whether a snapshot may omit the state of the bucket, which release 0.2 lacks.
     pub(super) fn is_unused(&self) -> bool {
         *self == BucketRecord::default()
     }
