@@ -269,7 +269,7 @@ impl AdminService {
                     return Err(bad_request(&self.engine, why));
                 }
                 drop(self.lock_current().await?);
-                // A page may cover all segments, so the judge gets a copy of the state.
+                // A page may cover all segments, so a blocking task uses a copy of the state.
                 let meta = self.engine.state();
                 let answer = seam_work::blocking(move || meta.find_garbage(&question)).await;
                 let answer = answer.map_err(|why| Status::internal(why.to_string()))?;

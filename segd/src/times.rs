@@ -34,7 +34,7 @@ pub async fn find(
         Box::pin(reader.find_time(&offsets, target_ms)).await
     });
     let hint = found.await.unwrap_or(Ok(None)).map_err(cannot_get)?;
-    // The router asks again at once.
+    // The router would ask again at once, so the node waits before it answers `None`.
     if hint.is_none() {
         sleep_until(deadline).await;
     }

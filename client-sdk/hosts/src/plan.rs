@@ -64,8 +64,8 @@ impl Plan {
         metad.insert("access".to_owned(), access.into());
     }
 
-    /// Gives all nodes the bucket at `url`. Refuses what is no such URL or may hold credentials,
-    /// and does not repeat it. A node checks the rest when its host joins.
+    /// Gives all nodes the bucket at `url`. Refuses a URL that is malformed or may hold
+    /// credentials, and leaves it out of the error. A node checks the rest when its host joins.
     pub fn use_bucket(&mut self, url: &str) -> Result<()> {
         let starts = |start: &&str| url.len() > start.len() && url.starts_with(start);
         let is_cloud = ["s3://", "gs://", "az://"].iter().any(starts) && !url.contains('@');

@@ -39,7 +39,7 @@ pub fn require_bucket_folder(dir: &Path, slot: Slot, folder: &Path) -> Result<()
     )
 }
 
-/// Tells whether the unit's sandbox lets it write to `folder`, and that has the unit's group.
+/// Tells whether the unit's sandbox lets it write to `folder`, and the unit's group owns it.
 fn may_write(dir: &Path, slot: Slot, folder: &Path) -> Result<bool> {
     let is_allowed = property(slot, "ReadWritePaths")?
         .split_whitespace()

@@ -143,7 +143,8 @@ impl BucketSizes {
         self.surplus_bytes.push(surplus_bytes);
     }
 
-    /// Claims that the surplus ends no more than three rounds above its peak in the first third.
+    /// Claims that the last surplus exceeds the peak of the run's first third by at most what three
+    /// rounds write.
     pub fn claim(&self) -> JudgedClaim {
         let (all, round_bytes) = (&self.surplus_bytes, self.first_named_bytes.unwrap_or(0));
         let early = all.iter().take(all.len().div_ceil(3)).max();
@@ -161,7 +162,7 @@ impl BucketSizes {
     }
 }
 
-/// Leaves out the files that a sweep deletes meanwhile.
+/// Sums the files below `dir`, except those that a sweep deletes meanwhile.
 fn size_of_folder(dir: &Path) -> Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(dir).with_context(|| format!("cannot list {dir:?}"))? {

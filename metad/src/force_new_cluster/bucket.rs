@@ -12,7 +12,7 @@ use std::path::Path;
 /// A line names at most this many topics.
 const MAX_NAMES: usize = 10;
 
-/// Returns the lineage and its first snapshot. Fails if the member has a state, `own`.
+/// Returns the lineage and its first snapshot. Fails unless the member's `own` state is blank.
 pub fn new_lineage(own: &Meta, path: &Path) -> Result<(Lineage, Vec<u8>)> {
     ensure!(
         own.history_point().is_none(),
@@ -34,7 +34,8 @@ pub fn new_lineage(own: &Meta, path: &Path) -> Result<(Lineage, Vec<u8>)> {
     Ok((lineage, meta.snapshot()))
 }
 
-/// Founds the state in `fetched` again, in a lineage with this `tag` above all that the bucket had.
+/// Founds the state in `fetched` again, in a lineage with this `tag`. Its number is above that of
+/// all lineages in the bucket.
 pub fn restore_from_bucket(fetched: &FetchedBackup, tag: u64) -> Result<(Lineage, Meta, Restored)> {
     let snapshot = backup::snapshot_of(&fetched.backup);
     let mut meta = Meta::restore(snapshot.context("the backup is damaged: fetch it again")?)?;

@@ -58,7 +58,7 @@ async fn a_tail_shows_that_it_lives_until_the_bucket_delivers_or_fails() {
         world.node.set_trouble(1, Some(Trouble::Hangs));
         let tail = world.tail(TailFrom::Earliest, false).await;
         let mut tail = tail.expect_start(0).await;
-        // These take longer than the patience of a tail with an end.
+        // Eight signs of life take longer than a tail with an end would otherwise wait.
         for _ in 0..8 {
             let frame = tail.next().await;
             assert_eq!(frame.msg, FromRouter::Records { next: Offset(0) });

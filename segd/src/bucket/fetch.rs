@@ -5,11 +5,13 @@ use anyhow::{Context, Result, bail};
 use seam_wire::bucket::{DatedName, FetchedBackup, Folder};
 use std::collections::BTreeSet;
 
-/// A running cluster may delete the chosen backup, so the fetch lists the bucket this often.
+/// A running cluster may delete the chosen backup, so the fetch lists the bucket up to this many
+/// times.
 const ROUNDS: usize = 3;
 
-/// Returns the newest intact backup of `cluster` that is dated before `before_ms`. Without a name,
-/// the bucket must have only one cluster. `on_damage` hears of each newer backup that it passes.
+/// Returns the newest intact backup of `cluster` that is dated before `before_ms`. If `cluster` is
+/// `None`, the bucket must have only one. It calls `on_damage` for each damaged backup that it
+/// skips.
 pub async fn fetch_backup(
     remote: &Remote,
     cluster: Option<&str>,

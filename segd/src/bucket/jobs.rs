@@ -23,7 +23,7 @@ pub(super) struct Jobs {
 /// Why a job has no result.
 pub(super) enum JobError {
     Bucket(ObjectError),
-    /// The cause lies outside the bucket. The text continues the node's name.
+    /// The cause lies outside the bucket. The leader puts the node's name before the text.
     Skipped(String),
 }
 

@@ -1,9 +1,10 @@
 //! The node's work in the bucket (ADR 103). Only nodes talk to the bucket, and nothing else on a
 //! node waits for it (invariant B4).
 //!
-//! The leader's `jobs` `upload` copies, `check` objects, put `backups` of metad and `sweep` the
-//! garbage. Tails, searches and fills get a `reader`, which takes its bytes from shared `blocks`.
-//! Both read an object's `envelopes`, and trust no byte that the bucket gives (invariant B5).
+//! On the leader's orders, `jobs` `upload` copies, `check` objects, put `backups` of metad and
+//! `sweep` the garbage. Tails, searches and fills get a `reader`, which takes its bytes from shared
+//! `blocks`. Checks and readers go through an object's `envelopes`, and trust no byte that the
+//! bucket gives (invariant B5).
 
 mod backups;
 mod blocks;
@@ -137,7 +138,8 @@ impl Bucket {
         self.transfer_room.acquire_many(kib as u32).await
     }
 
-    /// Has the leader told that the segment's object may be bad. Logs `why` once.
+    /// Notes for the next heartbeat that the segment's object may be bad. Logs `why` only if the
+    /// node has no other suspect.
     fn suspect(&self, segment: SegmentId, why: &ObjectError) {
         let mut suspects = self.suspects.lock();
         if suspects.len() < MAX_SUSPECTS && !suspects.contains_key(&segment) {

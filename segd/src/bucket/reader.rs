@@ -1,7 +1,7 @@
 //! Reads the batches, the time index and the producer table of one segment from its object.
 //!
-//! A reader keeps only its position between two reads, so a tail that pauses holds no memory. It
-//! reads ahead as far as it has read, also into the next segments of its range.
+//! A reader keeps only its position between two reads, so a tail that pauses holds no memory. The
+//! more it has read, the further it reads ahead, also into the next segments of its range.
 
 use super::blocks::{BLOCK_BYTES, BlockOf};
 use super::envelopes::{Envelopes, Source};
@@ -66,9 +66,9 @@ pub struct ObjectReader {
     own: Located,
     /// The offloaded segments that follow this one.
     later: Vec<Located>,
-    /// The first offset and the byte position of the last read, and the same after it.
+    /// Where the last read began and where it ended, each as an offset and a byte position.
     marks: [(Offset, u64); 2],
-    /// How much this reader has read, and the tails before it.
+    /// The bytes that this reader has read, plus those of an earlier one that read ahead for it.
     streak_bytes: u64,
 }
 

@@ -153,8 +153,8 @@ impl Bucket {
     }
 }
 
-/// Divides a sorted listing into pages that together cover all segments. A segment whose names lie
-/// on two pages is covered by neither.
+/// Divides a sorted listing into pages that together cover all segments. The exception is a segment
+/// whose names lie on two pages, which neither covers.
 fn questions(names: &[ObjectName], listed_at: u64) -> impl Iterator<Item = GarbageQuestion> {
     let pages = names.len().div_ceil(MAX_QUESTION_NAMES).max(1);
     (0..pages).map(move |page| {

@@ -133,8 +133,8 @@ pub struct SegdLimits {
     /// only one on a machine with two cores.
     pub threads: usize,
     /// The memory that the node may use, in bytes; at least 64 MiB. A quarter caches records, and
-    /// an eighth blocks from the bucket. The node first frees what was unused for the longest time.
-    /// The default is at most 80 % of the memory limit of the process's cgroup.
+    /// an eighth caches objects from the bucket. The node first frees what was unused for the
+    /// longest time. The default is at most 80 % of the memory limit of the process's cgroup.
     pub memory_bytes: usize,
     /// The node frees the cache of a segment that was not written or read for this many
     /// milliseconds.

@@ -82,15 +82,15 @@ pub async fn flush(admin: &Admin, timeout: Duration, progress: &Progress) -> Res
     }
 }
 
-/// Asks the uploading topics that are not in `rolled` to roll, and adds them. Returns whether none
-/// is left for another try.
+/// Asks the uploading topics that are not in `rolled` to roll, and adds them. Returns false if the
+/// caller must try again for some.
 async fn roll_others(admin: &Admin, rolled: &mut BTreeSet<String>) -> Result<bool> {
     let topics = match admin.list_topics().await {
         Err(error) if error.is_retryable() => return Ok(false),
         listed => listed?,
     };
     let (on, off): (Vec<_>, Vec<_>) = topics.into_iter().partition(|it| it.config.uploads());
-    // metad switches a new group's log on within moments. Until then its figures leave it out.
+    // metad soon gives a new group's log the bucket. Until then the restore point ignores it.
     if !on.is_empty() && off.iter().any(|topic| is_group_log(&topic.name)) {
         return Ok(false);
     }

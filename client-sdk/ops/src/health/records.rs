@@ -124,7 +124,7 @@ fn of_wait(wait: &Wait, all_nodes: &[String]) -> Finding {
     } else if code == NoPlacement {
         finding.needing(all_nodes.to_vec())
     } else if code == BucketFailing {
-        // These nodes run, and no failure of one of them explains why they all miss the bucket.
+        // These nodes run, so the finding must not stand under the failure of a node.
         finding
     } else {
         finding.needing(wait.nodes.clone())

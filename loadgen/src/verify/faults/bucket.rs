@@ -5,7 +5,7 @@ use crate::verify::bucket::folder;
 use anyhow::{Context, Result};
 use std::{fs, path::PathBuf};
 
-/// A folder under another name. It gets its own back also if the run is interrupted.
+/// A folder that the fault has renamed. Dropping this renames it back, also after an interruption.
 struct MovedFolder {
     home: PathBuf,
     aside: PathBuf,

@@ -35,8 +35,8 @@ pub enum BucketTask {
         end: Offset,
         digest: Digest,
     },
-    /// Delete the backups that the versions `kept`, oldest first, have made needless. Then upload a
-    /// newer backup that is dated `unix_ms`, and answer `BackupPut`.
+    /// Upload a new backup that is dated `unix_ms`, delete the older ones that metad no longer
+    /// keeps, and answer `BackupPut`. `kept` has the versions that stay, oldest first.
     PutBackup { kept: Vec<u64>, unix_ms: u64 },
     /// Read the whole backup, and answer `BackupSound` or `Bad`.
     CheckBackup { name: DatedName, bytes: u64 },

@@ -24,8 +24,8 @@ pub const OBJECT_SOURCE: NodeId = NodeId(0);
 /// The object of a sealed segment. A second node has read it back (invariant B1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Object {
-    /// The version of the segment's holders at the order to upload. metad commits the object only
-    /// at this version, and then raises it.
+    /// The segment's `holders_version` when the leader ordered the upload. metad commits the object
+    /// only at this version, and then raises it.
     pub version: u32,
     /// A random number of the uploader, so that no name is written twice.
     pub tag: u64,
@@ -68,7 +68,7 @@ pub const MAX_QUESTION_NAMES: usize = 1024;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GarbageQuestion {
     pub names: Vec<ObjectName>,
-    /// `names` has all that the listing has of these segments.
+    /// The segments for which `names` is complete: the listing has no other object of theirs.
     pub covers: Range<SegmentId>,
     /// metad's state had at least this version when the listing began.
     pub listed_at: u64,

@@ -89,7 +89,8 @@ pub struct DatedName {
     pub lineage: Lineage,
     /// The version of the state. Each lineage has higher ones than all lineages before it.
     pub version: u64,
-    /// When it was written. Only people go by this.
+    /// When it was written. `--before` chooses a backup by this time, but `version` gives the
+    /// order.
     pub unix_ms: u64,
     /// A random number of the writer, so that no name is written twice.
     pub tag: u64,

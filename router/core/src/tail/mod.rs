@@ -73,7 +73,8 @@ pub struct TailRelay {
     next_stream: u64,
     /// Selects a replica, modulo their number. It rises each time the relay leaves a failing one.
     rotation: u64,
-    /// Selects the node that reads objects. It stays across segments, and rises when that fails.
+    /// Selects the node that reads objects. It stays across segments, and rises when that node
+    /// fails.
     object_turn: usize,
     /// Counts the replicas left since the last delivery or handover.
     failures: u32,

@@ -31,7 +31,7 @@ impl TailRelay {
         let from = self.next_offset;
         let fault = match msg {
             FromSegd::TailOpened { .. } => return,
-            // The first node that waits in vain costs no error, because another may do better.
+            // The wait at the first node counts toward no `NoCopy`: another may reach the bucket.
             FromSegd::Waiting if self.failures == 0 => {
                 return (self.no_copy_at, self.unserved_since) = (None, None);
             }

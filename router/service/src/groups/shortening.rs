@@ -1,8 +1,9 @@
 //! Keeps the logs of slow groups from growing to thousands of segments.
 //!
 //! With a bucket a group's log rolls by age, so its retention may never apply. A router then writes
-//! a snapshot. Once the bucket has that, it deletes the segments before the snapshot's. So the
-//! first segment alone can be replayed, and so can each prefix that a restore keeps.
+//! a snapshot. Once the bucket has the snapshot's segment, the router deletes all older ones. The
+//! log then starts with a segment that has a snapshot, so each prefix that a restore keeps can be
+//! replayed.
 
 use super::log::GroupLog;
 use crate::session::handle::Session;
@@ -22,7 +23,8 @@ use std::time::Duration;
 const SEGMENTS: u64 = 64;
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// The offsets from the taking of a snapshot to the end of its record. A replay needs them all.
+/// The offsets from the state that a snapshot shows to the end of the snapshot's own record. A
+/// replay needs them all.
 type Snapshot = Range<Offset>;
 
 enum Step {

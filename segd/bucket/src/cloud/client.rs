@@ -52,7 +52,8 @@ impl Client {
         Ok(cell.get_or_try_init(build).await?.as_ref())
     }
 
-    /// The libraries log an endpoint's host with its user info, and say little about a bad one.
+    /// Refuses an endpoint that is malformed or has credentials. The libraries would log the
+    /// credentials, and say little about a malformed address.
     fn check_endpoints(&self) -> Result<(), StoreError> {
         for (name, value) in &self.variables {
             let ends = [

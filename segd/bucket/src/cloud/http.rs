@@ -11,7 +11,7 @@ use object_store::path::Path;
 use object_store::{ClientConfigKey, ClientOptions};
 use std::time::Duration;
 
-/// Two parts of 8 MiB pass within it at 30 KB/s.
+/// The limit of one HTTP request. Two parts of 8 MiB fit into it even at 30 KB/s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 /// The most that is read of an error. Its code stands near its start.
 const ERROR_BYTES: usize = 4 << 10;

@@ -39,7 +39,7 @@ impl Cloud {
     pub(crate) fn new(location: Location) -> Result<Self, String> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(2)
-            // These look up the names of hosts.
+            // The blocking threads look up the names of hosts.
             .max_blocking_threads(4)
             .thread_name("bucket")
             .enable_all()

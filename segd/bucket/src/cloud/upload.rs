@@ -80,7 +80,7 @@ pub(super) async fn put(cloud: &Cloud, path: Path, pieces: Pieces<'_>) -> Result
 
 struct Parts<'a> {
     pieces: Pieces<'a>,
-    /// What the last part has left of its last piece.
+    /// The rest of the piece that did not fit into the previous part.
     rest: Bytes,
     count: usize,
     /// Whether the parts so far are the whole object.

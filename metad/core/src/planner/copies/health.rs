@@ -217,7 +217,8 @@ impl Copies {
         self.has_fills(node) || copies.open_lacking > 0 || (is_used && !counted)
     }
 
-    /// Returns whether the node lacks a copy that another node has. No start waits for the bucket.
+    /// Returns whether the node lacks a copy that another node has. Downloads from the bucket do
+    /// not count, so that no start waits for them.
     fn has_fills(&self, node: NodeId) -> bool {
         let count = |finding| self.ledger.total(finding).count;
         count(Finding::ToFill(node)) > count(Finding::ToDownload(node))

@@ -94,7 +94,8 @@ pub(super) struct Assessment {
     /// segment has enough of them or is unreadable.
     pub rank: u8,
     pub findings: Vec<Finding>,
-    /// A drop or a deletion is due, or waits only for readings. Or the object is bad.
+    /// The leader must keep the segment's readings: its object is bad, or a drop or a deletion is
+    /// due or waits for them.
     pub needs_readings: bool,
     /// When the earliest wait ends, so that the findings may change without any event.
     pub review_at: Option<Tick>,

@@ -20,9 +20,10 @@ const MAX_QUEUED_BYTES: u64 = 1 << 30;
 /// A node gets this many fills whatever their size, if `queued_fills` allows, so that it does not
 /// idle between heartbeats.
 const MIN_QUEUED_FILLS: usize = 4;
-/// A node runs this many fills from the bucket, so that a slow one leaves places for repairs.
+/// A node gets only this many fills from the bucket at once, so that a slow bucket leaves it room
+/// for repairs from other nodes.
 const DOWNLOADS: usize = 2;
-/// It gets up to the first number of them while they have less than the second size.
+/// A count and a size in bytes. A node gets more such fills while they stay below both.
 const SMALL_DOWNLOADS: (usize, u64) = (8, 4 << 20);
 /// One answer orders at most this many deletions of each kind.
 const MAX_DELETIONS: usize = 256;
@@ -184,8 +185,8 @@ impl Copies {
         orders.into_iter().map(CopyOrder::Fill).collect()
     }
 
-    /// Takes fills from the queue of `task` while the number and the size of the `queued` ones and
-    /// these leave room.
+    /// Takes fills from the queue of `task` while `has_room` allows. That gets the number and the
+    /// size of the fills so far, with those that are already `queued`.
     fn next_fills(
         &self,
         cx: Context<'_>,

@@ -24,7 +24,8 @@ pub enum BucketStep {
     RecordBackup { backup: KeptBackup, keep_ms: u64 },
     /// Makes the cluster only read the bucket, because another history has written this backup.
     Yield(DatedName),
-    /// Lets the cluster write to the bucket. With `starts_anew`, the bucket lacks the kept backups.
+    /// Lets the cluster write to the bucket. `starts_anew` forgets the kept backups, because the
+    /// bucket lacks them.
     Adopt { starts_anew: bool },
     /// Forgets all objects of a range whose topic has `bucket = off`. It changes nothing while one
     /// of the range's segments has no holders.
@@ -34,8 +35,8 @@ pub enum BucketStep {
 /// Why the cluster neither writes nor deletes anything in the bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum ReadOnly {
-    /// The cluster was founded again, and the old one may still run. That one has written no backup
-    /// above `known_version` unless it does.
+    /// The cluster was founded again, and the old one may still run. A backup of the old one above
+    /// `known_version` shows that it has run since.
     Unadopted { known_version: u64 },
     /// Another history of this cluster has written this backup.
     Superseded(DatedName),

@@ -1,8 +1,9 @@
 //! Records the objects of sealed segments, and tells which other objects are garbage.
 //!
 //! The segments with objects are always the front of their chain, so a restore has no holes. An
-//! object is committed only at the version of the holders in its name, and each change of a
-//! segment's object raises that version. So what is garbage once stays garbage (invariant B3).
+//! object's name contains a `holders_version`, and metad commits the object only while the segment
+//! has that version. Each change of a segment's object raises it. So what is garbage once stays
+//! garbage (invariant B3).
 
 use crate::Outcome;
 use crate::state::records::SegmentRecord;
@@ -182,7 +183,7 @@ impl Meta {
         is_outdated && segment.object_name(name.segment) != Some(*name)
     }
 
-    /// Judges one page of a listing of the bucket.
+    /// Tells which objects on one page of a listing are garbage, and which the page lacks.
     pub fn find_garbage(&self, question: &GarbageQuestion) -> GarbageAnswer {
         let (names, covers) = (BTreeSet::from_iter(&question.names), &question.covers);
         let is_unlisted = |(id, segment): &(&SegmentId, &SegmentRecord)| {

@@ -13,7 +13,8 @@ use seam_wire::meta::SegmentState;
 use seam_wire::topic::{is_group_log, is_internal};
 use seam_wire::{RangeId, SegmentId, TopicId};
 
-/// The search for a range's oldest records without an object passes this many empty segments.
+/// The search for a range's oldest records without an object skips at most this many empty
+/// segments.
 const MAX_EMPTY_SEGMENTS: usize = 16;
 
 /// Returns for how many milliseconds the leader hands out one backup of this size: as long as it
@@ -22,11 +23,11 @@ pub fn backup_reuse_ms(bytes: usize) -> u64 {
     (bytes as u64 * 1000 / (64 << 10)).min(30 * 60_000)
 }
 
-/// How far the objects that one state names reach.
+/// The time up to which a restore from one state has all records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RestorePoint {
-    /// They have all records that topics with a bucket acknowledged before this Unix time. It is 0
-    /// if some of these topics may lack records of any age.
+    /// The state's objects have all records that topics with a bucket acknowledged before this Unix
+    /// time. It is 0 if some of these topics may lack records of any age.
     pub unix_ms: u64,
     /// The topic that is furthest behind. `None` if no topic has a bucket.
     pub topic: Option<TopicId>,
@@ -42,13 +43,14 @@ pub struct Restored {
     pub empty_topics: Vec<String>,
     /// Number of consumer groups that have objects.
     pub groups: u64,
-    /// Number of groups that had none or too few, and are gone.
+    /// Number of groups that are gone, because their objects did not suffice to replay their logs.
     pub lost_groups: u64,
 }
 
 impl Meta {
-    /// Returns how far a restore from this state reaches, at the Unix time `now_ms`. A head counts
-    /// as no older than its topic allows, unless `rolls_late` says so or its primary has failed.
+    /// Returns how far a restore from this state reaches, at the Unix time `now_ms`. It assumes
+    /// that a head's records are younger than its roll age, unless `rolls_late` is true for it or
+    /// its primary has failed.
     pub(crate) fn restore_point(
         &self,
         now_ms: u64,

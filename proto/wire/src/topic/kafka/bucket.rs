@@ -59,7 +59,8 @@ pub fn uploads_against_key(config: &TopicConfig) -> bool {
     config.uploads() && config.kafka.get(NO_COPIES).is_some_and(is_true)
 }
 
-/// Refuses `edits`, which make `new` of `old`, if they could mislead their author.
+/// Refuses `edits`, which turn `old` into `new`, if the topic would upload against
+/// `remote.log.copy.disable`, or if a mere reset would end its uploads.
 pub fn check(edits: &KafkaEdits, old: &TopicConfig, new: &TopicConfig) -> Result<(), String> {
     if uploads_against_key(new) {
         return Err(format!(

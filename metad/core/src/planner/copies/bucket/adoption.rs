@@ -1,7 +1,8 @@
 //! Decides which history of the cluster may write to the bucket, and which topics may use it.
 //!
-//! A cluster that was founded again only reads the bucket, so a drill disturbs nobody. An operator
-//! ends that. The first backup of the new lineage then makes the old one yield.
+//! A cluster that was founded again only reads the bucket, so a drill disturbs nobody. It writes
+//! once an operator adopts the bucket. The old cluster stops writing when it lists the first backup
+//! of the new lineage.
 
 use crate::planner::copies::Copies;
 use crate::planner::requests::{invalid, unavailable};
@@ -16,8 +17,8 @@ use seam_wire::{TopicId, WireError};
 /// An adoption goes by listings that are at most this old.
 const FRESH_MS: u64 = 2_000;
 
-/// Returns the backup of a history that has a better claim to the bucket: a later founding, or a
-/// future of this one that metad has lost.
+/// Returns a backup which shows that this cluster must not write to the bucket. It comes from a
+/// later founding, or has a newer state of this lineage than metad has now.
 pub(super) fn rival(cx: Context<'_>, backups: &BackupListing) -> Option<DatedName> {
     let now = cx.meta.history_point()?;
     let ahead = backups.own.filter(|it| it.version > now.version);

@@ -1,7 +1,8 @@
 //! Has nodes read committed objects: before the last copies go (invariant B2), when a reader or a
 //! sweep suspects one, and now and then while one is marked as bad.
 //!
-//! Only two nodes together condemn an object, and one clears it. A job that fails says nothing.
+//! Such a reading is an audit. metad marks an object as bad only if two nodes find it so, and
+//! clears the mark if one finds it sound. A job that fails says nothing about the object.
 
 use super::workers::{Failures, JobKind};
 use super::{BucketWork, JobId, Work};
@@ -47,7 +48,7 @@ impl Copies {
         let audits = &mut self.bucket.audits;
         audits.retain(|id, audit| object_of(*id) == Some(audit.object));
         for id in self.ledger.queue(Task::ReadObject).take(MAX_SUSPECTS) {
-            // The ledger is late for a reading that has only just passed.
+            // The ledger still asks for a reading that has just passed, until the next assessment.
             if !self.dirty.contains(&id) {
                 self.bucket.begin_audit(cx, id, MAX_SUSPECTS);
             }

@@ -14,7 +14,8 @@ use seam_wire::{NodeId, SegmentId, Tick};
 use serde::Deserialize;
 use std::collections::VecDeque;
 
-/// The leader remembers the restore points of this many sweeps. A backup is younger than that.
+/// The leader notes a restore point every `sweep_ms`, and keeps this many. They must reach back to
+/// the state in the next backup.
 const MAX_POINTS: usize = 4096;
 
 /// The table `[bucket]` of metad's settings. It is not replicated, so members may differ.
@@ -25,8 +26,8 @@ pub struct BucketSettings {
     /// Milliseconds between two backups of metad in the bucket. A large state is backed up less
     /// often, but at least twice an hour.
     pub backup_ms: u64,
-    /// Milliseconds of uptime for which the bucket keeps backups, 24 in all. Deleted records stay
-    /// in the bucket for as long, and up to an eighth longer.
+    /// The bucket keeps about 24 backups, spread over this many milliseconds of uptime. Deleted
+    /// records stay in the bucket for as long, and up to an eighth longer.
     pub keep_ms: u64,
 }
 
@@ -59,7 +60,7 @@ pub(super) struct Backups {
     put_at: Tick,
     /// The node that has had the last put. The nodes take turns, so each shows that it can write.
     last_writer: Option<NodeId>,
-    /// The backups that were not read back.
+    /// The attempts in a row that have left no sound backup.
     pub failures: Failures,
     /// The restore point at some versions of the state, oldest first.
     points: VecDeque<(u64, RestorePoint)>,
@@ -69,14 +70,14 @@ pub(super) struct Backups {
 }
 
 impl Backups {
-    /// Returns the restore point of the state as of the last sweep.
+    /// Returns the restore point that the leader has noted last.
     pub fn present_point(&self) -> Option<RestorePoint> {
         Some(self.points.back()?.1)
     }
 }
 
 impl BucketWork {
-    /// Notes the present restore point, and has a backup recorded that is read back.
+    /// Notes the present restore point, and proposes to record a backup that a node has read back.
     pub(super) fn sweep_backups(&mut self, cx: Context<'_>, rolls: &Rolls, out: &mut Outbox) {
         let rolls_late = |id: SegmentId| {
             let candidates = &cx.meta.record(id).candidates;

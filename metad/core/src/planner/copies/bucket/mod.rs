@@ -132,7 +132,8 @@ impl Copies {
         };
         let is_known_failure =
             matches!(result, JobResult::Failed(_)) && self.bucket.has_failed(&task);
-        // One object that the store refuses, such as an archived one, must not discredit the nodes.
+        // The store may refuse just one object, such as an archived one. Its repeated failures must
+        // not count against the nodes.
         if let Some(worker) = self
             .bucket
             .workers
@@ -156,8 +157,9 @@ impl Copies {
         }
     }
 
-    /// Does the periodic work: finds the uploads and audits that are due, and proposes what the
-    /// backups and returning topics need. `outputs` are those of the passes that are built.
+    /// Does the periodic work: finds the uploads and audits that are due, records backups, and
+    /// forgets the objects of topics that have left the bucket. `outputs` are the segments that
+    /// passes have built and not yet swapped in.
     pub fn sweep_bucket(
         &mut self,
         cx: Context<'_>,

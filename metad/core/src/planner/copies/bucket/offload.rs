@@ -1,4 +1,4 @@
-//! Adds what a segment's object means to its assessment: when the holders are dropped, when their
+//! Plans the tasks for a segment that has an object: when its holders are dropped, when their
 //! copies go, and when the object is read again or replaced.
 //!
 //! An offload deletes nothing: the copies become spares. They go only after a new reading of the
@@ -18,9 +18,9 @@ use seam_wire::{RangeId, SegmentId, Tick};
 
 /// Nodes read a bad object again no faster than this, because somebody may have put it back.
 const RECHECK_BYTES_PER_MS: u64 = 1 << 10;
-/// A roll frees at most this many segments at once. A scan finds any others.
+/// After a roll, the leader assesses at most this many older segments. A scan finds any others.
 const MAX_FREED_BY_ROLL: usize = 64;
-/// One sweep has metad forget the objects of at most this many ranges.
+/// The leader has the objects of at most this many ranges forgotten in each `sweep_ms`.
 const MAX_RETURNS: usize = 64;
 
 impl Survey<'_> {
@@ -62,8 +62,8 @@ impl Survey<'_> {
         (reading.object == object).then_some(reading.at)
     }
 
-    /// Makes `deletion` due if the object of this offloaded segment can stand for its copies, and
-    /// else what must happen first.
+    /// Makes `deletion` due if the newest backup names this offloaded segment's object, and a node
+    /// has read that lately. Otherwise it awaits the backup, or makes the reading due.
     pub(in crate::planner::copies) fn plan_freeing(&self, found: &mut Assessment, deletion: Task) {
         let (Some(stored), bucket) = (&self.segment.object, &self.cx.meta.bucket) else {
             return;
@@ -99,7 +99,7 @@ impl Copies {
         command: &Command,
     ) {
         match command {
-            // The segments before it may no longer keep the producer table.
+            // An older segment may be offloaded once a newer one provides the producer table.
             Command::CommitRoll(roll) if cx.meta.bucket.is_used => {
                 let prior = |id: &SegmentId| cx.meta.sealed(*id)?.prior;
                 let older = std::iter::successors(prior(&roll.segment), prior);
@@ -137,7 +137,8 @@ impl Copies {
         }
     }
 
-    /// Returns none while the bucket fails, because nobody repairs a spare or reads from it first.
+    /// Returns the offloads that are due. There are none while the bucket fails, because an offload
+    /// makes readers depend on the bucket, and ends the repair of the copies.
     pub(super) fn due_offloads(&self, cx: Context<'_>) -> Vec<CopyChange> {
         let works = self.bucket_obstacle(cx).is_none();
         let due = self.ledger.queue(Task::Offload).take(MAX_CHANGES);

@@ -1,7 +1,7 @@
 //! Has one node upload a segment and another read it back, and commits the object (invariant B1).
 //!
-//! The leader keeps nothing of an unfinished upload. The next leader starts it again, and the
-//! sweep later finds the first object to be garbage.
+//! metad commits nothing about an unfinished upload. The next leader starts it again, and the sweep
+//! later finds the first object to be garbage.
 
 use super::workers::{Failures, JobKind};
 use super::{BucketWork, JobId, Work};
@@ -82,8 +82,8 @@ fn waiting(cx: Context<'_>, range: RangeId) -> impl Iterator<Item = SegmentId> {
 }
 
 impl Copies {
-    /// Makes the uploads those that are due now: of the next segments of each range, in the place
-    /// of bad objects, and of those `outputs` whose range has objects.
+    /// Rebuilds the queue of uploads. First come the `outputs` whose range has objects, then the
+    /// segments with bad objects, and then the next segments of each range.
     pub(super) fn refresh_uploads(&mut self, cx: Context<'_>, outputs: &[(SegmentId, Digest)]) {
         let old = std::mem::take(&mut self.bucket.uploads);
         self.bucket.upload_queue.clear();

@@ -1,8 +1,8 @@
 //! Keeps each node's jobs and failures, and has it show that its bucket is the cluster's.
 //!
-//! A node gets jobs only while its last listing had the newest backup that metad has recorded. So
-//! a wrong address, an unmounted folder and an emptied bucket all stop the work, and condemn no
-//! object.
+//! A node gets other jobs than probes only while its last listing had the newest backup that metad
+//! has recorded. So a wrong address, an unmounted folder and an emptied bucket all stop the work,
+//! and make no object count as bad.
 
 use super::{BucketWork, Work};
 use crate::planner::{Context, Outbox};
@@ -15,11 +15,12 @@ use std::collections::BTreeMap;
 
 /// A node has at most this many jobs of one kind.
 const MAX_JOBS: usize = 32;
-/// It gets no further one once it has the first number of them, and they have the second size.
+/// A count and a size in bytes. A node gets no further job of a kind once its jobs reach both.
 const FULL_LOAD: (usize, u64) = (2, 64 << 20);
 /// The wait after a failure doubles at most this often.
 const MAX_DOUBLINGS: u32 = 4;
-/// It grows further while attempts waste more than this, to about an hour for each GiB.
+/// If an attempt leaves garbage, the longest wait grows by a millisecond for this many bytes. That
+/// is about an hour for each GiB.
 const WASTED_BYTES_PER_MS: u64 = 300;
 /// Operators hear of a kind of job once it has failed this often in a row.
 const PERSISTENT_FAILURES: u32 = 2;
@@ -60,7 +61,8 @@ pub(super) struct Failures {
 }
 
 impl Failures {
-    /// Failures during a wait count as one, because the jobs have run side by side.
+    /// Counts a failure, and starts the next wait. Failures during a wait count as one, because the
+    /// jobs have run side by side.
     pub fn note(&mut self, cx: Context<'_>, why: &str) {
         self.note_costly(cx, why, 0);
     }
@@ -78,6 +80,7 @@ impl Failures {
         self.why = format!("{why:.MAX_TEXT_CHARS$}");
     }
 
+    /// Returns whether there are enough failures to tell operators of them.
     pub fn persist(&self) -> bool {
         self.count >= PERSISTENT_FAILURES
     }
@@ -206,7 +209,7 @@ impl BucketWork {
         if is_ours {
             let period_ms = cx.timing.bucket.backup_ms;
             worker.probe_at = at.after_ms(period_ms);
-            // A failure that no job has tested for so long says nothing any more.
+            // The leader forgets a failure if no job of its kind has run for three periods.
             let is_recent = |it: &Failures| at < it.retry_at.after_ms(period_ms.saturating_mul(3));
             let busy = Vec::from_iter(worker.jobs.values().map(|it| JobKind::of(&it.task)));
             // The end of an outage also ends all failures that it has caused.
