@@ -76,10 +76,11 @@ pub enum OpsError {
     /// metad stopped answering during a removal.
     #[error("cannot follow the removal, whose order stays")]
     RemovalUnobserved(#[source] seamlog::Error),
-    /// No running node has a bucket, and the cluster has never used one.
+    /// No running node has a bucket, and no topic needs one.
     #[error(
         "this cluster has no bucket: set bucket.url for each node, as docs/operating/bucket.md \
-         shows, or start a local cluster with `seam dev up --bucket`"
+         shows, or start a local cluster with `seam dev up --bucket`; after an upgrade from 0.2, \
+         also run `seam cluster finish-upgrade`"
     )]
     NoBucket,
     /// The cluster does not write to its bucket. Holds the reason and the remedy.

@@ -119,9 +119,12 @@ impl Survey<'_> {
             if !matches!(copy.condition, Missing | Damaged) {
                 continue;
             }
-            found.findings.push(Finding::ToFill(copy.node));
-            if self.needs_bucket() {
-                found.findings.push(Finding::ToDownload(copy.node));
+            // A fill from a lost object only searches for holes, so nobody should wait for it.
+            if !self.needs_bucket() {
+                found.findings.push(Finding::ToFill(copy.node));
+            } else if !self.is_unreadable() {
+                let download = [Finding::ToFill(copy.node), Finding::ToDownload(copy.node)];
+                found.findings.extend(download);
             }
             if disputed || copy.keeps_failing() || self.is_unreadable() {
                 found.findings.push(Finding::Hopeless(copy.node));

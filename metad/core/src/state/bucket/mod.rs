@@ -88,6 +88,13 @@ impl Meta {
         &self.bucket.backups
     }
 
+    /// Returns whether a topic uploads, or still has objects. If not, the nodes may do without the
+    /// bucket.
+    pub(crate) fn needs_bucket(&self) -> bool {
+        let has_objects = self.holdings.uploaded.range(..).next().is_some();
+        self.bucket.is_used && (has_objects || self.uploading_ranges().next().is_some())
+    }
+
     pub(super) fn change_bucket(&mut self, step: &BucketStep) -> CommandResult {
         match *step {
             BucketStep::RecordBackup { backup, keep_ms } => {

@@ -149,6 +149,9 @@ fn a_lost_object_without_copies_is_unreadable_until_it_is_put_back() {
     fleet.until(5_000, |it| it.health().unreadable == 1);
     assert!(fleet.wait("objects-damaged").contains("1 object"));
     assert_eq!(fleet.loss_ms(), None);
+    fleet.until(5_000, |it| !it.rig.view(1).holders.is_empty());
+    fleet.run(1_000);
+    assert_eq!(fleet.health().bytes_left, 0, "no fill can succeed");
     fleet.fake().objects = objects;
     fleet.heal(70_000);
     assert!(fleet.loss_ms().is_some());
@@ -291,6 +294,22 @@ fn without_the_bucket_a_topic_comes_home_if_it_fits() {
     );
     let names = Vec::from_iter(fleet.fake().objects.keys().copied());
     assert!(names.iter().all(|name| fleet.rig.meta.is_garbage(name)));
+}
+
+#[test]
+fn the_nodes_may_give_up_a_bucket_that_no_topic_needs() {
+    let mut fleet = Fleet::with_bucket();
+    fleet.set_bucket(BucketMode::On, LOCAL_AGE_MS);
+    fleet.until(8_000, |it| it.has_object(FIRST));
+    fleet.bucket = None;
+    (1..=4).for_each(|node| fleet.rig.break_session(node));
+    fleet.run(5_000);
+    assert!(fleet.wait("bucket-failing").contains("set bucket.url"));
+
+    fleet.set_bucket(BucketMode::Off, 0);
+    fleet.until(30_000, |it| it.wait("bucket-failing").is_empty());
+    let answer = format!("{:?}", fleet.set_bucket(BucketMode::On, 0));
+    assert!(answer.contains("no running node has a bucket"), "{answer}");
 }
 
 #[test]

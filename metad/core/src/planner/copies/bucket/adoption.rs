@@ -49,7 +49,9 @@ impl Copies {
         if fresh.is_empty() || (is_lost && fresh.len() < self.bucket.workers.len()) {
             self.bucket.probe_all(cx);
             let mut failures = self.bucket.workers.values().filter_map(|it| it.failure());
-            let why = failures.next().map_or("they are at it", |it| it.1);
+            let why = failures
+                .next()
+                .map_or("they have not answered yet", |it| it.1);
             return Err(unavailable(format!(
                 "the nodes must list the bucket first ({why}); try again"
             )));
@@ -105,7 +107,7 @@ impl Copies {
         old: Option<(TopicId, &TopicConfig)>,
         new: &TopicConfig,
     ) -> Result<(), WireError> {
-        if new.uploads() && !cx.meta.bucket.is_used && old.is_none_or(|it| !it.1.uploads()) {
+        if new.uploads() && !cx.meta.needs_bucket() && old.is_none_or(|it| !it.1.uploads()) {
             self.require_workers(cx)?;
         }
         let Some((topic, _)) = old.filter(|it| it.1.offloads() && !new.offloads()) else {

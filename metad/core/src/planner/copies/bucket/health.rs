@@ -61,7 +61,7 @@ impl Copies {
     }
 
     fn uses_bucket(&self, cx: Context<'_>) -> bool {
-        cx.meta.bucket.is_used || !self.bucket.workers.is_empty()
+        !self.bucket.workers.is_empty() || cx.meta.needs_bucket()
     }
 
     fn present_nodes(&self, cx: Context<'_>) -> impl Iterator<Item = (NodeId, String)> {
