@@ -134,3 +134,10 @@ pub struct Fill {
     /// The offsets whose loss an operator accepted. The copy gets a gap entry for each range.
     pub holes: Vec<Range<Offset>>,
 }
+
+impl Fill {
+    /// Returns whether the bucket is the only source.
+    pub fn is_download(&self) -> bool {
+        self.sources == [crate::bucket::OBJECT_SOURCE]
+    }
+}

@@ -10,11 +10,14 @@ use std::collections::{BTreeSet, VecDeque};
 const MAX_FILLS: usize = 4096;
 
 /// Hands out fills in the order of their arrival, and never two of one segment at once.
+/// Downloads leave one place free, so that a bucket that hangs delays no repair (invariant B4).
 #[derive(Debug, Default)]
 pub struct FillQueue {
     /// The orders that have not begun, each with the time of its arrival.
     waiting: VecDeque<(Fill, Tick)>,
     running: BTreeSet<SegmentId>,
+    /// The running fills whose only source is the bucket.
+    downloads: BTreeSet<SegmentId>,
     /// The running fills whose order is no longer the leader's latest. Their failures go
     /// unreported, because the leader would take them for the result of another order.
     outdated: BTreeSet<SegmentId>,
@@ -40,13 +43,19 @@ impl FillQueue {
         }
     }
 
-    /// Marks the oldest order as running, and returns it with the time of its arrival. Returns
-    /// `None` if none waits or `parallel` fills are running.
+    /// Marks the oldest order that may begin as running, and returns it with the time of its
+    /// arrival. Returns `None` if there is none, or if `parallel` fills are running.
     pub fn begin(&mut self, parallel: usize) -> Option<(Fill, Tick)> {
         if self.running.len() >= parallel {
             return None;
         }
-        let (fill, since) = self.waiting.pop_front()?;
+        let may_download = self.downloads.is_empty() || self.downloads.len() + 1 < parallel;
+        let may_begin = |(fill, _): &(Fill, Tick)| may_download || !fill.is_download();
+        let oldest = self.waiting.iter().position(may_begin)?;
+        let (fill, since) = self.waiting.remove(oldest)?;
+        if fill.is_download() {
+            self.downloads.insert(fill.segment);
+        }
         self.running.insert(fill.segment);
         Some((fill, since))
     }
@@ -54,6 +63,7 @@ impl FillQueue {
     /// Ends a running fill. Keeps its failure for the next report, unless the fill is outdated.
     pub fn end(&mut self, segment: SegmentId, failure: Option<FailedFill>) {
         self.running.remove(&segment);
+        self.downloads.remove(&segment);
         if !self.outdated.remove(&segment) {
             self.failed.extend(failure);
         }

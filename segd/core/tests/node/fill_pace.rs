@@ -1,7 +1,8 @@
 //! Tests the queue and the ceiling of fills.
 
+use seam_wire::bucket::OBJECT_SOURCE;
 use seam_wire::copies::{FailedFill, Fill, Inventory};
-use seam_wire::{SegmentId, Tick};
+use seam_wire::{NodeId, SegmentId, Tick};
 use segd_core::fill::{FillQueue, step_cost};
 use segd_core::pace::{Ceilings, Lane, Pace};
 
@@ -98,4 +99,25 @@ fn a_fill_is_listed_until_it_ends_and_none_begins_without_a_leader() {
     queue.on_session_ended();
     assert_eq!(fail(&mut queue, SegmentId(1)), (0, Vec::new()));
     assert_eq!(queue.begin(2), None);
+}
+
+#[test]
+fn downloads_from_a_hanging_bucket_leave_a_place_for_a_repair() {
+    let mut queue = FillQueue::default();
+    let order = |segment, source| Fill {
+        segment: SegmentId(segment),
+        sources: vec![source],
+        digest: None,
+        holes: Vec::new(),
+    };
+    let begin = |queue: &mut FillQueue| queue.begin(3).map(|(fill, _)| fill.segment.0);
+    (1..=8).for_each(|segment| queue.push(Tick(0), order(segment, OBJECT_SOURCE)));
+    assert_eq!(
+        [(); 3].map(|()| begin(&mut queue)),
+        [Some(1), Some(2), None]
+    );
+    queue.push(Tick(0), order(9, NodeId(1)));
+    assert_eq!(begin(&mut queue), Some(9));
+    queue.end(SegmentId(1), None);
+    assert_eq!(begin(&mut queue), Some(3));
 }

@@ -9,7 +9,6 @@ use super::ledger::Task;
 use super::{Copies, copies_of};
 use crate::planner::{Context, Nodes};
 use crate::state::records::SegmentRecord;
-use seam_wire::bucket::OBJECT_SOURCE;
 use seam_wire::copies::{CopyOrder, CopyState, FailedFill, Fill};
 use seam_wire::{NodeId, SegmentId, Tick, backoff};
 use std::collections::BTreeSet;
@@ -120,15 +119,11 @@ impl Copies {
         }
         for order in &orders {
             match *order {
-                CopyOrder::Fill(Fill {
-                    segment,
-                    ref sources,
-                    ..
-                }) => {
+                CopyOrder::Fill(ref fill @ Fill { segment, .. }) => {
                     let order = FillOrder {
                         holders_version: cx.meta.record(segment).holders_version,
                         outdated: false,
-                        is_download: *sources == [OBJECT_SOURCE],
+                        is_download: fill.is_download(),
                     };
                     self.inventory_mut(node).ordered.insert(segment, order);
                 }
