@@ -278,8 +278,12 @@ impl Chains {
     /// Returns the end of the run of sealed segments at the start of `range`, or `None` if its
     /// first segment is not sealed. Reads below that end do not need the head.
     pub fn sealed_end(&self, range: RangeId) -> Option<Offset> {
-        let chain = self.ranges.get(&range)?.chain.iter();
-        Some(chain.map_while(|(_, id)| self.decision(*id)).last()?.end)
+        let index = self.ranges.get(&range)?;
+        let (_, last) = match index.open.first() {
+            Some(open) => index.chain.range(..open).next_back(),
+            None => index.chain.last(),
+        }?;
+        Some(self.decision(*last)?.end)
     }
 
     /// Returns the segment of `offset` if missing copies would explain why nobody serves it: it is
