@@ -9,9 +9,9 @@ use seam_service::metrics::Registry;
 use seam_service::settings::SettingsArgs;
 use seam_wire::bucket::{DatedName, Folder};
 use seam_wire::codec;
-use std::fs::OpenOptions;
+use std::fs::{OpenOptions, Permissions};
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -86,13 +86,13 @@ async fn fetch(args: &Args, file: &Path) -> anyhow::Result<()> {
     let before_ms = args
         .before
         .map_or(u64::MAX, |it| it.as_millisecond().max(0) as u64);
-    let passes = |name: &DatedName, why: &ObjectError| {
+    let warn = |name: &DatedName, why: &ObjectError| {
         eprintln!(
-            "Warning: the fetch passes {}: {why}",
+            "Warning: the fetch skips {}: {why}",
             name.path(Folder::Backups)
         );
     };
-    let fetched = fetch_backup(&remote, args.cluster.as_deref(), before_ms, passes).await;
+    let fetched = fetch_backup(&remote, args.cluster.as_deref(), before_ms, warn).await;
     let fetched = fetched.with_context(|| format!("cannot fetch a backup from {url}"))?;
     // The backup holds the verifiers of the users' passwords.
     let mut options = OpenOptions::new();
@@ -102,7 +102,13 @@ async fn fetch(args: &Args, file: &Path) -> anyhow::Result<()> {
         .truncate(true)
         .mode(0o600)
         .open(file);
-    let written = opened.and_then(|mut it| it.write_all(&codec::store(&fetched)));
+    let written = opened.and_then(|mut it| {
+        // A file that exists keeps its mode when it is opened.
+        if it.metadata()?.is_file() {
+            it.set_permissions(Permissions::from_mode(0o600))?;
+        }
+        it.write_all(&codec::store(&fetched))
+    });
     written.with_context(|| format!("cannot write {}", file.display()))?;
     let time = jiff::Timestamp::from_second((fetched.name.unix_ms / 1000) as i64)?;
     println!(

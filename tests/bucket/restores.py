@@ -97,6 +97,7 @@ def large_restore():
             sealed = lambda total: total["uploaded"]["segments"] + total["pending"]["segments"]
             while sealed(cluster.bucket()["total"]) < wanted:
                 assert writer.runs(), writer.log.read_text()
+                assert time.monotonic() < began + 7200, "the segments do not come"
                 time.sleep(1)
             acks = [it.split() for it in writer.finish() if it.startswith("many ")]
         cluster.flush()
@@ -106,7 +107,9 @@ def large_restore():
         cluster.lose_all_disks()
 
         began = time.monotonic()
+        Path("backup").touch(0o644)
         run(PROGRAMS / "segd", "--fetch-backup", "backup", "--bucket", URL)
+        check("only its owner may read the backup", Path("backup").stat().st_mode & 0o77 == 0)
         run(*metad(1, "--force-new-cluster", "--from-file", "backup"))
         cluster.start_again()
         started_s = time.monotonic() - began

@@ -196,7 +196,7 @@ impl World {
         let kept = self.meta.kept_backups().last().map(|it| it.name.version);
         assert!(
             Some(fetched.name.version) >= kept,
-            "B5: the fetch passes the newest kept backup"
+            "B5: the fetch skips the newest kept backup"
         );
         let snapshot = backup::snapshot_of(&fetched.backup).expect("it was restored");
         let old = Meta::restore(snapshot).expect("it was restored");
