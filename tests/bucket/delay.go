@@ -1,20 +1,29 @@
 // This proxy holds each HTTP/1.1 request back, as the way to a distant store would. The kernel
 // splices the bodies and the answers, so it limits no bandwidth and takes little processor time.
 //
-//	delay UPSTREAM 50ms      prints the address at which it listens
+//	delay UPSTREAM 50ms          prints the address at which it listens
+//	delay UPSTREAM 50ms cache    also repeats the answers to gets of segments from its memory
+//
+// A distant store takes none of the cluster's processor time. With the cache, this one takes little.
 package main
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
 	"log"
 	"net"
+	"net/http"
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
+
+// The whole answers to gets, by path and range. No object ever changes.
+var answers sync.Map
 
 func main() {
 	delay, err := time.ParseDuration(os.Args[2])
@@ -25,7 +34,7 @@ func main() {
 	for {
 		client, err := listener.Accept()
 		must(err)
-		go relay(client, os.Args[1], delay)
+		go relay(client, os.Args[1], delay, len(os.Args) > 3)
 	}
 }
 
@@ -35,7 +44,7 @@ func must(err error) {
 	}
 }
 
-func relay(client net.Conn, upstream string, delay time.Duration) {
+func relay(client net.Conn, upstream string, delay time.Duration, caches bool) {
 	defer client.Close()
 	server, err := net.Dial("tcp", upstream)
 	if err != nil {
@@ -53,6 +62,12 @@ func relay(client net.Conn, upstream string, delay time.Duration) {
 			return
 		}
 		time.Sleep(delay)
+		if caches {
+			if answer := cached(head, upstream); answer != nil {
+				client.Write(answer)
+				continue
+			}
+		}
 		// Only what the reader has not buffered yet can be spliced.
 		early := make([]byte, min(length, int64(requests.Buffered())))
 		io.ReadFull(requests, early)
@@ -63,6 +78,34 @@ func relay(client net.Conn, upstream string, delay time.Duration) {
 			return
 		}
 	}
+}
+
+// cached returns the store's answer if the request gets a part of a segment, and succeeds.
+func cached(head []byte, upstream string) []byte {
+	request, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(head)))
+	if err != nil || request.Method != "GET" || !strings.Contains(request.URL.Path, "/segments/") {
+		return nil
+	}
+	key := request.URL.Path + request.Header.Get("Range")
+	if answer, found := answers.Load(key); found {
+		return answer.([]byte)
+	}
+	server, err := net.Dial("tcp", upstream)
+	if err != nil {
+		return nil
+	}
+	defer server.Close()
+	server.Write(head)
+	var answer bytes.Buffer
+	response, err := http.ReadResponse(bufio.NewReader(server), request)
+	if err != nil || response.StatusCode != http.StatusPartialContent {
+		return nil
+	}
+	if response.Write(&answer) != nil {
+		return nil
+	}
+	answers.Store(key, answer.Bytes())
+	return answer.Bytes()
 }
 
 // readHead returns the head of the next request, and the length of its body.

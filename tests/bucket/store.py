@@ -28,8 +28,8 @@ KEY_ID, KEY = f"id{SECRET}", f"key{SECRET}"
 class Store:
     """Has one private bucket. Programs that start within `with` find it in their environment."""
 
-    def __init__(self, delay_ms=0):
-        self.delay_ms, self.port = delay_ms, free_port()
+    def __init__(self, delay_ms=0, caches=False):
+        self.delay_ms, self.caches, self.port = delay_ms, caches, free_port()
 
     def __enter__(self):
         with contextlib.ExitStack() as stack:
@@ -43,7 +43,8 @@ class Store:
             self.server.until("the store takes a bucket", self.makes_bucket)
             if self.delay_ms:
                 run("go", "build", "-o", "store/delay", Path(__file__).with_name("delay.go"))
-                proxy = Background("delay", "store/delay", address, f"{self.delay_ms}ms")
+                proxy = Background("delay", "store/delay", address, f"{self.delay_ms}ms",
+                                   *["cache"] * self.caches)
                 stack.enter_context(proxy).until("the proxy listens", proxy.lines)
                 address = proxy.lines()[0]
             stack.enter_context(variables(
