@@ -22,6 +22,7 @@ pub mod io;
 mod load;
 mod marks;
 pub mod node;
+pub mod object_error;
 pub mod pace;
 pub mod primary;
 pub mod quorum;

@@ -2,6 +2,7 @@
 
 use super::{Bucket, ObjectError};
 use seam_wire::bucket::{BucketJob, BucketReport, BucketTask, JobResult};
+use segd_core::object_error::Verdict;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio::time::{Duration, Instant};
@@ -116,13 +117,12 @@ impl Bucket {
         Ok(JobResult::Bad(why))
     }
 
-    /// Returns `error` as `Ok` if it is the object's fault. A missing object counts only while the
-    /// bucket has the cluster's backups, because a missing bucket gives the same answer.
+    /// Returns `error` as `Ok` if it is the object's fault.
     pub(super) async fn prove(&self, error: ObjectError) -> Result<ObjectError, ObjectError> {
-        match error {
-            ObjectError::NotFound => self.own_backups().await.map(|_| error),
-            ObjectError::Damaged(_) => Ok(error),
-            ObjectError::Unreachable(_) => Err(error),
+        match error.verdict() {
+            Verdict::Bad => Ok(error),
+            Verdict::BadIfBackupsListed => self.own_backups().await.map(|_| error),
+            Verdict::Unknown => Err(error),
         }
     }
 }

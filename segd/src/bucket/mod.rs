@@ -19,7 +19,8 @@ mod upload;
 
 pub use fetch::fetch_backup;
 pub use reader::ObjectReader;
-pub use remote::{ObjectError, Remote};
+pub use remote::Remote;
+pub use segd_core::object_error::ObjectError;
 
 use crate::SegdConfig;
 use crate::background::Background;

@@ -1,12 +1,9 @@
-//! The calls of the object store, each with a limit on its time, and their errors.
-//!
-//! Only wrong bytes count as damage. A request that fails says nothing about an object.
+//! The calls of the object store, each with a limit on its time.
 
-use super::BucketMetrics;
+use super::{BucketMetrics, ObjectError};
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
-use seam_wire::traps::{self, Trap};
 use segd_bucket::{Listed, ObjectStore, StoreError};
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,29 +12,6 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 /// A put fails if the store takes no piece for this many timeouts. It sends several at once.
 const PUT_TIMEOUTS: u32 = 3;
-
-/// Why a node could not read an object.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ObjectError {
-    /// The store may also say this if the node has the wrong bucket.
-    #[error("the bucket has no such object")]
-    NotFound,
-    #[error("the object is damaged: {0}")]
-    Damaged(String),
-    /// The object may be sound.
-    #[error("{0}")]
-    Unreachable(String),
-}
-
-impl ObjectError {
-    pub(super) fn cut_at(position: u64) -> ObjectError {
-        ObjectError::Damaged(format!("it lacks byte {position}"))
-    }
-
-    pub(super) fn damaged(why: impl ToString) -> ObjectError {
-        ObjectError::Damaged(why.to_string())
-    }
-}
 
 /// A handle of the store. Its clones share the connections.
 #[derive(Clone)]
@@ -61,13 +35,7 @@ impl Remote {
     /// Returns these bytes of an object, or as many as it has.
     pub async fn get_front(&self, name: &str, bytes: Range<u64>) -> Result<Bytes, ObjectError> {
         self.metrics.bucket_requests.inc();
-        let found = self.in_time(self.objects.get(name, bytes.clone())).await;
-        let mut found = found.map_err(|error| match error {
-            ObjectError::Unreachable(why) if traps::active(Trap::TimeoutIsDamage) => {
-                ObjectError::Damaged(why)
-            }
-            other => other,
-        })?;
+        let mut found = self.in_time(self.objects.get(name, bytes.clone())).await?;
         self.metrics.bucket_get_bytes.inc_by(found.len() as u64);
         found.truncate((bytes.end - bytes.start) as usize);
         Ok(found)
@@ -161,6 +129,6 @@ impl Remote {
             None => "the bucket gives no answer within bucket.timeout_ms".to_owned(),
         };
         self.metrics.bucket_failures.inc();
-        Err(ObjectError::Unreachable(why))
+        Err(ObjectError::request_failed(why))
     }
 }

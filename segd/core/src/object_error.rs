@@ -1,0 +1,55 @@
+//! Says which failures of a reading count against an object in the bucket (invariant B5).
+//!
+//! Only wrong bytes count, or a missing object while the bucket has the cluster's backups. A
+//! request that fails or times out says nothing about an object.
+
+use seam_wire::traps::{self, Trap};
+
+/// Why a node could not read an object.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ObjectError {
+    /// The store may also say this if the node has the wrong bucket.
+    #[error("the bucket has no such object")]
+    NotFound,
+    #[error("the object is damaged: {0}")]
+    Damaged(String),
+    /// The object may be sound.
+    #[error("{0}")]
+    Unreachable(String),
+}
+
+/// What an [`ObjectError`] proves about its object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Bad,
+    /// The node must list the cluster's backups first, because a missing bucket gives the same
+    /// answer as a missing object.
+    BadIfBackupsListed,
+    Unknown,
+}
+
+impl ObjectError {
+    pub fn cut_at(position: u64) -> ObjectError {
+        ObjectError::Damaged(format!("it lacks byte {position}"))
+    }
+
+    pub fn damaged(why: impl ToString) -> ObjectError {
+        ObjectError::Damaged(why.to_string())
+    }
+
+    /// Returns the error of a request that the store has refused, or has not answered in time.
+    pub fn request_failed(why: String) -> ObjectError {
+        if traps::active(Trap::TimeoutIsDamage) {
+            return ObjectError::Damaged(why);
+        }
+        ObjectError::Unreachable(why)
+    }
+
+    pub fn verdict(&self) -> Verdict {
+        match self {
+            ObjectError::NotFound => Verdict::BadIfBackupsListed,
+            ObjectError::Damaged(_) => Verdict::Bad,
+            ObjectError::Unreachable(_) => Verdict::Unknown,
+        }
+    }
+}
