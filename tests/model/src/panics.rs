@@ -10,7 +10,7 @@ static MESSAGE: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 /// Runs `work`. If it panics, returns the location and the message instead of printing them.
-/// Panics elsewhere in the process are printed as usual.
+/// Panics elsewhere in the process are printed as usual. `work` may call this function too.
 pub fn catch<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
@@ -22,8 +22,8 @@ pub fn catch<T>(work: impl FnOnce() -> T) -> Result<T, String> {
             });
         }));
     });
-    MESSAGE.set(Some(String::new()));
+    let outer = MESSAGE.replace(Some(String::new()));
     let result = panic::catch_unwind(AssertUnwindSafe(work));
-    let message = MESSAGE.take();
+    let message = MESSAGE.replace(outer);
     result.map_err(|_| message.unwrap_or_default())
 }

@@ -4,11 +4,14 @@
 //! planner. `disks` follows one node through starts from any disk, with its real identity file and
 //! metad's real verdicts. The rest of a node is a few lines in each model.
 //!
-//! `objects` follows one sealed segment into the bucket, with metad's real state and planner.
+//! `objects` follows one sealed segment into the bucket, with metad's real state and planner, and
+//! the node's real verdict on a reading. `swaps` follows one pass of compaction in a range with a
+//! bucket, with the same state and planner.
 //!
 //! `commits` follows one producer's transactions, with the real coordinator, producer table and
 //! filter. `reads` follows one reader across a pass, with the real filter and rewriter.
 
+mod bucket;
 mod commits;
 mod copies;
 mod disks;
@@ -17,6 +20,7 @@ mod leader;
 mod metas;
 mod objects;
 mod reads;
+mod swaps;
 
 pub use explore::SmallReport;
 
@@ -69,8 +73,15 @@ pub const SMALL: &[SmallModel] = &[
             (Trap::FreeBeforeBackup, "B2"),
             (Trap::SweepTakesUnnamed, "B3"),
             (Trap::SweepBeforeBackup, "B3"),
+            (Trap::TimeoutIsDamage, "B5"),
         ],
         check: |more| explore::explore(objects::Objects::new(), 2 + more),
+    },
+    SmallModel {
+        name: "swaps",
+        about: "a range is uploaded, compacted and backed up, and all disks burn at any moment",
+        catches: &[(Trap::SwapBeforeUpload, "B5")],
+        check: |more| explore::explore(swaps::Swaps::new(2 + u64::from(more)), 1),
     },
     SmallModel {
         name: "commits",

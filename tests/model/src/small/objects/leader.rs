@@ -3,28 +3,40 @@
 //! Two nodes answer its jobs until it has nothing more to order. Each put succeeds, so the model
 //! learns which steps the leader demands, and decides itself when they happen and how they end.
 
+use crate::small::bucket::{DIGEST, NODES, ROUNDS, heartbeat};
 use crate::small::metas::SEGMENT;
 use metad_core::{
-    Answer, BucketStep, Command, CopyChange, CopyStep, Effect, Heartbeat, Input, InventoryPage,
-    Meta, Planner, PlannerTiming, ReplyId, SessionId,
+    Answer, BucketStep, Command, CopyChange, CopyStep, Effect, Input, Meta, Planner, PlannerTiming,
+    ReplyId,
 };
 use seam_wire::admin::AdminChange;
 use seam_wire::bucket::{BackupListing, BucketReport, BucketTask, JobResult, ObjectName};
-use seam_wire::copies::{CopyOrder, CopyState, Digest, Inventory};
+use seam_wire::copies::{CopyOrder, CopyState, Inventory};
 use seam_wire::{Machine, NodeId, Tick};
+use segd_core::object_error::{ObjectError, Verdict};
 
-/// The node that has the segment's copy, and the other one.
-pub const NODES: [NodeId; 2] = [NodeId(1), NodeId(2)];
-pub const DIGEST: Digest = Digest(1);
-/// A probe, a put, a reading and their commit take fewer heartbeats than this.
-const ROUNDS: u64 = 9;
+const SOUND: JobResult = JobResult::Sound {
+    footer_at: 0,
+    largest_ms: 0,
+};
+
+/// How the bucket answers a get of the committed object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Get {
+    Sound,
+    WrongBytes,
+    NotFound,
+    /// The bucket has gone away since the node's probe.
+    TimedOut,
+    /// The bucket has been renamed since the node's probe, so it has no object and no backup.
+    Renamed,
+}
 
 /// What the nodes find.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Findings {
     pub has_copy: bool,
-    /// The committed object is missing or damaged.
-    pub is_object_bad: bool,
+    pub get: Get,
     pub backups: BackupListing,
 }
 
@@ -36,6 +48,8 @@ pub struct Decisions {
     pub reader: Option<NodeId>,
     /// The next other change of the segment, or the end of the cluster's writing.
     pub proposal: Option<Command>,
+    /// The leader has the committed object read.
+    pub audits: bool,
     /// The leader has the node's copy deleted.
     pub frees: bool,
     /// The version up to which a sweep may obey lists of garbage.
@@ -106,14 +120,6 @@ fn report(
     has_copy: bool,
     results: Vec<(u64, JobResult)>,
 ) -> [Input; 2] {
-    let incarnation = meta.node(node).expect("it has registered").incarnation;
-    let (session, reply) = (SessionId(node.0.into()), ReplyId(node.0.into()));
-    let beat = Heartbeat {
-        node,
-        incarnation,
-        session,
-        ..Heartbeat::default()
-    };
     let copy = (has_copy && number == 0).then_some((SEGMENT, CopyState::Closed(DIGEST)));
     let inventory = Inventory {
         copies: Vec::from_iter(copy),
@@ -124,14 +130,24 @@ fn report(
         }),
         ..Inventory::default()
     };
-    let page = InventoryPage {
-        node,
-        incarnation,
-        session,
-        number,
-        inventory,
+    heartbeat(meta, node, number, inventory)
+}
+
+/// Returns what a node reports after it has read the committed object.
+fn read_object(meta: &Meta, findings: Findings) -> JobResult {
+    let (error, backups) = match findings.get {
+        Get::Sound => return SOUND,
+        Get::WrongBytes => (ObjectError::cut_at(0), findings.backups),
+        Get::NotFound => (ObjectError::NotFound, findings.backups),
+        Get::TimedOut => (ObjectError::request_failed(String::new()), findings.backups),
+        Get::Renamed => (ObjectError::NotFound, BackupListing::default()),
     };
-    [Input::Heartbeat(beat, reply), Input::Inventory(page, reply)]
+    let expected = meta.kept_backups().last().map(|it| it.name.version);
+    match error.verdict() {
+        Verdict::Bad => JobResult::Bad(error.to_string()),
+        Verdict::BadIfBackupsListed if backups.has(expected) => JobResult::Bad(error.to_string()),
+        Verdict::BadIfBackupsListed | Verdict::Unknown => JobResult::Failed(error.to_string()),
+    }
 }
 
 impl Decisions {
@@ -154,15 +170,13 @@ impl Decisions {
                 is_public: false,
             },
             BucketTask::Put { .. } => JobResult::Put { tag: 0, bytes: 1 },
-            BucketTask::Check { name, .. } if Some(name) == committed && findings.is_object_bad => {
-                JobResult::Bad(String::new())
+            BucketTask::Check { name, .. } if Some(name) == committed => {
+                self.audits = true;
+                read_object(meta, findings)
             }
-            BucketTask::Check { name, .. } => {
-                self.reader = self.reader.or((Some(name) != committed).then_some(node));
-                JobResult::Sound {
-                    footer_at: 0,
-                    largest_ms: 0,
-                }
+            BucketTask::Check { .. } => {
+                self.reader = self.reader.or(Some(node));
+                SOUND
             }
             // The model takes the backups. A leader sweeps only once it has seen one recorded.
             BucketTask::PutBackup { .. } => {

@@ -1,18 +1,19 @@
-//! The model of one sealed segment, its objects and two kept backups (invariants B1 to B3).
+//! The model of one sealed segment, its objects and two kept backups (B1 to B3, and B5).
 //!
 //! Two leaders may each have an upload, and the former's may still be committed. A sweeper lists
 //! garbage, and its deletions take effect at any later time. An operator may restore a second
 //! cluster from the newest backup, and adopt the bucket while the old cluster goes on.
 //!
-//! The reading of a committed object takes no step of its own, so no fault lies between it and the
+//! Only a reading that fails takes a step of its own, so no fault lies between a sound one and the
 //! deletion of the copy. Nothing could save the records then.
 
 mod leader;
 mod start;
 
+use super::bucket::{NODES, backup_name, record_backup, restore};
 use super::explore::{Protocol, only_if};
 use super::metas::{MetaId, Metas, SEGMENT};
-use leader::{Decisions, Findings, NODES, decide};
+use leader::{Decisions, Findings, Get, decide};
 use metad_core::{Command, CopyChange, CopyStep, Meta};
 use seam_wire::bucket::{BackupListing, DatedName, GarbageQuestion, ObjectName};
 use seam_wire::{Offset, RangeId};
@@ -87,11 +88,13 @@ pub enum Step {
     NewLeader,
     /// The committed object is damaged while the node has its copy.
     HarmObject,
+    /// The nodes read the committed object, and the bucket answers thus whatever it has.
+    Read(Get),
     Restore,
 }
 
 /// All that a leader's decisions depend on: its state, and what the nodes find in the bucket.
-type Situation = (MetaId, [bool; 2], [Option<DatedName>; 2]);
+type Situation = (MetaId, bool, Get, [Option<DatedName>; 2]);
 
 /// The model. It has only caches, which all states share.
 pub struct Objects {
@@ -124,9 +127,10 @@ impl Protocol for Objects {
         let uploads = [Put(Stored::Sound), Commit(0), Commit(1), Change, Free];
         let others = [PutBackup, RecordBackup, ListGarbage, Sweep, Delete, Adopt];
         let puts = [Put(Stored::Damaged), Put(Stored::Elsewhere)];
+        let reads = [Read(Get::TimedOut), Read(Get::Renamed)];
         [
             [&uploads[..], &others].concat(),
-            [&puts[..], &[NewLeader, HarmObject, Restore]].concat(),
+            [&puts[..], &reads, &[NewLeader, HarmObject, Restore]].concat(),
         ]
     }
 
@@ -140,10 +144,7 @@ impl Protocol for Objects {
             Step::Commit(index) => self.commit(state, index)?,
             Step::Change => {
                 let command = self.decisions(state, state.meta).proposal.clone()?;
-                state.has_yielded |= matches!(command, Command::Bucket(_));
-                self.metas.apply(&mut state.meta, command)?;
-                let writes = state.has_yielded && self.decisions(state, state.meta).writes;
-                assert!(!writes, "B3: a cluster writes after it has yielded");
+                self.change(state, command)?;
             }
             Step::Free => {
                 only_if(state.has_copy && self.decisions(state, state.meta).frees)?;
@@ -191,10 +192,22 @@ impl Protocol for Objects {
                 let is_sound = state.objects.get_mut(&object_of(&meta)?)?;
                 only_if(state.has_copy && std::mem::take(is_sound))?;
             }
+            Step::Read(get) => {
+                only_if(self.decisions(state, state.meta).audits)?;
+                let found = self.findings(state, &meta);
+                let decisions = self.decisions_after(state.meta, Findings { get, ..found });
+                assert!(
+                    !decisions.frees,
+                    "B2: the last copy goes, and no node has read"
+                );
+                if let Some(command) = decisions.proposal.clone() {
+                    self.change(state, command)?;
+                }
+            }
             Step::Restore => {
                 only_if(state.restored.is_none())?;
                 let saved = state.unrecorded.or(state.kept.last().copied())?;
-                let second = start::restore(&self.metas.get(saved));
+                let second = restore(&self.metas.get(saved));
                 state.restored = Some((saved, self.metas.number(second)));
             }
         }
@@ -234,20 +247,27 @@ impl Objects {
     fn findings(&self, state: &State, meta: &Meta) -> Findings {
         let second = state.restored.filter(|_| state.is_adopted).map(|it| it.1);
         let saved = state.kept.iter().chain(&state.unrecorded).chain(&second);
-        let names = saved.map(|id| start::backup_name(&self.metas.get(*id)));
-        let lineage = start::backup_name(meta).lineage;
+        let names = saved.map(|id| backup_name(&self.metas.get(*id)));
+        let lineage = backup_name(meta).lineage;
         Findings {
             has_copy: state.has_copy && lineage.number == 0,
-            is_object_bad: object_of(meta).is_some_and(|it| state.objects.get(&it) != Some(&true)),
+            get: match object_of(meta).map(|it| state.objects.get(&it)) {
+                None | Some(Some(true)) => Get::Sound,
+                Some(Some(false)) => Get::WrongBytes,
+                Some(None) => Get::NotFound,
+            },
             backups: BackupListing::new(names, lineage),
         }
     }
 
     fn decisions(&mut self, state: &State, id: MetaId) -> Rc<Decisions> {
+        self.decisions_after(id, self.findings(state, &self.metas.get(id)))
+    }
+
+    fn decisions_after(&mut self, id: MetaId, found: Findings) -> Rc<Decisions> {
         let meta = self.metas.get(id);
-        let found = self.findings(state, &meta);
         let backups = [found.backups.own, found.backups.other];
-        let key = (id, [found.has_copy, found.is_object_bad], backups);
+        let key = (id, found.has_copy, found.get, backups);
         let entry = self.decisions.entry(key);
         entry.or_insert_with(|| decide(&meta, found).into()).clone()
     }
@@ -255,8 +275,22 @@ impl Objects {
     /// A node lists the backups before it puts one or sweeps, and stops at those of a rival.
     fn may_write(&self, state: &State) -> bool {
         let meta = self.metas.get(state.meta);
-        let lineage = start::backup_name(&meta).lineage;
+        let lineage = backup_name(&meta).lineage;
         self.findings(state, &meta).backups.rival(lineage).is_none()
+    }
+
+    fn change(&mut self, state: &mut State, command: Command) -> Option<()> {
+        state.has_yielded |= matches!(command, Command::Bucket(_));
+        self.metas.apply(&mut state.meta, command)?;
+        let writes = state.has_yielded && self.decisions(state, state.meta).writes;
+        assert!(!writes, "B3: a cluster writes after it has yielded");
+        let meta = self.metas.get(state.meta);
+        let object = meta.segment(SEGMENT).and_then(|it| it.object);
+        if object.is_some_and(|it| it.is_bad) {
+            let is_sound = self.findings(state, &meta).get == Get::Sound;
+            assert!(!is_sound, "B5: metad condemns a sound object");
+        }
+        Some(())
     }
 
     fn put(&mut self, state: &mut State, stored: Stored) -> Option<()> {
@@ -302,7 +336,7 @@ impl Objects {
 
     fn record_backup(&mut self, state: &mut State) -> Option<()> {
         let saved = state.unrecorded.take()?;
-        let command = start::record_backup(&self.metas.get(state.meta), &self.metas.get(saved));
+        let command = record_backup(&self.metas.get(state.meta), &self.metas.get(saved));
         self.metas.apply(&mut state.meta, command)?;
         let meta = self.metas.get(state.meta);
         state.kept.push(saved);

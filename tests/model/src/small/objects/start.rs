@@ -1,16 +1,11 @@
-//! Builds the states of metad from which the model of the bucket starts.
+//! Builds the state of metad from which the model of one segment's objects starts.
 
-use super::leader::{DIGEST, NODES};
+use crate::small::bucket::{DIGEST, NODES};
 use crate::small::metas::{SEGMENT, TOPIC, registration, topic_config};
-use metad_core::{BucketStep, Command, CopyChange, CopyStep, Meta, RollBy, RollDecision};
-use seam_wire::bucket::{DatedName, FetchedBackup, KeptBackup};
-use seam_wire::identity::Lineage;
+use metad_core::{Command, CopyChange, CopyStep, RollBy, RollDecision};
 use seam_wire::meta::NodeState;
 use seam_wire::topic::{BucketMode, TopicConfig};
 use seam_wire::{Incarnation, NodeId, Offset, SegmentId};
-
-/// Each backup comes this long after the one before, so metad keeps two.
-const KEEP_MS: u64 = 24;
 
 /// Returns the commands that seal the segment on one node, in a topic with a bucket. A later
 /// segment and the head are on a third node, which is dead and so plays no part.
@@ -58,47 +53,4 @@ pub fn founding() -> Vec<Command> {
         state: NodeState::Dead,
     });
     commands
-}
-
-/// Returns the name of a backup of `meta`.
-pub fn backup_name(meta: &Meta) -> DatedName {
-    let point = meta.history_point().expect("it has had a term");
-    DatedName {
-        cluster: point.cluster,
-        lineage: point.lineage,
-        version: point.version,
-        unix_ms: 0,
-        tag: 0,
-    }
-}
-
-/// Returns the command that records a backup of the state `saved` in the state `meta`.
-pub fn record_backup(meta: &Meta, saved: &Meta) -> Command {
-    let backup = KeptBackup {
-        name: backup_name(saved),
-        uptime_ms: meta.uptime_ms() + KEEP_MS,
-        complete_until_ms: 0,
-    };
-    Command::Bucket(BucketStep::RecordBackup {
-        backup,
-        keep_ms: KEEP_MS,
-    })
-}
-
-/// Returns the state of a cluster that is restored from the newest backup, which has `saved`.
-pub fn restore(saved: &Meta) -> Meta {
-    let (name, mut meta) = (backup_name(saved), saved.clone());
-    let fetched = FetchedBackup {
-        name,
-        newest: name,
-        backup: Default::default(),
-    };
-    let founding = meta.found_from_bucket(Lineage { number: 1, tag: 1 }, &fetched);
-    founding.expect("B5: a backup can be restored");
-    for node in NODES {
-        let command = Command::RegisterNode(registration(node, Incarnation(2)));
-        let outcome = meta.apply(&command).outcome;
-        assert!(outcome.refusal().is_none(), "{command:?}: {outcome:?}");
-    }
-    meta
 }
