@@ -282,7 +282,7 @@ impl NodeLoop {
                 for item in &update.items {
                     self.dial_if_peer(item);
                     if let MetaItem::Segment(view) = item
-                        && view.state.is_discarded()
+                        && !self.may_fill(view)
                     {
                         self.store.cancel_part(view.spec.id);
                     }
@@ -295,6 +295,13 @@ impl NodeLoop {
         }
         self.traces.on_input(&mut input);
         self.runner.take(input, &());
+    }
+
+    /// Returns whether this node may still have to build a copy of the segment. A builder of a pass
+    /// need not be a holder of its outputs.
+    fn may_fill(&self, view: &SegmentView) -> bool {
+        let is_holder = view.holders.contains(&self.runner.machine.id());
+        (is_holder || view.off_chain) && !view.state.is_discarded()
     }
 
     fn fill_facts(&self, order: &Fill) -> FillFacts {

@@ -152,6 +152,25 @@ async fn a_slow_repair_shows_what_is_left_and_continues_at_a_new_pace() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_deletes_the_part_of_a_segment_that_it_no_longer_holds() {
+    let cluster = Cluster::up(&format!(
+        "{SMALL} --set segd.limits.repair_bytes_per_s=16KiB --set segd.limits.folder_check_ms=1000"
+    ));
+    cluster.with_sealed(TopicConfig::default(), 12).await;
+    let has_part = || {
+        let files = cluster.lab.segment_files("segd-2").expect("a node");
+        files.iter().any(|file| !file.is_log())
+    };
+    cluster.seam("dev replace-disk segd-2");
+    until("a part", has_part);
+    cluster.seam("dev kill segd-2");
+    assert!(has_part());
+    cluster.seam(&format!("topic alter {TOPIC} --replicas 2 --yes"));
+    cluster.seam("dev restart segd-2");
+    until("the parts to go", || !has_part());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_single_copy_is_called_unprotected_and_its_loss_needs_an_operator() {
     let cluster = Cluster::up("--metad 1 --segd 1 --router 1");
     let single = TopicConfig {
