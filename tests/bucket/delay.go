@@ -4,7 +4,7 @@
 //	delay UPSTREAM 50ms          prints the address at which it listens
 //	delay UPSTREAM 50ms cache    also repeats the answers to gets of segments from its memory
 //
-// A distant store takes none of the cluster's processor time. With the cache, this one takes little.
+// A distant store takes no processor time from the cluster. With the cache, this one takes little.
 package main
 
 import (
