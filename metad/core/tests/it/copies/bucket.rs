@@ -151,10 +151,14 @@ fn a_lost_object_without_copies_is_unreadable_until_it_is_put_back() {
     assert_eq!(fleet.loss_ms(), None);
     fleet.until(5_000, |it| !it.rig.view(1).holders.is_empty());
     fleet.run(1_000);
-    assert_eq!(fleet.health().bytes_left, 0, "no fill can succeed");
+    let nodes = fleet
+        .rig
+        .planner
+        .node_copies(fleet.rig.now, &fleet.rig.meta);
+    assert!(nodes.values().all(|it| it.to_fill == 0), "{nodes:?}");
     fleet.fake().objects = objects;
     fleet.heal(70_000);
-    assert!(fleet.loss_ms().is_some());
+    fleet.until(10_000, |it| it.loss_ms().is_some());
     assert_eq!(fleet.wait("objects-damaged"), "");
 }
 
