@@ -154,9 +154,10 @@ async fn a_slow_repair_shows_what_is_left_and_continues_at_a_new_pace() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_deletes_the_part_of_a_segment_that_it_no_longer_holds() {
     let cluster = Cluster::up(&format!(
-        "{SMALL} --set segd.limits.repair_bytes_per_s=16KiB --set segd.limits.folder_check_ms=1000"
+        "{SMALL} --set segd.limits.repair_bytes_per_s=16KiB --set segd.limits.folder_check_ms=1000 \
+         --set metad.repair.away_ms=2s"
     ));
-    cluster.with_sealed(TopicConfig::default(), 12).await;
+    let (topic, _) = cluster.with_sealed(TopicConfig::default(), 3).await;
     let has_part = || {
         let files = cluster.lab.segment_files("segd-2").expect("a node");
         files.iter().any(|file| !file.is_log())
@@ -166,6 +167,12 @@ async fn a_node_deletes_the_part_of_a_segment_that_it_no_longer_holds() {
     cluster.seam("dev kill segd-2");
     assert!(has_part());
     cluster.seam(&format!("topic alter {TOPIC} --replicas 2 --yes"));
+    let is_dropped = |range: &seamlog::RangeInfo| {
+        let sealed = range.chain().filter(|it| it.end.is_some());
+        let mut holders = sealed.flat_map(|it| &it.copies.holders);
+        holders.all(|it| it.node != 2)
+    };
+    topic.await_range("other holders", is_dropped).await;
     cluster.seam("dev restart segd-2");
     until("the parts to go", || !has_part());
 }
