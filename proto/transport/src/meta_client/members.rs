@@ -10,6 +10,7 @@ use crate::tls::TlsMaterial;
 use parking_lot::Mutex;
 use seam_wire::members::MemberAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use tokio::sync::watch;
 use tonic::metadata::MetadataMap;
 
@@ -65,6 +66,8 @@ pub(super) struct Members {
     /// How much of the members' history this process knows.
     pub seen: Seen,
     pub level: LevelRefusal,
+    /// Answers [`MetaClient::watch_may_lag`](super::MetaClient::watch_may_lag).
+    pub watch_may_lag: AtomicBool,
 }
 
 impl Members {
@@ -91,6 +94,7 @@ impl Members {
             announced: Mutex::default(),
             level: LevelRefusal::default(),
             seen: Seen::new(cluster),
+            watch_may_lag: AtomicBool::new(false),
         })
     }
 

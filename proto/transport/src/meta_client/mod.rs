@@ -44,6 +44,7 @@ use seam_wire::report::Report;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{Incarnation, NodeId, RangeId, TraceContext};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tonic::{Code, Request, Status};
 
 /// A client of the metadata cluster. Clones share the connections and the known leader.
@@ -270,5 +271,11 @@ impl MetaClient {
     pub fn watch(&self, after_version: u64, who: &str) -> MetaWatch {
         let (members, config) = (self.members.clone(), self.config.clone());
         MetaWatch::start(members, config, after_version, who.to_owned())
+    }
+
+    /// Returns true from the end of a watch's stream until the next one has flowed for `stall_ms`.
+    /// The process may lack any number of updates meanwhile.
+    pub fn watch_may_lag(&self) -> bool {
+        self.members.watch_may_lag.load(Ordering::Relaxed)
     }
 }

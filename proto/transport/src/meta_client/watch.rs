@@ -10,9 +10,11 @@ use seam_wire::identity::HistoryPoint;
 use seam_wire::meta::{MetaItem, MetaUpdate};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_stream::Stream;
 use tonic::{Code, Request, Status, Streaming};
 
@@ -123,6 +125,7 @@ impl WatchLoop {
             match self.open(at).await {
                 Ok(mut source) => {
                     let why = self.follow(&mut source, &mut tries).await;
+                    self.members.watch_may_lag.store(true, Ordering::Relaxed);
                     at = source.at;
                     warned = false;
                     let member = &self.members.get(at).name;
@@ -212,6 +215,7 @@ impl WatchLoop {
     /// leader, and resets the backoff counter `tries` with each message.
     async fn follow(&mut self, source: &mut MemberStream, tries: &mut u32) -> String {
         let mut to_leader = std::pin::pin!(self.open_at_leader(source.leader, source.at).fuse());
+        let mut flows_since = None;
         loop {
             let config = &self.config;
             let stall_ms = if source.flows {
@@ -262,6 +266,10 @@ impl WatchLoop {
             if source.flows {
                 self.members
                     .note_announced(message.term, &message.leader, source.at);
+                // The first updates of a stream are those that the process has missed.
+                if flows_since.get_or_insert_with(Instant::now).elapsed() >= stall {
+                    self.members.watch_may_lag.store(false, Ordering::Relaxed);
+                }
             }
         }
     }

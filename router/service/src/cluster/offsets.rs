@@ -3,6 +3,8 @@
 use super::replica::ReplicaAddress;
 use super::state::Cluster;
 use crate::process::error::unavailable;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use router_core::Chains;
 use seam_wire::meta::BeginRight;
 use seam_wire::txn::{Isolation, ProducerState};
@@ -162,6 +164,9 @@ async fn ask_head(cluster: &Cluster, range: RangeId) -> Result<Option<HeadEnds>,
                 return Err(unavailable("the gap of an accepted loss is being written"));
             }
             (committed, None) => {
+                if cluster.metad.get().is_some_and(|it| it.watch_may_lag()) {
+                    confirm_head(cluster, replica).await?;
+                }
                 let end = committed.max(floor);
                 let stable = bounds.open_from.map_or(end, |open| open.min(end));
                 let stable = (bounds.has_begun || end == Offset(0)).then_some(stable);
@@ -173,4 +178,28 @@ async fn ask_head(cluster: &Cluster, range: RangeId) -> Result<Option<HeadEnds>,
         (head, floor) = (Some(decision.next), decision.end);
     }
     Ok(None)
+}
+
+/// Fails unless an ack quorum of the replicas knows no end of the segment. A router without its
+/// watch cannot see that a recovery has replaced the `primary`, and neither can a primary that is
+/// cut off. But every ack quorum has a replica that took part in the recovery.
+async fn confirm_head(cluster: &Cluster, primary: ReplicaAddress) -> Result<(), WireError> {
+    let doubt = || unavailable("this router lacks metad, and too few followers confirm the head");
+    let spec = |chains: &Chains| Some(chains.segment(primary.segment)?.spec.clone());
+    let spec = spec(&cluster.metadata.read()).ok_or_else(doubt)?;
+    let ask = |node| async move {
+        let follower = ReplicaAddress { node, ..primary };
+        follower.committed(&cluster.nodes).await
+    };
+    let followers = spec.replicas.iter().filter(|node| **node != primary.node);
+    let mut answers = FuturesUnordered::from_iter(followers.copied().map(ask));
+    let mut confirmed = 1;
+    while confirmed < spec.quorum().ack {
+        match answers.next().await {
+            Some(Ok((_, None))) => confirmed += 1,
+            Some(Ok((_, Some(_)))) | None => return Err(doubt()),
+            Some(Err(_)) => {}
+        }
+    }
+    Ok(())
 }

@@ -4,6 +4,8 @@
 
 use crate::faults::{assert_recovered, verify};
 use crate::rig::{Cluster, array, assert_contains, short_or_full, until};
+use lab::Direction;
+use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 const BREAKABLE: &str = "--netns --disks";
@@ -16,6 +18,48 @@ fn a_primary_that_is_cut_off_both_ways_or_one_costs_nothing() {
     let faults = format!("cut-primary,mute-primary{}", short_or_full("", more));
     let flags = format!("--rate 300 --pause-s {}", short_or_full(5, 30));
     assert_recovered(&verify(&Cluster::up(BREAKABLE), &faults, &flags));
+}
+
+#[test]
+fn a_primary_that_is_cut_off_with_a_router_gives_no_stale_end() {
+    let cluster = Cluster::up("--netns --metad 1 --segd 4 --router 2");
+    cluster.seam("topic create events");
+    cluster.feed("produce events", "before");
+    let [near, far] = [0, 1].map(|index| {
+        let mut settings = cluster.settings();
+        settings.routers = vec![settings.routers.remove(index)];
+        settings.only_listed_routers = true;
+        let path = cluster.scratch().join(format!("router-{index}.toml"));
+        fs::write(&path, toml::to_string(&settings).expect("TOML")).expect("written");
+        format!("--config {}", path.display())
+    });
+    let read_to_end = || {
+        let done = cluster.run(&format!("{far} consume events --wait 1s"), "");
+        done.status.success().then_some(done.stdout)
+    };
+    until("a record", || {
+        read_to_end().is_some_and(|it| it == b"before\n")
+    });
+
+    let topic = cluster.json("topic describe events");
+    let old = format!("segd-{}", topic["ranges"][0]["segments"][0]["replicas"][0]);
+    let nodes = (1..=4).map(|n| format!("segd-{n}"));
+    let mut others = Vec::from_iter(nodes.filter(|name| *name != old));
+    others.extend(["metad", "router-1"].map(String::from));
+    for name in [&old, "router-2"] {
+        let cut = cluster.lab.cut(name, &others, Direction::Both);
+        cut.expect("a cut");
+    }
+    cluster.feed(&format!("{near} produce events"), "after");
+    until("an error", || read_to_end().is_none());
+
+    cluster.lab.heal().expect("the links return");
+    let mut read = None;
+    until("an answer", || {
+        read = read_to_end();
+        read.is_some()
+    });
+    assert_eq!(read.as_deref(), Some(&b"before\nafter\n"[..]));
 }
 
 #[test]
