@@ -164,7 +164,9 @@ async fn ask_head(cluster: &Cluster, range: RangeId) -> Result<Option<HeadEnds>,
                 return Err(unavailable("the gap of an accepted loss is being written"));
             }
             (committed, None) => {
-                if cluster.metad.get().is_some_and(|it| it.watch_may_lag()) {
+                // The coordinator of a group proves by itself that it has the newest entries.
+                let may_lag = cluster.metad.get().is_some_and(|it| it.watch_may_lag());
+                if may_lag && !cluster.is_group_log(range) {
                     confirm_head(cluster, replica).await?;
                 }
                 let end = committed.max(floor);
