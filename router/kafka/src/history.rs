@@ -64,6 +64,12 @@ impl BrokerHistory {
         last.map_or(Tick(0), |it| it.ended.after_ms(SETTLE_MS))
     }
 
+    /// Returns whether the current list has replaced another, and settled within the last `ms`.
+    pub fn settled_within(&self, now: Tick, ms: u64) -> bool {
+        let settles_at = self.settles_at();
+        !self.earlier.is_empty() && (settles_at..settles_at.after_ms(ms)).contains(&now)
+    }
+
     /// Returns when this router has taken `range` over for the clients of `zone`, if some of them
     /// may still write to the earlier leader.
     pub fn gained_at(&self, now: Tick, range: RangeId, zone: Option<&str>) -> Option<Tick> {

@@ -64,6 +64,15 @@ fn a_client_id_names_a_zone_as_a_word_of_its_own() {
 }
 
 #[test]
+fn a_change_is_recent_from_when_it_settles() {
+    let (one, two) = (seen_by(1, &[]), seen_by(1, &[2]));
+    let grown = history(&[(0, &one), (10, &two)]);
+    let recent = [12, 13, 22, 23].map(|second| grown.settled_within(at(second), 10_000));
+    assert_eq!(recent, [false, true, true, false]);
+    assert!(!history(&[(0, &one)]).settled_within(at(1), 10_000));
+}
+
+#[test]
 fn each_topic_is_refused_once_when_a_change_has_settled() {
     let (one, two, three) = (seen_by(1, &[]), seen_by(1, &[2]), seen_by(1, &[2, 3]));
     let (kept, moved) = (first_led_by(&two, 1), first_led_by(&two, 2));

@@ -28,8 +28,9 @@ const STORAGE_ERROR_VERSION: i16 = 6;
 const TOPIC_ID_VERSION: i16 = 13;
 /// A cursor that no fetch wants stays open for between one and two times this long.
 const IDLE: Duration = Duration::from_secs(10);
-/// The same while memory is short, or while other readers of the principal wait for theirs.
-const IDLE_IN_SHORTAGE: Duration = Duration::from_secs(1);
+/// The same while memory is short, while other readers of the principal wait for theirs, and while
+/// consumers move to other routers.
+const SHORT_IDLE: Duration = Duration::from_secs(1);
 
 /// What a connection keeps between its fetches. Dropping it closes the cursors.
 pub struct Fetches {
@@ -142,8 +143,9 @@ impl Fetches {
     }
 }
 
-/// Closes idle cursors, and does so sooner while their memory is wanted. Only a connection that has
-/// lately `delivered` records looks for that each second.
+/// Closes idle cursors. It does so sooner while their memory is wanted, and after a change of the
+/// routers: the cursor of a partition that has moved would read records that nobody takes. Only a
+/// connection that has lately `delivered` records looks for that each second.
 async fn close_idle_cursors(
     session: Session,
     fetcher: Arc<Mutex<Fetcher<KafkaCursor>>>,
@@ -153,13 +155,19 @@ async fn close_idle_cursors(
     loop {
         tokio::select! {
             biased;
-            () = session.memory_shortage() => sleep(IDLE_IN_SHORTAGE).await,
-            () = sleep(IDLE_IN_SHORTAGE), if looks_left > 0 => looks_left -= 1,
+            () = session.memory_shortage() => sleep(SHORT_IDLE).await,
+            () = sleep(SHORT_IDLE), if looks_left > 0 => looks_left -= 1,
             () = delivered.notified(), if looks_left == 0 => looks_left = IDLE.as_secs() + 1,
             () = sleep(IDLE) => {}
         }
         let is_wanted = session.is_memory_short() || session.has_waiting_readers();
-        let idle = if is_wanted { IDLE_IN_SHORTAGE } else { IDLE };
+        let (now, history) = (session.clock().now(), session.broker_history());
+        let is_moving = history.settled_within(now, IDLE.as_millis() as u64);
+        let idle = if is_wanted || is_moving {
+            SHORT_IDLE
+        } else {
+            IDLE
+        };
         let mut fetcher = fetcher.lock().await;
         fetcher.close_idle(session.clock().now(), idle.as_micros() as u64);
     }
