@@ -65,6 +65,8 @@ pub enum NodeEvent {
     Chain(SegmentId, usize, oneshot::Sender<Vec<SegmentView>>),
     /// A router asks how full this segment is.
     Gauge(SegmentId, oneshot::Sender<Option<(HeadGauge, u64)>>),
+    /// A router asks a follower whether this segment may still be the head.
+    IsUnfenced(SegmentId, oneshot::Sender<bool>),
     /// A router asks for the producers of this segment.
     Producers(SegmentId, oneshot::Sender<Option<Vec<ProducerState>>>),
 }
@@ -252,6 +254,10 @@ impl NodeLoop {
                     |it: &SegmentView| view(it.object.as_ref().and(it.state.decision())?.next);
                 let chain = std::iter::successors(view(first), next).take(count);
                 return drop(reply.send(chain.collect()));
+            }
+            NodeEvent::IsUnfenced(segment, reply) => {
+                let _ = reply.send(self.runner.machine.is_unfenced(segment));
+                return;
             }
             NodeEvent::Producers(segment, reply) => {
                 return drop(reply.send(self.runner.machine.producers(segment)));

@@ -6,6 +6,7 @@ use crate::bucket::{ObjectError, ObjectReader};
 use crate::credit::Credit;
 use crate::delivery::{Delivery, Records, TailShares};
 use crate::listen::StreamContext;
+use crate::node_loop::NodeEvent;
 use crate::store::{Published, ReadError};
 use seam_transport::quic::SendStream;
 use seam_transport::stream::{FrameReader, FrameWriter};
@@ -323,13 +324,26 @@ async fn settled(segment: SegmentId, shared: &StreamContext) -> Result<Published
         let detail = format!("{segment} is switching to its successor; try again shortly");
         WireError::retry(ErrorCode::Unavailable, detail)
     })??;
+    if !settled.serves && settled.deleted.is_none() && !is_unfenced(segment, shared).await {
+        let detail = format!("{segment} may have ended, and this node does not have all of it");
+        return Err(WireError::retry(ErrorCode::Unavailable, detail));
+    }
     check_serves(segment, None, &settled)?;
     Ok(settled)
 }
 
+async fn is_unfenced(segment: SegmentId, shared: &StreamContext) -> bool {
+    let (reply, answer) = tokio::sync::oneshot::channel();
+    // A full queue drops the question, because appends need its places more.
+    let question = NodeEvent::IsUnfenced(segment, reply);
+    let _ = shared.inbox.network.try_send(question);
+    answer.await.unwrap_or(false)
+}
+
 /// Answers a router's query with the segment's start, committed end and decided end. During a
 /// switch it waits up to `SWITCH_TIMEOUT` for the decision. Answers with an error if that passes,
-/// or if this node may not serve the segment.
+/// or if this node may not serve the segment. That error is `NotPrimary` only if no recovery has
+/// fenced the replica, so routers take it as a follower's word that the segment is still the head.
 pub async fn committed(segment: SegmentId, form: Form, send: SendStream, shared: StreamContext) {
     let answer = match settled(segment, &shared).await {
         Ok(published) => FromSegd::Committed {

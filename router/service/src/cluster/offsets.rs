@@ -8,7 +8,7 @@ use futures::stream::FuturesUnordered;
 use router_core::Chains;
 use seam_wire::meta::BeginRight;
 use seam_wire::txn::{Isolation, ProducerState};
-use seam_wire::{Offset, RangeId, WireError};
+use seam_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -182,7 +182,7 @@ async fn ask_head(cluster: &Cluster, range: RangeId) -> Result<Option<HeadEnds>,
     Ok(None)
 }
 
-/// Fails unless an ack quorum of the replicas knows no end of the segment. A router without its
+/// Fails unless an ack quorum of the replicas knows of no recovery and no end. A router without its
 /// watch cannot see that a recovery has replaced the `primary`, and neither can a primary that is
 /// cut off. But every ack quorum has a replica that took part in the recovery.
 async fn confirm_head(cluster: &Cluster, primary: ReplicaAddress) -> Result<(), WireError> {
@@ -198,8 +198,10 @@ async fn confirm_head(cluster: &Cluster, primary: ReplicaAddress) -> Result<(), 
     let mut confirmed = 1;
     while confirmed < spec.quorum().ack {
         match answers.next().await {
-            Some(Ok((_, None))) => confirmed += 1,
-            Some(Ok((_, Some(_)))) | None => return Err(doubt()),
+            // Only a follower that no recovery has fenced gives this answer.
+            Some(Err(error)) if error.code == ErrorCode::NotPrimary => confirmed += 1,
+            // A follower tells its bounds only once the segment has ended.
+            Some(Ok(_)) | None => return Err(doubt()),
             Some(Err(_)) => {}
         }
     }

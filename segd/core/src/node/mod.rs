@@ -31,7 +31,7 @@ use seam_wire::gauges::HeadGauge;
 use seam_wire::identity::Verdict;
 use seam_wire::msg::Peer;
 use seam_wire::txn::ProducerState;
-use seam_wire::{Incarnation, Machine, NodeId, RangeId, SegmentId, Tick};
+use seam_wire::{Epoch, Incarnation, Machine, NodeId, RangeId, SegmentId, Tick};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use usage::Usage;
@@ -385,6 +385,14 @@ impl Node {
         self.segments.get(&segment)?.role.writer()?.producers()
     }
 
+    /// Returns whether this node has a replica of `segment` that has surely heard neither of a
+    /// recovery nor of an end.
+    pub fn is_unfenced(&self, segment: SegmentId) -> bool {
+        self.replica(segment).is_some_and(|it| {
+            it.knows_end() && it.epoch() == Epoch::PRIMARY && it.decision().is_none()
+        })
+    }
+
     pub fn id(&self) -> NodeId {
         self.id
     }
@@ -393,7 +401,7 @@ impl Node {
         self.incarnation
     }
 
-    /// Returns this node's replica of `segment`, if it has one. For tests and simulators.
+    /// Returns this node's replica of `segment`, if it has one.
     pub fn replica(&self, segment: SegmentId) -> Option<&Replica> {
         Some(&self.segments.get(&segment)?.role.replica()?.state)
     }

@@ -94,3 +94,12 @@ fn after_a_restart_of_the_primary_the_longest_live_replica_sets_the_end() {
         }
     }
 }
+
+#[test]
+fn a_follower_stands_for_its_head_only_until_a_fence() {
+    let mut rig = Rig::new(vec![on_disk(END, None)]);
+    rig.see([old(AS_FOLLOWER, open(START))]);
+    assert!(rig.node.is_unfenced(OLD) && !rig.node.is_unfenced(NEW));
+    rig.receive(3, OLD, FENCE);
+    assert!(!rig.node.is_unfenced(OLD));
+}

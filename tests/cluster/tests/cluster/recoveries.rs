@@ -1,7 +1,7 @@
 //! A router or a primary is killed or paused under load. Clients continue, and no acknowledged
 //! record is lost or duplicated.
 
-use crate::rig::{Cluster, primary, short_or_full};
+use crate::rig::{Cluster, SMALL, primary, short_or_full};
 use std::time::{Duration, Instant};
 
 /// The silence after which metad declares a node dead. A broken session must reveal a killed node
@@ -94,4 +94,18 @@ async fn a_primary_that_was_paused_and_returns_is_harmless() {
     load.finish().await;
     topic.assert_continuous().await;
     assert!(topic.await_roll_of(&paused).await.by_recovery);
+}
+
+/// A router without metad has followers confirm the end. It once took their answers for refusals.
+#[test]
+fn readers_find_the_end_while_metad_is_down() {
+    let cluster = Cluster::up(SMALL);
+    cluster.seam("topic create events");
+    cluster.feed("produce events", "0");
+    cluster.kill("metad");
+    for count in 2..=4 {
+        cluster.feed("produce events", "more");
+        let read = cluster.seam("consume events --from earliest");
+        assert_eq!(read.lines().count(), count);
+    }
 }
