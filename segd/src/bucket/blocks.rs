@@ -121,7 +121,7 @@ impl Blocks {
             .entries
             .get_mut(&block.key())
             .expect("it is known by now");
-        entry.used_at = Instant::now();
+        let unused_for = std::mem::replace(&mut entry.used_at, Instant::now()).elapsed();
         let streak_bytes = entry.streak_bytes.take();
         state.ahead_bytes -= streak_bytes.map_or(0, |_| entry.cost);
         let mut arrival = entry.arrival.clone();
@@ -134,7 +134,12 @@ impl Blocks {
             outcome
                 .unwrap_or_else(|| Err(ObjectError::Unreachable("the node is stopping".to_owned())))
         };
-        (arrived, streak_bytes.unwrap_or(0))
+        (arrived, self.faded(streak_bytes.unwrap_or(0), unused_for))
+    }
+
+    /// Returns how much of a reader's streak still counts after a `pause`.
+    pub fn faded(&self, streak_bytes: u64, pause: Duration) -> u64 {
+        fade(streak_bytes, pause, self.idle)
     }
 
     /// Starts to get those of `blocks` that are not known, in order and while there is room.
@@ -204,5 +209,29 @@ impl Blocks {
                 .bucket_cache_bytes
                 .set(state.bytes as i64);
         }
+    }
+}
+
+/// Shrinks a streak so that it settles at what its reader takes in a quarter of `idle`. A block
+/// much further ahead would go before its use, and the node would get it again.
+fn fade(streak_bytes: u64, pause: Duration, idle: Duration) -> u64 {
+    let horizon = idle / 4;
+    (streak_bytes as f64 * horizon.div_duration_f64(horizon + pause)) as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A reader of 1 MiB/s once kept 32 blocks ahead, and most of them went unused.
+    #[test]
+    fn a_streak_settles_at_the_pace_of_its_reader() {
+        let settled = |pause_ms| {
+            let (pause, idle) = (Duration::from_millis(pause_ms), Duration::from_secs(10));
+            let read = |streak, _| fade(streak, pause, idle) + BLOCK_BYTES;
+            (0..200).fold(32 * BLOCK_BYTES, read) / BLOCK_BYTES
+        };
+        assert_eq!([60_000, 1_000].map(settled), [1, 3]);
+        assert!(settled(20) > 32);
     }
 }

@@ -1,7 +1,7 @@
 //! Reads the batches, the time index and the producer table of one segment from its object.
 //!
 //! A reader keeps only its position between two reads, so a tail that pauses holds no memory. The
-//! more it has read, the further it reads ahead, also into the next segments of its range.
+//! faster it reads, the further it reads ahead, also into the next segments of its range.
 
 use super::blocks::{BLOCK_BYTES, BlockOf};
 use super::envelopes::{Envelopes, Source};
@@ -20,6 +20,7 @@ use seam_wire::{Offset, SegmentId};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// A reader has at most this many blocks on their way.
 const MAX_AHEAD: u64 = 32;
@@ -69,7 +70,10 @@ pub struct ObjectReader {
     /// Where the last read began and where it ended, each as an offset and a byte position.
     marks: [(Offset, u64); 2],
     /// The bytes that this reader has read, plus those of an earlier one that read ahead for it.
+    /// The pauses between reads shrink it, but the waits for the bucket do not.
     streak_bytes: u64,
+    /// When the last read ended.
+    paused_at: Instant,
 }
 
 impl Source for &mut ObjectReader {
@@ -119,6 +123,7 @@ impl Bucket {
             later: Vec::new(),
             marks: [(own.name.start, 0); 2],
             streak_bytes: 0,
+            paused_at: Instant::now(),
         })
     }
 
@@ -206,7 +211,10 @@ impl ObjectReader {
         offsets: Range<Offset>,
         max_bytes: usize,
     ) -> Result<Batches, ObjectError> {
+        let pause = self.paused_at.elapsed();
+        self.streak_bytes = self.bucket.blocks.faded(self.streak_bytes, pause);
         let found = self.find_and_read(offsets, max_bytes).await;
+        self.paused_at = Instant::now();
         self.noted(found)
     }
 
