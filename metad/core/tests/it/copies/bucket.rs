@@ -121,6 +121,19 @@ fn old_segments_leave_the_disks_and_the_last_filled_one_stays() {
     fleet.until(FREED_MS, |it| it.copies(last.spec.id).is_empty());
 }
 
+/// Read-backs once took all places, so no copy went until the last upload had ended.
+#[test]
+fn copies_leave_the_disks_during_a_backlog_of_uploads() {
+    let mut fleet = Fleet::with_bucket();
+    fleet.write(100);
+    fleet.fake().steps_per_reading = Some(80);
+    fleet.set_bucket(BucketMode::On, 0);
+    fleet.until(2 * FREED_MS, |it| it.copies(FIRST).is_empty());
+    let sealed = fleet.sealed();
+    let waiting = sealed.iter().filter(|view| view.object.is_none());
+    assert!(waiting.count() > 20);
+}
+
 #[test]
 fn an_object_that_is_lost_before_its_copies_go_is_uploaded_again() {
     let mut fleet = Fleet::offloaded();

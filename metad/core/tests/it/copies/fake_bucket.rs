@@ -17,6 +17,8 @@ pub struct FakeBucket {
     pub is_away: bool,
     /// While set, puts of objects succeed and store nothing.
     pub loses_puts: bool,
+    /// If set, objects are large, and each node ends only one reading of them in this many steps.
+    pub steps_per_reading: Option<u64>,
     /// The store refuses to read the objects of these segments.
     pub archived: Vec<SegmentId>,
     /// What the next heartbeat names as suspects.
@@ -27,7 +29,18 @@ pub struct FakeBucket {
 }
 
 impl FakeBucket {
-    pub fn report(&mut self, results: Vec<(u64, JobResult)>) -> BucketReport {
+    /// Takes those of a node's `results` that its heartbeat with this `number` reports.
+    pub fn report(&mut self, number: u64, results: &mut Vec<(u64, JobResult)>) -> BucketReport {
+        let mut readings = self
+            .steps_per_reading
+            .map_or(usize::MAX, |steps| number.is_multiple_of(steps).into());
+        let has_ended = |(_, result): &mut (u64, JobResult)| {
+            let is_reading = matches!(result, JobResult::Sound { .. });
+            let waits = is_reading && readings == 0;
+            readings = readings.saturating_sub(is_reading.into());
+            !waits
+        };
+        let results = results.extract_if(.., has_ended).collect();
         BucketReport {
             url: "s3://fake".to_owned(),
             suspects: std::mem::take(&mut self.suspects),
@@ -50,7 +63,8 @@ impl FakeBucket {
             BucketTask::Put { name, .. } => {
                 let stored = (!self.loses_puts).then_some((ObjectName { tag, ..name }, node));
                 self.objects.extend(stored);
-                JobResult::Put { tag, bytes: 100 }
+                let bytes = self.steps_per_reading.map_or(100, |_| 1 << 30);
+                JobResult::Put { tag, bytes }
             }
             BucketTask::Check { name, .. } if self.archived.contains(&name.segment) => {
                 JobResult::Failed("it is archived".to_owned())

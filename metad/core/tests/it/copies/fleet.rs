@@ -388,8 +388,13 @@ impl Fleet {
         }
         let failed = Vec::from_iter(self.fill_one(node));
         let builder = Some(self.builder_report(node));
-        let results = std::mem::take(&mut self.disk(node).results);
-        let bucket = self.bucket.as_mut().map(|it| it.report(results));
+        let mut results = std::mem::take(&mut self.disk(node).results);
+        let pages = self.disk(node).told.1;
+        let bucket = self
+            .bucket
+            .as_mut()
+            .map(|it| it.report(pages, &mut results));
+        self.disk(node).results = results;
         let (session, disk) = (self.rig.sessions[&node], self.disk(node));
         if disk.told.0 != session {
             disk.told = (session, 0, BTreeMap::new());

@@ -98,9 +98,24 @@ impl BucketWork {
         }
     }
 
-    pub(super) fn order_audits(&mut self, cx: Context<'_>, node: NodeId, to: &mut Vec<CopyOrder>) {
+    pub(super) fn runs_audit(&self, node: NodeId) -> bool {
+        let mut jobs = self.audits.values().filter_map(|audit| audit.job);
+        jobs.any(|job| job.0 == node && self.is_running(Some(job)))
+    }
+
+    /// Gives the node up to `most` more audits, while it has room.
+    pub(super) fn order_audits(
+        &mut self,
+        cx: Context<'_>,
+        node: NodeId,
+        most: usize,
+        to: &mut Vec<CopyOrder>,
+    ) {
         let mut from = SegmentId(0);
-        while self.workers[&node].has_room(cx.now, JobKind::Read) {
+        for _ in 0..most {
+            if !self.workers[&node].has_room(cx.now, JobKind::Read) {
+                return;
+            }
             let work_for = |(&id, audit): (&SegmentId, &Audit)| {
                 let is_second = |accuser| BucketWork::may_read_back(cx, accuser, node);
                 let is_due = !audit.is_overturned

@@ -118,8 +118,12 @@ impl Copies {
         if self.standing(node).is_present() {
             self.bucket.order_probe(cx, node, &mut orders);
             self.bucket.order_backup(cx, node, &mut orders);
+            // One audit goes first, because no copy leaves the disks without one.
+            if !self.bucket.runs_audit(node) {
+                self.bucket.order_audits(cx, node, 1, &mut orders);
+            }
             self.order_uploads(cx, node, &mut orders);
-            self.bucket.order_audits(cx, node, &mut orders);
+            self.bucket.order_audits(cx, node, usize::MAX, &mut orders);
         }
         orders
     }
