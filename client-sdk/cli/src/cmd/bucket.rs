@@ -27,6 +27,9 @@ The command rolls the heads of all topics with --bucket on, and those of the gro
 waits for their uploads and for the next backup of metad, which comes about once a minute. Writers
 go on meanwhile. Topics without a bucket are left out.
 
+Each flush adds a segment to every range, also to an idle one. So do not flush on a schedule: a
+topic's --max-age bounds what a restore loses.
+
 Example, before you give up all disks:
   seam bucket flush --timeout 1h")]
     Flush {
