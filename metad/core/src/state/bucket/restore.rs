@@ -177,6 +177,8 @@ impl Meta {
         let uploaded = Vec::from_iter(self.chain(range).take_while(|id| *id != head));
         if uploaded.is_empty() {
             self.forget_compaction(range);
+        } else if let Some(end) = self.record(head).state.start() {
+            self.cut_compaction(range, end);
         }
         if let Some(next) = self.record(head).next_in_chain() {
             for id in Vec::from_iter(self.chain(range).skip(uploaded.len() + 1)) {

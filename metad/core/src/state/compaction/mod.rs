@@ -99,6 +99,17 @@ pub(crate) struct CompactedRange {
     pub failure: Option<PassFailure>,
 }
 
+impl CompactedRange {
+    fn cut(&mut self, end: Offset) {
+        self.awaits_marker &= self.clean < end;
+        let marks = self.tombstones.iter_mut().map(|(below, _)| below);
+        for offset in marks.chain([&mut self.clean, &mut self.horizon, &mut self.erased.0]) {
+            *offset = end.min(*offset);
+        }
+        self.tombstones.retain(|(below, _)| *below > self.horizon);
+    }
+}
+
 static NEVER_COMPACTED: CompactedRange = CompactedRange {
     clean: Offset(0),
     awaits_marker: false,
@@ -215,6 +226,13 @@ impl Meta {
         self.compaction.ranges.remove(&range);
     }
 
+    /// Lowers what the range knows of its passes to `end`, where a restore has cut its chain.
+    pub(super) fn cut_compaction(&mut self, range: RangeId, end: Offset) {
+        if let Some(state) = self.compaction.ranges.get_mut(&range) {
+            state.cut(end);
+        }
+    }
+
     /// Ends the range's pass, if it has one, and reclaims its outputs.
     pub(super) fn drop_pass(&mut self, range: RangeId) -> Option<Pass> {
         let pass = self.compaction.passes.remove(&range)?;
@@ -231,4 +249,21 @@ impl Meta {
             self.compaction.replaced.insert(range, swaps);
         }
     }
+}
+
+/// A clean offset beyond the cut once made the leader propose a swap that the state always refused.
+#[test]
+fn a_cut_between_two_outputs_leaves_no_offset_beyond_it() {
+    let with = |clean, awaits_marker| CompactedRange {
+        clean: Offset(clean),
+        awaits_marker,
+        horizon: Offset(3),
+        tombstones: vec![(Offset(5), 1), (Offset(clean), 2)],
+        ..CompactedRange::default()
+    };
+    let mut state = with(20, true);
+    state.cut(Offset(30));
+    assert_eq!(state, with(20, true));
+    state.cut(Offset(10));
+    assert_eq!(state, with(10, false));
 }
