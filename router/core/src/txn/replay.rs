@@ -7,6 +7,7 @@ use super::entry::{Entry, Verdict};
 use super::state::Transactions;
 use bytes::Bytes;
 use seam_wire::Offset;
+use seam_wire::batch::BATCH_HEADER_LEN;
 use seam_wire::codec::{self, CodecError};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -14,6 +15,10 @@ use std::ops::Range;
 /// A snapshot is due after this many records or bytes, once they also outweigh it.
 const SNAPSHOT_RECORDS: u64 = 1_000;
 const SNAPSHOT_BYTES: usize = 256 << 10;
+/// It is also due once the records may take this much of the log, whose retention is 8 MiB.
+const LOG_BYTES: usize = 4 << 20;
+/// The most that a record takes in the log besides its value, as a batch of its own.
+const RECORD_OVERHEAD: usize = BATCH_HEADER_LEN + 16;
 
 #[derive(Debug, Default)]
 pub struct Replay {
@@ -98,7 +103,8 @@ impl Replay {
     pub fn due_snapshot(&self) -> Option<Vec<u8>> {
         let ((state, at), (records, bytes)) = (self.folded()?, self.since_snapshot);
         let is_due = records >= SNAPSHOT_RECORDS || bytes >= SNAPSHOT_BYTES;
-        (is_due && bytes >= state.memory_bytes()).then(|| {
+        let nears_trim = bytes + records as usize * RECORD_OVERHEAD >= LOG_BYTES;
+        (nears_trim || (is_due && bytes >= state.memory_bytes())).then(|| {
             let state = state.clone();
             codec::store(&Entry::Snapshot { at, state })
         })

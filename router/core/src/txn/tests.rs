@@ -188,6 +188,23 @@ fn a_replay_starts_from_a_snapshot_that_other_entries_have_overtaken() {
     assert!(!log.replay.skip(end..end.plus(99)));
 }
 
+/// Only the records' values once counted, so retention trimmed the last snapshot of a large state.
+#[test]
+fn small_records_bring_a_snapshot_before_retention_takes_the_last() {
+    let log = &mut Log::default();
+    while log.state().memory_bytes() < MAX_BYTES / 2 {
+        log.start("p", &format!("{:08000}", log.values.len()));
+    }
+    let (at, state) = (Offset(log.values.len() as u64), log.state().clone());
+    log.push(codec::store(&Entry::Snapshot { at, state }));
+    let (probe, mut log_bytes) = (codec::store(&Entry::Probe), 0);
+    while log.replay.due_snapshot().is_none() {
+        log_bytes += seam_wire::batch::BATCH_HEADER_LEN + probe.len();
+        log.push(probe.clone());
+    }
+    assert!(log_bytes + MAX_BYTES < 6 << 20, "{log_bytes}");
+}
+
 #[test]
 fn a_router_fires_timeouts_and_sends_the_markers_of_another_after_a_second() {
     let (log, mut schedule) = (&mut Log::default(), Schedule::default());
