@@ -17,6 +17,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// What a head tells of its range.
 struct HeadEnds {
+    primary: ReplicaAddress,
     end: Offset,
     /// `None` while a new head waits for the producer table.
     stable: Option<Offset>,
@@ -45,19 +46,10 @@ pub async fn readable_for(
 
 /// Asks the head for the range's producers. It needs format level 4.
 pub async fn producers(cluster: &Cluster, range: RangeId) -> Result<Vec<ProducerState>, WireError> {
-    let head = || {
-        let chains = cluster.metadata.read();
-        let segment = chains.head(range)?;
-        Some(ReplicaAddress {
-            range,
-            segment,
-            node: chains.primary(segment)?,
-        })
-    };
     let asking = async {
         loop {
-            if let Some(head) = head()
-                && let Ok(Some(all)) = head.producers(&cluster.nodes).await
+            if let Ok(Some(head)) = ask_current_head(cluster, range).await
+                && let Ok(Some(all)) = head.primary.producers(&cluster.nodes).await
             {
                 return all;
             }
@@ -91,7 +83,7 @@ pub async fn ends(
     let mut error = no_segment(range);
     while let Ok(result) = timeout_at(deadline, ask_current_head(cluster, range)).await {
         match result {
-            Ok(Some(HeadEnds { end, stable })) => {
+            Ok(Some(HeadEnds { end, stable, .. })) => {
                 cluster.ends.raise(range, end, stable);
                 if let Some(stable) = stable.filter(|stable| *stable < end) {
                     cluster.open_ranges.note(range, stable);
@@ -172,7 +164,11 @@ async fn ask_head(cluster: &Cluster, range: RangeId) -> Result<Option<HeadEnds>,
                 let end = committed.max(floor);
                 let stable = bounds.open_from.map_or(end, |open| open.min(end));
                 let stable = (bounds.has_begun || end == Offset(0)).then_some(stable);
-                return Ok(Some(HeadEnds { end, stable }));
+                return Ok(Some(HeadEnds {
+                    primary: replica,
+                    end,
+                    stable,
+                }));
             }
             (_, Some(end)) => replica.decision(cluster, end).await?,
         };
