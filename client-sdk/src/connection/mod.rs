@@ -26,6 +26,7 @@ use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
 use seam_wire::message::Form;
 use seam_wire::msg::{FromRouter, ToRouter};
+use seam_wire::txn::Isolation;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -202,7 +203,14 @@ impl RouterConnector {
         if router.known_level < LEVEL_OF_0_3
             && matches!(
                 request.msg,
-                ToRouter::FindTime { .. } | ToRouter::Group | ToRouter::Loads
+                ToRouter::FindTime { .. }
+                    | ToRouter::Group
+                    | ToRouter::Loads
+                    | ToRouter::Transaction
+                    | ToRouter::TailOpen {
+                        isolation: Isolation::Uncommitted,
+                        ..
+                    }
             )
         {
             let remedy = "upgrade it, or use a client of 0.2.0";
