@@ -188,8 +188,11 @@ def test_clients():
         client = tomllib.loads(base64.b64decode(files["client.toml"]).decode())
         assert set(client["tls"].values()) < set(files)
         assert ("metad" in client) == (holder in ["admin", "monitor"])
-    access = settings(render("kafka.auth=none"), "metad")["access"]
-    assert access["admins"] == ["admin"] and "ANONYMOUS" not in str(access["first_rules"])
+    opened = render("kafka.auth=none")
+    # A member of 0.2.0 reads the shared file during the upgrade, and refuses today's first rules.
+    assert settings(opened, "metad")["access"] == {"admins": ["admin"]}
+    members = str(opened["statefulset/metad"])
+    assert "allow User:CN=admin all transactional-id:*" in members and "ANONYMOUS" not in members
     refused("uses the name", "applications={metad-4}")
     refused("must list admin", "metad.settings.access.admins={ops}")
 

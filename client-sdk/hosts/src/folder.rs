@@ -62,7 +62,7 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
         ),
     )?;
     require(
-        wanted.first_rules().is_none() || wanted.first_rules() == plan.first_rules(),
+        plan.has_first_rules_of(wanted),
         format!(
             "{shown} holds this cluster with other first rules; leave out --first-rule, and use \
              `seam acl add` once it runs"

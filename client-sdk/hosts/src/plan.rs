@@ -87,11 +87,25 @@ impl Plan {
     }
 
     /// Returns the operator's first rules.
-    pub(crate) fn first_rules(&self) -> Option<&toml::Value> {
-        self.settings
-            .get(&Tier::Metad)?
-            .get("access")?
-            .get("first_rules")
+    fn first_rules(&self) -> Option<Vec<&str>> {
+        let access = self.settings.get(&Tier::Metad)?.get("access")?;
+        let rules = access.get("first_rules")?.as_array()?;
+        Some(rules.iter().filter_map(toml::Value::as_str).collect())
+    }
+
+    /// Returns whether `wanted` names no first rules, or those of this plan. Rules for
+    /// transactional ids do not count if this plan has none, because Compose repeats its `init`
+    /// with such a rule after an upgrade from 0.2.0.
+    pub(crate) fn has_first_rules_of(&self, wanted: &Plan) -> bool {
+        let Some(mut rules) = wanted.first_rules() else {
+            return true;
+        };
+        let own = self.first_rules();
+        let is_new_kind = |rule: &&str| rule.contains(" transactional-id:");
+        if !own.iter().flatten().any(is_new_kind) {
+            rules.retain(|rule| !is_new_kind(rule));
+        }
+        own == Some(rules)
     }
 
     /// Returns the operator's settings for the routers' Kafka listeners, if they have listeners.

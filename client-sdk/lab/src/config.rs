@@ -2,7 +2,7 @@
 //! overwrites them.
 
 use crate::bucket::{BACKUP_MS, SPARE_MS};
-use crate::files::{cannot, write_toml};
+use crate::files::{cannot, read_toml, write_toml};
 use crate::relay::{LinkConfig, RelayConfig};
 use crate::{Lab, LabRole, Service, Topology, access, netns, topology::EtcdTable};
 use anyhow::{Context, Result};
@@ -110,6 +110,10 @@ impl Lab {
             journal_file_bytes = 25_165_824
             sync_age_ms = 500
         };
+        let metad_file = || {
+            let mut members = topology.of(LabRole::Metad);
+            members.find_map(|it| read_toml::<toml::Table>(&self.config_file(&it.name())).ok())
+        };
         let nodes = topology.count(LabRole::Segd);
         let table = |key: &str, value| toml::Table::from_iter([(key.to_owned(), value)]);
         let millis = |ms: u64| toml::Value::Integer(ms as i64);
@@ -123,7 +127,7 @@ impl Lab {
             metrics_listen: service.metrics,
             tls: ca.paths(&service.name()),
             members: is_metad.then(|| members.collect()),
-            access: is_metad.then(access::settings),
+            access: is_metad.then(|| access::settings(metad_file().as_ref())),
             etcd: topology.etcd.clone().filter(|_| is_metad),
             metad: (!is_metad).then(|| peers(topology, LabRole::Metad)),
             quic: (!is_metad).then(quic),

@@ -51,7 +51,10 @@ file, so a wrong one cannot reach an old pod that restarts during the rollout.
 - --set=name={{ $name }}
 - --set=tls.cert=/etc/seamlog/{{ $name }}.crt
 - --set=tls.key=/etc/seamlog/{{ $name }}.key
-{{- if eq $tier "segd" }}
+{{- if eq $tier "metad" }}
+{{- $rules := regexFindAll `"allow [^"]*"` ($.Files.Get "access.toml") -1 }}
+- {{ printf "--set=access.first_rules=[%s]" (join "," $rules) | quote }}
+{{- else if eq $tier "segd" }}
 - --set=advertise=$(POD_IP)
 {{- with $.Values.bucket.url }}
 - --set=bucket.url={{ . }}

@@ -35,7 +35,7 @@ metadata: { name: seamlog, namespace: {{ quote .Release.Namespace }} }
 data:
   metad.toml: |
     {{- include "seamlog.serviceFile" "metad" | nindent 4 }}
-    {{- .Files.Get "access.toml" | trim | nindent 4 }}
+    {{- .Files.Get "access.toml" | splitList "first_rules" | first | trim | nindent 4 }}
     {{- range until (int .Values.metad.replicas) }}
     [[members]]
     id = {{ add1 . }}
