@@ -351,7 +351,8 @@ impl Planner {
         let silent = std::mem::take(&mut inventory.silent_peers);
         if let Some(report) = inventory.load.take() {
             let lagging = inventory.lagging.iter().map(|(_, follower)| *follower);
-            self.nodes.on_load(cx, node, &report, lagging);
+            self.nodes
+                .on_load(cx, node, &report, !filling.is_empty(), lagging);
         }
         if let Some(report) = inventory.builder.take() {
             self.compaction

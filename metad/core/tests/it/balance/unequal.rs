@@ -79,6 +79,20 @@ fn a_node_that_was_slow_for_a_moment_gets_load_back_when_the_others_need_it() {
     assert_eq!(world.served.last(), Some(&1.0), "{:?}", world.loads());
 }
 
+/// Its rate of appends once became its capacity, so a new node gave its heads back.
+#[test]
+fn a_node_that_fills_keep_busy_is_not_taken_for_a_weak_one() {
+    let (mut world, all) = running(4, AMPLE, 24);
+    world.nodes.get_mut(&1).unwrap().fills = true;
+    // Some calm node now carries a little more than the busy one.
+    let elsewhere = |range: &&RangeId| !world.heads[*range].contains(&NodeId(1));
+    let range = *all.iter().find(elsewhere).unwrap();
+    world.demand.insert(range, 1.5 * MIB);
+    world.run(120);
+    let loads = world.loads();
+    assert!(loads[0] > 0.8 * mean(&loads), "{loads:?}");
+}
+
 #[test]
 fn a_follower_that_keeps_lagging_gives_up_load() {
     let (mut world, _) = running(4, AMPLE, 24);

@@ -31,6 +31,8 @@ pub struct Node {
     pub hides_load: bool,
     /// The primaries report that the node lags behind them.
     pub lags: bool,
+    /// It fetches copies, which takes all its spare time.
+    pub fills: bool,
     incarnation: u64,
     session: u64,
     page: u64,
@@ -227,6 +229,9 @@ impl World {
             self.now = began.after_us(u64::from(id) * 1_000_000 / count);
             let node = &self.nodes[&id];
             (report.over_ms, report.busy_percent) = (1000, (100.0 * load / node.power) as u8);
+            if node.fills {
+                report.busy_percent = 100;
+            }
             if node.runs {
                 self.heartbeat(id, Some(report).filter(|_| !node.hides_load));
             } else {
@@ -247,6 +252,7 @@ impl World {
             copies: unlisted.map(|id| (id, state(id))).collect(),
             complete: true,
             disk_bytes: 1 << 40,
+            filling: Vec::from_iter(node.fills.then_some(SegmentId(0))),
             lagging,
             load,
             ..Inventory::default()
