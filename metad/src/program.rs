@@ -24,7 +24,7 @@ struct Args {
     #[arg(long, value_name = "HOST:PORT", requires = "force_new_cluster")]
     from_node: Option<String>,
     /// After all disks are lost: take the state from this file, which `segd --fetch-backup` has
-    /// written, and ask no node. See docs/operating/restore.md.
+    /// written, ask no node, and delete the file. See docs/operating/restore.md.
     #[arg(
         long,
         value_name = "FILE",

@@ -111,6 +111,7 @@ def large_restore():
         run(PROGRAMS / "segd", "--fetch-backup", "backup", "--bucket", URL)
         check("only its owner may read the backup", Path("backup").stat().st_mode & 0o77 == 0)
         run(*metad(1, "--force-new-cluster", "--from-file", "backup"))
+        check("the founding deletes the backup's file", not Path("backup").exists())
         cluster.start_again()
         started_s = time.monotonic() - began
         restored = pool.map(lambda it: commits(cluster, it), groups)

@@ -52,9 +52,8 @@ pub async fn restore_if_blank(config: &MetadConfig, fetch: &[String]) -> Result<
     let file = config.data_dir.join(FETCHED);
     fetch_backup(&file, fetch)?;
     let founded = run(config, Source::File(file.clone())).await;
-    let removed = std::fs::remove_file(&file);
-    founded?;
-    removed.with_context(|| format!("cannot remove {}; remove it by hand", file.display()))
+    // The next try replaces a file that stays.
+    founded.inspect_err(|_| drop(std::fs::remove_file(&file)))
 }
 
 /// Runs segd, the only program that talks to a bucket. Its errors go to the standard error.

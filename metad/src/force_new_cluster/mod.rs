@@ -29,8 +29,28 @@ pub enum Source {
     /// The member's folder and the nodes. It needs the address of any node if the member has no log
     /// or uses etcd.
     Nodes(Option<String>),
-    /// A file that `segd --fetch-backup` has written.
+    /// A file that `segd --fetch-backup` has written. A founding deletes it.
     File(PathBuf),
+}
+
+impl Source {
+    /// Deletes the file of a founding. A second founding from it would not know of the first, and
+    /// would use the same offsets.
+    fn use_up(&self) {
+        let Source::File(path) = self else {
+            return;
+        };
+        match std::fs::remove_file(path) {
+            Ok(()) => {
+                println!("The fetched file is deleted, because each restore needs a new one.")
+            }
+            Err(why) => println!(
+                "Warning: metad cannot delete {} ({why}). Delete it: a second restore from it \
+                 would use the same offsets.",
+                path.display()
+            ),
+        }
+    }
 }
 
 /// Founds the cluster again and prints what it did.
@@ -50,8 +70,9 @@ pub async fn run(config: &MetadConfig, source: Source) -> Result<()> {
         #[cfg(feature = "etcd")]
         {
             let settings = _etcd.settings(config).await?;
-            let (_, state) = new_lineage(Meta::default(), source, &tls).await?;
+            let (_, state) = new_lineage(Meta::default(), &source, &tls).await?;
             metad_etcd::fill_empty_log(&settings, &state).await?;
+            source.use_up();
             println!("The cluster is founded again in etcd. Start all members as usual.");
             return Ok(());
         }
@@ -60,8 +81,9 @@ pub async fn run(config: &MetadConfig, source: Source) -> Result<()> {
     if let Some(name) = member.running_member(&dialer(config, &tls)).await {
         bail!("{name} still runs with a log: stop all members first; nothing was changed");
     }
-    let (lineage, state) = new_lineage(replay(&member)?, source, &tls).await?;
+    let (lineage, state) = new_lineage(replay(&member)?, &source, &tls).await?;
     member.found_again(lineage.number.into(), &state).await?;
+    source.use_up();
     println!(
         "The cluster is founded again. Start {} as usual, and the others with empty data folders.",
         config.name
@@ -85,10 +107,10 @@ pub fn replay(member: &StoppedMember) -> Result<Meta> {
 }
 
 /// Returns a lineage above all that the nodes know, and the snapshot with which it starts.
-async fn new_lineage(own: Meta, source: Source, tls: &TlsMaterial) -> Result<(Lineage, Vec<u8>)> {
+async fn new_lineage(own: Meta, source: &Source, tls: &TlsMaterial) -> Result<(Lineage, Vec<u8>)> {
     let from_node = match source {
-        Source::Nodes(address) => address,
-        Source::File(path) => return bucket::new_lineage(&own, &path),
+        Source::Nodes(address) => address.clone(),
+        Source::File(path) => return bucket::new_lineage(&own, path),
     };
     ensure!(
         from_node.is_some() || own.nodes().next().is_some(),

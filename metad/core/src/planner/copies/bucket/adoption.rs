@@ -28,9 +28,9 @@ pub(super) fn rival(cx: Context<'_>, backups: &BackupListing) -> Option<DatedNam
 /// Says what an operator can do about the backup of a `rival`.
 pub(super) fn explain_rival(rival: &DatedName) -> String {
     format!(
-        "another history of this cluster, {}, writes to the bucket: if that is the real cluster, \
-         stop this one; if not, stop it, delete {} from the bucket, and run `seam bucket adopt \
-         --force`",
+        "another history of this cluster, {}, has written to the bucket: if that is the real \
+         cluster, stop this one, and restore from a new fetch if the real one is lost; if not, \
+         stop it, delete {} from the bucket, and run `seam bucket adopt --force`",
         rival.lineage,
         rival.folder(Folder::Backups)
     )
