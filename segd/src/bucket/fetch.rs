@@ -53,7 +53,16 @@ async fn list(remote: &Remote, cluster: Option<&str>) -> Result<Vec<(DatedName, 
     let mut backups =
         listed.context("cannot list the bucket; check its URL and the credentials")?;
     let clusters = BTreeSet::from_iter(backups.iter().map(|it| it.0.cluster.to_string()));
-    let all = Vec::from_iter(clusters.iter().map(String::as_str)).join(", ");
+    let with_times = |id: &String| {
+        let own = backups.iter().filter(|it| it.0.cluster.to_string() == *id);
+        let times = BTreeSet::from_iter(own.map(|it| it.0.unix_ms));
+        let [first, last] = [times.first(), times.last()].map(|ms| {
+            let time = jiff::Timestamp::from_second((ms.unwrap_or(&0) / 1000) as i64);
+            time.unwrap_or_default()
+        });
+        format!("{id} (from {first} to {last})")
+    };
+    let all = Vec::from_iter(clusters.iter().map(with_times)).join(", ");
     match (cluster, clusters.len()) {
         (_, 0) => bail!("the bucket has no backup of metad: check its URL, also the prefix"),
         (Some(name), _) if !clusters.contains(name) => bail!("the bucket has only {all}"),

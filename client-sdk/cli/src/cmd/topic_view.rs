@@ -126,9 +126,12 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
         ))?;
     }
     if topic.config.uploads() {
-        let age = units::span(Duration::from_millis(topic.config.roll_age_ms()));
+        let lost = match topic.config.roll_age_ms() {
+            seam_wire::units::FOREVER_MS.. => "the whole head".to_owned(),
+            ms => format!("about the last {}", units::span(Duration::from_millis(ms))),
+        };
         out.line(format!(
-            "a restore from the bucket loses about the last {age}; --max-age changes that"
+            "a restore from the bucket loses {lost}; --max-age changes that"
         ))?;
     }
     if topic.config.replicas == 1 {

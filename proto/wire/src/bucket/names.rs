@@ -63,9 +63,14 @@ impl ObjectName {
     }
 
     pub fn path(&self, cluster: ClusterId) -> String {
+        Folder::Segments.of(cluster) + &self.file_name()
+    }
+
+    /// Returns the last part of the path.
+    pub fn file_name(&self) -> String {
         let (range, start, segment) = (self.range.0, self.start.0, self.segment.0);
-        let (folder, version, tag) = (Folder::Segments.of(cluster), self.version, self.tag);
-        format!("{folder}{range}-{start:020}-{segment}-{version}-{tag:016x}")
+        let (version, tag) = (self.version, self.tag);
+        format!("{range}-{start:020}-{segment}-{version}-{tag:016x}")
     }
 
     /// Returns `None` unless `path` names an object of `cluster`.

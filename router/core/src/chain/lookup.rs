@@ -1,6 +1,7 @@
 //! Read-only queries on the router's copy of the metadata.
 
 use super::{Chains, deleted_error};
+use seam_wire::bucket::ObjectName;
 use seam_wire::meta::{NodeState, NodeView, SegmentView, TopicView};
 use seam_wire::mix::SplitMix64;
 use seam_wire::msg::Decision;
@@ -317,10 +318,11 @@ impl Chains {
                 "no node can read offset {from} from the bucket, and perhaps {rest}: {place}; the \
                  records may be intact, so try again, and run `seam status` for the cause"
             )
-        } else if view.object.is_some() {
+        } else if let Some(object) = ObjectName::of(view) {
             format!(
-                "the bucket has lost or damaged offset {from}, and perhaps {rest}: {place}; put \
-                 the object back, or give the records up with {accept}"
+                "the bucket has lost or damaged offset {from}, and perhaps {rest}; put the object \
+                 {} back, or give the records up with {accept}",
+                object.file_name()
             )
         } else if view.holders.iter().any(|id| self.is_alive(*id)) {
             format!(
