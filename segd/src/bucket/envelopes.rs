@@ -4,7 +4,7 @@ use super::ObjectError;
 use crate::entry::{Content, EntryError};
 use crate::store::{Summary, TRAILER_BYTES, decode_checked};
 use bytes::{Buf, Bytes};
-use seam_wire::envelope::{self, ENVELOPE_HEADER_LEN, EnvelopeError};
+use seam_wire::envelope::{self, ENVELOPE_HEADER_LEN, ENVELOPE_MAGIC, EnvelopeError};
 use seam_wire::{Offset, SegmentId, codec};
 use serde::de::DeserializeOwned;
 
@@ -102,6 +102,43 @@ impl<S: Source> Envelopes<S> {
                 | Content::Reclaimed => {}
             }
         }
+    }
+
+    /// Steps over damage to the next sound batch that starts at the offset `from` or later, and
+    /// before the byte `end`. Returns its first offset and its byte position.
+    pub async fn find_sound_batch(
+        &mut self,
+        from: Offset,
+        end: u64,
+    ) -> Result<Option<(Offset, u64)>, ObjectError> {
+        while self.position < end {
+            let position = self.position;
+            match self.next().await {
+                Ok(Content::Batch { base, .. }) if base >= from => {
+                    return Ok(Some((base, position)));
+                }
+                Ok(_) => {}
+                Err(ObjectError::Damaged(_)) => self.skip_damaged(position).await?,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Goes past the envelope at `position`. If its header is damaged too, goes to the next byte at
+    /// which an envelope may start.
+    async fn skip_damaged(&mut self, position: u64) -> Result<(), ObjectError> {
+        self.seek(position);
+        let len = match self.next_len().await {
+            Err(ObjectError::Damaged(_)) => {
+                let rest = self.source.bytes_at(position + 1).await?;
+                let start = rest.iter().position(|byte| *byte == ENVELOPE_MAGIC[0]);
+                1 + start.unwrap_or(rest.len())
+            }
+            len => len?,
+        };
+        self.seek(position + len as u64);
+        Ok(())
     }
 
     /// Reads the footer's summary.

@@ -223,23 +223,28 @@ impl ObjectReader {
         offsets: Range<Offset>,
         max_bytes: usize,
     ) -> Result<Batches, ObjectError> {
-        let position = match self.marks.iter().find(|mark| mark.0 == offsets.start) {
-            Some((_, position)) => *position,
-            None => match self.index().await {
-                Ok(index) => Contents {
-                    index,
-                    ..Contents::default()
-                }
-                .position_before(offsets.start),
-                // The records may be sound although the footer is not.
-                Err(ObjectError::Damaged(_)) if self.own.object.is_bad => {
-                    let lower = self.marks.iter().rfind(|mark| mark.0 < offsets.start);
-                    lower.map_or(0, |mark| mark.1)
-                }
-                Err(error) => return Err(error),
-            },
-        };
+        let position = self.position_before(offsets.start).await?;
         self.read_at(position, offsets, max_bytes).await
+    }
+
+    /// Returns the byte position from which to search for the batch that contains `offset`.
+    async fn position_before(&mut self, offset: Offset) -> Result<u64, ObjectError> {
+        if let Some((_, position)) = self.marks.iter().find(|mark| mark.0 == offset) {
+            return Ok(*position);
+        }
+        match self.index().await {
+            Ok(index) => Ok(Contents {
+                index,
+                ..Contents::default()
+            }
+            .position_before(offset)),
+            // The records may be sound although the footer is not.
+            Err(ObjectError::Damaged(_)) if self.own.object.is_bad => {
+                let lower = self.marks.iter().rfind(|mark| mark.0 < offset);
+                Ok(lower.map_or(0, |mark| mark.1))
+            }
+            Err(error) => Err(error),
+        }
     }
 
     async fn read_at(
@@ -297,23 +302,32 @@ impl ObjectReader {
                 Bytes::new()
             }
         };
-        let error = match self.read(offsets.clone(), max_bytes).await {
+        match self.read(offsets.clone(), max_bytes).await {
             Ok(found) => return Ok(within(found)),
-            Err(error) if self.own.object.is_bad => self.bucket.prove(error).await?,
+            Err(error) if self.own.object.is_bad => drop(self.bucket.prove(error).await?),
             Err(error) => return Err(error),
-        };
-        let index = match self.index().await {
-            Err(why @ ObjectError::Unreachable(_)) => return Err(why),
-            found => found.ok().filter(|_| error != ObjectError::NotFound),
-        };
-        let later = index.into_iter().flatten();
-        for (base, position) in later.filter(|it| offsets.start < it.0 && it.0 < offsets.end) {
-            match self.read_at(position, base..offsets.end, max_bytes).await {
-                Ok(found) => return Ok(within(found)),
-                Err(why) => drop(self.bucket.prove(why).await?),
-            }
         }
-        Ok(Bytes::new())
+        match self.read_past_damage(offsets.clone(), max_bytes).await {
+            Ok(found) => Ok(found.map(within).unwrap_or_default()),
+            Err(why) => self.bucket.prove(why).await.map(|_| Bytes::new()),
+        }
+    }
+
+    async fn read_past_damage(
+        &mut self,
+        offsets: Range<Offset>,
+        max_bytes: usize,
+    ) -> Result<Option<Batches>, ObjectError> {
+        let position = self.position_before(offsets.start).await?;
+        let footer_at = self.own.object.footer_at;
+        let mut envelopes = self.envelopes();
+        envelopes.seek(position);
+        let found = envelopes.find_sound_batch(offsets.start, footer_at).await?;
+        let Some((base, position)) = found.filter(|(base, _)| *base < offsets.end) else {
+            return Ok(None);
+        };
+        let read = self.read_at(position, base..offsets.end, max_bytes);
+        read.await.map(Some)
     }
 
     /// Returns the producer table at the segment's end. `None` if the object has none, or is marked

@@ -175,6 +175,8 @@ async fn a_damaged_object_costs_only_its_damaged_records() {
     let mut bytes = fs::read(&path).expect("readable");
     let third = bytes.len() / 3;
     bytes[third] ^= 1;
+    // The header of the first envelope, which has no records.
+    bytes[9] ^= 1;
     fs::write(&path, bytes).expect("written");
 
     let output = cluster.run("consume events --from earliest", "");
@@ -197,7 +199,7 @@ async fn a_damaged_object_costs_only_its_damaged_records() {
     cluster.await_health("a new upload", is_mended).await;
     let rest = cluster.run("consume events --from earliest", "").stdout;
     let rest = String::from_utf8(rest).expect("text");
-    assert!((26..30).contains(&rest.lines().count()) && rest.ends_with(&(value(29) + "\n")));
+    assert!(rest.lines().count() == 29 && rest.ends_with(&(value(29) + "\n")));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
