@@ -143,8 +143,9 @@ impl World {
             self.oracle.copies.ruined.contains(&id),
             "R1: {id} has lost {holes:?}"
         );
+        // The holes of an input also change when a swap takes it off the chain: it then has none.
         assert!(
-            !self.is_stored(before, view),
+            holes.is_empty() || !self.is_stored(before, view),
             "H3: {holes:?} of {id} are given up, and its object is sound"
         );
         self.reached(Situation::ObjectGivenUp, view.object.is_some());
