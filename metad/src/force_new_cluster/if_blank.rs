@@ -52,7 +52,7 @@ pub async fn restore_if_blank(config: &MetadConfig, fetch: &[String]) -> Result<
     let file = config.data_dir.join(FETCHED);
     fetch_backup(&file, fetch)?;
     let founded = run(config, Source::File(file.clone())).await;
-    // The next try replaces a file that stays.
+    // If this deletion fails, the next fetch overwrites the file.
     founded.inspect_err(|_| drop(std::fs::remove_file(&file)))
 }
 

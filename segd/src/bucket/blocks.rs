@@ -223,7 +223,7 @@ fn fade(streak_bytes: u64, pause: Duration, idle: Duration) -> u64 {
 mod tests {
     use super::*;
 
-    /// A reader of 1 MiB/s once kept 32 blocks ahead, and most of them went unused.
+    /// Regression: the node fetched 32 blocks ahead of a slow reader, and dropped most as idle.
     #[test]
     fn a_streak_settles_at_the_pace_of_its_reader() {
         let settled = |pause_ms| {

@@ -15,9 +15,10 @@ use std::ops::Range;
 /// A snapshot is due after this many records or bytes, once they also outweigh it.
 const SNAPSHOT_RECORDS: u64 = 1_000;
 const SNAPSHOT_BYTES: usize = 256 << 10;
-/// It is also due once the records may take this much of the log, whose retention is 8 MiB.
+/// A snapshot is also due once the records since the last one may fill this many bytes of the log.
+/// Retention keeps only 8 MiB, and must not delete the last snapshot.
 const LOG_BYTES: usize = 4 << 20;
-/// The most that a record takes in the log besides its value, as a batch of its own.
+/// The bytes of headers that the log stores with a record, if the record is alone in its batch.
 const RECORD_OVERHEAD: usize = BATCH_HEADER_LEN + 16;
 
 #[derive(Debug, Default)]

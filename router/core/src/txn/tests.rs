@@ -188,7 +188,8 @@ fn a_replay_starts_from_a_snapshot_that_other_entries_have_overtaken() {
     assert!(!log.replay.skip(end..end.plus(99)));
 }
 
-/// Only the records' values once counted, so retention trimmed the last snapshot of a large state.
+/// Regression: the replay counted only the values of records, and not their batch headers. It asked
+/// for a snapshot too late, and retention deleted the previous one first.
 #[test]
 fn small_records_bring_a_snapshot_before_retention_takes_the_last() {
     let log = &mut Log::default();

@@ -79,7 +79,7 @@ fn a_node_that_was_slow_for_a_moment_gets_load_back_when_the_others_need_it() {
     assert_eq!(world.served.last(), Some(&1.0), "{:?}", world.loads());
 }
 
-/// Its rate of appends once became its capacity, so a new node gave its heads back.
+/// Regression: the leader took such a node's rate of appends for its limit, and moved heads away.
 #[test]
 fn a_node_that_fills_keep_busy_is_not_taken_for_a_weak_one() {
     let (mut world, all) = running(4, AMPLE, 24);

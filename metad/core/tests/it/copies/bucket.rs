@@ -121,7 +121,7 @@ fn old_segments_leave_the_disks_and_the_last_filled_one_stays() {
     fleet.until(FREED_MS, |it| it.copies(last.spec.id).is_empty());
 }
 
-/// Read-backs once took all places, so no copy went until the last upload had ended.
+/// Regression: the leader ordered no audit while read-backs waited, so the nodes deleted no copy.
 #[test]
 fn copies_leave_the_disks_during_a_backlog_of_uploads() {
     let mut fleet = Fleet::with_bucket();

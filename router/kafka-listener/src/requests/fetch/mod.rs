@@ -143,9 +143,9 @@ impl Fetches {
     }
 }
 
-/// Closes idle cursors. It does so sooner while their memory is wanted, and after a change of the
-/// routers: the cursor of a partition that has moved would read records that nobody takes. Only a
-/// connection that has lately `delivered` records looks for that each second.
+/// Closes idle cursors. It uses [`SHORT_IDLE`] while others need their memory. It also does so
+/// after a router has joined or left, because the consumer may now read their partitions elsewhere.
+/// The task checks each second if the connection has lately `delivered` records.
 async fn close_idle_cursors(
     session: Session,
     fetcher: Arc<Mutex<Fetcher<KafkaCursor>>>,

@@ -118,7 +118,7 @@ impl Copies {
         if self.standing(node).is_present() {
             self.bucket.order_probe(cx, node, &mut orders);
             self.bucket.order_backup(cx, node, &mut orders);
-            // One audit goes first, because no copy leaves the disks without one.
+            // Order one audit before the uploads: nodes delete a copy only after its audit.
             if !self.bucket.runs_audit(node) {
                 self.bucket.order_audits(cx, node, 1, &mut orders);
             }
