@@ -85,6 +85,18 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
     Ok(is_new)
 }
 
+/// Returns a warning for each first rule of `wanted` that [`init`] has left out of `dir`.
+pub fn left_out_rules(dir: &Path, wanted: &Plan) -> Result<Vec<String>> {
+    let warning = |rule| {
+        format!(
+            "the cluster did not start with the rule '{rule}'; if `seam acl list` lacks it, add \
+             it with `seam acl add`"
+        )
+    };
+    let rules = load(dir)?.too_new_rules(wanted);
+    Ok(rules.into_iter().map(warning).collect())
+}
+
 /// Gives `host`, which is `HOST` or `HOST=ZONE`, a process of each of the `tiers` that it lacks.
 /// With segd among them, it gets at least `nodes` nodes. Returns the new plan. All other processes
 /// keep their keys.

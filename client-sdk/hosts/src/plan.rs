@@ -100,12 +100,17 @@ impl Plan {
         let Some(mut rules) = wanted.first_rules() else {
             return true;
         };
-        let own = self.first_rules();
+        let too_new = self.too_new_rules(wanted);
+        rules.retain(|rule| !too_new.contains(rule));
+        self.first_rules() == Some(rules)
+    }
+
+    /// Returns the first rules of `wanted` for transactional ids, if this plan has none.
+    pub(crate) fn too_new_rules<'a>(&self, wanted: &'a Plan) -> Vec<&'a str> {
         let is_new_kind = |rule: &&str| rule.contains(" transactional-id:");
-        if !own.iter().flatten().any(is_new_kind) {
-            rules.retain(|rule| !is_new_kind(rule));
-        }
-        own == Some(rules)
+        let has_some = self.first_rules().iter().flatten().any(is_new_kind);
+        let rules = wanted.first_rules().into_iter().flatten();
+        rules.filter(|it| !has_some && is_new_kind(it)).collect()
     }
 
     /// Returns the operator's settings for the routers' Kafka listeners, if they have listeners.

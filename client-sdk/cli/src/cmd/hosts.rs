@@ -176,6 +176,7 @@ impl Init {
             false => "already holds this cluster, and keeps its keys",
         };
         warn(&plan.warnings());
+        warn(&folder::left_out_rules(dir, &plan)?);
         let credentials = match plan.bucket() {
             Some(url) if !url.starts_with("file:") => {
                 "Unless the hosts of segd have a cloud role, give each the bucket's credentials in \

@@ -81,7 +81,8 @@ fn each_client_gets_its_own_key_and_the_operator_adds_to_the_first_rules() {
             --first-rule 'allow User:x all topic:y'
         # Compose does this after an upgrade from 0.2.0.
         seam cluster init a b c --dir next --first-rule 'allow User:x read topic:y' \
-            --first-rule 'allow User:x all transactional-id:*'
+            --first-rule 'allow User:x all transactional-id:*' 2>warnings
+        grep 'transactional-id.*seam acl add' warnings
         printf '[settings.metad.access]\nadmins = ["ops"]\n' >>cluster/hosts.toml
         seam cluster renew
         join $first
