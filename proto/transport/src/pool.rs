@@ -9,7 +9,7 @@
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
 use tokio::sync::Notify;
 
@@ -65,6 +65,7 @@ impl Pool {
             total: self.total.as_ref().map(|(total, _)| total.share(user)),
             user: user.clone(),
             held: AtomicUsize::new(0),
+            is_barred: AtomicBool::new(false),
             waiting: AtomicUsize::new(0),
             line: tokio::sync::Mutex::new(()),
         });
@@ -102,6 +103,7 @@ pub struct Share {
     total: Option<Arc<Share>>,
     user: Arc<str>,
     held: AtomicUsize,
+    is_barred: AtomicBool,
     /// The number of this principal's calls that wait in [`Share::take`].
     waiting: AtomicUsize,
     /// Keeps these calls in order. Only the first one watches the pool.
@@ -125,8 +127,18 @@ impl Share {
         let (Some(total), Some((_, ceiling))) = (&self.total, &self.pool.total) else {
             return own;
         };
+        if total.is_barred.load(SeqCst) {
+            return own.max(2 * limit);
+        }
         let by_total = (limit + total.load()).saturating_sub(*ceiling);
         own.max(by_total.min(held + limit - limit / 16))
+    }
+
+    /// Overdraws the principal's shares of all pools within this one, until the result is dropped.
+    /// A principal may have only one bar at a time.
+    pub fn bar(self: Arc<Self>) -> Bar {
+        self.is_barred.store(true, SeqCst);
+        Bar(self)
     }
 
     /// Returns true if the load is an eighth above the limit. Then small things must stop too.
@@ -197,6 +209,18 @@ impl Drop for Share {
         if shares.get(&self.user).map(Weak::strong_count) == Some(0) {
             shares.remove(&self.user);
         }
+    }
+}
+
+/// Keeps a principal from taking more of a total. See [`Share::bar`].
+#[derive(Debug)]
+#[must_use]
+pub struct Bar(Arc<Share>);
+
+impl Drop for Bar {
+    fn drop(&mut self) {
+        self.0.is_barred.store(false, SeqCst);
+        self.0.pool.freed.notify_waiters();
     }
 }
 
@@ -331,6 +355,20 @@ mod tests {
         let mut waiting = pin!(shares[2].take(1));
         assert!(waiting.as_mut().now_or_never().is_none());
         taken[0].clear();
+        assert!(waiting.now_or_never().is_some());
+    }
+
+    #[test]
+    fn a_bar_stops_only_its_principal_and_its_end_wakes_the_waiters() {
+        let total = Pool::new(48);
+        let pool = total.inner(32, 48);
+        let bar = total.share(&"a".into()).bar();
+        let (barred, other) = (pool.share(&"a".into()), pool.share(&"b".into()));
+        assert!(barred.overdraw(1).is_none());
+        assert_eq!(other.room(), 32);
+        let mut waiting = pin!(barred.take(1));
+        assert!(waiting.as_mut().now_or_never().is_none());
+        drop(bar);
         assert!(waiting.now_or_never().is_some());
     }
 

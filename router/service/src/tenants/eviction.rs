@@ -1,12 +1,14 @@
 //! Frees memory when the router comes close to `limits.memory_bytes` despite its pools (ADR 77).
 //!
 //! The pools hold estimates, and several principals together may fill more than the limit. When the
-//! resident memory comes close to it, the router *evicts* the principals that hold most: it closes
-//! their connections, ends their Kafka groups' tasks, and keeps them out for a moment.
+//! resident memory comes close to it, the router *evicts* the principals that hold most: it bars
+//! them from the pools, closes their connections, ends their Kafka groups' tasks, and keeps them
+//! out for a moment.
 
 use super::pools::Pools;
 use crate::process::state::Process;
 use seam_service::memory_limit::Marks;
+use seam_transport::pool::Bar;
 use seam_wire::access::Principal;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -20,7 +22,7 @@ const STAY_OUT: Duration = Duration::from_secs(2);
 
 /// The evicted principals, each with the time at which it may return.
 #[derive(Default)]
-pub struct Evictions(watch::Sender<BTreeMap<Arc<str>, Instant>>);
+pub struct Evictions(watch::Sender<BTreeMap<Arc<str>, (Instant, Bar)>>);
 
 impl Evictions {
     /// Waits until `user` is evicted. Cancel safe.
@@ -50,7 +52,7 @@ pub async fn run(process: &Process, pools: &Pools, evictions: &Evictions) {
         let (resident_bytes, now) = (memory.next_check().await, Instant::now());
         // No connection waits for a principal's return, so this change wakes none.
         evicted.send_if_modified(|all| {
-            all.retain(|_, until| *until > now);
+            all.retain(|_, (until, _)| *until > now);
             false
         });
         let holders = || {
@@ -59,12 +61,14 @@ pub async fn run(process: &Process, pools: &Pools, evictions: &Evictions) {
             holders
         };
         for (user, held_bytes) in judge.choose(resident_bytes, holders) {
+            // The bar acts at once. The connections close only when their tasks get a turn.
+            let bar = pools.total.share(&user).bar();
             process.metrics.evictions.inc();
             if process.errors.is_first_of(&format!("evicted {user}")) {
                 let why = reason(process, &user);
                 tracing::warn!(resident_bytes, held_bytes, "{why}; logged only once");
             }
-            evicted.send_modify(|all| all.extend([(user, now + STAY_OUT)]));
+            evicted.send_modify(|all| all.extend([(user, (now + STAY_OUT, bar))]));
         }
     }
 }

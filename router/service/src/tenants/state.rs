@@ -4,8 +4,12 @@ use super::eviction::{self, Evictions};
 use super::policy_cache::PolicyCache;
 use super::pools::Pools;
 use crate::process::state::Process;
+use futures::future::select;
 use seam_service::metrics::Registry;
+use seam_transport::net::IS_SIMULATED;
+use std::pin::pin;
 use std::sync::Arc;
+use tokio::sync::oneshot;
 
 pub struct Tenants {
     pub(super) process: Arc<Process>,
@@ -24,8 +28,17 @@ impl Tenants {
         }
     }
 
-    /// Evicts principals whenever memory runs out. Never returns.
+    /// Evicts principals whenever memory runs out, until this call is dropped. It works on a thread
+    /// of its own, because a task would wait behind the thousands that fill the memory.
     pub async fn evict(self: Arc<Self>) {
-        eviction::run(&self.process, &self.pools, &self.evictions).await;
+        let (_running, dropped) = oneshot::channel::<()>();
+        if !IS_SIMULATED {
+            let runtime = tokio::runtime::Handle::current();
+            std::thread::spawn(move || {
+                let evictions = eviction::run(&self.process, &self.pools, &self.evictions);
+                runtime.block_on(select(pin!(evictions), dropped));
+            });
+        }
+        std::future::pending().await
     }
 }
