@@ -75,14 +75,14 @@ def compact_own_topics(bootstrap, name):
     topics = [it["name"] for it in json.loads(seam("topic", "list", "--json"))
               if name in it["name"] and it["config"].get("cleanup") == "compact"]
 
-    def records():
-        return sum(len(kcat_read(bootstrap, it, "-f", "%o\n").splitlines()) for it in topics)
-
-    before = records()
+    # An automatic pass may have come first, so the offsets tell how many records were written.
+    written = kept = 0
     for topic in topics:
         seam("topic", "compact", topic)
-    after = records()
-    check("compaction shrinks its state", 0 < after < before, f"from {before} to {after} records")
+        places = [it.split() for it in kcat_read(bootstrap, topic, "-f", "%p %o\n").splitlines()]
+        written += sum(int(last) + 1 for last in dict(places).values())
+        kept += len(places)
+    check("compaction shrinks its state", 0 < kept < written, f"from {written} to {kept} records")
 
 
 def streams(bootstrap):

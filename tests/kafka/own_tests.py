@@ -107,7 +107,10 @@ def kafka_python(bootstrap, words=ONLY):
 
 def franz_go(bootstrap, patterns=ONLY):
     folder = installed("franz-go")
-    variables = {"KGO_SEEDS": bootstrap, "KGO_TEST_RF": "1", "KGO_TEST_RECORDS": "10000"}
+    # The tests fail if they abort while a partition's only replica is dead. Another server may have
+    # just one broker.
+    replicas = "1" if os.environ.get("BOOTSTRAP") else "3"
+    variables = {"KGO_SEEDS": bootstrap, "KGO_TEST_RF": replicas, "KGO_TEST_RECORDS": "10000"}
     code, text = logged("kgo", 1000, folder / "src/pkg/kgo", variables, folder / "kgo.test",
                         "-test.v", "-test.timeout=900s", "-test.run=" + "|".join(patterns))
     results = re.findall(r"(?m)^--- (PASS|FAIL|SKIP): (\S+)", text)
