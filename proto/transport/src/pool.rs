@@ -134,8 +134,8 @@ impl Share {
         own.max(by_total.min(held + limit - limit / 16))
     }
 
-    /// Overdraws the principal's shares of all pools within this one, until the result is dropped.
-    /// A principal may have only one bar at a time.
+    /// Denies the principal room in every pool that counts in this total, until the caller drops
+    /// the [`Bar`]. Do not bar a principal twice: the first drop would end both bars.
     pub fn bar(self: Arc<Self>) -> Bar {
         self.is_barred.store(true, SeqCst);
         Bar(self)

@@ -28,8 +28,8 @@ impl Tenants {
         }
     }
 
-    /// Evicts principals whenever memory runs out, until this call is dropped. It works on a thread
-    /// of its own, because a task would wait behind the thousands that fill the memory.
+    /// Evicts principals whenever memory runs out, until the caller drops the future. A thread does
+    /// the work, because a task would wait for its turn behind thousands of clients' streams.
     pub async fn evict(self: Arc<Self>) {
         let (_running, dropped) = oneshot::channel::<()>();
         if !IS_SIMULATED {
