@@ -57,14 +57,15 @@ pub fn write_config(cluster: &Cluster, at: usize) -> PathBuf {
         "id = {}\nname = {:?}\nlisten = \"{}\"\ndata_dir = {:?}\n\
          [tls]\nca = {:?}\ncert = {:?}\nkey = {:?}\n\
          [timing]\nheartbeat_ms = 100\nelection_min_ms = 400\nelection_max_ms = 800\n\
-         node_suspect_ms = {SUSPECT_MS}\n",
+         node_suspect_ms = {SUSPECT_MS}\nnode_late_heartbeats = {}\n",
         config.id,
         config.name,
         config.listen,
         config.data_dir,
         config.tls.ca,
         config.tls.cert,
-        config.tls.key
+        config.tls.key,
+        config.timing.node_late_heartbeats
     );
     let (admins, rules) = (&config.access.admins, &config.access.first_rules);
     text += &format!("[access]\nadmins = {admins:?}\nfirst_rules = {rules:?}\n");
