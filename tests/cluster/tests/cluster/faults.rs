@@ -43,7 +43,9 @@ fn verify_rounds(faults: &str, full_rounds: u32) -> Value {
 fn transactions_stay_atomic_while_processes_die() {
     let rounds = short_or_full(1, 3);
     let flags = format!("--transactions --rate 100 --pause-s 3 --rounds {rounds}");
-    verify(&Cluster::up(""), "all", &flags);
+    let faults = "kill-primary,kill-follower,kill-ready-successor,kill-begun-successor,kill-agent,\
+        kill-metad-leader,kill-router,kill-all,pause-primary,kill-host,pause-host,rotate-certs";
+    verify(&Cluster::up(""), faults, &flags);
 }
 
 #[test]

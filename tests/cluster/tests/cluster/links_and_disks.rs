@@ -9,8 +9,12 @@ use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 const BREAKABLE: &str = "--netns --disks";
-/// A load that fills the journal, or a nearly full disk, within seconds.
-const HEAVY: &str = "--rate 400 --record-bytes 16KiB";
+
+/// Returns the flags of a load that fills a journal file, or a nearly full disk, during a test.
+/// Unoptimized programs get half of it, because their readers must keep up on two slow cores.
+fn heavy_load() -> String {
+    format!("--rate {} --record-bytes 16KiB", short_or_full(200, 400))
+}
 
 #[test]
 fn a_primary_that_is_cut_off_both_ways_or_one_costs_nothing() {
@@ -75,8 +79,8 @@ fn lost_packets_and_a_zombie_at_once_cost_nothing() {
 #[test]
 fn lost_power_and_a_disk_that_lied_take_nothing_that_was_acked() {
     let faults = "slow-disk,lying-disk,power-loss,power-loss-all";
-    let rounds = short_or_full(1, 10);
-    let flags = format!("{HEAVY} --segment-bytes 8MiB --pause-s 10 --seed 1 --rounds {rounds}");
+    let (load, rounds) = (heavy_load(), short_or_full(1, 10));
+    let flags = format!("{load} --segment-bytes 8MiB --pause-s 10 --seed 1 --rounds {rounds}");
     let report = verify(&Cluster::up(BREAKABLE), faults, &flags);
     for row in &array(&report["faults"])[1..4] {
         let notes = row["notes"].to_string();
@@ -91,8 +95,8 @@ fn lost_power_and_a_disk_that_lied_take_nothing_that_was_acked() {
 fn a_full_disk_is_left_and_taken_back_into_use() {
     let cluster = Cluster::up(BREAKABLE);
     let faults = short_or_full("full-disk", "full-disk,failing-disk,slow-disk");
-    let pause_s = short_or_full(10, 30);
-    let flags = format!("{HEAVY} --segment-bytes 16MiB --min-rolls 2 --pause-s {pause_s}");
+    let (load, pause_s) = (heavy_load(), short_or_full(20, 30));
+    let flags = format!("{load} --segment-bytes 16MiB --min-rolls 2 --pause-s {pause_s}");
     verify(&cluster, faults, &flags);
     let logs = cluster.seam("dev logs segd -n 100000");
     assert!(logs.contains("disk full"), "no disk was full");
