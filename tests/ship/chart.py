@@ -160,6 +160,12 @@ def test_restarts():
     assert restarted(render(ETCD), render(ETCD, more)) == ["segd", "router"]
 
 
+def test_router_stop():
+    """Kubernetes 1.29 would drop the sleep, and then refuse the empty hook."""
+    for kube, hooks in [("1.29.9", 0), ("1.30.0-eks", 1)]:
+        assert str(render(ISSUER, online=False, kube=kube)).count("preStop") == hooks
+
+
 def test_hooks():
     def hooks(*values, event="pre-upgrade"):
         jobs = [item["metadata"] for item in render(*values).values() if item["kind"] == "Job"]

@@ -5,6 +5,7 @@
 {{- $zone := ternary (include "seamlog.zoneSource" $) "" (ne $tier "metad") }}
 {{- $labels := include "seamlog.labels" $tier | fromYaml | toJson }}
 {{- $usesBucket := include "seamlog.usesBucket" . }}
+{{- $canSleep := semverCompare ">=1.30.0-0" $.Capabilities.KubeVersion.Version }}
 metadata:
   labels: {{ $labels }}
   {{- if or $.Values.etcd.endpoints $usesBucket }}
@@ -66,6 +67,10 @@ spec:
       {{- end }}
       ports:
         - { name: metrics, containerPort: {{ include "seamlog.metricsPort" $tier }} }
+      {{- if and (eq $tier "router") $canSleep }}
+      # A router serves on until the Service has dropped it, or its clients would dial it again.
+      lifecycle: { preStop: { sleep: { seconds: 5 } } }
+      {{- end }}
       # There is no liveness probe: it would kill a process that only waits for metad.
       readinessProbe:
         httpGet: { path: /readyz, port: metrics }
