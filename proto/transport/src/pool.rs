@@ -9,9 +9,9 @@
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 /// An amount of bytes or of places that all principals share.
 #[derive(Debug, Default)]
@@ -65,7 +65,8 @@ impl Pool {
             total: self.total.as_ref().map(|(total, _)| total.share(user)),
             user: user.clone(),
             held: AtomicUsize::new(0),
-            is_barred: AtomicBool::new(false),
+            bar_changes: AtomicU64::new(0),
+            barred: watch::Sender::new(()),
             waiting: AtomicUsize::new(0),
             line: tokio::sync::Mutex::new(()),
         });
@@ -103,7 +104,10 @@ pub struct Share {
     total: Option<Arc<Share>>,
     user: Arc<str>,
     held: AtomicUsize,
-    is_barred: AtomicBool,
+    /// Counts the beginnings and the ends of bars, so it is odd while a bar lasts.
+    bar_changes: AtomicU64,
+    /// Wakes this principal's [`BarWatch`]es.
+    barred: watch::Sender<()>,
     /// The number of this principal's calls that wait in [`Share::take`].
     waiting: AtomicUsize,
     /// Keeps these calls in order. Only the first one watches the pool.
@@ -127,7 +131,7 @@ impl Share {
         let (Some(total), Some((_, ceiling))) = (&self.total, &self.pool.total) else {
             return own;
         };
-        if total.is_barred.load(SeqCst) {
+        if total.bar_changes.load(SeqCst) % 2 == 1 {
             return own.max(2 * limit);
         }
         let by_total = (limit + total.load()).saturating_sub(*ceiling);
@@ -137,8 +141,17 @@ impl Share {
     /// Denies the principal room in every pool that counts in this total, until the caller drops
     /// the [`Bar`]. Do not bar a principal twice: the first drop would end both bars.
     pub fn bar(self: Arc<Self>) -> Bar {
-        self.is_barred.store(true, SeqCst);
+        self.bar_changes.fetch_add(1, SeqCst);
+        self.barred.send_replace(());
         Bar(self)
+    }
+
+    /// Returns a watch for the bar that lasts now, or else for the next one.
+    pub fn watch_bar(self: Arc<Self>) -> BarWatch {
+        BarWatch {
+            changes_at_bar: self.bar_changes.load(SeqCst) | 1,
+            share: self,
+        }
     }
 
     /// Returns true if the load is an eighth above the limit. Then small things must stop too.
@@ -219,8 +232,29 @@ pub struct Bar(Arc<Share>);
 
 impl Drop for Bar {
     fn drop(&mut self) {
-        self.0.is_barred.store(false, SeqCst);
+        self.0.bar_changes.fetch_add(1, SeqCst);
         self.0.pool.freed.notify_waiters();
+    }
+}
+
+/// Tells of one bar, also after its end, so that a task cannot miss it by coming late.
+#[derive(Clone, Debug)]
+pub struct BarWatch {
+    share: Arc<Share>,
+    /// The value of the share's `bar_changes` while that bar lasts.
+    changes_at_bar: u64,
+}
+
+impl BarWatch {
+    pub fn has_begun(&self) -> bool {
+        self.share.bar_changes.load(SeqCst) >= self.changes_at_bar
+    }
+
+    /// Waits until the bar has begun. Cancel safe.
+    pub async fn until_begun(&self) {
+        let mut barred = self.share.barred.subscribe();
+        let begun = barred.wait_for(|()| self.has_begun()).await;
+        begun.expect("`self` has the sender");
     }
 }
 
@@ -370,6 +404,21 @@ mod tests {
         assert!(waiting.as_mut().now_or_never().is_none());
         drop(bar);
         assert!(waiting.now_or_never().is_some());
+    }
+
+    /// Regression: a connection whose task came two seconds late missed its eviction.
+    #[test]
+    fn a_watch_tells_of_its_principals_bar_even_after_the_end() {
+        let total = Pool::new(48);
+        let share = |user: &str| total.share(&user.into());
+        let (before, other) = (share("a").watch_bar(), share("b").watch_bar());
+        let mut waiting = pin!(before.until_begun());
+        assert!(waiting.as_mut().now_or_never().is_none());
+        let bar = share("a").bar();
+        let during = share("a").watch_bar();
+        drop(bar);
+        assert!(waiting.now_or_never().is_some() && during.has_begun());
+        assert!(!other.has_begun() && !share("a").watch_bar().has_begun());
     }
 
     #[test]

@@ -46,6 +46,7 @@ pub async fn serve(
     let session = cx.session.clone();
     let _held = match cx.session.keep_connection(SMALL_BYTES) {
         Ok(held) => held,
+        Err(error) if session.is_evicted() => return End::cut("memory", error.detail),
         Err(error) => return End::cut("full", error.detail),
     };
     let budget = &Budget(cx.session.shares().kafka.clone());

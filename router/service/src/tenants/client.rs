@@ -2,7 +2,6 @@
 //!
 //! Each look-up asks the policy first, so a refusal does not reveal whether a topic exists.
 
-use super::eviction;
 use super::meter::Meter;
 use super::pools::Pools;
 use super::quotas::Traffic;
@@ -11,7 +10,7 @@ use crate::cluster::metadata::MetadataCache;
 use crate::cluster::range_name::RangeName;
 use crate::process::busy::Activity;
 use seam_service::audit::Source;
-use seam_transport::pool::Share;
+use seam_transport::pool::{BarWatch, Share};
 use seam_wire::access::{Principal, Resource};
 use seam_wire::policy::{AccessDecision, Operation, Policy, User};
 use seam_wire::{ErrorCode, ProducerId, RangeId, WireError};
@@ -37,6 +36,8 @@ pub struct Client {
     pub(super) shares: Arc<Pools<Share>>,
     pub(super) requests: Arc<Meter>,
     pub(super) activity: Arc<Activity>,
+    /// Tells when the router evicts the principal.
+    eviction: BarWatch,
     /// `None` in the router's own session.
     login: Option<Arc<Login>>,
     /// Holds one permit for each further admin call that the client may make.
@@ -50,6 +51,7 @@ impl Client {
         let requests = Meter::new(tenants, user, Traffic::Request, &shares.connections);
         Client {
             tenants: tenants.clone(),
+            eviction: shares.total.clone().watch_bar(),
             shares,
             requests: Arc::new(requests),
             activity: tenants.process.busy.track(),
@@ -191,13 +193,14 @@ impl Client {
         }
     }
 
+    /// Returns true if the router has evicted the principal during this session.
+    pub fn is_evicted(&self) -> bool {
+        self.eviction.has_begun()
+    }
+
     /// Waits until the router evicts the principal, and returns why. Cancel safe.
     pub async fn until_evicted(&self) -> WireError {
-        let (user, tenants) = (&self.principal.user, &self.tenants);
-        tenants.evictions.until_evicted(user).await;
-        WireError::retry(
-            ErrorCode::Overloaded,
-            eviction::reason(&tenants.process, user),
-        )
+        self.eviction.until_begun().await;
+        self.overloaded()
     }
 }

@@ -14,24 +14,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// How long an evicted principal stays out. Its memory goes back to the system meanwhile.
 const STAY_OUT: Duration = Duration::from_secs(2);
-
-/// The evicted principals, each with the time at which it may return.
-#[derive(Default)]
-pub struct Evictions(watch::Sender<BTreeMap<Arc<str>, (Instant, Bar)>>);
-
-impl Evictions {
-    /// Waits until `user` is evicted. Cancel safe.
-    pub async fn until_evicted(&self, user: &str) {
-        let mut evicted = self.0.subscribe();
-        let found = evicted.wait_for(|it| it.contains_key(user)).await;
-        found.expect("`self` has the sender");
-    }
-}
 
 /// Returns the text that an evicted principal's clients get, and the log.
 pub fn reason(process: &Process, user: &str) -> String {
@@ -43,21 +29,19 @@ pub fn reason(process: &Process, user: &str) -> String {
 }
 
 /// Looks at each check of the resident memory. Never returns.
-pub async fn run(process: &Process, pools: &Pools, evictions: &Evictions) {
-    let (mut memory, evicted) = (process.memory.clone(), &evictions.0);
+pub async fn run(process: &Process, pools: &Pools) {
+    let mut memory = process.memory.clone();
+    // Each evicted principal has the time at which it may return.
+    let mut evicted = BTreeMap::<Arc<str>, (Instant, Bar)>::new();
     let mut judge = Judge::new(process.limits.memory_bytes);
     // The router's own session has no connection to close.
     let own = Principal::client(&process.name).user;
     loop {
         let (resident_bytes, now) = (memory.next_check().await, Instant::now());
-        // No connection waits for a principal's return, so this change wakes none.
-        evicted.send_if_modified(|all| {
-            all.retain(|_, (until, _)| *until > now);
-            false
-        });
+        evicted.retain(|_, (until, _)| *until > now);
         let holders = || {
             let mut holders = pools.total.holders();
-            holders.retain(|(user, _)| !evicted.borrow().contains_key(user) && *user != own);
+            holders.retain(|(user, _)| !evicted.contains_key(user) && *user != own);
             holders
         };
         for (user, held_bytes) in judge.choose(resident_bytes, holders) {
@@ -68,7 +52,7 @@ pub async fn run(process: &Process, pools: &Pools, evictions: &Evictions) {
                 let why = reason(process, &user);
                 tracing::warn!(resident_bytes, held_bytes, "{why}; logged only once");
             }
-            evicted.send_modify(|all| all.extend([(user, (now + STAY_OUT, bar))]));
+            evicted.insert(user, (now + STAY_OUT, bar));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Gives listeners the shares of a client's principal (ADR 69).
 
 use super::client::Client;
+use super::eviction;
 use super::pools::Pools;
 use seam_transport::pool::{Held, Share};
 use seam_wire::{ErrorCode, WireError};
@@ -56,9 +57,12 @@ impl Client {
         })
     }
 
-    /// Returns the error for a principal without room. Logs the first one.
+    /// Returns the error for a principal that is evicted or has no room. Logs the first one.
     pub fn overloaded(&self) -> WireError {
         let (user, process) = (&self.principal.user, &self.tenants.process);
+        if self.is_evicted() {
+            return WireError::retry(ErrorCode::Overloaded, eviction::reason(process, user));
+        }
         let detail = format!(
             "{user} has used up its share of the memory of {}; close some of its clients, or raise \
              limits.memory_bytes",

@@ -1,6 +1,6 @@
 //! What a router keeps about all principals: their rights, their rates and their memory.
 
-use super::eviction::{self, Evictions};
+use super::eviction;
 use super::policy_cache::PolicyCache;
 use super::pools::Pools;
 use crate::process::state::Process;
@@ -14,7 +14,6 @@ use tokio::sync::oneshot;
 pub struct Tenants {
     pub(super) process: Arc<Process>,
     pub(super) pools: Pools,
-    pub(super) evictions: Evictions,
     pub access: PolicyCache,
 }
 
@@ -22,7 +21,6 @@ impl Tenants {
     pub fn new(process: Arc<Process>, registry: &Registry) -> Self {
         Tenants {
             pools: Pools::new(&process.limits, registry),
-            evictions: Evictions::default(),
             access: PolicyCache::new(&process.limits),
             process,
         }
@@ -35,7 +33,7 @@ impl Tenants {
         if !IS_SIMULATED {
             let runtime = tokio::runtime::Handle::current();
             std::thread::spawn(move || {
-                let evictions = eviction::run(&self.process, &self.pools, &self.evictions);
+                let evictions = eviction::run(&self.process, &self.pools);
                 runtime.block_on(select(pin!(evictions), dropped));
             });
         }
