@@ -7,6 +7,7 @@ import random
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from statistics import median
 
@@ -84,8 +85,11 @@ def forget_caches(cluster):
     cluster.restart("segd")
     os.sync()
     for folder in [".seam/data", "store/data/seam/segments"]:
-        cluster.shell(f"find {folder} -type f -size +64k -ignore_readdir_race"
-                      " -exec dd if={} iflag=nocache count=0 status=none ';'")
+        for parent, _, names in os.walk(folder):
+            for name in names:
+                # A sweep may delete an object meanwhile.
+                with suppress(FileNotFoundError), open(Path(parent, name), "rb") as file:
+                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def consume(cluster, topic, count):
