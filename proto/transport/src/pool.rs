@@ -104,7 +104,7 @@ pub struct Share {
     total: Option<Arc<Share>>,
     user: Arc<str>,
     held: AtomicUsize,
-    /// Counts the beginnings and the ends of bars, so it is odd while a bar lasts.
+    /// [`Share::bar`] adds one, and so does the drop of its result. An odd value means barred.
     bar_changes: AtomicU64,
     /// Wakes this principal's [`BarWatch`]es.
     barred: watch::Sender<()>,
@@ -237,7 +237,8 @@ impl Drop for Bar {
     }
 }
 
-/// Tells of one bar, also after its end, so that a task cannot miss it by coming late.
+/// Tells a task that its principal was barred with [`Share::bar`]. It remembers that after the bar
+/// has ended, so a task that runs late still learns of it.
 #[derive(Clone, Debug)]
 pub struct BarWatch {
     share: Arc<Share>,
