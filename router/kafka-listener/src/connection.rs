@@ -10,7 +10,7 @@ use super::end::End;
 use super::frames::{Reader, Writer};
 use super::metrics::KafkaMetrics;
 use super::requests::{Context, Handlers, Produced, Reply};
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, FutureExt};
 use kafka_core::guard::Head;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
@@ -27,7 +27,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 const MAX_UNANSWERED: usize = 64;
 /// The router closes a connection after this time without a request, as Kafka does by default.
 const IDLE_LIMIT: Duration = Duration::from_secs(600);
-/// How long a router that sends a client away still waits for the acks of its batches.
+/// How long a router that evicts a client, or sends it away, still tries to ack its batches.
 const LAST_ACKS: Duration = Duration::from_millis(500);
 /// How long a stopping router keeps a consumer's connection, so that the consumer can reach its new
 /// leader first. librdkafka reports that all brokers are down when it loses its last connection.
@@ -76,8 +76,7 @@ pub async fn serve(
         end = until_distrusted(lease) => end,
         end = connection.serve_all() => end,
     };
-    // The batches of earlier requests still get their acks.
-    let _ = connection.unanswered.shrink_to(0).await;
+    connection.unanswered.finish(session.until_evicted()).await;
     end
 }
 
@@ -226,6 +225,16 @@ impl Unanswered<'_> {
         Ok(())
     }
 
+    /// Answers the last requests of a connection that ends. It gives up soon after `eviction`,
+    /// because the router needs their memory, and a client can delay each answer by not reading.
+    async fn finish(mut self, eviction: impl Future) {
+        tokio::select! {
+            biased;
+            _ = self.shrink_to(0) => {}
+            () = eviction.then(|_| sleep(LAST_ACKS)) => {}
+        }
+    }
+
     /// Runs `work`, and answers requests meanwhile.
     async fn during<T>(&mut self, work: impl Future<Output = T>) -> Result<T, End> {
         tokio::select! {
@@ -233,5 +242,18 @@ impl Unanswered<'_> {
             Err(end) = self.shrink_to(0) => Err(end),
             done = work => Ok(done),
         }
+    }
+}
+
+/// Regression: an evicted client that did not read kept its memory for 30 s per answer.
+#[tokio::test(start_paused = true)]
+async fn only_an_eviction_cuts_the_last_answers_short() {
+    let millis = Duration::from_millis;
+    let slow_answer = || async move { sleep(millis(30_000)).map(Ok).await }.boxed();
+    for (eviction_ms, end_ms) in [(0, 500), (40_000, 40_500), (99_000, 60_000)] {
+        let began = tokio::time::Instant::now();
+        let answers = Unanswered([slow_answer(), slow_answer()].into());
+        answers.finish(sleep(millis(eviction_ms))).await;
+        assert_eq!(began.elapsed(), millis(end_ms));
     }
 }
