@@ -149,6 +149,7 @@ fn a_flag_takes_all_words_after_it() {
     "#);
 }
 
+/// Regression: this test passed only as root, because the servers checked /var/lib.
 #[test]
 fn each_node_of_a_host_has_its_own_unit_key_ports_and_folder() {
     run(r#"
@@ -157,6 +158,12 @@ fn each_node_of_a_host_has_its_own_unit_key_ports_and_folder() {
         refused 1..=32 seam cluster init a b c --per-host 33
         rm -r cluster etc/* etc/.written
         seam cluster init a=x b=x c=y --per-host 2
+        # The servers check a copy of their settings, whose data folders this user may write.
+        for tier in metad segd; do
+            printf '#!/bin/sh\nsed s,/var/lib/seamlog,%s, $3 >copy\nexec %s $1 $2 copy\n' \
+                "$PWD" "$(command -v $tier)" >wrapper
+            install wrapper bin/$tier
+        done
         join cluster/a.tar 2>said | grep 'seamlog-segd, seamlog-segd@2, seamlog-router'
         grep 'segd@2 shares its file system' said
         for line in 'name = "segd-4"' 'host = "a"' 'zone = "x"' 'advertise = "a:7002"' \
