@@ -138,6 +138,7 @@ impl AdminService {
             (RegisterRouter(_), Answer::Recorded) => answer_to::<request::RegisterRouter>(&()),
             (RemoveRouter(name), Answer::Recorded) => {
                 self.engine.access.routers.forget(name);
+                self.check_ins.forget(name);
                 answer_to::<request::RemoveRouter>(&())
             }
             (CheckNode { .. }, Answer::Checked(check)) => answer_to::<request::CheckNode>(&check),

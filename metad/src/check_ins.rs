@@ -43,6 +43,11 @@ impl CheckIns {
         unheard.into_iter().filter_map(relay).collect()
     }
 
+    /// Drops the check-in of a removed router, so that no list shows it as running.
+    pub fn forget(&self, router: &str) {
+        self.0.lock().remove(router);
+    }
+
     /// Returns the loads of the routers that have checked in lately, by name.
     pub fn loads(&self, now: Instant) -> Vec<RouterLoad> {
         let all = self.0.lock();

@@ -110,6 +110,7 @@ async fn leaders_change_only_with_the_live_routers() {
     cluster.seam("routers remove router-2");
     until("a new id", || view(0).brokers.iter().any(|one| one.0 == 3));
     assert_eq!(number(&cluster.json("routers")[1]["id"]), 3);
+    // Regression: the removed router's last check-in kept it in the list for 2.5 s.
     cluster.seam("dev scale router=1");
     assert_eq!(array(&cluster.json("routers")).len(), 1);
 }
