@@ -12,8 +12,11 @@ const ONE_OF_EACH: &str = "--metad 1 --segd 1 --router 1";
 #[test]
 fn sigterm_ends_each_service_while_its_start_hangs() {
     let cluster = Cluster::up(ONE_OF_EACH);
-    let (ca, roles) = (cluster.settings().tls.ca, ["segd", "router", "metad"]);
+    let roles = ["segd", "router", "metad"];
     roles.iter().for_each(|role| _ = cluster.kill(role));
+    // The services get a file of their own, because the test's clients read theirs every second.
+    let ca = cluster.lab.root().join("hanging-ca.crt");
+    fs::copy(cluster.settings().tls.ca, &ca).expect("copied");
     // Reading a pipe hangs like reading a broken disk.
     let make_pipe = || {
         fs::remove_file(&ca).expect("removed");
@@ -36,6 +39,7 @@ fn sigterm_ends_each_service_while_its_start_hangs() {
     for role in roles {
         let mut command = Command::new(lab::program_dir().expect("a path").join(role));
         let config = cluster.lab.root().join(format!("conf/{role}-1.toml"));
+        command.args(["--set", &format!("tls.ca={}", ca.display())]);
         let mut service = Background::start(command.arg("--config").arg(config));
         // The service reads the file once to check its settings, before it handles signals. Let
         // that read pass, and make the next one hang.
@@ -48,7 +52,6 @@ fn sigterm_ends_each_service_while_its_start_hangs() {
         service.signal(Signal::TERM);
         assert_eq!(service.exit_code(), Some(0), "{role}");
     }
-    fs::remove_file(&ca).expect("removed");
 }
 
 /// Prints the time from a node's stop until metad has counted all its copies again.
