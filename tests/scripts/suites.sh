@@ -4,13 +4,13 @@
 list_suites() {
     cat <<'LIST'
 suite     minutes  --short  checks                                    needs
-default        14           unit and integration tests, one cluster
+default        21           unit and integration tests, one cluster
 lint            7           format, clippy, licences, layout          cargo-deny*, clippy*, rustfmt*
 docs            4        1  the examples and commands in the docs
 etcd            2           metad with its log in etcd                etcd*
 sim            13       12  the model checker and the fast simulator
 sim-full       15           the simulator with QUIC, TLS and Raft
-cluster        15        2  what users and operators do to a cluster
+cluster        35        6  what users and operators do to a cluster
 faults          7        2  kills, cut links and failing disks        root, FUSE, ip**, nft**
 upgrade        35           from the last release and back            git history, a quiet machine
 ship           50           the package, image, chart and alerts      root, Debian 12, micromamba
