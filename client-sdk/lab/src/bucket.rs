@@ -65,9 +65,17 @@ impl Lab {
     pub fn ensure_restorable(&self, options: &ClusterOptions) -> Result<()> {
         let place = options.bucket.iter().flatten().next();
         if let Some(folder) = place.filter(|place| !place.contains("://")) {
-            folder_url(folder.as_ref())?;
+            ensure!(
+                Path::new(folder).is_dir(),
+                "--bucket: there is no folder {folder}; name the one that has the backups"
+            );
         }
         self.ensure_no_data()
+    }
+
+    /// Returns true if the directory holds a cluster with a bucket, but none of its data.
+    pub fn has_only_a_bucket(&self) -> bool {
+        self.topology().is_ok_and(|it| it.bucket.is_some()) && self.ensure_no_data().is_ok()
     }
 
     /// Fails if a member or a node in the directory has any file.

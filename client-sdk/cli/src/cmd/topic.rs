@@ -9,7 +9,7 @@ use crate::session;
 use anyhow::Result;
 use clap::Subcommand;
 use seam_ops::activity;
-use seamlog::{Admin, AlterTopic, Offset, TopicConfig};
+use seamlog::{Admin, AlterTopic, BucketMode, Offset, TopicConfig};
 use serde_json::json;
 
 const STAYS_IN_BUCKET: &str =
@@ -121,7 +121,11 @@ impl TopicCommand {
                 seam_wire::topic::validate_user_name(&topic)?;
                 let admin = admin().await?;
                 activity::set("waiting for metad's leader, and for nodes to open the ranges");
-                topic_view::settings(&admin.create_topic(&topic, config).await?, out)
+                let info = admin.create_topic(&topic, config).await?;
+                if info.config.local_age_ms != TopicConfig::default().local_age_ms {
+                    warn_of_unused_local_age(&info.config);
+                }
+                topic_view::settings(&info, out)
             }
             TopicCommand::List { all } => {
                 let mut topics = admin().await?.list_topics().await?;
@@ -144,6 +148,9 @@ impl TopicCommand {
                     consent.ask(&format!("delete {what} from {topic}"))?;
                 }
                 let info = admin.alter_topic(&topic, changes).await?;
+                if changes.local_age_ms.is_some() {
+                    warn_of_unused_local_age(&info.config);
+                }
                 topic_view::settings(&info, out)?;
                 let moves = changes.bucket.is_some() || changes.local_age_ms.is_some();
                 if moves && info.bucket.is_some() && !out.is_json() {
@@ -201,6 +208,12 @@ impl TopicCommand {
                 out.json_or_line(&json!({ "deleted": topic }), text)
             }
         }
+    }
+}
+
+fn warn_of_unused_local_age(config: &TopicConfig) {
+    if config.bucket == BucketMode::Off {
+        eprintln!("seam: --local-age has no effect until the topic has --bucket on");
     }
 }
 

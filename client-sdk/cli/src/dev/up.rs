@@ -2,7 +2,7 @@
 
 use super::names::{command_line, console_line, kafka_line, process_names};
 use crate::{global::DEFAULT_CONFIG, interrupt, output::Out};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use lab::{Lab, Progress};
 use seam_wire::units::{self, parse_bytes, parse_duration};
 use std::path::{Path, PathBuf};
@@ -43,8 +43,19 @@ impl UpArgs {
     /// stops the processes that were started.
     pub async fn run(self, lab: &Lab, out: &mut Out) -> Result<()> {
         lab::relay::check_rtt(self.metad_rtt)?;
+        if let Some(time) = &self.source.before {
+            ensure!(
+                time.parse::<jiff::Timestamp>().is_ok(),
+                "--before: {time:?} is no time; write one such as 2026-11-29T12:00:00Z"
+            );
+        }
         if self.source.restore {
             lab.ensure_restorable(&self.cluster)?;
+        } else if lab.has_only_a_bucket() {
+            eprintln!(
+                "seam: this cluster has no data, so it starts empty and under a new id; to bring \
+                 an earlier one back from the bucket, see docs/operating/restore.md"
+            );
         }
         lab.prepare(&self.cluster)?;
         lab.enter_network()?;

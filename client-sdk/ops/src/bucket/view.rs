@@ -18,7 +18,7 @@ pub fn urls(bucket: &BucketHealth) -> String {
 /// Says what a restore would lose if all disks were lost now.
 pub fn loss(bucket: &BucketHealth) -> String {
     if bucket.backups.is_empty() {
-        return "no restore is possible yet, because the bucket has no backup of metad".to_owned();
+        return "no restore is possible yet: this cluster has no backup in the bucket".to_owned();
     }
     let mut text = match bucket.loss_ms() {
         Some(ms) => format!(

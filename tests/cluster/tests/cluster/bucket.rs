@@ -230,3 +230,30 @@ async fn compaction_reads_its_inputs_from_the_bucket_and_its_outputs_go_there() 
     let expected = String::from_iter(kept.values().map(|line| format!("{line}\n")));
     assert!(cluster.seam("consume events --from earliest") == expected);
 }
+
+/// Regression: these mistakes got no answer, or one that named no remedy.
+#[test]
+fn a_mistake_with_a_local_bucket_names_its_remedy() {
+    let cluster = Cluster::up(&format!("{SMALL} --bucket"));
+    let warnings = |line: &str| {
+        let output = cluster.run(line, "");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    let is_told = |line| warnings(line).contains("until the topic has --bucket on");
+    assert!(is_told("topic create events --local-age 5s"));
+    assert!(is_told("topic alter events --local-age 6s"));
+    assert!(!is_told("topic alter events --local-age 7s --bucket on"));
+    assert!(!is_told("topic create others"));
+
+    let restore = "dev up --dir drill --restore --bucket";
+    cluster.refuses(&format!("{restore} valut"), &["no folder valut"]);
+    cluster.refuses(&format!("{restore} . --before noon"), &["such as 2026-"]);
+    assert!(!cluster.scratch().join("drill").exists());
+
+    cluster.seam("dev down");
+    assert!(!warnings("dev up").contains("restore.md"));
+    cluster.seam("dev down");
+    fs::remove_dir_all(cluster.lab.root().join("data")).expect("removed");
+    assert_contains(&warnings("dev up"), &["starts empty", "restore.md"]);
+}
