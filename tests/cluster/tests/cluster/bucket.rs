@@ -231,7 +231,7 @@ async fn compaction_reads_its_inputs_from_the_bucket_and_its_outputs_go_there() 
     assert!(cluster.seam("consume events --from earliest") == expected);
 }
 
-/// Regression: these mistakes got no answer, or one that named no remedy.
+/// Regression: `seam` accepted these mistakes silently, or refused them without a remedy.
 #[test]
 fn a_mistake_with_a_local_bucket_names_its_remedy() {
     let cluster = Cluster::up(&format!("{SMALL} --bucket"));

@@ -149,7 +149,7 @@ fn a_flag_takes_all_words_after_it() {
     "#);
 }
 
-/// Regression: this test passed only as root, because the servers checked /var/lib.
+/// Regression: only root passed this test, because the servers required write access to /var/lib.
 #[test]
 fn each_node_of_a_host_has_its_own_unit_key_ports_and_folder() {
     run(r#"
@@ -158,7 +158,7 @@ fn each_node_of_a_host_has_its_own_unit_key_ports_and_folder() {
         refused 1..=32 seam cluster init a b c --per-host 33
         rm -r cluster etc/* etc/.written
         seam cluster init a=x b=x c=y --per-host 2
-        # The servers check a copy of their settings, whose data folders this user may write.
+        # A wrapper gives each server a copy of its settings, with a data folder in this directory.
         for tier in metad segd; do
             printf '#!/bin/sh\nsed s,/var/lib/seamlog,%s, $3 >copy\nexec %s $1 $2 copy\n' \
                 "$PWD" "$(command -v $tier)" >wrapper

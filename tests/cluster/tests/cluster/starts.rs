@@ -14,7 +14,8 @@ fn sigterm_ends_each_service_while_its_start_hangs() {
     let cluster = Cluster::up(ONE_OF_EACH);
     let roles = ["segd", "router", "metad"];
     roles.iter().for_each(|role| _ = cluster.kill(role));
-    // The services get a file of their own, because the test's clients read theirs every second.
+    // The services get their own copy of the CA's certificate, which becomes a pipe below. The
+    // test's clients read the original every second, and would take the bytes out of that pipe.
     let ca = cluster.lab.root().join("hanging-ca.crt");
     fs::copy(cluster.settings().tls.ca, &ca).expect("copied");
     // Reading a pipe hangs like reading a broken disk.
