@@ -103,8 +103,9 @@ impl World {
         } else if object.is_bad || !self.bucket.objects.contains_key(&path) {
             Some("has a bad object")
         } else if view.holders.is_empty() {
-            // Nobody reads the object of a segment with holders, so only there may harm go unseen.
-            (!self.has_sound_object(view)).then_some("is only in a damaged object")
+            // Only a get reveals harm, and a node may serve all readers from its cache.
+            let is_ignored = !self.has_sound_object(view) && !self.has_unseen_harm(view);
+            is_ignored.then_some("is only in a damaged object")
         } else {
             (config.offloads() && may_leave).then_some("is not offloaded")
         }

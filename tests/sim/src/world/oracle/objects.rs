@@ -35,6 +35,8 @@ pub(super) struct Fate {
     may_be_spoiled: bool,
     /// A fault has hit the object after its commit.
     is_harmed: bool,
+    /// Nobody has got the object since that fault.
+    is_harm_unseen: bool,
     pub is_deleted: bool,
     /// When metad last took the segment's holders away.
     offloaded_at: Option<u64>,
@@ -58,6 +60,7 @@ impl Objects {
         let fate = self.fate(path);
         let get = from_start.map(|bytes| (node, host::now_us(), bytes));
         fate.gets.extend(get);
+        fate.is_harm_unseen = false;
         if is_wrong || fate.is_harmed || fate.may_be_spoiled {
             fate.misled.insert(node);
         }
@@ -68,7 +71,8 @@ impl Objects {
     }
 
     pub fn note_harm(&mut self, path: &str) {
-        self.fate(path).is_harmed = true;
+        let fate = self.fate(path);
+        (fate.is_harmed, fate.is_harm_unseen) = (true, true);
     }
 }
 
@@ -118,6 +122,11 @@ impl World {
                 since.is_some_and(|since| since <= *at) && self.is_sound(&self.meta, view, bytes)
             })
         })
+    }
+
+    /// Returns whether nobody has got the view's object since a fault harmed it.
+    pub(in crate::world) fn has_unseen_harm(&self, view: &SegmentView) -> bool {
+        self.fate_of(view).is_some_and(|it| it.is_harm_unseen)
     }
 
     /// Returns whether a segment without holders has a harmed object.
