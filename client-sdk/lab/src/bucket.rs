@@ -4,6 +4,7 @@ use crate::files::{self, cannot, if_exists};
 use crate::process::program;
 use crate::{ClusterOptions, Lab, LabRole, Progress, Topology};
 use anyhow::{Context, Result, bail, ensure};
+use seam_wire::bucket::Folder;
 use std::path::{Path, PathBuf};
 use std::{fs, process::Command};
 
@@ -63,8 +64,7 @@ impl Lab {
     /// Fails if the directory has data, or if `options` name a folder that does not exist. Call it
     /// before [`Lab::prepare`], so that a refused restore changes nothing.
     pub fn ensure_restorable(&self, options: &ClusterOptions) -> Result<()> {
-        let place = options.bucket.iter().flatten().next();
-        if let Some(folder) = place.filter(|place| !place.contains("://")) {
+        if let Some(folder) = named_folder(options) {
             ensure!(
                 Path::new(folder).is_dir(),
                 "--bucket: there is no folder {folder}; name the one that has the backups"
@@ -73,9 +73,15 @@ impl Lab {
         self.ensure_no_data()
     }
 
-    /// Returns true if the directory holds a cluster with a bucket, but none of its data.
-    pub fn has_only_a_bucket(&self) -> bool {
-        self.topology().is_ok_and(|it| it.bucket.is_some()) && self.ensure_no_data().is_ok()
+    /// Returns true if the directory has no data, although its cluster has a bucket or `options`
+    /// name a folder with backups. A cluster on etcd does not count: etcd keeps its id and topics.
+    pub fn has_only_a_bucket(&self, options: &ClusterOptions) -> bool {
+        let backups = named_folder(options).map(|it| format!("{it}/{}", Folder::Backups));
+        let has_backups = backups.is_some_and(|it| Path::new(&it).is_dir());
+        let has_bucket = self.topology().map_or(has_backups, |it| {
+            it.etcd.is_none() && (it.bucket.is_some() || has_backups)
+        });
+        has_bucket && self.ensure_no_data().is_ok()
     }
 
     /// Fails if a member or a node in the directory has any file.
@@ -134,6 +140,12 @@ impl Lab {
         let (report, _) = report.rsplit_once('\n').unwrap_or_default();
         Ok(report.to_owned())
     }
+}
+
+/// Returns the value of `--bucket`, unless that is a URL.
+fn named_folder(options: &ClusterOptions) -> Option<&String> {
+    let place = options.bucket.iter().flatten().next();
+    place.filter(|place| !place.contains("://"))
 }
 
 fn create_folder(dir: &Path) -> Result<String> {

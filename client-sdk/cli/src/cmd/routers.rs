@@ -48,7 +48,8 @@ impl Routers {
             Some(RoutersCommand::Remove { name }) => {
                 ensure!(
                     routers.iter().any(|router| router.name == name),
-                    "{name} is not registered: see `seam routers`"
+                    "{name} is not registered as a Kafka broker: see `seam routers`. Other routers \
+                     leave that list by themselves once they stop"
                 );
                 admin.remove_router(&name).await?;
                 let text = format!("{name} is removed; if it still runs, it registers again");

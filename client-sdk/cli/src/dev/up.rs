@@ -51,7 +51,7 @@ impl UpArgs {
         }
         if self.source.restore {
             lab.ensure_restorable(&self.cluster)?;
-        } else if lab.has_only_a_bucket() {
+        } else if lab.has_only_a_bucket(&self.cluster) {
             eprintln!(
                 "seam: this cluster has no data, so it starts empty and under a new id; to bring \
                  an earlier one back from the bucket, see docs/operating/restore.md"

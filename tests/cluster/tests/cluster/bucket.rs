@@ -253,7 +253,13 @@ fn a_mistake_with_a_local_bucket_names_its_remedy() {
 
     cluster.seam("dev down");
     assert!(!warnings("dev up").contains("restore.md"));
+    cluster.seam("bucket flush");
     cluster.seam("dev down");
     fs::remove_dir_all(cluster.lab.root().join("data")).expect("removed");
     assert_contains(&warnings("dev up"), &["starts empty", "restore.md"]);
+    cluster.seam("dev down");
+    let bucket = cluster.lab.own_bucket_dir();
+    let bucket = bucket.display();
+    let without_restore = format!("dev up --dir new --any-kafka-port {SMALL} --bucket {bucket}");
+    assert_contains(&warnings(&without_restore), &["starts empty"]);
 }
