@@ -101,11 +101,15 @@ impl HandshakeSlots {
         self.table.lock().taken >= self.most / 2
     }
 
+    pub(crate) fn taken_by(&self, peer: IpAddr) -> usize {
+        self.table.lock().taken_by(peer)
+    }
+
     /// Returns whether `peer` would oust a peer that is neither greedier nor slow. In such a burst
     /// more handshakes finish if the newcomers wait.
     pub(crate) fn should_wait(&self, peer: IpAddr, now: Instant) -> bool {
         let table = self.table.lock();
-        let own = table.sources.get(&source_of(peer)).map_or(0, BTreeMap::len);
+        let own = table.taken_by(peer);
         table.taken >= self.most
             && table.next_to_go().is_some_and(|(greediest, oldest)| {
                 let theirs = &table.sources[&greediest];
@@ -115,6 +119,10 @@ impl HandshakeSlots {
 }
 
 impl Table {
+    fn taken_by(&self, peer: IpAddr) -> usize {
+        self.sources.get(&source_of(peer)).map_or(0, BTreeMap::len)
+    }
+
     /// Returns the source with most occupants, and the number of its oldest.
     fn next_to_go(&self) -> Option<(IpAddr, u64)> {
         let ranked = self.sources.iter().filter_map(|(source, occupants)| {
@@ -154,7 +162,7 @@ impl Drop for HandshakeSlot {
 }
 
 /// Counts an IPv6 network as one source, because one machine may use all its addresses.
-fn source_of(peer: IpAddr) -> IpAddr {
+pub(crate) fn source_of(peer: IpAddr) -> IpAddr {
     match peer.to_canonical() {
         IpAddr::V4(v4) => v4.into(),
         IpAddr::V6(v6) => Ipv6Addr::from_bits(v6.to_bits() & (u128::MAX << 64)).into(),

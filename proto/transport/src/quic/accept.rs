@@ -1,5 +1,6 @@
 //! Accepts QUIC connections. Handshakes run concurrently, and only verified peers come out.
 
+use super::waiting::{MAX_WAITING, WaitingDials};
 use super::{code, guard, peer_principal};
 use crate::Principal;
 use crate::handshake::HandshakeFailures;
@@ -7,6 +8,7 @@ use crate::handshake_slots::HandshakeSlots;
 use crate::net::HAS_SOCKETS;
 use crate::quic::{Connection, Endpoint, Incoming};
 use crate::tls::{Distrust, TlsMaterial};
+use futures::FutureExt;
 use quinn::{ConnectionError, TransportErrorCode};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +17,8 @@ use tokio::task::JoinHandle;
 
 /// The most concurrent handshakes.
 const MAX_HANDSHAKES: usize = 256;
+/// While this many dials wait, a further one must prove its address. Forged ones thus bury nobody.
+const MAX_UNPROVEN_WAITING: usize = 16;
 /// The most failed handshakes that keep a slot. quinn holds their memory for seconds, and a single
 /// forged packet can both start and end one.
 const MAX_FAILED: usize = 512;
@@ -93,10 +97,13 @@ async fn accept_loop(
 ) {
     let slots = HandshakeSlots::new(MAX_HANDSHAKES);
     let failed = Arc::new(HandshakeSlots::new(MAX_FAILED));
+    let mut waiting = WaitingDials::new();
     loop {
         // During a flood, `accept` is always ready and would never yield.
         tokio::task::coop::consume_budget().await;
-        let Some(incoming) = endpoint.accept().await else {
+        let slots_of = |peer| slots.taken_by(peer) + failed.taken_by(peer);
+        let gathered = gather(&endpoint, &mut waiting).await;
+        let Some(incoming) = gathered.and_then(|()| waiting.pop(slots_of)) else {
             return;
         };
         let peer = incoming.remote_address().ip();
@@ -130,7 +137,30 @@ async fn accept_loop(
                 let _ = failed.enter(peer).hold(closing).await;
             }
         });
+        // The running handshakes go first. If all shared a busy processor, none would end in time.
+        tokio::task::yield_now().await;
     }
+}
+
+/// Waits until a dial waits, and adds those that have arrived meanwhile. Returns `None` once the
+/// endpoint is closed.
+async fn gather(endpoint: &Endpoint, waiting: &mut WaitingDials<Incoming>) -> Option<()> {
+    // Another thread may add dials as fast as this one takes them.
+    for _ in 0..MAX_WAITING {
+        let arrived = match waiting.count() {
+            0 => endpoint.accept().await?,
+            _ => match endpoint.accept().now_or_never() {
+                Some(arrived) => arrived?,
+                None => break,
+            },
+        };
+        if waiting.count() >= MAX_UNPROVEN_WAITING && !arrived.remote_address_validated() {
+            let _ = arrived.retry();
+        } else if let Some(oldest) = waiting.push(arrived.remote_address().ip(), arrived) {
+            oldest.ignore(); // The dialer repeats its packet.
+        }
+    }
+    Some(())
 }
 
 /// Returns whether the dialer has dropped the handshake. That is no fault: a dialer races several

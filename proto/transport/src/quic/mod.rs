@@ -18,6 +18,7 @@ mod gso;
 mod guard;
 mod incoming;
 mod silence;
+mod waiting;
 
 #[cfg(feature = "sim")]
 pub use crate::memory::{

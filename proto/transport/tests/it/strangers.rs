@@ -38,7 +38,11 @@ async fn unproven_addresses_get_only_half_the_slots() {
     // The server gets the first packet of each dial from this socket, which never answers.
     let forger = UdpSocket::bind(any_port()).await.unwrap();
     let (mut packet, mut dials) = ([0; 16_384], Vec::new());
-    for _ in 0..150 {
+    for sent in 0..150 {
+        eventually("it has begun", || {
+            server.open_connections() >= sent.min(128)
+        })
+        .await;
         let tap = UdpSocket::bind(any_port()).await.unwrap();
         let dialing = client.connect(tap.local_addr().unwrap(), "segd-1").unwrap();
         let (bytes, _) = soon("a first packet", tap.recv_from(&mut packet))
@@ -82,4 +86,47 @@ async fn after_many_failed_handshakes_a_dialer_must_prove_its_address() {
     soon("an answer", forger.recv(&mut packet)).await.unwrap();
     assert_eq!(packet[0] & 0xb0, 0xb0, "the answer is no Retry packet");
     dial(&client, &server, "segd-1").await.unwrap();
+}
+
+/// Returns the ids of the receiver and the sender from the long header of a QUIC packet.
+fn connection_ids(packet: &[u8]) -> (&[u8], &[u8]) {
+    let (receiver, rest) = packet[6..].split_at(packet[5].into());
+    (receiver, &rest[1..][..rest[0].into()])
+}
+
+/// Regression: a busy router took a burst of dials in their order, and finished none before its
+/// dialer had given up. The clients dialed again, and so the router never recovered.
+#[tokio::test]
+async fn the_newest_dial_of_a_burst_is_answered_first() {
+    let (world, config) = (World::new(), QuicConfig::default());
+    let tls = world.member("segd-1", Role::Segd);
+    let server = quic::endpoint(any_port(), &tls, &config).unwrap();
+    let client = quic::client_endpoint(&world.member("router-1", Role::Router), &config).unwrap();
+    let forger = UdpSocket::bind(any_port()).await.unwrap();
+    forger.connect(server.local_addr().unwrap()).await.unwrap();
+    let (mut packet, mut answer, mut senders) = ([0; 1200], [0; 16_384], Vec::new());
+    for _ in 0..20 {
+        let tap = UdpSocket::bind(any_port()).await.unwrap();
+        let _dialing = client.connect(tap.local_addr().unwrap(), "segd-1").unwrap();
+        soon("a first packet", tap.recv(&mut packet)).await.unwrap();
+        forger.send(&packet).await.unwrap();
+        senders.push(connection_ids(&packet).1.to_vec());
+    }
+    // The endpoint itself answers an unknown version, and has then read the earlier packets.
+    packet[1..5].fill(0x0a);
+    forger.send(&packet).await.unwrap();
+    soon("a refusal", forger.recv(&mut answer)).await.unwrap();
+
+    let _acceptor = Acceptor::guarded(server, &tls, Duration::from_millis(HOUR_MS));
+    let (mut answered, mut retried) = (Vec::new(), Vec::new());
+    while answered.len() + retried.len() < senders.len() {
+        soon("an answer", forger.recv(&mut answer)).await.unwrap();
+        let receiver = connection_ids(&answer).0.to_vec();
+        if answer[0] & 0xb0 == 0xb0 {
+            retried.push(receiver);
+        } else if senders.contains(&receiver) && !answered.contains(&receiver) {
+            answered.insert(0, receiver);
+        }
+    }
+    assert_eq!((&answered[..], &retried[..]), senders.split_at(16));
 }

@@ -19,7 +19,7 @@ pub struct NodeSettings {
     pub ask_retry_us: u64,
     /// The interval at which `Begin` and `TableRequest` are repeated.
     pub begin_retry_us: u64,
-    /// How long a follower may make no progress before the primary resends its unconfirmed records.
+    /// How long a follower may make no progress before the primary probes it for lost messages.
     /// The wait doubles, up to eightfold, while the follower stays silent.
     pub resend_us: u64,
     /// How long a roll by age or request waits for a candidate that is open on all its replicas.

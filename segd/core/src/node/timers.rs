@@ -19,7 +19,7 @@ pub(crate) enum Timer {
     /// Ask the old segment's replicas again for their seal entry and, if needed, the producer
     /// table.
     Subscribe,
-    /// Check this follower's progress, and resend if there was none.
+    /// Check this follower's progress, and probe it if there was none.
     Resend(NodeId),
     /// Check whether a roll has to be announced or carried out.
     Roll,

@@ -15,14 +15,44 @@ fn with_a_silent_follower(appends: u64, tune: fn(&mut NodeSettings)) -> Rig {
 
 /// A dead follower was sent a full window of 8 MiB per segment, twice a second.
 #[test]
-fn a_silent_follower_is_probed_with_one_chunk_and_with_backoff() {
+fn a_silent_follower_is_probed_with_backoff_and_then_gets_one_chunk() {
     let mut rig = with_a_silent_follower(8, |settings| settings.chunk_bytes = 2000);
     let sent = rig.wait_seconds(60).replicated_to(3).len();
     assert!((10..40).contains(&sent), "{sent} messages in a minute");
 
-    // When the follower answers, it gets all the rest at once.
+    let (epoch, from) = (Epoch::PRIMARY, Offset(0));
+    let again = rig.receive(3, OLD, Peer::Resend { epoch, from });
+    assert_eq!(again.replicated_to(3), [(0..1, false), (1..2, false)]);
+
+    // When the follower confirms a record, it gets all the rest at once.
     let rest = rig.receive(3, OLD, stored(1)).replicated_to(3);
     assert_eq!(rest.last(), Some(&(7..8, false)));
+}
+
+/// Regression: an overloaded follower got most records twice, and its rate fell by half.
+#[test]
+fn a_slow_follower_gets_each_record_once() {
+    let mut rig = with_a_silent_follower(8, |_| ());
+    for end in 1..=8 {
+        let mut sent = rig.wait_seconds(3).replicated_to(3);
+        sent.extend(rig.receive(3, OLD, stored(end)).replicated_to(3));
+        sent.dedup();
+        assert_eq!(sent, [(8..8, false)]);
+    }
+    assert_eq!(rig.wait_seconds(10).replicated_to(3), []);
+}
+
+/// Regression: each message behind a lost one made the primary send its whole window again.
+#[test]
+fn a_gap_is_resent_once_for_each_probe() {
+    let mut rig = with_a_silent_follower(8, |_| ());
+    let (epoch, from) = (Epoch::PRIMARY, Offset(2));
+    for _ in 0..2 {
+        let mut ask = || rig.receive(3, OLD, Peer::Resend { epoch, from });
+        assert_eq!(ask().replicated_to(3), [(2..8, false)]);
+        assert_eq!(ask().replicated_to(3), []);
+        rig.wait_seconds(5);
+    }
 }
 
 /// Each retry of an uncommitted batch stayed in memory after its stream had closed.

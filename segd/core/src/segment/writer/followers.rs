@@ -2,7 +2,7 @@
 //!
 //! Each follower is sent the start, the batches and the seal entry in order, limited by a window of
 //! unconfirmed bytes. Recent batches come from memory, older ones from disk. If a follower makes no
-//! progress, the primary resends from the last offset that the follower confirmed.
+//! progress, the primary probes it, and resends what the follower reports as missing.
 
 use super::Writer;
 use crate::io::Counter;
@@ -16,7 +16,7 @@ use seam_wire::table::TableSnapshot;
 use seam_wire::{Epoch, NodeId, Offset, TraceContext};
 use std::collections::{BTreeMap, VecDeque};
 
-/// How many times the resend interval doubles for a follower that makes no progress.
+/// How many times the interval between probes doubles for a follower that makes no progress.
 const MAX_BACKOFF: u32 = 3;
 
 /// The primary's replication state for all its followers.
@@ -73,8 +73,10 @@ struct FollowerProgress {
     /// The follower's durable end, and whether it held the seal entry, at the last progress check
     /// or else at the first send. `None` until something is sent, also after a reconnect.
     last_checked: Option<(Offset, bool)>,
+    /// The offset of the last `Resend` that the primary has obeyed since its last probe.
+    resent_from: Option<Offset>,
     /// The number of checks in a row that found no progress, at most [`MAX_BACKOFF`]. Each doubles
-    /// the resend interval. Above 0, the window shrinks to one chunk.
+    /// the interval between probes. Above 0, the window shrinks to one chunk.
     backoff: u32,
 }
 
@@ -176,7 +178,7 @@ impl Writer {
     /// nothing unless it is a follower that has opened the segment and is not fenced.
     pub fn resend_to(&mut self, peer: NodeId, cx: &mut Context<'_>) {
         if let Some(mut to) = self.replicator(peer) {
-            to.follower.backoff = 0;
+            (to.follower.backoff, to.follower.resent_from) = (0, None);
             to.resend_unconfirmed(cx);
         }
     }
@@ -254,7 +256,7 @@ impl Replicator<'_> {
     /// Sends until the follower has been sent everything, its window is full, or a read is needed.
     fn send_more(&mut self, cx: &mut Context<'_>) {
         let chunk_bytes = cx.settings.chunk_bytes as usize;
-        // Probe a silent follower with one chunk, or each resend would read a window from disk.
+        // A silent follower gets one chunk, or each resend would read a window from disk.
         let window_bytes = match self.follower.backoff {
             0 => cx.window_limit(),
             _ => chunk_bytes,
@@ -341,10 +343,13 @@ impl Replicator<'_> {
         self.send_more(cx);
     }
 
-    /// Handles the follower's request to send again, starting at `from`.
+    /// Handles the follower's request to send again, starting at `from`. Each message behind a lost
+    /// one causes the same request, so only the first one counts.
     pub fn on_resend(&mut self, from: Offset, cx: &mut Context<'_>) {
-        self.follower.has_start &= from > self.start;
-        self.rewind(from.max(self.start), cx);
+        if self.follower.resent_from.replace(from) != Some(from) {
+            self.follower.has_start &= from > self.start;
+            self.rewind(from.max(self.start), cx);
+        }
     }
 
     fn resend_unconfirmed(&mut self, cx: &mut Context<'_>) {
@@ -365,7 +370,21 @@ impl Replicator<'_> {
         self.send_more(cx);
     }
 
-    /// Resends if the follower is behind and has confirmed nothing new since the last check.
+    /// Sends an empty message behind those in flight. A follower that has lost one of them answers
+    /// `Resend`. A second copy of the records would slow a busy follower down further (ADR 105).
+    fn probe(&mut self, cx: &mut Context<'_>) {
+        self.follower.resent_from = None;
+        match self.follower.in_flight.back() {
+            Some(&(end, _)) => {
+                let seal = self.primary.seal().filter(|seal| seal.end == end);
+                self.send(Chunk::empty_at(end), seal, cx);
+            }
+            // A read has failed, or only the seal entry or a confirmation is missing.
+            None => self.resend_unconfirmed(cx),
+        }
+    }
+
+    /// Probes the follower if it is behind and has confirmed nothing new since the last check.
     /// Schedules the next check, with backoff, as long as the follower is behind. Does nothing if
     /// the follower is fenced or the primary closed.
     fn check_progress(&mut self, cx: &mut Context<'_>) {
@@ -377,14 +396,14 @@ impl Replicator<'_> {
             return;
         }
         if self.follower.last_checked == Some((end, sealed)) {
-            // A probe costs a read. A dead node gets none, unless a commit needs that node.
+            // A dead node gets no probe, unless a commit needs that node.
             let is_futile = self.follower.backoff == MAX_BACKOFF
                 && cx.metadata.dead.contains(&self.node)
                 && self.primary.committed() == Some(self.primary.assigned())
                 && !lacks_seal;
             self.follower.backoff = (self.follower.backoff + 1).min(MAX_BACKOFF);
             if !is_futile {
-                self.resend_unconfirmed(cx);
+                self.probe(cx);
             }
         } else {
             self.follower.backoff = 0;
