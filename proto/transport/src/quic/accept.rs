@@ -10,6 +10,7 @@ use crate::quic::{Connection, Endpoint, Incoming};
 use crate::tls::{Distrust, TlsMaterial};
 use futures::FutureExt;
 use quinn::{ConnectionError, TransportErrorCode};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -17,6 +18,8 @@ use tokio::task::JoinHandle;
 
 /// The most concurrent handshakes.
 const MAX_HANDSHAKES: usize = 256;
+/// A finished handshake counts against its source for this long, when the listener picks a dial.
+const FINISHED_TIME: Duration = Duration::from_secs(2);
 /// While this many dials wait, a further one must prove its address. Forged ones thus bury nobody.
 const MAX_UNPROVEN_WAITING: usize = 16;
 /// The most failed handshakes that keep a slot. quinn holds their memory for seconds, and a single
@@ -97,11 +100,13 @@ async fn accept_loop(
 ) {
     let slots = HandshakeSlots::new(MAX_HANDSHAKES);
     let failed = Arc::new(HandshakeSlots::new(MAX_FAILED));
+    let finished = Arc::new(HandshakeSlots::new(MAX_HANDSHAKES));
     let mut waiting = WaitingDials::new();
     loop {
         // During a flood, `accept` is always ready and would never yield.
         tokio::task::coop::consume_budget().await;
-        let slots_of = |peer| slots.taken_by(peer) + failed.taken_by(peer);
+        let slots_of =
+            |peer| slots.taken_by(peer) + failed.taken_by(peer) + finished.taken_by(peer);
         let gathered = gather(&endpoint, &mut waiting).await;
         let Some(incoming) = gathered.and_then(|()| waiting.pop(slots_of)) else {
             return;
@@ -120,25 +125,29 @@ async fn accept_loop(
         }
         let (slot, failures) = (slots.enter(peer), Arc::clone(&failures));
         let opening = handshake(incoming, tls.clone(), sender.clone());
-        let failed = Arc::clone(&failed);
+        let (failed, finished) = (Arc::clone(&failed), Arc::clone(&finished));
         seam_work::spawn(async move {
             match slot
                 .hold(tokio::time::timeout(handshake_timeout, opening))
                 .await
             {
-                Ok(Ok(Ok(()))) => return,
+                Ok(Ok(Ok(()))) => return keep_slot(&finished, peer, FINISHED_TIME).await,
                 Ok(Ok(Err(error))) if error.downcast_ref().is_some_and(is_abandoned) => {}
                 Ok(Ok(Err(error))) => failures.record("quic", peer, &error),
                 Ok(Err(_)) => failures.record("quic", peer, &"the handshake timed out"),
                 Err(ousted) => failures.record("quic", peer, &ousted),
             }
-            if HAS_SOCKETS {
-                let closing = tokio::time::sleep(handshake_timeout);
-                let _ = failed.enter(peer).hold(closing).await;
-            }
+            keep_slot(&failed, peer, handshake_timeout).await;
         });
         // The running handshakes go first. If all shared a busy processor, none would end in time.
         tokio::task::yield_now().await;
+    }
+}
+
+/// Gives `peer` one of the `slots` for `time`, unless the network is simulated.
+async fn keep_slot(slots: &HandshakeSlots, peer: IpAddr, time: Duration) {
+    if HAS_SOCKETS {
+        let _ = slots.enter(peer).hold(tokio::time::sleep(time)).await;
     }
 }
 

@@ -12,6 +12,13 @@ use tokio::net::{TcpStream, UdpSocket};
 const HOUR_MS: u64 = 3_600_000;
 const STRANGERS: usize = 300;
 
+fn never_idle() -> QuicConfig {
+    QuicConfig {
+        idle_timeout_ms: HOUR_MS,
+        ..QuicConfig::default()
+    }
+}
+
 #[tokio::test]
 async fn silent_sockets_keep_nobody_from_metad() {
     let world = World::new();
@@ -30,7 +37,7 @@ async fn silent_sockets_keep_nobody_from_metad() {
 
 #[tokio::test]
 async fn unproven_addresses_get_only_half_the_slots() {
-    let (world, config) = (World::new(), QuicConfig::default());
+    let (world, config) = (World::new(), never_idle());
     let tls = world.member("segd-1", Role::Segd);
     let server = quic::endpoint(any_port(), &tls, &config).unwrap();
     let mut acceptor = Acceptor::guarded(server.clone(), &tls, Duration::from_millis(HOUR_MS));
@@ -98,26 +105,35 @@ fn connection_ids(packet: &[u8]) -> (&[u8], &[u8]) {
 /// dialer had given up. The clients dialed again, and so the router never recovered.
 #[tokio::test]
 async fn the_newest_dial_of_a_burst_is_answered_first() {
-    let (world, config) = (World::new(), QuicConfig::default());
+    let (world, config) = (World::new(), never_idle());
     let tls = world.member("segd-1", Role::Segd);
     let server = quic::endpoint(any_port(), &tls, &config).unwrap();
     let client = quic::client_endpoint(&world.member("router-1", Role::Router), &config).unwrap();
     let forger = UdpSocket::bind(any_port()).await.unwrap();
     forger.connect(server.local_addr().unwrap()).await.unwrap();
     let (mut packet, mut answer, mut senders) = ([0; 1200], [0; 16_384], Vec::new());
+    let mut dials = Vec::new();
     for _ in 0..20 {
         let tap = UdpSocket::bind(any_port()).await.unwrap();
-        let _dialing = client.connect(tap.local_addr().unwrap(), "segd-1").unwrap();
+        let dialing = client.connect(tap.local_addr().unwrap(), "segd-1").unwrap();
         soon("a first packet", tap.recv(&mut packet)).await.unwrap();
         forger.send(&packet).await.unwrap();
         senders.push(connection_ids(&packet).1.to_vec());
+        dials.push((dialing, tap));
     }
     // The endpoint itself answers an unknown version, and has then read the earlier packets.
     packet[1..5].fill(0x0a);
     forger.send(&packet).await.unwrap();
     soon("a refusal", forger.recv(&mut answer)).await.unwrap();
 
-    let _acceptor = Acceptor::guarded(server, &tls, Duration::from_millis(HOUR_MS));
+    let _acceptor = Acceptor::guarded(server.clone(), &tls, Duration::from_millis(HOUR_MS));
+    while server.open_connections() == 0 {
+        tokio::task::yield_now().await;
+    }
+    assert!(
+        server.open_connections() < 8,
+        "all handshakes began at once"
+    );
     let (mut answered, mut retried) = (Vec::new(), Vec::new());
     while answered.len() + retried.len() < senders.len() {
         soon("an answer", forger.recv(&mut answer)).await.unwrap();
