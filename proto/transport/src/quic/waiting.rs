@@ -11,9 +11,12 @@ use std::net::IpAddr;
 /// The most dials that may wait.
 pub(super) const MAX_WAITING: usize = 256;
 
+/// The dials of one source with their numbers, oldest first.
+type Dials<T> = VecDeque<(u64, T)>;
+
 pub(super) struct WaitingDials<T> {
-    /// The dials of each source with their numbers, oldest first. No queue is empty.
-    sources: BTreeMap<IpAddr, VecDeque<(u64, T)>>,
+    /// Each source here has a dial.
+    sources: BTreeMap<IpAddr, Dials<T>>,
     count: usize,
     next_number: u64,
 }
@@ -40,7 +43,7 @@ impl<T> WaitingDials<T> {
         if self.count <= MAX_WAITING {
             return None;
         }
-        let greed = |dials: &VecDeque<(u64, T)>| (dials.len(), Reverse(dials[0].0));
+        let greed = |dials: &Dials<T>| (dials.len(), Reverse(dials[0].0));
         let greediest = *self.sources.iter().max_by_key(|it| greed(it.1))?.0;
         self.take(greediest, VecDeque::pop_front)
     }
@@ -57,7 +60,7 @@ impl<T> WaitingDials<T> {
     fn take(
         &mut self,
         source: IpAddr,
-        pop: fn(&mut VecDeque<(u64, T)>) -> Option<(u64, T)>,
+        pop: impl Fn(&mut Dials<T>) -> Option<(u64, T)>,
     ) -> Option<T> {
         let dials = self.sources.get_mut(&source)?;
         let (_, dial) = pop(dials)?;
