@@ -56,7 +56,9 @@ async fn a_killed_primary_is_noticed_by_its_broken_session_and_replaced_at_once(
         load.next_ack().await;
         waits.push(killed_at.elapsed().expect("the clock runs forward"));
         waits.sort_unstable();
-        assert_ne!(topic.head().await.id, head.id, "a new head sent the ack");
+        // If a roll was under way at the kill, its new head acks before metad records that roll.
+        let is_replaced = async || topic.head().await.id != head.id;
+        load.until("metad lists a new head", is_replaced).await;
         cluster.restart(&primary(&head)).await;
         cluster.await_all_live().await;
     }
