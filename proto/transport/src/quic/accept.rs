@@ -18,9 +18,10 @@ use tokio::task::JoinHandle;
 
 /// The most concurrent handshakes.
 const MAX_HANDSHAKES: usize = 256;
-/// A finished handshake counts against its source for this long, when the listener picks a dial.
+/// After a successful handshake, the listener prefers other addresses for this long.
 const FINISHED_TIME: Duration = Duration::from_secs(2);
-/// While this many dials wait, a further one must prove its address. Forged ones thus bury nobody.
+/// While this many dials wait, a further dialer must prove its address with a Retry packet. Packets
+/// from forged addresses thus cannot fill the queue.
 const MAX_UNPROVEN_WAITING: usize = 16;
 /// The most failed handshakes that keep a slot. quinn holds their memory for seconds, and a single
 /// forged packet can both start and end one.
@@ -151,10 +152,10 @@ async fn keep_slot(slots: &HandshakeSlots, peer: IpAddr, time: Duration) {
     }
 }
 
-/// Waits until a dial waits, and adds those that have arrived meanwhile. Returns `None` once the
-/// endpoint is closed.
+/// Moves the dials that have arrived into `waiting`, and waits for one if that is empty. Returns
+/// `None` once the endpoint is closed.
 async fn gather(endpoint: &Endpoint, waiting: &mut WaitingDials<Incoming>) -> Option<()> {
-    // Another thread may add dials as fast as this one takes them.
+    // The loop has a bound, because another thread may add dials as fast as this one takes them.
     for _ in 0..MAX_WAITING {
         let arrived = match waiting.count() {
             0 => endpoint.accept().await?,

@@ -13,7 +13,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use thiserror::Error;
 
-/// The most dials that the acceptor may not have taken yet. The endpoint refuses further ones.
+/// The endpoint holds at most this many dials for the acceptor, and refuses further ones.
 const MAX_INCOMING: usize = 1024;
 /// The most bytes of further packets that the endpoint keeps for all waiting handshakes.
 const INCOMING_BYTES: u64 = 4 << 20;

@@ -1,7 +1,7 @@
 //! Orders the dials that wait for their handshake (ADR 105).
 //!
 //! The newest dial goes first, because the dialers of older ones may have given up. A source that
-//! already keeps the listener busy goes after all others, so that its flood buries nobody.
+//! already keeps the listener busy goes after all others, so that its flood delays only itself.
 
 use crate::handshake_slots::source_of;
 use std::cmp::Reverse;

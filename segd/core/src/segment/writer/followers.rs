@@ -73,7 +73,8 @@ struct FollowerProgress {
     /// The follower's durable end, and whether it held the seal entry, at the last progress check
     /// or else at the first send. `None` until something is sent, also after a reconnect.
     last_checked: Option<(Offset, bool)>,
-    /// The offset of the last `Resend` that the primary has obeyed since its last probe.
+    /// The offset from which the follower last asked for a resend. The primary ignores the same
+    /// request until its next probe or a reconnect.
     resent_from: Option<Offset>,
     /// The number of checks in a row that found no progress, at most [`MAX_BACKOFF`]. Each doubles
     /// the interval between probes. Above 0, the window shrinks to one chunk.
@@ -343,8 +344,8 @@ impl Replicator<'_> {
         self.send_more(cx);
     }
 
-    /// Handles the follower's request to send again, starting at `from`. Each message behind a lost
-    /// one causes the same request, so only the first one counts.
+    /// Handles the follower's request to send again, starting at `from`. The follower repeats that
+    /// request for each message behind a lost one, so the primary resends only for the first.
     pub fn on_resend(&mut self, from: Offset, cx: &mut Context<'_>) {
         if self.follower.resent_from.replace(from) != Some(from) {
             self.follower.has_start &= from > self.start;
