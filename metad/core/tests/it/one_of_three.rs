@@ -169,22 +169,30 @@ fn a_head_on_an_overloaded_node_is_recovered_only_if_its_stall_lasts() {
     assert!(rig.view(1).recovery.is_some());
 }
 
+/// Lets the primary stall while the nodes in `overloaded` report that they are fully busy. Returns
+/// after how many stalls a recovery begins, or `None` if none does.
+fn stalls_until_left(overloaded: &[u32]) -> Option<u64> {
+    let mut rig = cluster(TopicConfig::default());
+    (0..20).find(|number| {
+        for node in overloaded {
+            report_overload(&mut rig, *node, *number);
+        }
+        stutter(&mut rig, &[1], 1);
+        rig.view(1).recovery.is_some()
+    })
+}
+
 #[test]
-fn an_overloaded_primary_that_alone_stutters_is_left_as_soon_as_a_calm_one() {
-    let stutters_until_left = |is_overloaded| {
-        let mut rig = cluster(TopicConfig::default());
-        (0..20).find(|number| {
-            if is_overloaded {
-                report_overload(&mut rig, 1, *number);
-            }
-            stutter(&mut rig, &[1], 1);
-            rig.view(1).recovery.is_some()
-        })
-    };
-    assert_eq!(
-        stutters_until_left(true).unwrap(),
-        stutters_until_left(false).unwrap()
-    );
+fn a_primary_that_stutters_is_left_as_soon_if_only_it_or_only_the_others_are_overloaded() {
+    let usual = stalls_until_left(&[]).unwrap();
+    assert_eq!(stalls_until_left(&[1]), Some(usual));
+    assert_eq!(stalls_until_left(&[2, 3]), Some(usual));
+}
+
+/// Regression: metad moved all heads of one overloaded node to two others that were as busy.
+#[test]
+fn a_primary_that_stutters_in_a_common_overload_keeps_its_heads() {
+    assert_eq!(stalls_until_left(&[1, 2, 3]), None);
 }
 
 #[test]
