@@ -26,6 +26,8 @@ KEYS, VALUE = 100_000, os.urandom(1024)
 LIVE_BYTES = KEYS * len(VALUE)
 TOPIC, SERVICES = "state", "--metad 1 --segd 3 --router 1"
 STEADY_GIB, BLOCK_S = 6, 5
+# A node counts only whole files as wiped, and on a slow disk one file takes seven seconds.
+WIPES_BLOCK_S = 15
 # Ten minutes of these loads would fill the disk, so nodes keep replaced segments for less.
 SHORT_KEEPING = ["metad.repair.spare_ms=10000"]
 BULK_TIME = "bulk: until all three copies are compacted, s"
@@ -207,8 +209,9 @@ def many_keys(options, results):
         check("the last record of each key is left", sums[0] == sums[1])
 
 
-def block(name, goes_on=lambda: True):
-    acks = loadgen(name, f"bench --window 0 --rate 1000 --duration-s {BLOCK_S}")["bench"]["append"]
+def block(name, goes_on=lambda: True, duration_s=BLOCK_S):
+    flags = f"--window 0 --rate 1000 --duration-s {duration_s}"
+    acks = loadgen(name, f"bench {flags}")["bench"]["append"]
     check(f"{name}: the background work lasts for the whole block", goes_on())
     return [(P50, acks["p50_us"] / 1000), (P99, acks["p99_us"] / 1000)]
 
@@ -245,7 +248,7 @@ def writers(options, results):
         cluster.seam("status --wait 10m", timeout_s=700)
         for turn in range(options.turns):
             before = wiped()
-            results.add("wipes", block(f"wipes-{turn}", lambda: wiped() > before))
+            results.add("wipes", block(f"wipes-{turn}", lambda: wiped() > before, WIPES_BLOCK_S))
     for row in [P50, P99]:
         cells = {column: median(it) for column, it in results.rows[row].items()}
         for work in ["a pass", "wipes"]:
