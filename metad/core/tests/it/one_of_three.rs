@@ -183,10 +183,11 @@ fn stalls_until_left(overloaded: &[u32]) -> Option<u64> {
 }
 
 #[test]
-fn a_primary_that_stutters_is_left_as_soon_if_only_it_or_only_the_others_are_overloaded() {
+fn the_overload_of_some_nodes_does_not_delay_the_move_off_a_primary_that_stutters() {
     let usual = stalls_until_left(&[]).unwrap();
-    assert_eq!(stalls_until_left(&[1]), Some(usual));
-    assert_eq!(stalls_until_left(&[2, 3]), Some(usual));
+    for overloaded in [&[1][..], &[1, 2], &[2, 3]] {
+        assert_eq!(stalls_until_left(overloaded), Some(usual), "{overloaded:?}");
+    }
 }
 
 /// Regression: metad moved all heads of one overloaded node to two others that were as busy.

@@ -139,20 +139,19 @@ impl Nodes {
 
     /// Returns the nodes that stutter, in id order. Returns none unless most live nodes are steady.
     ///
-    /// Among overloaded nodes, one may stall more often than the others by chance. So an overloaded
-    /// node is compared only with nodes that are not overloaded.
+    /// Leaves out an overloaded node if most other nodes are overloaded too. In a common overload,
+    /// one node may stall more often than the others by chance.
     fn stuttering(&self, cx: Context<'_>) -> Vec<NodeId> {
         let mut live = Vec::from_iter(cx.meta.nodes.keys().copied());
         live.retain(|id| !self.is_lost(cx, *id));
         let score = |id: NodeId| self.health(cx, id).stutter;
+        let steady = live.iter().filter(|id| score(**id).is_steady()).count();
+        let may_blame = cx.timing.node_late_heartbeats > 0 && steady * 2 > live.len();
         let is_overloaded = |id: NodeId| self.is_overloaded(cx, id);
-        let steady = || live.iter().filter(|id| score(**id).is_steady());
-        let most_are_steady = steady().count() * 2 > live.len();
-        let most_have_room = steady().filter(|id| !is_overloaded(**id)).count() * 2 > live.len();
-        let may_blame = cx.timing.node_late_heartbeats > 0 && most_are_steady;
-        live.retain(|&id| {
-            may_blame && score(id).stutters() && (most_have_room || !is_overloaded(id))
-        });
+        let overloaded = live.iter().filter(|id| is_overloaded(**id)).count();
+        let others = live.len().saturating_sub(1);
+        let shares_overload = |id: NodeId| is_overloaded(id) && (overloaded - 1) * 2 > others;
+        live.retain(|id| may_blame && score(*id).stutters() && !shares_overload(*id));
         live
     }
 
