@@ -26,7 +26,7 @@ KEYS, VALUE = 100_000, os.urandom(1024)
 LIVE_BYTES = KEYS * len(VALUE)
 TOPIC, SERVICES = "state", "--metad 1 --segd 3 --router 1"
 STEADY_GIB, BLOCK_S = 6, 5
-# A node counts only whole files as wiped, and on a slow disk one file takes seven seconds.
+# A node counts only whole files as wiped, and a slow disk may finish none in a usual block.
 WIPES_BLOCK_S = 15
 # Ten minutes of these loads would fill the disk, so nodes keep replaced segments for less.
 SHORT_KEEPING = ["metad.repair.spare_ms=10000"]
