@@ -83,6 +83,9 @@ pub enum OpsError {
          also run `seam cluster finish-upgrade`"
     )]
     NoBucket,
+    /// No node has reported a bucket, and metad's leader still waits for some.
+    #[error("metad's leader has not heard from all nodes yet: try again, or see `seam status`")]
+    BucketUnknown,
     /// The cluster does not write to its bucket. Holds the reason and the remedy.
     #[error("{0}")]
     BucketReadOnly(String),
@@ -115,7 +118,9 @@ impl OpsError {
             | Self::RemovalStalled(_)
             | Self::NoBucket
             | Self::BucketReadOnly(_) => None,
-            Self::BucketTimedOut { .. } => Some(seamlog::ErrorCode::Unavailable),
+            Self::BucketTimedOut { .. } | Self::BucketUnknown => {
+                Some(seamlog::ErrorCode::Unavailable)
+            }
         }
     }
 }

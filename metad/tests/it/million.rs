@@ -131,6 +131,7 @@ async fn run_node(client: MetaClient, node: NodeId, sealed: u64, lacks: u64) {
         let inventory = Inventory {
             copies,
             complete: ids.peek().is_none(),
+            builder: Some(Default::default()),
             ..Inventory::default()
         };
         (

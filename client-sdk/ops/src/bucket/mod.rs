@@ -9,17 +9,31 @@ use crate::error::{OpsError, Result};
 use futures::{StreamExt, stream};
 use seam_wire::topic::is_group_log;
 use seam_wire::units::{bytes_rough, count};
-use seamlog::{Admin, BucketHealth, ErrorCode};
+use seamlog::{Admin, BucketHealth, ErrorCode, HealthState};
 use std::collections::BTreeSet;
-use std::time::Duration;
-use watch::Watch;
+use std::time::{Duration, Instant};
+use watch::{POLL_INTERVAL, Watch};
 
 /// A flush asks this many topics at once to roll.
 const ROLLS_AT_ONCE: usize = 16;
+/// How long [`status`] waits until the leader can tell whether the nodes have a bucket.
+const STATUS_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Returns the state of the bucket. Fails if the cluster has none.
+/// Returns the state of the bucket. Fails if the cluster has none. Waits briefly for a leader that
+/// has not heard from the nodes yet.
 pub async fn status(admin: &Admin) -> Result<BucketHealth> {
-    admin.health().await?.bucket.ok_or(OpsError::NoBucket)
+    let began = Instant::now();
+    loop {
+        let health = admin.health().await?;
+        match (health.bucket, health.copies.state) {
+            (Some(bucket), _) => return Ok(bucket),
+            (None, HealthState::Unknown) if began.elapsed() < STATUS_PATIENCE => {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            (None, HealthState::Unknown) => return Err(OpsError::BucketUnknown),
+            (None, _) => return Err(OpsError::NoBucket),
+        }
+    }
 }
 
 /// Lets the cluster write to the bucket, and waits until that keeps a backup of the cluster's own

@@ -6,7 +6,7 @@ use crate::health::{Finding, bucket_obstacle};
 use seamlog::{Admin, BucketHealth, HealthState};
 use std::time::{Duration, Instant};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct Watch<'a> {
     admin: &'a Admin,

@@ -354,7 +354,7 @@ impl Planner {
             self.nodes
                 .on_load(cx, node, &report, !filling.is_empty(), lagging);
         }
-        if let Some(report) = inventory.builder.take() {
+        if let Some(report) = inventory.builder.clone() {
             self.compaction
                 .note_report(cx.now, node, page.incarnation, report);
         }

@@ -84,7 +84,7 @@ impl Copies {
         let is_stuck = ranges
             .iter()
             .any(|id| recoveries.stuck(cx, nodes, out, *id).is_some());
-        health.state = if self.is_counting() {
+        health.state = if self.is_counting() || self.awaits_first_bucket_report(cx) {
             HealthState::Unknown
         } else if is_stuck
             || health.crowded_without_room > 0

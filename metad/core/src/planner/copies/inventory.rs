@@ -39,6 +39,11 @@ pub(super) struct NodeInventory {
     pub began_at: Tick,
     /// The segments from this id on were created during the session.
     pub first_new_segment: SegmentId,
+    /// The cluster's format level when the first page arrived.
+    pub first_level: u32,
+    /// The latest page had the parts of format level 4, so it told whether the node has a bucket.
+    /// A node leaves them out until it has marked its folder with that level.
+    pub has_level_4: bool,
     /// The node has listed all its copies.
     pub complete: bool,
     /// The ledger has taken the complete list into account.
@@ -81,6 +86,7 @@ impl Copies {
         }
         let known = self.inventory_mut(node);
         known.complete |= inventory.complete;
+        known.has_level_4 = inventory.builder.is_some();
         known.repair_bytes_per_s = inventory.repair_bytes_per_s;
         known.disk_bytes = inventory.disk_bytes;
         known.verifying = inventory.verifying;
@@ -128,6 +134,7 @@ impl Copies {
                 next_page: 1,
                 began_at: cx.now,
                 first_new_segment: cx.meta.next_segment(),
+                first_level: cx.meta.format_level().number,
                 ..NodeInventory::default()
             };
             if let Some(old) = known.filter(|_| traps::active(Trap::OldInventoryCounts)) {

@@ -95,6 +95,50 @@ fn a_topic_gets_no_bucket_that_no_node_has() {
     assert!(answer.contains("no running node has a bucket"), "{answer}");
 }
 
+/// Regression: just after a start, metad said for good that no node had a bucket.
+#[test]
+fn the_leader_waits_for_nodes_that_have_not_reported_their_bucket_yet() {
+    for has_just_started in [true, false] {
+        let mut fleet = Fleet::upgraded();
+        fleet.bucket = Some(FakeBucket::default());
+        for node in 1..=4 {
+            fleet.disk(node).is_unmarked = true;
+            if has_just_started {
+                fleet.rig.break_session(node);
+            }
+        }
+        fleet.run(3_000);
+        let adoption = fleet.rig.call(AdminChange::AdoptBucket { force: false });
+        for answer in [fleet.set_bucket(BucketMode::On, 0), adoption] {
+            let asks_for_retry = matches!(&answer, Answer::Failed(error) if error.retryable);
+            assert!(asks_for_retry, "{answer:?}");
+        }
+        let (rig, unknown) = (&fleet.rig, HealthState::Unknown);
+        let state = rig.planner.copy_health(rig.now, &rig.meta, None).state;
+        assert_eq!(state == unknown, has_just_started);
+
+        fleet.disk(1).is_unmarked = false;
+        fleet.run(500);
+        let answer = fleet.set_bucket(BucketMode::On, 0);
+        assert!(!matches!(answer, Answer::Failed(_)), "{answer:?}");
+        assert_eq!(
+            fleet.wait("bucket-failing") + &fleet.wait("bucket-behind"),
+            ""
+        );
+    }
+}
+
+#[test]
+fn a_node_that_never_reports_its_bucket_hides_the_health_only_for_a_while() {
+    let mut fleet = Fleet::upgraded();
+    fleet.disk(1).is_unmarked = true;
+    fleet.rig.break_session(1);
+    fleet.run(RepairSettings::default().inventory_wait_ms + 3_000);
+    let rig = &fleet.rig;
+    let health = rig.planner.copy_health(rig.now, &rig.meta, None);
+    assert_eq!(health.state, HealthState::Healthy);
+}
+
 #[test]
 fn old_segments_leave_the_disks_and_the_last_filled_one_stays() {
     let mut fleet = Fleet::with_bucket();

@@ -63,6 +63,8 @@ pub struct Disk {
     pub map_ends_at: Option<Offset>,
     /// If set, the node's backup of metad stays at this version.
     pub backup_version: Option<u64>,
+    /// While set, the node has not marked its folder with format level 4, and omits its parts.
+    pub is_unmarked: bool,
     /// The results of jobs in the bucket, for the next heartbeat.
     results: Vec<(u64, JobResult)>,
     /// The session, its next page, and what its pages have listed.
@@ -387,12 +389,14 @@ impl Fleet {
             return;
         }
         let failed = Vec::from_iter(self.fill_one(node));
-        let builder = Some(self.builder_report(node));
+        let is_marked = !self.disk(node).is_unmarked;
+        let builder = is_marked.then(|| self.builder_report(node));
         let mut results = std::mem::take(&mut self.disk(node).results);
         let pages = self.disk(node).told.1;
         let bucket = self
             .bucket
             .as_mut()
+            .filter(|_| is_marked)
             .map(|it| it.report(pages, &mut results));
         self.disk(node).results = results;
         let (session, disk) = (self.rig.sessions[&node], self.disk(node));

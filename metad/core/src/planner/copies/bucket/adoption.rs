@@ -86,7 +86,10 @@ impl Copies {
     fn require_workers(&self, cx: Context<'_>) -> Result<(), WireError> {
         if !self.bucket.workers.is_empty() {
             Ok(())
-        } else if self.awaits_inventory() || cx.meta.nodes.is_empty() {
+        } else if self.awaits_inventory()
+            || cx.meta.nodes.is_empty()
+            || self.awaits_bucket_reports(cx)
+        {
             Err(unavailable(
                 "the leader has not heard from all nodes yet; try again",
             ))
