@@ -141,7 +141,10 @@ impl Error {
 pub enum ConsumeError {
     /// Retention deleted the records `from..start` before they were read. The consumer reports this
     /// once and continues at `start`.
-    #[error("range {range}: retention deleted offsets {from} to {start} before they were read")]
+    #[error(
+        "range {range}: retention deleted offsets {from} to {} before they were read",
+        start.0.saturating_sub(1)
+    )]
     Trimmed {
         range: u32,
         from: Offset,
@@ -150,7 +153,11 @@ pub enum ConsumeError {
     /// The log skips the offsets `from..next`, because an operator accepted their loss or founded
     /// the cluster again. Records at these offsets that were read earlier are no longer in the log.
     /// The consumer reports this once and continues at `next`.
-    #[error("range {range}: any records at offsets {from} to {next} were lost with disks or metad")]
+    #[error(
+        "range {range}: any records at offsets {from} to {} are lost; an operator has accepted \
+         that, or restored the cluster",
+        next.0.saturating_sub(1)
+    )]
     Lost {
         range: u32,
         from: Offset,
@@ -245,4 +252,22 @@ pub enum GroupAdminError {
     /// A request failed, or an argument is invalid.
     #[error(transparent)]
     Cluster(#[from] Error),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Regression: the messages named the first offset after the gap as its last one.
+    #[test]
+    fn the_message_of_a_gap_names_its_last_offset() {
+        let (range, from, next) = (0, Offset(10), Offset(20));
+        let start = next;
+        for gap in [
+            ConsumeError::Trimmed { range, from, start },
+            ConsumeError::Lost { range, from, next },
+        ] {
+            assert!(gap.to_string().contains("offsets 10 to 19 "), "{gap}");
+        }
+    }
 }

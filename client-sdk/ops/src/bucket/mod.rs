@@ -82,9 +82,10 @@ pub async fn flush(admin: &Admin, timeout: Duration, progress: &Progress) -> Res
             progress.show("rolling the heads");
             has_rolled_all = roll_others(admin, &mut rolled).await?;
         }
-        let pending = bucket.total.pending;
+        let (pending, bad) = (bucket.total.pending, bucket.total.bad.segments);
         let doing = match pending.segments {
             _ if !has_rolled_all => "rolling the heads".to_owned(),
+            0 if bad > 0 => format!("waiting for the repair of {}", count(bad, "bad object")),
             0 => "waiting for the last rolls and the next backup of metad".to_owned(),
             segments => format!(
                 "{} with {} to upload",
