@@ -53,7 +53,10 @@ while not closed.wait(max(0, began + len(sent) / rate - time.monotonic())):
     n = len(sent)
     sent.append(time.time())
     producer.produce(topic, str(n).ljust(1024), partition=n % partitions, on_delivery=on_ack)
-producer.flush(60)
+# `flush` would call `on_ack` in this thread too, and so record the last acks out of order.
+deadline = time.monotonic() + 60
+while len(acked) + len(failed) < len(sent) and time.monotonic() < deadline:
+    time.sleep(0.01)
 deadline, reports = time.monotonic() + 30, len(statistics)
 while (len(read) < len(sent) or len(statistics) < reports + 2) and time.monotonic() < deadline:
     time.sleep(0.1)
