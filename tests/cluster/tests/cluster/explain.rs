@@ -21,14 +21,15 @@ async fn rolls_and_recoveries_are_explained() {
     cluster.refuses("roll explain absent", &["absent"]);
     cluster.seam("topic delete empty --yes");
 
-    // Two rolls by size: only the second can use a measured roll latency.
+    // Only a later roll can use a measured roll latency. `Begin` carries the measure, so a segment
+    // lacks it if metad's seal arrives first.
     let (topic, load) = cluster.load(RATE_PER_S, 3.0).await;
-    let two = async || Some(complete_rolls(&cluster, "bytes")).filter(|rolls| rolls.len() >= 2);
-    let by_size = find("two rolls by size", two).await;
-    let (first, second) = (&cluster.explained()[0], &by_size[1]);
+    let is_measured = |roll: &Value| ["floor", "lead"].contains(&text(&roll["announced"]["basis"]));
+    let is_enough = |rolls: &Vec<Value>| rolls.len() >= 2 && rolls.iter().any(is_measured);
+    let two = async || Some(complete_rolls(&cluster, "bytes")).filter(is_enough);
+    let by_size = find("two rolls by size, one with a measured latency", two).await;
+    let first = &cluster.explained()[0];
     assert_eq!(first["announced"]["basis"], "unmeasured", "{first:#}");
-    let basis = text(&second["announced"]["basis"]);
-    assert!(["floor", "lead"].contains(&basis), "{second:#}");
     for roll in &by_size[..2] {
         check_timeline(roll, ROLL_PHASES);
         let (announced, hard_cap) = (&roll["announced"], 3 * RATE_PER_S * RECORD_BYTES);

@@ -151,7 +151,7 @@ async fn old_segments_go_from_every_disk_and_readers_go_on() {
     let output = cluster.run("consume events --from 5", "");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{stderr}");
-    assert_contains(&stderr, &[&format!("deleted offsets 5 to {start}")]);
+    assert_contains(&stderr, &[&format!("deleted offsets 5 to {} ", start - 1)]);
     let printed = String::from_utf8_lossy(&output.stdout).lines().count();
     assert_eq!(printed as u64, end - start);
     let expected = [
