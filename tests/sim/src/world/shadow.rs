@@ -180,8 +180,12 @@ impl NodeShadow {
             });
             let lost_entry = (synced.exists && !found.exists) || (synced.sealed && !found.sealed);
             let lost_promise = self.corrupted && found.promised < synced.promised;
-            if (lost_entry || found.end < synced.end || lost_promise) && !self.tampered.contains(id)
-            {
+            // A node drops failed writes to a damaged file, unless they have records.
+            let is_spared = synced.start == synced.end
+                && node.copy_state(*id) == CopyState::Damaged
+                && replica.is_some_and(|replica| !replica.tail_known());
+            let may_lose = is_spared || self.tampered.contains(id);
+            if (lost_entry || found.end < synced.end || lost_promise) && !may_lose {
                 loss = Some((
                     *id,
                     format!("{id} was synced as {synced:?} and is {found:?}"),

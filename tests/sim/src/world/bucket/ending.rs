@@ -120,11 +120,13 @@ impl World {
         let is_needed = |path: &str| {
             if let Some(name) = ObjectName::parse(path, self.history().cluster) {
                 let view = self.meta.segment(name.segment);
-                // The old cluster has gone on with a segment at which a restore has cut its range.
-                let is_cut = view.as_ref().is_some_and(|it| it.lost())
+                // After the backup, the old cluster has gone on with a segment at which the restore
+                // has cut its range, or has uploaded a segment again.
+                let is_later = |it: &SegmentView| it.lost() || name.version >= it.holders_version;
+                let is_of_old_cluster = view.as_ref().is_some_and(is_later)
                     && name.segment.0 < self.history().lineage.first_id();
                 let is_named = view.as_ref().and_then(ObjectName::of) == Some(name);
-                return is_named || is_cut || self.meta.is_orphan(name.segment);
+                return is_named || is_of_old_cluster || self.meta.is_orphan(name.segment);
             }
             DatedName::parse(path, Folder::Backups).is_some_and(|it| Some(it.version) >= oldest)
         };
