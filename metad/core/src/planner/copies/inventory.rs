@@ -41,8 +41,8 @@ pub(super) struct NodeInventory {
     pub first_new_segment: SegmentId,
     /// The cluster's format level when the first page arrived.
     pub first_level: u32,
-    /// The latest page had the parts of format level 4, so it told whether the node has a bucket.
-    /// A node leaves them out until it has marked its folder with that level.
+    /// The node's latest heartbeat has told whether it has a bucket. A node sends its bucket and
+    /// builder reports only once it has marked its data folder with format level 4.
     pub has_level_4: bool,
     /// The node has listed all its copies.
     pub complete: bool,

@@ -95,7 +95,7 @@ fn a_topic_gets_no_bucket_that_no_node_has() {
     assert!(answer.contains("no running node has a bucket"), "{answer}");
 }
 
-/// Regression: just after a start, metad said for good that no node had a bucket.
+/// Regression: just after a start, metad refused a topic because no node had reported a bucket.
 #[test]
 fn the_leader_waits_for_nodes_that_have_not_reported_their_bucket_yet() {
     for has_just_started in [true, false] {

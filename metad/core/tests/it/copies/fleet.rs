@@ -63,7 +63,7 @@ pub struct Disk {
     pub map_ends_at: Option<Offset>,
     /// If set, the node's backup of metad stays at this version.
     pub backup_version: Option<u64>,
-    /// While set, the node has not marked its folder with format level 4, and omits its parts.
+    /// While set, the node omits its bucket and builder reports, as it does just after a start.
     pub is_unmarked: bool,
     /// The results of jobs in the bucket, for the next heartbeat.
     results: Vec<(u64, JobResult)>,

@@ -120,8 +120,8 @@ impl World {
         let is_needed = |path: &str| {
             if let Some(name) = ObjectName::parse(path, self.history().cluster) {
                 let view = self.meta.segment(name.segment);
-                // After the backup, the old cluster has gone on with a segment at which the restore
-                // has cut its range, or has uploaded a segment again.
+                // The sweep keeps some objects that the old cluster uploaded after the restored
+                // backup: that of a range's last segment, and a newer version of any segment.
                 let is_later = |it: &SegmentView| it.lost() || name.version >= it.holders_version;
                 let is_of_old_cluster = view.as_ref().is_some_and(is_later)
                     && name.segment.0 < self.history().lineage.first_id();
