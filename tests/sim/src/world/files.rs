@@ -38,6 +38,13 @@ pub fn segments_on(n: u8) -> Vec<SegmentId> {
     names.iter().filter_map(|name| segment_of(name)).collect()
 }
 
+/// Returns whether the node's disk has the marker that calls its file of `segment` damaged.
+pub fn is_marked_damaged(node: NodeId, segment: SegmentId) -> bool {
+    let marker = format!("{}.damaged", segment.0);
+    let dir = node_dir(index_of(node), "segments");
+    dir.contents(&marker).is_some()
+}
+
 /// Returns the batches with a right checksum in the node's file of `segment`, also those behind
 /// damage. `None` if it has no such file.
 pub fn sound_batches(node: NodeId, segment: SegmentId) -> Option<Vec<SoundBatch>> {

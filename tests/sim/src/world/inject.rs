@@ -90,6 +90,7 @@ pub fn inject(fault: Fault) {
         } => {
             if world(|world| world.node(node).process.admitted_at.is_some()) {
                 host::each_disk(Proc::Segd(node), |dir| dir.leave_free(free_bytes));
+                world(|world| world.node(node).may_have_failed_writes = true);
                 world(|world| world.reached(Situation::DiskFills, true));
                 after(for_us, move || make_room(node));
             }
@@ -236,6 +237,7 @@ fn slow_disk(n: u8, factor: u64) {
 fn fail_later(n: u8, operations: u64, fault: DiskFault) {
     if world(|world| world.node(n).process.has_stepped) {
         host::each_disk(Proc::Segd(n), |dir| dir.fault_after(operations, fault));
+        world(|world| world.node(n).may_have_failed_writes = true);
     }
 }
 

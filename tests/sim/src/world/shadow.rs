@@ -2,6 +2,7 @@
 //! its core has. The oracle compares the node's claims with this record, and the record with what
 //! the node really finds on its disk after each restart.
 
+use super::files::is_marked_damaged;
 use seam_wire::copies::CopyState;
 use seam_wire::{Epoch, Incarnation, Offset, SegmentId};
 use segd_core::io::{Durability, StreamId, Token, Write};
@@ -64,6 +65,8 @@ pub struct NodeShadow {
     pub committed_reach: (Incarnation, u64),
     /// Whether the disk has failed and must be replaced when the faults end.
     pub disk_failed: bool,
+    /// Whether a fault may have made a write to this disk fail.
+    pub may_have_failed_writes: bool,
     /// Whether the operator has told the next start to give up a damaged journal.
     pub without_journal: bool,
     pub disk_is_slow: bool,
@@ -180,12 +183,13 @@ impl NodeShadow {
             });
             let lost_entry = (synced.exists && !found.exists) || (synced.sealed && !found.sealed);
             let lost_promise = self.corrupted && found.promised < synced.promised;
-            // A node drops failed writes to a damaged file, unless they have records.
-            let is_spared = synced.start == synced.end
-                && node.copy_state(*id) == CopyState::Damaged
-                && replica.is_some_and(|replica| !replica.tail_known());
-            let may_lose = is_spared || self.tampered.contains(id);
-            if (lost_entry || found.end < synced.end || lost_promise) && !may_lose {
+            // A node drops failed writes without records to a damaged file, and marks the file.
+            let is_spared = self.may_have_failed_writes
+                && synced.start == synced.end
+                && replica.is_some_and(|replica| !replica.tail_known())
+                && is_marked_damaged(node.id(), *id);
+            let lost_write = (lost_entry || found.end < synced.end) && !is_spared;
+            if (lost_write || lost_promise) && !self.tampered.contains(id) {
                 loss = Some((
                     *id,
                     format!("{id} was synced as {synced:?} and is {found:?}"),

@@ -120,9 +120,9 @@ impl World {
         let is_needed = |path: &str| {
             if let Some(name) = ObjectName::parse(path, self.history().cluster) {
                 let view = self.meta.segment(name.segment);
-                // The sweep keeps some objects that the old cluster uploaded after the restored
-                // backup: that of a range's last segment, and a newer version of any segment.
-                let is_later = |it: &SegmentView| it.lost() || name.version >= it.holders_version;
+                // The old cluster may have uploaded a segment after the restored backup. That
+                // object stays until the restored segment has passed its version (ADR 104).
+                let is_later = |it: &SegmentView| name.version >= it.holders_version;
                 let is_of_old_cluster = view.as_ref().is_some_and(is_later)
                     && name.segment.0 < self.history().lineage.first_id();
                 let is_named = view.as_ref().and_then(ObjectName::of) == Some(name);
