@@ -183,7 +183,8 @@ impl NodeShadow {
             });
             let lost_entry = (synced.exists && !found.exists) || (synced.sealed && !found.sealed);
             let lost_promise = self.corrupted && found.promised < synced.promised;
-            // A node drops failed writes without records to a damaged file, and marks the file.
+            // If a write to a damaged file fails and has no records, the node drops the write and
+            // marks the file as damaged. So an empty replica can lose its start and its seal.
             let is_spared = self.may_have_failed_writes
                 && synced.start == synced.end
                 && replica.is_some_and(|replica| !replica.tail_known())

@@ -120,8 +120,8 @@ impl World {
         let is_needed = |path: &str| {
             if let Some(name) = ObjectName::parse(path, self.history().cluster) {
                 let view = self.meta.segment(name.segment);
-                // The old cluster may have uploaded a segment after the restored backup. That
-                // object stays until the restored segment has passed its version (ADR 104).
+                // The old cluster may have uploaded a segment after it made the restored backup.
+                // The sweep keeps that object until the segment's version is higher (ADR 104).
                 let is_later = |it: &SegmentView| name.version >= it.holders_version;
                 let is_of_old_cluster = view.as_ref().is_some_and(is_later)
                     && name.segment.0 < self.history().lineage.first_id();

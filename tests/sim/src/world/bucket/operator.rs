@@ -68,7 +68,7 @@ async fn read_old_records(client: Client) {
             world(|world| world.oracle.readers.restarts(plan.sizes.consumers));
             loop {
                 let item = consumer.next().await.expect("R6: a tail has no end");
-                // The last visit can outlast a run's final checks, and see the topic's deletion.
+                // Some runs delete the topic at their end, while this consumer may still read.
                 if matches!(item, Err(ConsumeError::TopicDeleted { .. }))
                     && world(|world| world.meta.topic_named(TOPIC).is_none())
                 {
