@@ -42,7 +42,7 @@ pub use checkpoint::Checkpoint;
 pub use contents::{Contents, Index};
 pub use copy_check::CopyCheck;
 pub use file_reader::{ReadError, decode_checked};
-pub use folder::{file_name, segment_of};
+pub use folder::{FileKind, file_name, segment_of};
 pub use footer::{Layout, Summary, TRAILER_BYTES};
 pub use log::{Batches, Published, SegmentLog};
 pub use part::{ClosedPart, Part, PartError};

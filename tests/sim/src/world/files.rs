@@ -9,7 +9,7 @@ use seam_wire::copies::Digest;
 use seam_wire::envelope::{self, EnvelopeKind};
 use seam_wire::meta::SegmentView;
 use seam_wire::{NodeId, Offset, SegmentId};
-use segd::store::{file_name, segment_of};
+use segd::store::{FileKind, file_name, segment_of};
 use std::ops::Range;
 
 /// A batch whose checksum is right.
@@ -40,7 +40,7 @@ pub fn segments_on(n: u8) -> Vec<SegmentId> {
 
 /// Returns whether the node's disk has the marker that calls its file of `segment` damaged.
 pub fn is_marked_damaged(node: NodeId, segment: SegmentId) -> bool {
-    let marker = format!("{}.damaged", segment.0);
+    let marker = FileKind::Damaged.name(segment);
     let dir = node_dir(index_of(node), "segments");
     dir.contents(&marker).is_some()
 }
