@@ -60,7 +60,7 @@ impl MetaBackup {
     /// knows its cluster. After a failure the old backup stays. Never returns.
     pub async fn keep_fresh(self: Arc<Self>, interval_ms: u64) {
         let mut was_failing = false;
-        for round in 0u64.. {
+        for round in 0..u64::MAX {
             sleep(Duration::from_millis(interval_ms.max(10))).await;
             let outcome = self.refresh(round % FULL_READ_ROUNDS == 0).await;
             if let Err(why) = &outcome {

@@ -73,7 +73,7 @@ pub(super) struct RangeReader {
 impl RangeReader {
     /// Creates a reader that starts at `from`. The first [`Self::next`] opens the stream.
     pub fn new(source: Arc<TopicSource>, range: u32, from: TailFrom) -> Self {
-        let give_up = Some(source.request_timeout).filter(|_| !source.follow);
+        let give_up = (!source.follow).then_some(source.request_timeout);
         let silence_limit = give_up.map(|limit| (limit / ATTEMPTS).min(MAX_SILENCE));
         let settings = TailSettings {
             give_up_us: give_up.map(micros),

@@ -18,7 +18,7 @@ impl ProduceSpans {
     /// Returns the trace context for its frame, or `None` if it is not sampled or tracing is off.
     pub fn on_send(&mut self, seq: u64, share: f64) -> Option<TraceContext> {
         let now = Instant::now();
-        let sampled_at = Some(now).filter(|_| share > 0.0 && rand::random::<f64>() < share);
+        let sampled_at = (share > 0.0 && rand::random::<f64>() < share).then_some(now);
         let span = sampled_at.and_then(|at| OpenSpan::root("producer.append", at));
         let context = span.as_ref().map(OpenSpan::context);
         self.in_flight.insert(seq, (now, span));

@@ -179,7 +179,7 @@ async fn inject_faults<T>(
 
 /// Fetches the rolls and prints the progress, until the future is dropped.
 async fn watch_rolls(run: &ClientContext<impl Target>, rolls: &mut RollLog, load_end: Instant) {
-    for fetch in 0.. {
+    for fetch in 0..u64::MAX {
         try_fetch(run, rolls).await;
         if fetch % FETCHES_PER_ANNOUNCEMENT == 0 {
             let acked = run.progress.acked.load(Ordering::Relaxed);

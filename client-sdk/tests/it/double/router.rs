@@ -48,7 +48,7 @@ impl RouterDouble {
 
     fn log(&self, topic: &str, index: u32) -> Result<Arc<RangeLog>, WireError> {
         let (unaware, count_down) = (&self.plan.unaware, |left: u32| left.checked_sub(1));
-        if topic != TOPIC || unaware.fetch_update(Relaxed, Relaxed, count_down).is_ok() {
+        if topic != TOPIC || unaware.try_update(Relaxed, Relaxed, count_down).is_ok() {
             return Err(WireError::refused(ErrorCode::UnknownTopic, topic));
         }
         let log = self.ranges.get(index as usize).cloned();

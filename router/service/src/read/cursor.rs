@@ -376,14 +376,12 @@ impl Shared {
     /// Asks the head until it tells the end. A new cursor does not rely on an earlier answer,
     /// because its client expects all that was acknowledged before it came. Never returns.
     async fn learn_end(&self) -> Infallible {
-        loop {
-            let told = Box::pin(offsets::ends(&self.cluster, self.range, self.isolation)).await;
-            if told.is_ok() {
-                self.publish(|buffer| buffer.knows_end = true);
-                return std::future::pending().await;
-            }
+        let ask = || Box::pin(offsets::ends(&self.cluster, self.range, self.isolation));
+        while ask().await.is_err() {
             sleep(END_PAUSE).await;
         }
+        self.publish(|buffer| buffer.knows_end = true);
+        std::future::pending().await
     }
 
     /// Has a task ask the head for the end, unless a cursor of this range has just done so. If the

@@ -233,7 +233,7 @@ impl World {
                 report.busy_percent = 100;
             }
             if node.runs {
-                self.heartbeat(id, Some(report).filter(|_| !node.hides_load));
+                self.heartbeat(id, (!node.hides_load).then_some(report));
             } else {
                 self.input(Input::Tick);
             }

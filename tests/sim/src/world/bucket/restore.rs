@@ -207,7 +207,7 @@ impl World {
             && self.plan.net.ordered
             && self.plan.net.break_ppm + self.plan.net.slow_ppm + self.plan.disk.slow_ppm == 0;
         let point_us = host::us_at(point_ms).saturating_sub(ROLL_US);
-        let point_us = Some(point_us).filter(|_| rolls_on_time && topic.config.uploads());
+        let point_us = (rolls_on_time && topic.config.uploads()).then_some(point_us);
         let ranges = (0..).zip(topic.ranges);
         let prefixes = ranges.map(|(index, range)| self.prefix_of(&old, index, range, point_us));
         prefixes.collect()
