@@ -40,7 +40,7 @@ impl Lab {
         match (place, &topology.bucket) {
             (None, Some(url)) => Ok(url.clone()),
             (None, None) => create_folder(&self.own_bucket_dir()),
-            (Some(url), _) if url.contains("://") => Ok(url.to_owned()),
+            (Some(url), _) if looks_like_url(url) => Ok(url.to_owned()),
             (Some(folder), _) => create_folder(folder.as_ref()),
         }
     }
@@ -145,7 +145,29 @@ impl Lab {
 /// Returns the value of `--bucket`, unless that is a URL.
 fn named_folder(options: &ClusterOptions) -> Option<&String> {
     let place = options.bucket.iter().flatten().next();
-    place.filter(|place| !place.contains("://"))
+    place.filter(|place| !looks_like_url(place))
+}
+
+/// A mistyped URL such as `s3:/logs` counts too, so that it does not become a folder.
+fn looks_like_url(place: &str) -> bool {
+    place.split('/').next().is_some_and(|it| it.contains(':'))
+}
+
+/// Fails if segd would refuse this URL of a bucket. Only segd knows which stores its build has.
+pub(crate) fn check_url(url: &str) -> Result<()> {
+    let segd = program(LabRole::Segd)?;
+    let ran = Command::new(&segd)
+        .args(["--check-config", "--config=/dev/null"])
+        .arg(format!("--set=bucket.url={url}"))
+        .output();
+    // segd lists one mistake a line, and all others are about the empty settings.
+    let mistakes = ran.context(cannot("run", &segd))?.stderr;
+    for line in String::from_utf8_lossy(&mistakes).lines() {
+        if let Some(why) = line.strip_prefix("--set bucket.url: ") {
+            bail!("--bucket: {why}");
+        }
+    }
+    Ok(())
 }
 
 fn create_folder(dir: &Path) -> Result<String> {

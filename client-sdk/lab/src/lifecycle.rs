@@ -2,7 +2,7 @@
 
 use crate::process::program;
 use crate::{ClusterOptions, Lab, LabRole, Process, Progress, Shutdown, Topology};
-use crate::{files, netns, ports};
+use crate::{bucket, files, netns, ports};
 use anyhow::{Result, bail, ensure};
 use std::time::Duration;
 
@@ -40,7 +40,9 @@ impl Lab {
             files::write_toml(&self.topology_file(), &topology)?;
         }
         if let Some(place) = &options.bucket {
-            topology.bucket = Some(self.bucket_url(&topology, place.as_deref())?);
+            let url = self.bucket_url(&topology, place.as_deref())?;
+            bucket::check_url(&url)?;
+            topology.bucket = Some(url);
             files::write_toml(&self.topology_file(), &topology)?;
         }
         // The relay needs its file. An existing value stays.

@@ -252,6 +252,12 @@ fn a_mistake_with_a_local_bucket_names_its_remedy() {
     assert!(!cluster.scratch().join("drill").exists());
 
     cluster.seam("dev down");
+    // The cluster must not keep a refused URL: it would print the password, and start no more.
+    cluster.refuses(
+        "dev up --bucket s3://me:secret@logs",
+        &["--bucket: ", "password"],
+    );
+    cluster.refuses("dev up --bucket s3:/logs", &["--bucket: ", "s3://bucket"]);
     assert!(!warnings("dev up").contains("restore.md"));
     cluster.seam("bucket flush");
     cluster.seam("dev down");
