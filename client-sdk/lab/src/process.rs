@@ -318,15 +318,23 @@ pub fn daemonize(pid_file: &Path, command: &[OsString]) -> Result<()> {
     Err(Command::new(program).args(arguments).exec()).context(cannot("run", program.as_ref()))
 }
 
-/// The directory in which the cluster's programs are looked up: that of the current executable, or
-/// its parent for a test in Cargo's `deps` directory.
+/// The directory in which the cluster's programs are looked up: that of the current executable.
+/// For a test it is the directory of Cargo's profile, such as `target/debug`.
 pub fn program_dir() -> Result<PathBuf> {
-    let mut dir = std::env::current_exe().context("cannot read /proc: is it mounted?")?;
-    dir.pop();
-    if dir.ends_with("deps") {
-        dir.pop();
+    let executable = std::env::current_exe().context("cannot read /proc: is it mounted?")?;
+    Ok(program_dir_of(&executable).to_owned())
+}
+
+/// Cargo 1.95 puts a test into `deps`, and Cargo 1.100 into `build/PACKAGE/HASH/out`.
+pub(crate) fn program_dir_of(executable: &Path) -> &Path {
+    match Vec::from_iter(executable.ancestors().skip(1))[..] {
+        [deps, profile, ..] if deps.ends_with("deps") => profile,
+        [out, _, _, build, profile, ..] if out.ends_with("out") && build.ends_with("build") => {
+            profile
+        }
+        [dir, ..] => dir,
+        [] => executable,
     }
-    Ok(dir)
 }
 
 /// Returns the path of the program `name`. Fails if it has not been built.

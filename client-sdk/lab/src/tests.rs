@@ -1,6 +1,7 @@
 //! Tests of a cluster's topology and files. No process is started.
 
 use crate::files::{read, read_toml, write_toml};
+use crate::process::program_dir_of;
 use crate::{ClusterOptions, Lab, LabRole, Process, ScaleTarget, Topology, relay::RelayConfig};
 use anyhow::Result;
 use clap::{Args, FromArgMatches};
@@ -243,6 +244,19 @@ fn a_bucket_reaches_all_nodes_and_only_the_clusters_own_is_deleted() -> Result<(
     assert_eq!(member["bucket"]["backup_ms"].as_integer(), Some(1_000));
     assert_eq!(member["repair"]["spare_ms"].as_integer(), Some(9_000));
     Ok(())
+}
+
+/// Regression: with Cargo 1.100, no test of a real cluster found the programs.
+#[test]
+fn the_programs_are_found_in_both_layouts_of_cargo() {
+    for (executable, dir) in [
+        ("/t/debug/seam", "/t/debug"),
+        ("/t/debug/deps/cluster-45", "/t/debug"),
+        ("/t/debug/build/tests/45/out/cluster-45", "/t/debug"),
+        ("/opt/a/b/c/out/seam", "/opt/a/b/c/out"),
+    ] {
+        assert_eq!(program_dir_of(executable.as_ref()), Path::new(dir));
+    }
 }
 
 #[test]
