@@ -148,7 +148,8 @@ fn named_folder(options: &ClusterOptions) -> Option<&String> {
     place.filter(|place| !looks_like_url(place))
 }
 
-/// A mistyped URL such as `s3:/logs` counts too, so that it does not become a folder.
+/// Returns true if `place` has a colon before its first slash. That includes a mistyped URL such as
+/// `s3:/logs`, which must not become a folder.
 fn looks_like_url(place: &str) -> bool {
     place.split('/').next().is_some_and(|it| it.contains(':'))
 }
@@ -160,7 +161,7 @@ pub(crate) fn check_url(url: &str) -> Result<()> {
         .args(["--check-config", "--config=/dev/null"])
         .arg(format!("--set=bucket.url={url}"))
         .output();
-    // segd lists one mistake a line, and all others are about the empty settings.
+    // segd prints each mistake on its own line. Ignore those that the empty settings file causes.
     let mistakes = ran.context(cannot("run", &segd))?.stderr;
     for line in String::from_utf8_lossy(&mistakes).lines() {
         if let Some(why) = line.strip_prefix("--set bucket.url: ") {

@@ -325,7 +325,8 @@ pub fn program_dir() -> Result<PathBuf> {
     Ok(program_dir_of(&executable).to_owned())
 }
 
-/// Cargo 1.95 puts a test into `deps`, and Cargo 1.100 into `build/PACKAGE/HASH/out`.
+/// Returns [`program_dir`] for this executable. Cargo 1.95 puts a test into `deps`, and Cargo 1.100
+/// into `build/PACKAGE/HASH/out`.
 pub(crate) fn program_dir_of(executable: &Path) -> &Path {
     match Vec::from_iter(executable.ancestors().skip(1))[..] {
         [deps, profile, ..] if deps.ends_with("deps") => profile,
