@@ -41,8 +41,32 @@ impl Lab {
             (None, Some(url)) => Ok(url.clone()),
             (None, None) => create_folder(&self.own_bucket_dir()),
             (Some(url), _) if looks_like_url(url) => Ok(url.to_owned()),
+            (Some(word), _) if matches!(word.trim(), "" | "on" | "off") => bail!(
+                "--bucket: {word:?} names no bucket; give a folder such as ./vault, a URL, or no \
+                 value. Only a topic's --bucket takes on and off"
+            ),
             (Some(folder), _) => create_folder(folder.as_ref()),
         }
+    }
+
+    /// Fails if segd would refuse `url`, or if the cluster would delete that folder with its own
+    /// files. The error begins with `source`, which names the flag or the setting.
+    pub(crate) fn check_bucket(&self, source: &str, url: &str) -> Result<()> {
+        if let Some(why) = refusal_of_segd(url)? {
+            bail!("{source}: {why}");
+        }
+        let Some(folder) = url.strip_prefix("file://") else {
+            return Ok(());
+        };
+        let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        for dir in self.own_dirs() {
+            ensure!(
+                !resolve(folder.as_ref()).starts_with(resolve(&dir)),
+                "{source}: choose a folder outside {}, because `seam dev down --wipe` deletes that",
+                dir.display()
+            );
+        }
+        Ok(())
     }
 
     /// Returns the URL of the bucket if that outlives [`Lab::wipe`].
@@ -148,14 +172,15 @@ fn named_folder(options: &ClusterOptions) -> Option<&String> {
     place.filter(|place| !looks_like_url(place))
 }
 
-/// Returns true if `place` has a colon before its first slash. That includes a mistyped URL such as
-/// `s3:/logs`, which must not become a folder.
+/// Returns true if `place` has a colon before its first slash or before an `@`. That includes
+/// mistyped URLs such as `s3:/logs` and `s3//user:password@logs`, which must not become folders.
 fn looks_like_url(place: &str) -> bool {
-    place.split('/').next().is_some_and(|it| it.contains(':'))
+    let split = place.split_once(':');
+    split.is_some_and(|(before, after)| !before.contains('/') || after.contains('@'))
 }
 
-/// Fails if segd would refuse this URL of a bucket. Only segd knows which stores its build has.
-pub(crate) fn check_url(url: &str) -> Result<()> {
+/// Returns why segd would refuse this URL, if it would. Only segd knows which stores its build has.
+fn refusal_of_segd(url: &str) -> Result<Option<String>> {
     let segd = program(LabRole::Segd)?;
     let ran = Command::new(&segd)
         .args(["--check-config", "--config=/dev/null"])
@@ -163,12 +188,10 @@ pub(crate) fn check_url(url: &str) -> Result<()> {
         .output();
     // segd prints each mistake on its own line. Ignore those that the empty settings file causes.
     let mistakes = ran.context(cannot("run", &segd))?.stderr;
-    for line in String::from_utf8_lossy(&mistakes).lines() {
-        if let Some(why) = line.strip_prefix("--set bucket.url: ") {
-            bail!("--bucket: {why}");
-        }
-    }
-    Ok(())
+    Ok(String::from_utf8_lossy(&mistakes)
+        .lines()
+        .find_map(|line| line.strip_prefix("--set bucket.url: "))
+        .map(str::to_owned))
 }
 
 fn create_folder(dir: &Path) -> Result<String> {

@@ -84,11 +84,15 @@ impl Lab {
         anyhow::anyhow!("{dir} holds no local cluster: `seam dev up` starts one")
     }
 
+    /// The folders that [`Lab::wipe`] deletes with everything in them.
+    pub(crate) fn own_dirs(&self) -> [PathBuf; 6] {
+        ["conf", "data", "disks", "logs", "run", "pki"].map(|name| self.root.join(name))
+    }
+
     /// Deletes the cluster's own files, and its directory if nothing else is in it. A mistyped
     /// `--dir` therefore destroys nothing.
     pub(crate) fn remove_files(&self) -> Result<()> {
-        for name in ["conf", "data", "disks", "logs", "run", "pki"] {
-            let dir = self.root.join(name);
+        for dir in self.own_dirs() {
             if_exists(&dir, "remove", fs::remove_dir_all(&dir))?;
         }
         remove(&self.client_file())?;

@@ -2,7 +2,7 @@
 
 use crate::process::program;
 use crate::{ClusterOptions, Lab, LabRole, Process, Progress, Shutdown, Topology};
-use crate::{bucket, files, netns, ports};
+use crate::{files, netns, ports};
 use anyhow::{Result, bail, ensure};
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ impl Lab {
             netns::require_root_and(&[("nsenter", "util-linux"), ("unshare", "util-linux")])?;
         }
         let planned = Topology::plan(options)?;
+        self.check_overrides(&options.set)?;
         self.create_dirs()?;
         let _lock = self.lock()?;
         if !self.topology_file().exists() {
@@ -41,7 +42,7 @@ impl Lab {
         }
         if let Some(place) = &options.bucket {
             let url = self.bucket_url(&topology, place.as_deref())?;
-            bucket::check_url(&url)?;
+            self.check_bucket("--bucket", &url)?;
             topology.bucket = Some(url);
             files::write_toml(&self.topology_file(), &topology)?;
         }

@@ -44,6 +44,7 @@ impl Lab {
     /// Stores `changes`, and restarts the running services of their roles one by one. Returns the
     /// names of these services. If one does not start, all return to the old settings.
     pub async fn set(&self, changes: &[SettingOverride]) -> Result<Vec<String>> {
+        self.check_overrides(changes)?;
         let roles = BTreeSet::from_iter(changes.iter().map(|change| change.role));
         let (old, mut restarted) = (self.topology()?.overrides, Vec::new());
         let applied = async {
@@ -64,6 +65,16 @@ impl Lab {
             return Err(error.context("the old settings apply again"));
         }
         Ok(restarted)
+    }
+
+    /// Fails if one of `changes` names a bucket that `--bucket` would refuse.
+    pub(crate) fn check_overrides(&self, changes: &[SettingOverride]) -> Result<()> {
+        for SettingOverride { role, key, value } in changes {
+            if let (LabRole::Segd, "bucket.url", Some(url)) = (role, key.as_str(), value.as_str()) {
+                self.check_bucket("segd.bucket.url", url)?;
+            }
+        }
+        Ok(())
     }
 
     fn store_overrides(&self, overrides: Vec<SettingOverride>) -> Result<()> {

@@ -57,7 +57,16 @@ impl UpArgs {
                  an earlier one back from the bucket, see docs/operating/restore.md"
             );
         }
+        let earlier_bucket = lab.topology().ok().and_then(|it| it.bucket);
         lab.prepare(&self.cluster)?;
+        if let Some(url) = earlier_bucket
+            && lab.topology()?.bucket.as_ref() != Some(&url)
+        {
+            eprintln!(
+                "seam: the cluster no longer reads its earlier bucket; copy that one's files to \
+                 the new one, or start again with --bucket {url}"
+            );
+        }
         lab.enter_network()?;
         lab.set_rtt(self.metad_rtt)?;
         let (began, progress) = (Instant::now(), Progress::on_stderr());

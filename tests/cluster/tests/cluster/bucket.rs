@@ -258,6 +258,16 @@ fn a_mistake_with_a_local_bucket_names_its_remedy() {
         &["--bucket: ", "password"],
     );
     cluster.refuses("dev up --bucket s3:/logs", &["--bucket: ", "s3://bucket"]);
+    cluster.refuses("dev up --bucket s3//me:secret@logs", &["password"]);
+    for command in ["dev up --set", "dev set"] {
+        let line = format!("{command} segd.bucket.url=s3://me:secret@logs");
+        cluster.refuses(&line, &["segd.bucket.url: ", "password"]);
+    }
+    cluster.refuses("dev up --bucket off", &["Only a topic's --bucket"]);
+    let on_a_disk = cluster.lab.data_dir("segd-1").join("vault");
+    let line = format!("dev up --bucket {}", on_a_disk.display());
+    cluster.refuses(&line, &["choose a folder outside"]);
+    fs::remove_dir(on_a_disk).expect("the refused folder is empty");
     assert!(!warnings("dev up").contains("restore.md"));
     cluster.seam("bucket flush");
     cluster.seam("dev down");
@@ -266,6 +276,10 @@ fn a_mistake_with_a_local_bucket_names_its_remedy() {
     cluster.seam("dev down");
     let bucket = cluster.lab.own_bucket_dir();
     let bucket = bucket.display();
+    let url = cluster.lab.topology().expect("a topology").bucket;
+    let way_back = format!("--bucket {}", url.expect("a bucket"));
+    assert_contains(&warnings("dev up --bucket elsewhere"), &[&way_back]);
+    cluster.seam("dev down");
     let without_restore = format!("dev up --dir new --any-kafka-port {SMALL} --bucket {bucket}");
     assert_contains(&warnings(&without_restore), &["starts empty"]);
 }
