@@ -84,7 +84,7 @@ impl Lab {
         anyhow::anyhow!("{dir} holds no local cluster: `seam dev up` starts one")
     }
 
-    /// The folders that [`Lab::wipe`] deletes with everything in them.
+    /// Returns the folders that [`Lab::wipe`] deletes with everything in them.
     pub(crate) fn own_dirs(&self) -> [PathBuf; 6] {
         ["conf", "data", "disks", "logs", "run", "pki"].map(|name| self.root.join(name))
     }
