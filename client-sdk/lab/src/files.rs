@@ -8,6 +8,17 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+/// The right to change a cluster.
+#[derive(Debug)]
+pub(crate) struct LabLock(File);
+
+impl Drop for LabLock {
+    fn drop(&mut self) {
+        // Closing is not enough: a child that another thread has just forked shares the file.
+        let _ = self.0.unlock();
+    }
+}
+
 impl Lab {
     /// Returns a handle to the cluster in `dir`, which need not exist yet.
     pub fn at(dir: &Path) -> Result<Self> {
@@ -62,15 +73,15 @@ impl Lab {
         fs::set_permissions(&self.root, owner_only).context(cannot("protect", &self.root))
     }
 
-    /// Keeps other callers from changing the cluster until the returned file is closed. Fails at
-    /// once if the lock is taken or the directory does not exist.
-    pub(crate) fn lock(&self) -> Result<File> {
+    /// Keeps other callers from changing the cluster until the result is dropped. Fails at once
+    /// if the lock is taken or the directory does not exist.
+    pub(crate) fn lock(&self) -> Result<LabLock> {
         let path = self.root.join("lock");
         let Some(file) = if_exists(&path, "open", File::create(&path))? else {
             return Err(self.no_cluster());
         };
         match file.try_lock() {
-            Ok(()) => Ok(file),
+            Ok(()) => Ok(LabLock(file)),
             Err(TryLockError::WouldBlock) => {
                 bail!("another `seam dev` command holds {path:?}: wait for it to finish")
             }

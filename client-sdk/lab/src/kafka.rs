@@ -17,14 +17,14 @@ impl Topology {
     }
 
     /// Gives an address to each router without one. With `usual`, the first gets [`USUAL_ADDR`].
-    pub(crate) fn add_kafka_addrs(&mut self, mut usual: bool) -> Result<()> {
+    pub(crate) fn add_kafka_addrs(&mut self, lab: &Lab, mut usual: bool) -> Result<()> {
         let mut taken = self.addresses();
         for service in &mut self.services {
             if service.role == LabRole::Router && service.kafka.is_none() {
                 service.kafka = Some(match self.netns {
                     Some(_) => netns::address(service.role, service.id, USUAL_ADDR.port()),
                     None if usual => USUAL_ADDR,
-                    None => ports::take(&mut taken)?,
+                    None => ports::take(lab, &mut taken)?,
                 });
                 usual = false;
             }
@@ -50,7 +50,7 @@ impl Lab {
             return Ok(claim);
         }
         router.kafka = None;
-        topology.add_kafka_addrs(false)?;
+        topology.add_kafka_addrs(self, false)?;
         self.write_service_files(&topology)?;
         write_toml(&self.topology_file(), &topology)?;
         eprintln!(

@@ -39,6 +39,7 @@ mod ports;
 mod process;
 mod ready;
 pub mod relay;
+mod reservations;
 mod scale;
 mod signals;
 mod storage;

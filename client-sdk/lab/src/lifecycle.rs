@@ -20,7 +20,7 @@ impl Lab {
             program(LabRole::Baddisk)?;
             netns::require_root_and(&[("nsenter", "util-linux"), ("unshare", "util-linux")])?;
         }
-        let planned = Topology::plan(options)?;
+        let planned = Topology::plan(self, options)?;
         self.check_overrides(&options.set)?;
         self.create_dirs()?;
         let _lock = self.lock()?;

@@ -44,7 +44,7 @@ impl Lab {
 
     async fn add_member_locked(&self, progress: &Progress) -> Result<String> {
         let mut topology = self.topology()?;
-        topology.grow(LabRole::Metad, topology.count(LabRole::Metad) + 1)?;
+        topology.grow(self, LabRole::Metad, topology.count(LabRole::Metad) + 1)?;
         let added = &topology.services[topology.services.len() - 1..];
         let (name, addr) = (added[0].name(), added[0].dial_addr().to_string());
         if topology.etcd.is_none() {

@@ -175,6 +175,11 @@ fn parent_pid(pid: &u32) -> Option<u32> {
 
 /// Removes the namespaces of clusters whose directory is gone.
 fn remove_orphans() -> Result<()> {
+    let Some(lock) = if_exists(DIRECTORY.as_ref(), "open", fs::File::open(DIRECTORY))? else {
+        return Ok(());
+    };
+    // Two clusters that start at once would remove the same namespace, and one would fail.
+    lock.lock().context(format!("cannot lock {DIRECTORY}"))?;
     let names = names_starting_with("seam-")?;
     for prefix in names.iter().filter_map(|name| name.strip_suffix("-hub")) {
         let bridge = ip(&format!("-n {prefix}-hub link show dev bridge")).unwrap_or_default();

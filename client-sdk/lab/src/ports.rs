@@ -1,8 +1,9 @@
 //! Finds free loopback ports.
 //!
 //! The ports lie below the kernel's ephemeral range, so no outgoing connection can take a port
-//! while its process restarts.
+//! while its process restarts. [`Reservations`] keep other clusters away.
 
+use crate::{Lab, reservations::Reservations};
 use anyhow::{Context, Result, ensure};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 
@@ -10,17 +11,23 @@ const LOWEST_PORT: u16 = 20_000;
 /// Where the ephemeral range starts unless the kernel reports a usable value.
 const USUAL_EPHEMERAL_START: u16 = 32_768;
 
-/// Returns an address that is free for TCP and UDP and not in `taken`, and adds it to `taken`.
-pub fn take(taken: &mut Vec<SocketAddr>) -> Result<SocketAddr> {
+/// Finds a free address that is not in `taken`, adds it there, and reserves it for `lab`.
+pub fn take(lab: &Lab, taken: &mut Vec<SocketAddr>) -> Result<SocketAddr> {
+    let reservations = Reservations::lock();
+    let is_reserved = |port| reservations.as_ref().is_ok_and(|all| all.contains(port));
     let end = ephemeral_start().unwrap_or(USUAL_EPHEMERAL_START);
-    // A cluster's ports are consecutive from a random start, so two clusters rarely collide.
+    // Ports are consecutive from a random start, so the clusters of two users rarely collide.
     let random = rand::random_range(LOWEST_PORT..end);
     let start = taken.last().map_or(random, SocketAddr::port);
     let free = (start..end)
         .chain(LOWEST_PORT..start)
+        .filter(|port| !is_reserved(*port))
         .map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)))
         .find(|addr| !taken.contains(addr) && ensure_free(*addr).is_ok())
         .context("no loopback port is free: `ss -tulpn` shows who holds them")?;
+    if let Err(error) = reservations.and_then(|all| all.add(free.port(), lab.topology_file())) {
+        tracing::debug!(%error, %free, "cannot reserve the port, so another cluster may take it");
+    }
     taken.push(free);
     Ok(free)
 }
@@ -44,6 +51,23 @@ fn ephemeral_start() -> Option<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Regression: a cluster did not start, because another had chosen one of its ports.
+    #[test]
+    fn clusters_that_choose_at_once_from_the_same_start_get_different_ports() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let choose = |name| {
+            let lab = Lab::at(&dir.path().join(name)).expect("a path");
+            let mut taken = vec![SocketAddr::from((Ipv4Addr::LOCALHOST, LOWEST_PORT))];
+            std::thread::spawn(move || [(); 10].map(|()| take(&lab, &mut taken).expect("a port")))
+        };
+        let threads = ["a", "b", "c"].map(choose);
+        let chosen = threads
+            .map(|thread| thread.join().expect("no panic"))
+            .concat();
+        let distinct = std::collections::BTreeSet::from_iter(&chosen);
+        assert_eq!(distinct.len(), chosen.len(), "{chosen:?}");
+    }
 
     #[test]
     fn a_port_in_use_by_either_protocol_is_not_free() {

@@ -319,10 +319,15 @@ pub fn daemonize(pid_file: &Path, command: &[OsString]) -> Result<()> {
 }
 
 /// The directory in which the cluster's programs are looked up: that of the current executable.
-/// For a test it is the directory of Cargo's profile, such as `target/debug`.
+/// For a test it is `SEAM_PROGRAMS`, or else that of Cargo's profile, such as `target/debug`.
 pub fn program_dir() -> Result<PathBuf> {
     let executable = std::env::current_exe().context("cannot read /proc: is it mounted?")?;
-    Ok(program_dir_of(&executable).to_owned())
+    let dir = program_dir_of(&executable);
+    let is_test = executable.parent() != Some(dir);
+    match std::env::var_os("SEAM_PROGRAMS").filter(|_| is_test) {
+        Some(named) => std::fs::canonicalize(&named).context(cannot("find", named.as_ref())),
+        None => Ok(dir.to_owned()),
+    }
 }
 
 /// Returns [`program_dir`] for this executable. Cargo 1.95 puts a test into `deps`, and Cargo 1.100

@@ -61,7 +61,7 @@ impl Lab {
             let old = self.topology()?;
             let mut new = old.clone();
             if count > old.count(role) {
-                new.grow(role, count)?;
+                new.grow(self, role, count)?;
                 let added = &new.services[old.services.len()..];
                 if let Err(error) = self.add(&new, added, progress).await {
                     stop_all(&self.processes_of(added))?;

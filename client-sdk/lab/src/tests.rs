@@ -12,7 +12,10 @@ use toml::Table;
 fn plan(flags: &str) -> Result<Topology> {
     let command = ClusterOptions::augment_args(clap::Command::new("up").no_binary_name(true));
     let matches = command.try_get_matches_from(flags.split_whitespace())?;
-    Topology::plan(&ClusterOptions::from_arg_matches(&matches)?)
+    Topology::plan(
+        &Lab::at("unused".as_ref())?,
+        &ClusterOptions::from_arg_matches(&matches)?,
+    )
 }
 
 /// Plans a cluster and writes all its files to a temporary directory.
@@ -52,9 +55,9 @@ fn a_name_a_role_or_all_select_processes() -> Result<()> {
 
 #[test]
 fn new_nodes_get_the_lowest_free_ids_alternating_zones_and_unused_ports() -> Result<()> {
-    let mut topology = plan("--any-kafka-port")?;
+    let (_dir, lab, mut topology) = written("--any-kafka-port")?;
     topology.services.retain(|node| node.name() != "segd-2");
-    topology.grow(LabRole::Segd, 6)?;
+    topology.grow(&lab, LabRole::Segd, 6)?;
     let nodes = || topology.of(LabRole::Segd);
     assert!(nodes().map(|node| node.id).eq([1, 3, 4, 5, 2, 6]));
     let racks = [1, 3, 1, 2, 2, 3].map(|rack| Some(format!("rack-{rack}")));
@@ -72,7 +75,7 @@ fn a_breakable_cluster_has_disks_and_addresses_of_its_own_and_no_relay() -> Resu
     assert_eq!(names(lab.processes()?), all);
     assert_eq!(names(lab.select("all")?), services);
     assert_eq!(names(lab.select("segd")?), "segd-1 segd-2");
-    topology.grow(LabRole::Segd, 3)?;
+    topology.grow(&lab, LabRole::Segd, 3)?;
     let mut hosts = BTreeSet::new();
     for service in topology.services {
         let name = service.name();

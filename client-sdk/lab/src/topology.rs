@@ -155,8 +155,8 @@ impl Lab {
 }
 
 impl Topology {
-    /// Validates `options` and lays out a new cluster on free ports. Writes nothing.
-    pub(crate) fn plan(options: &ClusterOptions) -> Result<Self> {
+    /// Validates `options` and lays out a new cluster on free ports, which it reserves for `lab`.
+    pub(crate) fn plan(lab: &Lab, options: &ClusterOptions) -> Result<Self> {
         let count = |flag: &str, option: Option<u32>, default| match option.unwrap_or(default) {
             count @ 1..=COUNT_MAX => Ok(count),
             count => bail!("--{flag} must be 1 to {COUNT_MAX}, not {count}"),
@@ -185,10 +185,10 @@ impl Topology {
             overrides: options.set.clone(),
             services: Vec::new(),
         };
-        topology.grow(LabRole::Metad, members)?;
-        topology.grow(LabRole::Segd, count("segd", options.segd, 5)?)?;
-        topology.grow(LabRole::Router, count("router", options.router, 2)?)?;
-        topology.add_kafka_addrs(!options.any_kafka_port)?;
+        topology.grow(lab, LabRole::Metad, members)?;
+        topology.grow(lab, LabRole::Segd, count("segd", options.segd, 5)?)?;
+        topology.grow(lab, LabRole::Router, count("router", options.router, 2)?)?;
+        topology.add_kafka_addrs(lab, !options.any_kafka_port)?;
         Ok(topology)
     }
 
@@ -215,7 +215,7 @@ impl Topology {
     }
 
     /// Appends services of `role`, each with the lowest free id, until the role has `total`.
-    pub(crate) fn grow(&mut self, role: LabRole, total: u32) -> Result<()> {
+    pub(crate) fn grow(&mut self, lab: &Lab, role: LabRole, total: u32) -> Result<()> {
         let mut taken = self.addresses();
         while self.count(role) < total {
             let id = (1..=COUNT_MAX).find(|id| self.of(role).all(|service| service.id != *id));
@@ -223,7 +223,7 @@ impl Topology {
             let prefix = self.netns.as_ref();
             let mut address = |port| match prefix {
                 Some(_) => Ok(netns::address(role, id, port)),
-                None => ports::take(&mut taken),
+                None => ports::take(lab, &mut taken),
             };
             let relay = (role == LabRole::Metad).then(|| address(netns::LISTEN_PORT));
             self.services.push(Service {
@@ -240,7 +240,7 @@ impl Topology {
             });
         }
         if !self.kafka_addrs().is_empty() {
-            self.add_kafka_addrs(false)?;
+            self.add_kafka_addrs(lab, false)?;
         }
         Ok(())
     }

@@ -111,7 +111,8 @@ async fn bytes_come_through_whole_and_in_order_while_the_delay_jumps() {
 async fn a_long_delay_does_not_limit_the_rate() {
     let rtt = Rtt::default();
     let listen = echo_behind(&rtt).await;
-    rtt.send_replace(Duration::from_millis(200));
+    let round_trip = Duration::from_secs(1);
+    rtt.send_replace(round_trip);
     let stream = connect(listen).await;
     let (mut read, mut write) = stream.into_split();
     let bytes = vec![5; 16 << 20];
@@ -122,7 +123,7 @@ async fn a_long_delay_does_not_limit_the_rate() {
     read.read_exact(&mut received).await.expect("read");
     writer.await.expect("the writer ended well");
     // A relay that sent one chunk per round trip would need 256 round trips.
-    let trips = begun.elapsed().as_secs_f64() / 0.2;
+    let trips = begun.elapsed().div_duration_f64(round_trip);
     assert!(trips < 30.0, "16 MiB took {trips:.1} round trips");
 }
 
