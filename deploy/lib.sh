@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2034 # The scripts read its variables.
 # The scripts here and in tests/scripts source these helpers to find and install their tools.
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -14,18 +15,28 @@ is_in() { printf '%s\n' "${@:2}" | grep -xF -- "$1" >/dev/null; }
 # Prints the comment at the top of the running script, and exits.
 usage() { sed -n '2,/^set/{/^set/d;s/^# \{0,1\}//;p}' "$script"; exit 0; }
 
-# need COMMAND PACKAGE: installs the Debian package if the command is missing. That needs root.
-need() {
-    if has "$1"; then return 0; fi
-    if [ "$(id -u)" = 0 ] && has apt-get; then
-        say "installing $2 (it brings $1)"
-        { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install \
-            -o DPkg::Lock::Timeout=300 -y --no-install-recommends "$2"; } >/dev/null ||
-            die "cannot install $2: run 'apt-get install $2' and see why"
-        has "$1" || die "$2 was installed but brought no $1"
-    else
-        die "$1 is missing: install the package $2 (as root: apt-get install $2) and start again"
+# install_package PACKAGE WHAT: installs the Debian package that brings WHAT. That needs root.
+install_package() {
+    if [ "$(id -u)" != 0 ] || ! has apt-get; then
+        die "$2 is missing: install the package $1 (as root: apt-get install $1) and start again"
     fi
+    say "installing $1 (it brings $2)"
+    { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install \
+        -o DPkg::Lock::Timeout=300 -y --no-install-recommends "$1"; } >/dev/null ||
+        die "cannot install $1: run 'apt-get install $1' and see why"
+}
+
+# need COMMAND PACKAGE: installs the Debian package if the command is missing.
+need() {
+    has "$1" || install_package "$2" "$1"
+    has "$1" || die "$2 was installed but brought no $1"
+}
+
+# Puts the Python of the system tests and the benchmarks first on the PATH.
+need_python() {
+    local folder
+    folder=$("$root/tests/system/support/install" python) || exit
+    export PATH=$folder/venv/bin:$PATH PYTHONPYCACHEPREFIX=$target/pycache
 }
 
 # need_unpacked COMMAND PACKAGE: unpacks the Debian package if the command is missing. Installing it

@@ -33,7 +33,7 @@ pub struct TailRequest {
     pub from: Option<Offset>,
     /// Where to stop (exclusive); `None` to follow the segment to its end.
     pub until: Option<Offset>,
-    /// The first [`Credit`]; `None` for no limit.
+    /// The first `Credit`; `None` for no limit.
     pub credit_bytes: Option<u64>,
     /// The form of the request, and so of the first answer.
     pub form: Form,

@@ -1,12 +1,12 @@
-# A judge sources this file after lib.sh, to check that an operation raises no alert.
+# shellcheck shell=bash disable=SC2034,SC2154 # It shares variables with lib.sh and the script.
+# A script sources this file after lib.sh, to check that an operation raises no alert.
 
 # alerts_start kube NAMESPACE | static ROLE=HOST:PORT...: starts a Prometheus with the shipped
-# rules, on the test bed if the judge has one. Waits for the first scrapes, and sets $alerts_url.
+# rules, on the test bed if the script has one. Waits for the first scrapes, and sets $alerts_url.
 alerts_start() {
     local place=()
     [ ! -e "$work/bed" ] || place=(run)
-    # lib.sh removes probe-*/writing after each test, so a failed one leaves no Prometheus behind.
-    alerts_dir=$(mktemp -d "$work/probe-alerts-XXXXXX")
+    alerts_dir=$(mktemp -d "$work/alerts-XXXXXX")
     touch "$alerts_dir/writing"
     "${place[@]}" "$root/tests/ship/monitor" "$alerts_dir" "$@" 2>"$alerts_dir/errors" &
     alerts_pid=$!
@@ -22,5 +22,5 @@ alerts_start() {
 alerts_stop() {
     say "${1:-120}" >"$alerts_dir/patience"
     rm "$alerts_dir/writing"
-    wait $alerts_pid || { cat "$alerts_dir/errors" >&2 && return 1; }
+    wait "$alerts_pid" || { cat "$alerts_dir/errors" >&2 && return 1; }
 }

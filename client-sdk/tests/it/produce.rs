@@ -117,13 +117,20 @@ async fn a_record_waits_for_the_linger_time_unless_it_is_flushed() {
     write(&patient, "a").await.unwrap();
     let lingered = started.elapsed();
     assert!(lingered >= linger, "{lingered:?}");
-    let started = Instant::now();
-    write(&hasty, "b").await.unwrap();
-    assert!(started.elapsed() < lingered, "{:?}", started.elapsed());
+    // A busy machine can only slow a write down, so the fastest one counts.
+    let mut written = 1;
+    let mut took = Duration::MAX;
+    while took >= linger {
+        assert!(started.elapsed() < PATIENCE, "a write took {took:?}");
+        let sent = Instant::now();
+        write(&hasty, "b").await.unwrap();
+        took = sent.elapsed();
+        written += 1;
+    }
     let forever = start_producer(client.producer(TOPIC).linger(Duration::from_secs(20))).await;
     let handle = forever.send(Record::new("c")).await.unwrap();
     forever.flush().await.unwrap();
-    assert_eq!(handle.await.unwrap().offset, Offset(2));
+    assert_eq!(handle.await.unwrap().offset, Offset(written));
 }
 
 #[tokio::test(flavor = "multi_thread")]

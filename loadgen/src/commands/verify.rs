@@ -57,9 +57,12 @@ pub struct VerifyArgs {
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     rounds: u32,
     /// How long a paused process, a broken link or a bad disk stays that way. `verify` extends the
-    /// time, up to 15 s, until appends succeed again; `soak` draws a time from 2 s up to this one.
+    /// time until appends succeed again; `soak` draws a time from 2 s up to this one.
     #[arg(long, value_name = "S", default_value_t = 30.0)]
     pause_s: f64,
+    /// Fail if such a fault stops appends for this long, and for all of --pause-s.
+    #[arg(long, value_name = "S", default_value_t = 15)]
+    takeover_s: u64,
     /// The seed of the faults' random choices [default: random, and written to the report].
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
@@ -177,6 +180,7 @@ impl VerifyArgs {
             duration: Duration::from_micros(micros(self.duration_s)),
             faults: self.faults.concat().repeat(self.rounds as usize),
             pause: Duration::from_micros(micros(self.pause_s)),
+            takeover: Duration::from_secs(self.takeover_s),
             seed: self.seed.unwrap_or(rand::random::<u32>().into()),
             patience: Duration::from_secs(self.patience_s.max(1)),
             required: Requirements {

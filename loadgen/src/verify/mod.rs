@@ -58,6 +58,8 @@ pub struct VerifySettings {
     pub faults: Vec<FaultKind>,
     /// How long a lasting fault, such as a paused process or a cut link, stays in place.
     pub pause: Duration,
+    /// The time within which appends must succeed again during a lasting fault.
+    pub takeover: Duration,
     /// The seed of the faults' random choices.
     pub seed: u64,
     /// The time limit for each wait: for a healthy cluster, for more rolls, and for readers.
@@ -89,7 +91,7 @@ pub struct FaultTarget {
     pub client: seamlog::Client,
     /// Controls the cluster's processes, links and disks.
     pub lab: lab::Lab,
-    /// Whether a lasting fault stays beyond its `pause`, up to 15 s in all, until a new record is
+    /// Whether a lasting fault stays beyond its `pause`, up to `takeover`, until a new record is
     /// acked. The fault then fails without such an ack.
     pub until_survived: bool,
 }
@@ -156,6 +158,7 @@ async fn inject_faults<T>(
         live: Arc::clone(&run.progress),
         timeout: settings.patience,
         hold: settings.pause,
+        takeover: settings.takeover,
         until_survived: cluster.until_survived,
         random: SmallRng::seed_from_u64(settings.seed).into(),
     };

@@ -127,3 +127,13 @@ impl fmt::Display for BucketUrl {
         }
     }
 }
+
+/// Runs only with `--no-default-features`.
+#[cfg(not(feature = "cloud"))]
+#[test]
+fn a_build_without_cloud_names_the_builds_that_have_it() {
+    for url in ["s3://b", "gs://b", "az://b"] {
+        let error = url.parse::<BucketUrl>().unwrap_err();
+        assert!(error.contains("cargo build --release"));
+    }
+}

@@ -256,6 +256,7 @@ fn settings(plan: &Plan) -> VerifySettings {
         duration: LOAD,
         faults: Vec::new(),
         pause: Duration::ZERO,
+        takeover: Duration::ZERO,
         patience: Duration::from_secs(60),
         required: seam_history::Requirements {
             acks_min: 100,

@@ -1,5 +1,5 @@
-//! Checks Seamlog in two ways: [`world`] simulates whole clusters with random faults, and
-//! [`check_model`] explores every order of the steps of rolls and repairs. See
+//! Checks Seamlog in two ways: `world` simulates whole clusters with random faults, and
+//! `check_model` explores every order of the steps of rolls and repairs. See
 //! `docs/internals/testing.md`.
 
 #![cfg(feature = "simulated")]

@@ -24,9 +24,6 @@ use rand::{RngExt, rngs::SmallRng};
 use std::{path::Path, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// The cluster must replace a paused or unreachable primary within this time.
-const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(15);
-
 /// Opens the local cluster in `dir`, the `[dev] dir` of the client settings. Fails if there is
 /// none, or if it lacks the `--netns`, `--disks`, `--bucket` or members that `kinds` need.
 pub fn open_lab(dir: Option<&Path>, kinds: &[FaultKind]) -> Result<Lab> {
@@ -71,10 +68,12 @@ pub struct FaultInjector {
     /// tails, not for a whole fault. Exceeding it adds to the fault's `failures`.
     pub timeout: Duration,
     /// The least time for which a lasting fault (a pause, cut, packet loss or bad disk) stays in
-    /// place. If it is [`TAKEOVER_TIMEOUT`] or more, a fault without a new ack in that time fails.
+    /// place. If it is `takeover` or more, a fault without a new ack in that time fails.
     pub hold: Duration,
+    /// The cluster must replace a paused or unreachable primary within this time.
+    pub takeover: Duration,
     /// If `true`, a lasting fault stays beyond `hold` until a new record is acked, and fails if
-    /// that takes longer than both `hold` and [`TAKEOVER_TIMEOUT`]. A paused or isolated primary
+    /// that takes longer than both `hold` and `takeover`. A paused or isolated primary
     /// must also be replaced by a recovery, or the fault is repeated.
     ///
     /// If `false`, the fault ends after `hold`, even if no other node has taken over yet.
@@ -218,13 +217,16 @@ impl Attempt<'_> {
         let mut limit = self.injector.hold;
         let earliest_end = Instant::now() + limit;
         if self.injector.until_survived {
-            limit = limit.max(TAKEOVER_TIMEOUT);
+            limit = limit.max(self.injector.takeover);
         }
         let survived = timeout(limit, self.survive()).await;
         sleep_until(earliest_end).await;
         undo(self.lab)?;
         survived.unwrap_or_else(|_| {
-            ensure!(limit < TAKEOVER_TIMEOUT, "no node took over in {limit:?}");
+            ensure!(
+                limit < self.injector.takeover,
+                "no node took over in {limit:?}"
+            );
             self.note("the victim was back before another node took over".into());
             Ok(())
         })

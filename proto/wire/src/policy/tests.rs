@@ -161,8 +161,9 @@ fn a_decision_among_the_most_rules_takes_microseconds() {
     };
     // The quickest of many tries does not depend on the machine's load.
     let quickest = (0..200).map(time).min().expect("there are tries");
-    let limit_us = if cfg!(debug_assertions) { 300 } else { 10 };
-    assert!(quickest < Duration::from_micros(limit_us), "{quickest:?}");
+    // The benchmark `acl-decision` reads this line. The bound here only rules out a scan.
+    println!("the decision took {} ns", quickest.as_nanos());
+    assert!(quickest < Duration::from_micros(300), "{quickest:?}");
 }
 
 const NAMES: &[&str] = &[

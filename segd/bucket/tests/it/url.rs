@@ -61,11 +61,3 @@ fn a_cloud_has_a_bucket_and_may_have_a_prefix() {
     }
     assert!(error("s3://minio:9000/b").contains("AWS_ENDPOINT_URL"));
 }
-
-#[cfg(not(feature = "cloud"))]
-#[test]
-fn a_build_without_cloud_names_the_builds_that_have_it() {
-    for url in ["s3://b", "gs://b", "az://b"] {
-        assert!(error(url).contains("cargo build --release"));
-    }
-}

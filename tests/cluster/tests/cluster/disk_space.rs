@@ -3,14 +3,14 @@
 use crate::rig::{Cluster, short_or_full};
 use seamlog::Record;
 use std::fs::read_dir;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Unoptimized programs miss heartbeats under this load on a busy machine. With these settings,
-/// metad does not answer that by recovering all 512 ranges.
-const PATIENT: &str =
-    "--set metad.timing.node_suspect_ms=120s --set metad.timing.session_grace_ms=60s";
+/// metad does not answer that by recovering all 512 ranges, or by replacing their new segments.
+const PATIENT: &str = "--set metad.timing.node_suspect_ms=120s \
+    --set metad.timing.session_grace_ms=60s --set metad.timing.ready_timeout_ms=120s";
 
-/// With `SEAM_FULL` this writes 6 GB, and also judges the longest time without an ack.
+/// With `SEAM_FULL` this writes 6 GB. The benchmark `full-load` times the acks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_load_over_512_ranges_keeps_the_journal_small_and_few_files_open() {
     let small = "--set segd.limits.journal_files=4 --set segd.limits.journal_file_bytes=24MiB";
@@ -34,7 +34,7 @@ async fn full_load_over_512_ranges_keeps_the_journal_small_and_few_files_open() 
     for key in 0..megabytes * 32 {
         let record = Record::new(value.clone()).key(key.to_string());
         let ack = producers[key % 2].send(record).await.expect("room");
-        waits.spawn(async { ack.await.map(|_| Instant::now()).expect("an ack") });
+        waits.spawn(async { ack.await.expect("an ack") });
         if key % 500 == 0 {
             open_files = open_files.max(read_dir(&fds).expect("segd runs").count());
         }
@@ -42,24 +42,13 @@ async fn full_load_over_512_ranges_keeps_the_journal_small_and_few_files_open() 
     for producer in producers {
         producer.close().await.expect("all acknowledged");
     }
-    let mut acks = waits.join_all().await;
-    acks.sort();
-    let gap = acks
-        .windows(2)
-        .map(|two| two[1] - two[0])
-        .max()
-        .expect("acks");
+    waits.join_all().await;
     // The journal keeps each file that it has made.
     let files = read_dir(cluster.lab.data_dir("segd-1").join("journal")).expect("a journal");
     let journal: u64 = files
         .flatten()
         .map(|it| it.metadata().map_or(0, |it| it.len() >> 20))
         .sum();
-    println!(
-        "{megabytes} MiB in {:?}: journal {journal} MiB, {open_files} open files, at most {gap:?} \
-         without an ack",
-        acks[acks.len() - 1] - acks[0]
-    );
-    assert!(journal <= journal_mib && open_files < 400);
-    assert!(gap < short_or_full(Duration::MAX, Duration::from_secs(1)));
+    assert!(journal <= journal_mib, "the journal has {journal} MiB");
+    assert!(open_files < 400, "{open_files} files were open");
 }

@@ -1,13 +1,15 @@
 //! Runs `loadgen verify` with each fault that needs only processes. Its report must show ten checks
 //! without a violation, and that the cluster survived every fault.
 
-use crate::rig::{Cluster, array, number, short_or_full};
+use crate::rig::{Cluster, TIMEOUT, array, number, short_or_full};
 use serde_json::Value;
 
 /// Runs `loadgen verify` with the comma-separated `faults` and further `flags`. Asserts that it
 /// passes, injects each fault and leaves no topic. Returns the `verify` part of its report.
 pub fn verify(cluster: &Cluster, faults: &str, flags: &str) -> Value {
-    let line = format!("verify --fault {faults} --duration-s 4 {flags}");
+    // The benchmark `takeover` has the goal for this time.
+    let takeover_s = TIMEOUT.as_secs();
+    let line = format!("verify --fault {faults} --duration-s 4 --takeover-s {takeover_s} {flags}");
     let report = cluster.loadgen(&line)["verify"].take();
     let topics = cluster.json("topic list").to_string();
     assert!(!topics.contains("loadgen-"), "topics are left: {topics}");

@@ -1,5 +1,5 @@
 //! A Kafka client from another project and `seam` share one topic over rolls. The client is
-//! rskafka, because cargo alone can build it. tests/kafka has the clients in other languages.
+//! rskafka, because cargo alone can build it. tests/system/kafka has those in other languages.
 
 use crate::rig::{Cluster, SMALL, TOPIC, soon, text};
 use rskafka::chrono::DateTime;

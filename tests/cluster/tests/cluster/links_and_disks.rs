@@ -3,7 +3,7 @@
 //! because a skipped test would prove nothing.
 
 use crate::faults::{assert_recovered, verify};
-use crate::rig::{Cluster, array, assert_contains, short_or_full, until};
+use crate::rig::{Cluster, NETWORKS, array, assert_contains, short_or_full, until};
 use lab::Direction;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -110,6 +110,9 @@ fn what_a_killed_cluster_left_goes_with_the_next() {
     let counts = [left.processes(), left.networks(), left.mounts()].map(|all| all.len());
     assert_eq!(counts, [5, 4, 2], "{:#?}", left.all());
 
+    // The lock keeps the clusters of other tests from removing the leftovers too early.
+    let lock = fs::File::open(NETWORKS).expect("a directory");
+    lock.lock().expect("locked");
     // Without its topology the cluster cannot be removed, and that fails its test.
     std::fs::remove_file(cluster.lab.topology_file()).expect("removed");
     let panic = catch_unwind(AssertUnwindSafe(|| drop(cluster))).expect_err("leftovers fail");
@@ -119,6 +122,7 @@ fn what_a_killed_cluster_left_goes_with_the_next() {
         assert_contains(&message, &[&network, "segd"]);
     }
 
+    drop(lock);
     let _next = Cluster::up("--netns --metad 1 --segd 1 --router 1");
     until("the leftovers to be removed", || left.all().is_empty());
 }

@@ -2,9 +2,12 @@
 //! crate and the commands, and removes it whatever happens. Tests check what applications,
 //! `/metrics` and the roll history show. They wait for conditions, with a time limit.
 //!
-//! `tests/scripts/suites.sh` divides the modules among the suites of `deploy/verify`. To run one
-//! test, type `cargo build --all-targets && cargo test --test cluster NAME`.
-//! Only one cluster runs at a time. `SEAM_FULL=1` selects the long variants.
+//! `tests/cluster/suites.txt` divides the modules among the suites of `deploy/verify`. To run
+//! one test, type `cargo build --all-targets && cargo test --test cluster NAME`. `SEAM_FULL=1`
+//! selects the long variants, and `SEAM_PROGRAMS` names a folder with other programs to test.
+//!
+//! Tests share the machine with other clusters. A goal for a rate or a latency therefore belongs
+//! to a benchmark in `loadgen/bench`.
 
 mod bad_input;
 mod bucket;

@@ -83,7 +83,7 @@ async fn idle_ranges_give_their_memory_back() {
     }
 }
 
-/// The latencies are for `loadgen` to judge, on a quiet machine.
+/// The benchmark `crowd` has the goals for latency.
 #[test]
 fn topics_that_roll_together_lose_nothing_and_hold_no_append_back() {
     let (topics, rate, segment_s) = short_or_full((40, 200, 2), (1000, 1000, 20));

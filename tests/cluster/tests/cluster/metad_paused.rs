@@ -2,7 +2,7 @@
 //! appends. When metad returns, it declares no node dead, records the chain correctly and leaks no
 //! candidate.
 
-use crate::rig::{Cluster, Load, RECORD_BYTES, TOPIC, Topic, eventually};
+use crate::rig::{Cluster, Load, RECORD_BYTES, SPARE_SLOW_NODES, TOPIC, Topic, eventually};
 use seamlog::{Anticipation, NodeStatus, SegmentInfo, SegmentStatus, TopicConfig};
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,7 @@ const SUSPECTED_AFTER: Duration = Duration::from_secs(3);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metad_paused() {
-    let cluster = Cluster::up("");
+    let cluster = Cluster::up(SPARE_SLOW_NODES);
     let switched = || cluster.metric("segd", "switched", "");
     let config = TopicConfig {
         segment_bytes: SEGMENT_RECORDS * RECORD_BYTES,

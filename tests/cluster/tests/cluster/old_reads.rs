@@ -2,7 +2,7 @@
 
 use crate::rig::{Cluster, SMALL, array};
 
-/// This test checks only the reader's rate. The writers' latency needs a quiet machine.
+/// A busy machine cannot break a ceiling. The benchmark `reads` has the goals for speed.
 #[test]
 fn a_reader_of_old_records_is_held_to_the_set_rate() {
     let limits = "--set segd.limits.old_read_bytes_per_s=4MiB --set segd.limits.cache_bytes=1MiB";

@@ -1,6 +1,6 @@
 //! What a supervisor relies on: `/readyz`, `seam cluster scale`, and the hand-over at SIGTERM.
 
-use crate::rig::{Cluster, SMALL, eventually, primary, read_all};
+use crate::rig::{Cluster, SMALL, SPARE_SLOW_NODES, eventually, primary, read_all};
 use lab::ProcessState;
 use seamlog::TopicConfig;
 
@@ -59,7 +59,7 @@ async fn removed_processes_idle_until_they_are_admitted_and_only_metad_needs_a_l
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_hands_its_head_over_and_is_ready_on_a_new_disk_only_when_filled() {
-    let cluster = Cluster::up(SMALL);
+    let cluster = Cluster::up(&format!("{SMALL} {SPARE_SLOW_NODES}"));
     let (topic, records) = cluster.with_sealed(TopicConfig::default(), 4).await;
     let head = topic.head().await;
     cluster.restart(&primary(&head)).await;

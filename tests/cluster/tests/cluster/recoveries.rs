@@ -1,12 +1,8 @@
 //! A router or a primary is killed or paused under load. Clients continue, and no acknowledged
 //! record is lost or duplicated.
 
-use crate::rig::{Cluster, SMALL, primary, short_or_full};
+use crate::rig::{Cluster, SMALL, SPARE_SLOW_NODES, primary, short_or_full};
 use std::time::{Duration, Instant};
-
-/// The silence after which metad declares a node dead. A broken session must reveal a killed node
-/// much sooner.
-const SILENCE: Duration = Duration::from_secs(3);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_router_costs_clients_nothing() {
@@ -40,22 +36,32 @@ async fn a_killed_primary_is_recovered() {
     assert!(topic.await_roll_of(&killed).await.by_recovery);
 }
 
+/// The benchmark `failover` has the goal for the time to the next ack.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_primary_is_noticed_by_its_broken_session_and_replaced_at_once() {
+async fn a_killed_primary_is_noticed_by_its_broken_session() {
     let kills = short_or_full(4, 30);
-    let cluster = Cluster::up("");
+    let cluster = Cluster::up(SPARE_SLOW_NODES);
     let (topic, load) = cluster.load(200, 60.0).await;
-    let mut waits: Vec<Duration> = Vec::new();
-    let is_fast = |sorted: &[Duration]| sorted[sorted.len() / 2] < SILENCE;
+    let noticed = || {
+        let rolls = cluster.explained().into_iter();
+        rolls
+            .filter(|roll| roll["recovery"]["cause"] == "session-broken")
+            .count()
+    };
+    let mut killed = 0;
     // After a stall of its own, metad ignores broken sessions and waits for silence. On a machine
     // that often stalls, take more samples.
-    while waits.len() < kills || (!is_fast(&waits) && waits.len() < 3 * kills) {
+    while killed < kills || noticed() <= kills / 2 {
+        assert!(
+            killed < 5 * kills,
+            "{}",
+            cluster.seam("roll explain events --last 0")
+        );
         load.progress(200).await;
         let head = topic.head().await;
-        let killed_at = cluster.kill(&primary(&head));
+        killed += 1;
+        cluster.kill(&primary(&head));
         load.next_ack().await;
-        waits.push(killed_at.elapsed().expect("the clock runs forward"));
-        waits.sort_unstable();
         // If a roll was under way at the kill, its new head acks before metad records that roll.
         let is_replaced = async || topic.head().await.id != head.id;
         load.until("metad lists a new head", is_replaced).await;
@@ -64,11 +70,8 @@ async fn a_killed_primary_is_noticed_by_its_broken_session_and_replaced_at_once(
     }
     load.finish().await;
     topic.assert_continuous().await;
-    let phases = cluster.seam("roll explain events --last 0");
-    println!("{phases}\nfrom each kill to the next ack: {waits:?}");
     let rolls = topic.rolls().await;
     assert!(rolls.iter().filter(|roll| roll.by_recovery).count() >= kills);
-    assert!(is_fast(&waits), "only silence revealed half of the kills");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

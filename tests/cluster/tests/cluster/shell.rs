@@ -6,6 +6,7 @@ use lab::ProcessState;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::io::{self, BufRead, BufReader, Write};
+use std::net::{TcpListener, UdpSocket};
 use std::ops::Range;
 use std::process::{ChildStdin, Stdio};
 
@@ -98,8 +99,15 @@ fn records_come_back_in_order_over_rolls_crashes_and_restarts() {
 #[test]
 fn a_cluster_says_why_it_leaves_kafkas_usual_port() {
     let cluster = Cluster::not_started();
-    // If this fails, another process has the port, which serves as well.
-    let _holder = std::net::TcpListener::bind("127.0.0.1:9092");
+    // A cluster that starts claims the UDP port first. If another test has the TCP port, it may
+    // release it at any time, so this test then keeps the claim.
+    let mut claim = None;
+    until("the claim", || {
+        claim = UdpSocket::bind("127.0.0.1:9092").ok();
+        claim.is_some()
+    });
+    let listener = TcpListener::bind("127.0.0.1:9092");
+    let _claim = claim.filter(|_| listener.is_err());
     let said = cluster.run(&format!("dev up {SMALL}"), "").stderr;
     let addr = cluster.json("dev status")["kafka"].take();
     let expected = ["another process has 127.0.0.1:9092", text(&addr)];

@@ -13,7 +13,7 @@ const ONE_OF_EACH: &str = "--metad 1 --segd 1 --router 1";
 fn sigterm_ends_each_service_while_its_start_hangs() {
     let cluster = Cluster::up(ONE_OF_EACH);
     let roles = ["segd", "router", "metad"];
-    roles.iter().for_each(|role| _ = cluster.kill(role));
+    roles.iter().for_each(|role| cluster.kill(role));
     // The services get their own copy of the CA's certificate, which becomes a pipe below. The
     // test's clients read the original every second, and would take the bytes out of that pipe.
     let ca = cluster.lab.root().join("hanging-ca.crt");

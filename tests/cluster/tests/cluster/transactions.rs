@@ -188,7 +188,7 @@ async fn records_and_offsets_commit_together_while_nodes_and_routers_die() -> Re
         let fault = async {
             tokio::time::sleep(Duration::from_millis(round)).await;
             match &victim {
-                Some(victim) => drop(cluster.kill(victim)),
+                Some(victim) => cluster.kill(victim),
                 None => topic.roll().await,
             }
         };

@@ -1,8 +1,9 @@
 //! Under load, a cluster restarts process by process, is upgraded, goes back, is upgraded again,
 //! and finishes the upgrade. Clients of both builds use it all along, also after the finish.
 //!
-//! `tests/scripts/upgrade` names the folder of the last release in `SEAM_EARLIER`. Without that,
-//! the test takes only the last two steps, from this build's programs in another folder.
+//! The suite `upgrade` names the folder of the last release in `SEAM_EARLIER`. Without that, the
+//! test takes only the last two steps, from this build's programs in another folder.
+//! The benchmark `upgrade` has the goal for the longest ack.
 
 use crate::rig::{Background, Cluster, assert_contains, text, until};
 use seam_wire::codec::{NEWEST_LEVEL, OLDEST_LEVEL};
@@ -11,15 +12,14 @@ use std::{env, fs};
 
 const RATE_PER_S: u64 = 200;
 
-/// The longest ack depends on which process happens to lead or write when it restarts. A step may
-/// take twice that of the plain restart, and this much more.
-const ACK_SLACK_MS: u64 = 500;
-
 fn same_programs_elsewhere(cluster: &Cluster, programs: &Path) -> PathBuf {
     let dir = cluster.scratch().join("earlier");
     fs::create_dir(&dir).expect("created");
     for name in ["seam", "metad", "segd", "router"] {
-        fs::hard_link(programs.join(name), dir.join(name)).expect("linked");
+        let [from, to] = [programs, &dir].map(|folder| folder.join(name));
+        if fs::hard_link(&from, &to).is_err() {
+            fs::copy(from, to).expect("copied");
+        }
     }
     dir
 }
@@ -54,7 +54,7 @@ fn assert_all_run(cluster: &Cluster, programs: &Path) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
+async fn clients_lose_nothing_in_an_upgrade_or_on_the_way_back() {
     let cluster = Cluster::not_started();
     let new = &lab::program_dir().expect("the test has a path");
     let release = env::var_os("SEAM_EARLIER").map(|dir| fs::canonicalize(dir).expect("a folder"));
@@ -91,7 +91,7 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
         &all[3..]
     };
     let mut table = "step     release       level   acked  longest ack\n".to_owned();
-    let (mut notes, mut longest_ms) = (String::new(), Vec::new());
+    let mut notes = String::new();
     for &(step, programs) in steps {
         let acked_before = load.acked();
         let lab = cluster.lab.with_programs(programs).expect("the programs");
@@ -132,7 +132,6 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
         assert_eq!(level, expected, "after the step {step}");
         let (acked, ms) = (load.acked() - acked_before, load.take_longest_ack_ms());
         table += &format!("{step:<8} {version:<13} {level:>5} {acked:>7} {ms:>9} ms\n");
-        longest_ms.push(ms);
     }
     let sent = load.finish().await;
     topic.assert_continuous().await;
@@ -158,10 +157,4 @@ async fn clients_do_not_feel_an_upgrade_or_the_way_back() {
     ] {
         seam(&cluster, old, line, "");
     }
-    let limit_ms = 2 * longest_ms[0] + ACK_SLACK_MS;
-    let is_as_in_a_restart = longest_ms.iter().all(|ms| *ms <= limit_ms);
-    assert!(
-        is_as_in_a_restart || release.is_none(),
-        "an ack took more than {limit_ms} ms"
-    );
 }

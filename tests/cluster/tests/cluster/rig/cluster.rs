@@ -4,21 +4,20 @@
 //! A `line` is the arguments of a command, separated by spaces. A `pattern` is a process name, a
 //! role or `all`.
 
-use super::{TIMEOUT, array, assert_contains, find, footprint::Footprint, threads};
+use super::{TIMEOUT, array, assert_contains, find, footprint::Footprint, permit::Permit, threads};
 use lab::{Lab, LabRole, Process, ProcessState, Progress, Signal};
-use parking_lot::{Mutex, MutexGuard};
 use seamlog::{Client, ClientConfig};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 /// The start of the names of the tests' directories. The pid of the test follows.
 const DIR_PREFIX: &str = "cluster-test-";
 
-/// Lets only one cluster run at a time.
-static SERIAL: Mutex<()> = Mutex::new(());
+/// Holds the tests' directories. It is on the disk of the build, because a tmpfs ignores syncs.
+const PARENT_DIR: &str = env!("CARGO_TARGET_TMPDIR");
 
 pub struct Cluster {
     /// Controls the cluster's processes, links and disks.
@@ -27,19 +26,18 @@ pub struct Cluster {
     pub footprint: Footprint,
     /// The scratch directory. The cluster's directory is inside it.
     dir: tempfile::TempDir,
-    /// Keeps the other tests waiting until this value is dropped.
-    _serial: MutexGuard<'static, ()>,
+    _permit: Permit,
 }
 
 impl Cluster {
-    /// Waits until no other `Cluster` exists in this process, and creates only the scratch
-    /// directory. Dropping removes any cluster directly inside it.
+    /// Waits for a [`Permit`], and creates only the scratch directory. Dropping removes any cluster
+    /// directly inside it.
     pub fn not_started() -> Self {
-        let _serial = SERIAL.lock();
+        let _permit = Permit::acquire();
+        fs::create_dir_all(PARENT_DIR).expect("a directory");
         remove_abandoned();
-        // Use the disk of the programs, because syncs on a tmpfs do nothing.
         let prefix = format!("{DIR_PREFIX}{}-", std::process::id());
-        let dir = tempfile::TempDir::with_prefix_in(prefix, programs()).expect("a directory");
+        let dir = tempfile::TempDir::with_prefix_in(prefix, PARENT_DIR).expect("a directory");
         Cluster {
             lab: Lab::at(&dir.path().join("cluster")).expect("a path"),
             footprint: Footprint {
@@ -47,7 +45,7 @@ impl Cluster {
                 netns: None,
             },
             dir,
-            _serial,
+            _permit,
         }
     }
 
@@ -156,10 +154,9 @@ impl Cluster {
         find("a manual roll", ask_and_look).await
     }
 
-    /// Sends SIGKILL and waits for the exit. Returns the time of the first signal. Panics if no
-    /// matching process is alive.
-    pub fn kill(&self, pattern: &str) -> SystemTime {
-        self.lab.signal(pattern, Signal::Kill).expect("killed")[0].began
+    /// Sends SIGKILL and waits for the exit. Panics if no matching process is alive.
+    pub fn kill(&self, pattern: &str) {
+        self.lab.signal(pattern, Signal::Kill).expect("killed");
     }
 
     /// Sends SIGSTOP and waits until the processes are frozen.
@@ -287,7 +284,10 @@ fn wipe_clusters(dir: &Path) -> Vec<String> {
 
 /// Removes the clusters and directories of tests whose process is gone, as far as possible.
 fn remove_abandoned() {
-    for entry in fs::read_dir(programs()).into_iter().flatten().flatten() {
+    // Without the lock, a test could delete the pid files of processes that another is stopping.
+    let lock = fs::File::open(PARENT_DIR).expect("a directory");
+    lock.lock().expect("locked");
+    for entry in fs::read_dir(PARENT_DIR).into_iter().flatten().flatten() {
         if let Some(rest) = entry.file_name().to_string_lossy().strip_prefix(DIR_PREFIX)
             && let Some((pid, _)) = rest.split_once('-')
             && !Path::new("/proc").join(pid).exists()

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Where `ip` keeps named network namespaces.
-const NETWORKS: &str = "/run/netns";
+pub const NETWORKS: &str = "/run/netns";
 
 /// Identifies the system resources of one test, even after its files are gone.
 #[derive(Clone, Debug)]

@@ -7,11 +7,13 @@ mod footprint;
 pub mod kafka;
 mod load;
 pub mod otlp;
+mod permit;
 pub mod raw;
 pub mod threads;
 mod topic;
 
 pub use cluster::{Background, Cluster};
+pub use footprint::NETWORKS;
 pub use load::{Load, RECORD_BYTES, read_all};
 pub use topic::{Topic, primary, send};
 
@@ -24,6 +26,10 @@ pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub const TOPIC: &str = "events";
 /// The flags of `seam dev up` for the smallest cluster that can hold three replicas.
 pub const SMALL: &str = "--metad 1 --segd 3 --router 1";
+/// The flags for a test that counts recoveries. Without them, metad also recovers the heads of a
+/// node that a busy machine has slowed down.
+pub const SPARE_SLOW_NODES: &str =
+    "--set metad.timing.node_late_heartbeats=0 --set metad.timing.node_disk_wait_ms=0";
 
 /// Returns `full` if `SEAM_FULL` is set, and otherwise `short`.
 pub fn short_or_full<T>(short: T, full: T) -> T {

@@ -1,0 +1,1 @@
+"""Compares Seamlog with Apache Kafka, for docs/reference/performance.md."""

@@ -1,0 +1,1 @@
+"""Measures what Kafka's clients get from the Kafka listener."""

@@ -1,0 +1,1 @@
+"""Measures a local cluster with loadgen, which speaks the native protocol."""

@@ -1,0 +1,1 @@
+"""The tests that pytest runs. Each file or folder beside `support` and `plugins` is a suite."""

@@ -1,0 +1,1 @@
+"""Tests the tools that run the other tests and the benchmarks. They start no cluster."""

@@ -1,0 +1,1 @@
+"""Records and memory under overload, growth and packet loss."""

@@ -1,0 +1,1 @@
+"""The shipped files: the tarball, package, image, chart and alerts."""

@@ -1,0 +1,32 @@
+"""Runs a scenario of Kafka clients on a new cluster, while a fault recurs in the background."""
+
+import contextlib
+import os
+import time
+
+from .cluster import Cluster, has_transactions, killing_routers, rolling
+
+FAULTS = ("calm", "rolling", "primary-killed")
+TRANSACTION_FAULTS = (*FAULTS, "routers-killed")
+
+
+def disturbance(cluster, fault, transactional):
+    if fault == "calm":
+        return contextlib.nullcontext(lambda: False)
+    if fault == "routers-killed":
+        return killing_routers(cluster)
+    return rolling(cluster, fault == "primary-killed", has_transactions if transactional else bool)
+
+
+def run_under(fault, scenario, transactional=False):
+    """Repeats `scenario(bootstrap)` until the fault has happened, and returns all its results.
+
+    With `transactional`, nothing dies before the first transactional producer has come."""
+    if fault == "calm" and os.environ.get("BOOTSTRAP"):
+        return [scenario(os.environ["BOOTSTRAP"])]
+    with Cluster() as cluster, disturbance(cluster, fault, transactional) as needs_more:
+        deadline = time.monotonic() + 300
+        results = [scenario(cluster.bootstrap)]
+        while needs_more() and time.monotonic() < deadline:
+            results.append(scenario(cluster.bootstrap))
+    return results

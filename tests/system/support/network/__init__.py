@@ -1,0 +1,1 @@
+"""Puts a local cluster on networks with delays and loss, and observes their packets."""

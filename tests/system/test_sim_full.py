@@ -1,0 +1,11 @@
+"""The simulator that also runs QUIC, TLS and Raft."""
+
+import pytest
+
+from .support.cargo import rust_tests
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("test", [it.param() for it in rust_tests("sim-full")])
+def test_simulation(test):
+    test.run()
