@@ -23,31 +23,25 @@ jobs:
         with:
           persist-credentials: false
 
-      - name: Install the version of Rust that Cargo.toml names
-        run: |
-          version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
-          rustup toolchain install "$version" --profile minimal --component rustfmt,clippy
-          rustup default "$version"
+      - uses: ./.github/setup
 
-      - name: Install kcat, and the tools that break links
-        run: sudo apt-get update && sudo apt-get install --yes iproute2 nftables kcat
-
+      # Each run starts from the newest cache with the same dependencies, and saves its own.
       - uses: actions/cache@v4
         with:
           path: |
-            ~/.cargo/bin/cargo-deny
             ~/.cargo/registry
-            ~/.cache/seamlog/target
-          key: ${{ runner.os }}-${{ hashFiles('Cargo.toml', 'Cargo.lock') }}
+            ~/.cache/seamlog/ci
+          key: ci-${{ hashFiles('Cargo.toml', 'Cargo.lock') }}-${{ github.sha }}
+          restore-keys: ci-${{ hashFiles('Cargo.toml', 'Cargo.lock') }}-
 
       - run: .ci/run
 
       - name: Take back the files that root made, so that the cache can read them
-        run: sudo chown -R "$USER" ~/.cache/seamlog ~/.cargo
+        run: sudo chown -R "$USER" ~/.cargo
 
       - name: Keep the logs
         if: failure()
         uses: actions/upload-artifact@v4
         with:
           name: logs
-          path: ~/.cache/seamlog/target/verify
+          path: ~/.cache/seamlog/ci/target/verify

@@ -32,7 +32,12 @@ jobs:
       # The runner comes with buildah, dpkg-dev and helm.
       - run: deploy/release
 
-      - run: DIST=target/dist tests/ship/release
+      # The tests need a later Python than this runner has.
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+
+      - run: PROGRAMS=target/release DIST=target/dist deploy/verify ship -k test_release
 
       - uses: actions/upload-artifact@v4
         with:
