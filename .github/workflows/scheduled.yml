@@ -35,6 +35,10 @@ jobs:
         with:
           go-version: stable
           cache: false
+      - if: matrix.suites == 'ship' && !vars.SHIP_RUNNER
+        run: |
+          echo "::warning::The tests on the test bed did not run: set the variable SHIP_RUNNER."
+          echo "PYTEST_ADDOPTS=-m 'not testbed'" >>"$GITHUB_ENV"
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" deploy/verify ${{ matrix.suites }}
       - if: always()
         run: sudo chown -R "$USER" .

@@ -5,6 +5,8 @@ import pytest
 from .support.cargo import FULL, check, rust_tests
 from .support.paths import TARGET
 
+pytestmark = pytest.mark.reads(TARGET / "sim/sim")
+
 SHORT_MODELS = ("rolls::planned", "rolls::limit", "rolls::crash")
 CAMPAIGNS = ["model --max-states 5000000", "run --seeds 10000", "traps"]
 
@@ -20,7 +22,6 @@ def test_simulation(test):
 
 
 if FULL:
-    @pytest.mark.reads(TARGET / "sim/sim")
     @pytest.mark.parametrize("arguments", CAMPAIGNS)
     def test_campaign(arguments):
         check(TARGET / "sim/sim", *arguments.split())

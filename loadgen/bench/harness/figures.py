@@ -79,7 +79,7 @@ class Series:
 
     @property
     def fails(self):
-        return self.regressed or (self.figure.required and self.missed)
+        return self.regressed or (self.figure.required and (self.missed or not self.samples))
 
 
 def number(value):

@@ -30,19 +30,27 @@ SUITES = {
 def kafka_client_deadlines(suites, faults):
     """The time bounds in the Kafka clients' own tests.
 
-    It counts the tests that fail, and prints why. `deploy/verify kafka` checks the same records
-    and answers without those bounds.
+    It counts the tests that fail, and prints why. A failed test of librdkafka runs again without
+    its bounds, and a second failure fails the benchmark. The other clients have no such switch;
+    `deploy/verify kafka` checks their records and answers.
 
     With idempotence, librdkafka's 0001 sometimes fails on a quiet machine, also with Apache Kafka:
     the client waits twice for its own timer of 500 ms, and the test allows 999 ms."""
     for name in suites:
         own_faults, suite = SUITES[name]
         for fault in [it for it in own_faults if it in faults]:
-            folder = Path(f"{name}-{fault}")
-            folder.mkdir()
-            with contextlib.chdir(folder):
-                results = run_under(fault, suite, transactional=name.endswith("transactions"))
-            failures = {test: why for it in results for test, why in it.items()}
+            failures = failures_of(suite, fault, name, Path(f"{name}-{fault}"))
             for test, why in failures.items():
                 print(f"{name}, {fault}: {test} has failed: {why}")
             yield Figure(f"{name}, {fault}: failed tests", len(failures), at_most=0)
+            if failures and suite.keywords.get("timed"):
+                untimed = partial(suite, tests=list(failures), timed=False)
+                wrong = failures_of(untimed, fault, name, Path(f"{name}-{fault}-untimed"))
+                assert not wrong, f"these also fail without their time bounds: {wrong}"
+
+
+def failures_of(suite, fault, name, folder):
+    folder.mkdir()
+    with contextlib.chdir(folder):
+        results = run_under(fault, suite, transactional=name.endswith("transactions"))
+    return {test: why for it in results for test, why in it.items()}

@@ -33,11 +33,8 @@ def moves(clients, clusters):
     fails if its pause is significantly longer than the placebo's, and by more than 1 ms."""
     for client in clients:
         found = [it for n in range(clusters) for it in pauses_of_growth(f"{client}-{n}", client)]
-        enough = len(found) >= FEWEST_MOVES_PER_CLUSTER * clusters
         yield Figure(f"{client}: moves", len(found))
-        yield Figure(f"{client}: enough moves to compare", int(enough), at_least=1)
-        if not enough:
-            continue
+        assert len(found) >= FEWEST_MOVES_PER_CLUSTER * clusters, "too few heads have moved"
         ours = [it for it, _ in found]
         placebo = [it for _, some in found for it in some]
         chance = chance_of_longer(ours, placebo)

@@ -56,6 +56,13 @@ def test_a_result_counts_only_for_the_same_inputs(ran):
     assert ran("--resume") == ALL
 
 
+def test_a_result_counts_only_for_the_same_packages(ran, fake_build):
+    dist = fake_build("dist")
+    assert ran("--resume", DIST=str(dist)) == ALL
+    (dist / "seam").write_text("changed")
+    assert ran("--resume", DIST=str(dist)) == ALL
+
+
 def test_the_inputs_include_indirect_imports_and_fixtures():
     files = sources(sys.modules[__name__])
     assert {SUITE.with_name("conftest.py"), SUPPORT / "needs.py", SUPPORT / "install"} <= files

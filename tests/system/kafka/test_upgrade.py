@@ -59,6 +59,7 @@ def old_consumer(cluster, earlier, topic, flags):
 
 @pytest.mark.slow
 @pytest.mark.needs("kcat", "last-release")
+@pytest.mark.reads("RELEASES")
 def test_old_clients_and_kafka_clients_read_each_other_after_an_upgrade():
     earlier = last_release()
     with Cluster("--segd 3", earlier) as cluster:

@@ -18,7 +18,9 @@ from ..support.processes import run
 from .selection import LEFT_OUT, keep
 
 PASSED = TARGET / "verify/passed"
-VARIABLES = ("SEAM_", "PROPTEST_", "BOOTSTRAP", "DIST", "ONLY", "SCALE", "SEEDS")
+VARIABLES = ("SEAM_", "PROPTEST_", "BOOTSTRAP", "DIST", "ONLY", "SEEDS")
+# These name folders with programs or packages.
+FOLDER_VARIABLES = ("DIST", "SEAM_EARLIER_DIR", "SEAM_PROGRAMS")
 PASSED_EARLIER = "passed earlier with the same programs and files"
 RECORD = pytest.StashKey[Path]()
 
@@ -61,8 +63,11 @@ def key(item):
     assert all(map(Path.exists, paths)), f"{item.name} reads a file that is missing: {paths}"
     paths |= {PROGRAMS / name for name in PROGRAM_NAMES}
     paths |= sources(item.module)
+    for folder in filter(None, map(os.environ.get, FOLDER_VARIABLES)):
+        paths |= set(filter(Path.is_file, (ROOT / folder).iterdir()))
     variables = sorted(it for it in os.environ.items() if it[0].startswith(VARIABLES))
-    inputs = [item.module.__name__, item.name, variables, sorted(map(digest, paths))]
+    # Some tests check more as root.
+    inputs = [item.module.__name__, item.name, os.geteuid(), variables, sorted(map(digest, paths))]
     return hashlib.sha256(repr(inputs).encode()).hexdigest()
 
 

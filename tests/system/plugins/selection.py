@@ -46,7 +46,14 @@ def pytest_collection_modifyitems(config, items):
                       and not any(map(it.get_closest_marker, ["short", "slow"]))]
         candidates.sort(key=lambda it: hashlib.sha256((commit + it.name).encode()).digest())
         chosen.update(candidates[:config.option.sample])
+    for suite in sorted(set(map(suite_of, items)) - set(map(suite_of, chosen))):
+        keep(config, items, lambda it, suite=suite: suite_of(it) != suite,
+             f"are the whole suite {suite}, which has no short form and did not run")
     keep(config, items, chosen.__contains__, "run only without --short and --sample")
+
+
+def suite_of(item):
+    return item.module.__name__.split(".")[2].removeprefix("test_").replace("_", "-")
 
 
 def keep(config, items, is_wanted, reason):

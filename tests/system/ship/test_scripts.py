@@ -39,7 +39,8 @@ def test_harness(bash_test):
     bash_test()
 
 
-@pytest.mark.needs("jq")
+@pytest.mark.needs("buildah", "dpkg-dev", "helm", "jq")
+@pytest.mark.reads("LICENSE", "CHANGELOG.md")
 @each_test_of("release")
 def test_release(bash_test):
     bash_test()

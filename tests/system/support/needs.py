@@ -11,12 +11,14 @@ from .paths import PROGRAMS, ROOT, SUPPORT, TARGET
 # Each of these commands of deploy/lib.sh puts a program on the PATH.
 COMMANDS = {
     "root": '[ "$(id -u)" = 0 ] || die "this makes namespaces, mounts or cgroups: run it as root"',
+    "buildah": "need buildah buildah",
     "c++": "need c++ g++",
     "cargo": "need_cargo",
     "cargo-deny": "need_cargo_tool cargo-deny",
     "chromium": "need chromium chromium",
     "clippy": "need_rust_component clippy clippy",
     "curl": "need curl curl",
+    "dpkg-dev": "need dpkg-shlibdeps dpkg-dev",
     "etcd": "need_etcd",
     "go": 'has go || die "go is missing: install a current release of Go, and start again"',
     "helm": "need_from_conda helm kubernetes-helm",

@@ -25,7 +25,7 @@ def small_router():
     with Cluster("--metad 1 --segd 3 --router 1", settings=settings) as cluster:
         cluster.seam(f"topic create {TOPIC} --ranges {PARTITIONS}")
         producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "writer",
-                             "transaction.timeout.ms": 3_600_000, "batch.size": 256 << 10,
+                             "transaction.timeout.ms": 900_000, "batch.size": 256 << 10,
                              "queue.buffering.max.kbytes": 64 << 10, "log_level": 2})
         producer.init_transactions(60)
         producer.begin_transaction()
