@@ -5,9 +5,9 @@ import time
 from pathlib import Path
 
 from loadgen.bench.harness import Figure, Option, benchmark
-from tests.system.support.browser import TIMEOUT_MS, console_tab
 from tests.system.support.cluster import Cluster
-from tests.system.support.console_scale import PAGES, RANGES, populate
+from tests.system.support.console.browser import TIMEOUT_MS, console_tab
+from tests.system.support.console.scale import PAGES, RANGES, populate
 
 # This gives the milliseconds from the start of the navigation to the first frame with an element.
 SHOWN_AFTER_MS = """async ([selector, timeoutMs]) => {

@@ -6,7 +6,7 @@ from statistics import median
 from loadgen.bench.harness import LOWER, Figure, Option, benchmark
 from loadgen.bench.report_figures import gentle_ack_ms
 from tests.system.support.cluster import Cluster
-from tests.system.support.crowd import count_rolls, make_crowd
+from tests.system.support.limits.crowd import count_rolls, make_crowd
 
 BLOCK_S = 8
 # A block also creates its topic, settles, and reads its records back.

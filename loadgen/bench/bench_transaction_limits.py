@@ -2,7 +2,7 @@
 
 from loadgen.bench.harness import HIGHER, LOWER, Figure, Option, benchmark
 from tests.system.support.counters import peak_mib
-from tests.system.support.small_router import (
+from tests.system.support.limits.small_router import (
     LIMIT_MIB,
     flood_of_ids,
     huge_transaction,

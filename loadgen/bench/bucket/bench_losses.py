@@ -5,9 +5,9 @@ import time
 from statistics import median
 
 from loadgen.bench.harness import LOWER, Figure, Option, benchmark
-from tests.system.support.bucket_restores import SETTINGS, Contents, restore
-from tests.system.support.store import DELAY_MS, Store
-from tests.system.support.tiered import MODES, Tiered
+from tests.system.support.bucket.restores import SETTINGS, Contents, restore
+from tests.system.support.bucket.store import DELAY_MS, Store
+from tests.system.support.bucket.tiered import MODES, Tiered
 
 from . import NEEDS, SAMPLES
 

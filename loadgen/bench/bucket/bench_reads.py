@@ -8,9 +8,9 @@ from pathlib import Path
 from statistics import median
 
 from loadgen.bench.harness import HIGHER, LOWER, Figure, Option, benchmark
-from tests.system.support.bucket_searches import check_searches, write_shuffled
-from tests.system.support.store import DELAY_MS, Store
-from tests.system.support.tiered import LINE_BYTES, MIB, MODES, Tiered
+from tests.system.support.bucket.searches import check_searches, write_shuffled
+from tests.system.support.bucket.store import DELAY_MS, Store
+from tests.system.support.bucket.tiered import LINE_BYTES, MIB, MODES, Tiered
 
 from . import NEEDS, SAMPLES
 

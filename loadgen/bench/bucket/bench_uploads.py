@@ -4,9 +4,9 @@ import os
 from collections import namedtuple
 
 from loadgen.bench.harness import HIGHER, LOWER, Figure, Option, benchmark
+from tests.system.support.bucket.store import DELAY_MS, Store
+from tests.system.support.bucket.tiered import MIB, MODES, Tiered
 from tests.system.support.processes import until
-from tests.system.support.store import DELAY_MS, Store
-from tests.system.support.tiered import MIB, MODES, Tiered
 from tests.system.support.writers import sleep_until, steady_rate, writing
 
 from . import NEEDS, SAMPLES

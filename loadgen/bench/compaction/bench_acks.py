@@ -6,9 +6,9 @@ from statistics import median
 
 from loadgen.bench.harness import LOWER, Figure, Option, benchmark
 from loadgen.bench.report_figures import RANKS, gentle_ack_ms
-from tests.system.support import updates
+from tests.system.support.limits import updates
+from tests.system.support.limits.updates import RECORDS_PER_MIB, TOPIC, Writer
 from tests.system.support.processes import until
-from tests.system.support.updates import RECORDS_PER_MIB, TOPIC, Writer
 from tests.system.support.writers import MIB
 
 BLOCK_S = 5

@@ -4,8 +4,8 @@ import os
 import time
 
 from loadgen.bench.harness import HIGHER, Figure, Option, benchmark
-from tests.system.support import updates
-from tests.system.support.updates import RECORDS_PER_MIB, TOPIC, Writer
+from tests.system.support.limits import updates
+from tests.system.support.limits.updates import RECORDS_PER_MIB, TOPIC, Writer
 from tests.system.support.writers import MIB
 
 

@@ -6,10 +6,11 @@ import time
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 
 from loadgen.bench.harness import LOWER, Figure, Option, benchmark
-from tests.system.support import brokers, updates
-from tests.system.support.kafka_clients import admin_client
+from tests.system.support.kafka import brokers
+from tests.system.support.kafka.clients import admin_client
+from tests.system.support.limits import updates
+from tests.system.support.limits.updates import KEYS, LIVE_BYTES, RECORDS_PER_MIB, TOPIC, Writer
 from tests.system.support.processes import until
-from tests.system.support.updates import KEYS, LIVE_BYTES, RECORDS_PER_MIB, TOPIC, Writer
 
 
 @benchmark(minutes=6, runs=1, needs=["kcat"], keys=Option(10_000_000, "how many keys it writes"))

@@ -6,8 +6,8 @@
 import re
 from pathlib import Path
 
-from tests.system.support.brokers import fast_java
-from tests.system.support.kafka_clients import unique
+from tests.system.support.kafka.brokers import fast_java
+from tests.system.support.kafka.clients import unique
 from tests.system.support.processes import Background, until
 
 RECORD_BYTES = 1024

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from loadgen.bench.harness import HIGHER, LOWER
-from tests.system.support.kafka_clients import unique
+from tests.system.support.kafka.clients import unique
 
 from .client import RECORD_BYTES
 

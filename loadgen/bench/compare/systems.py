@@ -5,8 +5,8 @@ import os
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from tests.system.support import brokers
 from tests.system.support.cluster import Cluster
+from tests.system.support.kafka import brokers
 
 from . import tls
 

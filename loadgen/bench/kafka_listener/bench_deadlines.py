@@ -5,8 +5,8 @@ from functools import partial
 from pathlib import Path
 
 from loadgen.bench.harness import Figure, Option, benchmark
-from tests.system.support import client_suites
-from tests.system.support.kafka_faults import FAULTS, TRANSACTION_FAULTS, run_under
+from tests.system.support.kafka import client_suites
+from tests.system.support.kafka.faults import FAULTS, TRANSACTION_FAULTS, run_under
 
 librdkafka = partial(client_suites.librdkafka, timed=True,
                      tests="0102 0001 0019 0033 0084 0086 0125 0127".split())

@@ -4,8 +4,8 @@ import time
 from statistics import median
 
 from loadgen.bench.harness import Figure, Option, benchmark
-from tests.system.support import kafka_load
 from tests.system.support.cluster import Cluster
+from tests.system.support.kafka import load as kafka_load
 from tests.system.support.placebo import chance_of_longer, pause_ms
 
 from .waits import CLIENTS, longest_waits

@@ -3,7 +3,7 @@
 import time
 
 from loadgen.bench.harness import Figure, benchmark
-from tests.system.support.kafka_logins import member, next_outcome, tenant
+from tests.system.support.kafka.logins import member, next_outcome, tenant
 
 
 @benchmark(minutes=1)

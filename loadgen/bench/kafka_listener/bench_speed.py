@@ -9,9 +9,9 @@ from statistics import median
 
 from loadgen.bench.harness import HIGHER, LOWER, Figure, Option, benchmark
 from tests.system.support.cluster import Cluster
-from tests.system.support.kafka_clients import new_topic
-from tests.system.support.kafka_idle import PARTITIONS, idle_consumers
-from tests.system.support.kafka_load import loaded
+from tests.system.support.kafka.clients import new_topic
+from tests.system.support.kafka.idle import PARTITIONS, idle_consumers
+from tests.system.support.kafka.load import loaded
 from tests.system.support.needs import installed
 from tests.system.support.paths import PROGRAMS
 from tests.system.support.processes import Background, run

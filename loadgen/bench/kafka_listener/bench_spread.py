@@ -7,11 +7,11 @@ from confluent_kafka import ElectionType
 from confluent_kafka.admin import NewTopic
 
 from loadgen.bench.harness import Figure, benchmark
-from tests.system.support import brokers
 from tests.system.support.cluster import Cluster
-from tests.system.support.kafka_clients import admin_client, java, leaders
-from tests.system.support.kafka_load import loaded
-from tests.system.support.kafka_spread import (
+from tests.system.support.kafka import brokers
+from tests.system.support.kafka.clients import admin_client, java, leaders
+from tests.system.support.kafka.load import loaded
+from tests.system.support.kafka.spread import (
     PARTITIONS,
     count_inversions,
     return_router,

@@ -1,7 +1,7 @@
 """Holds the option and the figures that the benchmarks with a steady load share."""
 
 from loadgen.bench.harness import Figure, Option
-from tests.system.support.kafka_load import LOAD_CLIENTS, SIDES
+from tests.system.support.kafka.load import LOAD_CLIENTS, SIDES
 
 CLIENTS = Option(LOAD_CLIENTS, "the clients that write and read", LOAD_CLIENTS)
 

@@ -5,7 +5,7 @@ import time
 from pathlib import Path
 
 from loadgen.bench.harness import HIGHER, Figure, Option, benchmark
-from tests.system.support.limited import crowded, for_load
+from tests.system.support.limits.limited import crowded, for_load
 from tests.system.support.writers import sleep_until, steady_rate, writing
 
 from . import picture

@@ -11,7 +11,7 @@ import time
 from statistics import median
 
 from loadgen.bench.harness import LOWER, Figure, Option, benchmark
-from tests.system.support.limited import for_load
+from tests.system.support.limits.limited import for_load
 from tests.system.support.placebo import chance_of_longer, pause_ms
 from tests.system.support.writers import steady_rate, writing
 

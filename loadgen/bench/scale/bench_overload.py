@@ -4,7 +4,7 @@ import os
 
 from loadgen.bench.harness import HIGHER, Figure, benchmark
 from tests.system.support.counters import total
-from tests.system.support.limited import LimitedCluster
+from tests.system.support.limits.limited import LimitedCluster
 from tests.system.support.writers import steady_rate
 
 from .cases import CLIENT_CHOICE, NEEDS

@@ -4,7 +4,7 @@ import os
 from dataclasses import dataclass
 
 from loadgen.bench.harness import Option
-from tests.system.support.limited import LimitedCluster
+from tests.system.support.limits.limited import LimitedCluster
 from tests.system.support.writers import CLIENTS
 
 NEEDS = ["root", "kcat"]

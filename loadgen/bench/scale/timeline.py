@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from tests.system.support.limited import for_load
+from tests.system.support.limits.limited import for_load
 from tests.system.support.writers import Load
 
 SHARE_OF_FRESH = 0.8

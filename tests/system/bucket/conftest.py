@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.system.support.store import DELAY_MS, Store
-from tests.system.support.tiered import Tiered
+from ..support.bucket.store import DELAY_MS, Store
+from ..support.bucket.tiered import Tiered
 
 
 @pytest.fixture

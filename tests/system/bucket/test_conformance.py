@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.system.support.cargo import rust_tests
-from tests.system.support.store import URL
+from ..support.bucket.store import URL
+from ..support.cargo import rust_tests
 
 
 @pytest.mark.short

@@ -7,9 +7,9 @@ from threading import Event
 
 import pytest
 
-from tests.system.support.paths import PROGRAMS
-from tests.system.support.processes import Background
-from tests.system.support.tiered import OFFLOADED, Tiered
+from ..support.bucket.tiered import OFFLOADED, Tiered
+from ..support.paths import PROGRAMS
+from ..support.processes import Background
 
 
 def lines(*bounds):

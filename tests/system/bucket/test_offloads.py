@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.system.support.bucket_searches import check_searches, write_shuffled
-from tests.system.support.kafka_clients import numbers
-from tests.system.support.processes import until
-from tests.system.support.tiered import MIB, MODES, OFFLOADED, Tiered
+from ..support.bucket.searches import check_searches, write_shuffled
+from ..support.bucket.tiered import MIB, MODES, OFFLOADED, Tiered
+from ..support.kafka.clients import numbers
+from ..support.processes import until
 
 pytestmark = pytest.mark.needs("minio")
 

@@ -5,11 +5,11 @@ import time
 
 import pytest
 
-from tests.system.support.kafka_clients import numbers
-from tests.system.support.processes import until
-from tests.system.support.store import BUCKET, DELAY_MS, KEY, URL, Store, variables
-from tests.system.support.tiered import OFFLOADED, QUICK, Tiered
-from tests.system.support.writers import writing
+from ..support.bucket.store import BUCKET, DELAY_MS, KEY, URL, Store, variables
+from ..support.bucket.tiered import OFFLOADED, QUICK, Tiered
+from ..support.kafka.clients import numbers
+from ..support.processes import until
+from ..support.writers import writing
 
 pytestmark = pytest.mark.needs("minio")
 

@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.system.support.bucket_restores import SETTINGS, Contents, metad, restore
-from tests.system.support.kafka_clients import kcat_read, numbers
-from tests.system.support.paths import PROGRAMS
-from tests.system.support.processes import Background, attempt, run
-from tests.system.support.store import URL, variables
-from tests.system.support.tiered import Tiered
+from ..support.bucket.restores import SETTINGS, Contents, metad, restore
+from ..support.bucket.store import URL, variables
+from ..support.bucket.tiered import Tiered
+from ..support.kafka.clients import kcat_read, numbers
+from ..support.paths import PROGRAMS
+from ..support.processes import Background, attempt, run
 
 pytestmark = pytest.mark.needs("minio", "kcat")
 

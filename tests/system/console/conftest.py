@@ -4,10 +4,10 @@ import re
 
 import pytest
 
-from tests.system.support.browser import console_tab
-from tests.system.support.cluster import Cluster
-from tests.system.support.paths import PROGRAMS
-from tests.system.support.processes import Background
+from ..support.cluster import Cluster
+from ..support.console.browser import console_tab
+from ..support.paths import PROGRAMS
+from ..support.processes import Background
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from tests.system.support.cluster import Cluster
+from ..support.cluster import Cluster
 
 pytestmark = pytest.mark.needs("chromium")
 

@@ -8,9 +8,9 @@ from contextlib import closing
 import pytest
 from confluent_kafka import Consumer
 
-from tests.system.support.cluster import Cluster
-from tests.system.support.paths import PROGRAMS, ROOT
-from tests.system.support.processes import Background
+from ..support.cluster import Cluster
+from ..support.paths import PROGRAMS, ROOT
+from ..support.processes import Background
 
 pytestmark = [pytest.mark.needs("chromium", "optimized"), pytest.mark.reads("deploy/light-load")]
 

@@ -6,8 +6,8 @@ from contextlib import closing
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
-from tests.system.support.paths import PROGRAMS
-from tests.system.support.processes import attempt
+from ..support.paths import PROGRAMS
+from ..support.processes import attempt
 
 pytestmark = [pytest.mark.needs("chromium"), pytest.mark.usefixtures("events")]
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.system.support.console_scale import PAGES, populate
+from ..support.console.scale import PAGES, populate
 
 
 @pytest.mark.slow

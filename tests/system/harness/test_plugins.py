@@ -66,7 +66,7 @@ def test_a_result_counts_only_for_the_same_packages(ran, fake_build):
 def test_the_inputs_include_indirect_imports_and_fixtures():
     files = sources(sys.modules[__name__])
     assert {SUITE.with_name("conftest.py"), SUPPORT / "needs.py", SUPPORT / "install"} <= files
-    assert SUPPORT / "store.py" not in files
+    assert SUPPORT / "bucket/store.py" not in files
 
 
 def test_a_run_that_matches_no_test_fails(ran):

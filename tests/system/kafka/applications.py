@@ -4,7 +4,7 @@ import http.client
 import json
 from pathlib import Path
 
-from ..support.kafka_clients import java, kcat_read
+from ..support.kafka.clients import java, kcat_read
 from ..support.processes import free_port
 
 

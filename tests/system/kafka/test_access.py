@@ -12,8 +12,8 @@ import pytest
 from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from ..support.kafka_clients import CLIENTS, go_client, java, unique
-from ..support.kafka_logins import CA, member, name_of, new_user, next_outcome, tenant
+from ..support.kafka.clients import CLIENTS, go_client, java, unique
+from ..support.kafka.logins import CA, member, name_of, new_user, next_outcome, tenant
 from ..support.needs import installed
 from ..support.processes import attempt, run, until
 from .variants import needing

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ..support.kafka_clients import CLIENTS, java, kcat_read, kcat_write, new_topic, numbers, unique
+from ..support.kafka.clients import CLIENTS, java, kcat_read, kcat_write, new_topic, numbers, unique
 from ..support.processes import Background, run, seam, until
 from .applications import connect_worker, put_connector, totals
 from .variants import under_faults

@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from ..support.kafka_clients import new_topic
+from ..support.kafka.clients import new_topic
 from ..support.processes import run, seam
 from .variants import under_faults
 from .verbs import CODECS, COMMANDS, GO_CLIENTS, codecs, program, write

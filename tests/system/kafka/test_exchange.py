@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 from confluent_kafka import ConsumerGroupTopicPartitions
 
-from ..support.kafka_clients import admin_client, new_topic, unique
+from ..support.kafka.clients import admin_client, new_topic, unique
 from ..support.processes import Background, run, until
 from .variants import needing, under_faults
 from .verbs import COMMANDS, GO_CLIENTS, codecs, program, write

@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from ..support.cluster import Cluster
-from ..support.kafka_clients import admin_client, kcat_write, new_topic, numbers
+from ..support.kafka.clients import admin_client, kcat_write, new_topic, numbers
 from ..support.processes import until
 
 PARTITIONS, RECORDS_A_STEP, SESSION_S = 4, 20, 10

@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import Producer
 
 from ..support.cluster import Cluster
-from ..support.kafka_clients import kcat_read, kcat_write, numbers
+from ..support.kafka.clients import kcat_read, kcat_write, numbers
 from ..support.paths import ROOT
 from ..support.processes import attempt, run, until
 

@@ -9,9 +9,9 @@ import time
 import pytest
 
 from ..support.cluster import Cluster
-from ..support.kafka_clients import new_topic
-from ..support.kafka_idle import PARTITIONS, idle_consumers
-from ..support.kafka_load import loaded, nodes_restart, primary_dies, router_dies, routers_restart
+from ..support.kafka.clients import new_topic
+from ..support.kafka.idle import PARTITIONS, idle_consumers
+from ..support.kafka.load import loaded, nodes_restart, primary_dies, router_dies, routers_restart
 from .variants import each_load_client
 
 

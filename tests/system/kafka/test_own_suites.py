@@ -9,10 +9,10 @@ from itertools import islice
 import pytest
 from kafka import KafkaAdminClient, KafkaConsumer, TopicPartition
 
-from ..support import client_suites
-from ..support.kafka_clients import kcat_write, new_topic, numbers
-from ..support.kafka_faults import FAULTS
-from ..support.kafka_proxy import proxied
+from ..support.kafka import client_suites
+from ..support.kafka.clients import kcat_write, new_topic, numbers
+from ..support.kafka.faults import FAULTS
+from ..support.kafka.proxy import proxied
 from .variants import under_faults
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("optimized"), pytest.mark.timeout(3700)]

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ..support.kafka_clients import (
+from ..support.kafka.clients import (
     CLIENTS,
     compile_java,
     java,

@@ -5,9 +5,9 @@ import time
 import pytest
 
 from ..support.cluster import Cluster
-from ..support.kafka_clients import kcat_write, new_topic, numbers
-from ..support.kafka_load import loaded
-from ..support.kafka_spread import PARTITIONS, metric, return_router, spread_load, spread_topics
+from ..support.kafka.clients import kcat_write, new_topic, numbers
+from ..support.kafka.load import loaded
+from ..support.kafka.spread import PARTITIONS, metric, return_router, spread_load, spread_topics
 from ..support.processes import Background
 from .variants import each_load_client
 

@@ -5,7 +5,7 @@ import json
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from ..support.kafka_clients import CLIENTS, java, kcat_read, kcat_write, new_topic, numbers, unique
+from ..support.kafka.clients import CLIENTS, java, kcat_read, kcat_write, new_topic, numbers, unique
 from ..support.processes import Background, run, seam, until
 from .applications import totals
 from .variants import under_faults

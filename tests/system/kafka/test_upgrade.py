@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka.admin import NewPartitions
 
 from ..support.cluster import Cluster
-from ..support.kafka_clients import admin_client, kcat_read, kcat_write, numbers
+from ..support.kafka.clients import admin_client, kcat_read, kcat_write, numbers
 from ..support.needs import last_release
 from ..support.paths import PROGRAMS
 from ..support.processes import Background, run, until

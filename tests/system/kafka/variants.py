@@ -5,7 +5,7 @@ import inspect
 
 import pytest
 
-from ..support.kafka_faults import FAULTS, TRANSACTION_FAULTS, run_under
+from ..support.kafka.faults import FAULTS, TRANSACTION_FAULTS, run_under
 
 
 def under_faults(*names, transactional=False, short=None):

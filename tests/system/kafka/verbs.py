@@ -12,7 +12,7 @@ A client is a program in support/clients with four verbs. A record is a line of 
 import json
 import sys
 
-from ..support.kafka_clients import CLIENTS, go_client
+from ..support.kafka.clients import CLIENTS, go_client
 from ..support.processes import run
 
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]

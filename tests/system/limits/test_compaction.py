@@ -2,9 +2,9 @@
 
 import pytest
 
-from ..support import updates
+from ..support.limits import updates
+from ..support.limits.updates import KEYS, TOPIC, Writer
 from ..support.processes import until
-from ..support.updates import KEYS, TOPIC, Writer
 from ..support.writers import read_back, writing
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("kcat", "optimized")]

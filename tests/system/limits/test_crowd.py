@@ -3,7 +3,7 @@
 import pytest
 
 from ..support.cluster import Cluster
-from ..support.crowd import count_rolls, make_crowd
+from ..support.limits.crowd import count_rolls, make_crowd
 from ..support.processes import until
 from ..support.writers import read_back, writing
 

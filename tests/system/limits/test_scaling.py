@@ -5,7 +5,7 @@ import time
 import pytest
 
 from ..support.counters import total
-from ..support.limited import LimitedCluster, crowded, for_load
+from ..support.limits.limited import LimitedCluster, crowded, for_load
 from ..support.processes import until
 from ..support.writers import CLIENTS, MIB, writing
 

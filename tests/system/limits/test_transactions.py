@@ -2,7 +2,7 @@
 
 import pytest
 
-from ..support.small_router import flood_of_ids, huge_transaction, small_router
+from ..support.limits.small_router import flood_of_ids, huge_transaction, small_router
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("optimized"), pytest.mark.timeout(3600)]
 

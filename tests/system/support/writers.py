@@ -9,7 +9,7 @@ from collections import namedtuple
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import OffsetSpec
 
-from .kafka_clients import admin_client, kcat_read
+from .kafka.clients import admin_client, kcat_read
 from .paths import PROGRAMS, SUPPORT
 from .processes import Background
 
@@ -98,7 +98,7 @@ def writing(cluster, client, topics, in_flight_mib, mib_per_s=None):
     if client == "sdk":
         command = [PROGRAMS / "loadgen", "write", "--clients", SDK_CLIENTS]
     else:
-        command = [sys.executable, SUPPORT / "kafka_write.py", "--bootstrap", cluster.listeners()]
+        command = [sys.executable, SUPPORT / "clients/write.py", "--bootstrap", cluster.listeners()]
     with Background("load", *command, *flags, *topics) as program:
         program.until_ready()
         load = Load()

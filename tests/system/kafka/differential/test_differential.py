@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from ...support import brokers
 from ...support.cluster import Cluster
-from ...support.kafka_clients import java
+from ...support.kafka import brokers
+from ...support.kafka.clients import java
 from ...support.paths import ROOT
 from . import admin, commits, compaction, records, transactions
 from .differences import DIFFERENCES

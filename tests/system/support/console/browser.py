@@ -7,8 +7,8 @@ import shutil
 
 from playwright.sync_api import Error, sync_playwright
 
-from .paths import ROOT
-from .processes import until
+from ..paths import ROOT
+from ..processes import until
 
 FLAGS = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync"]

@@ -5,9 +5,9 @@ from pathlib import Path
 
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from .needs import installed
-from .paths import SUPPORT
-from .processes import run
+from ..needs import installed
+from ..paths import SUPPORT
+from ..processes import run
 
 CLIENTS = SUPPORT / "clients"
 

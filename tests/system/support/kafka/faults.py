@@ -4,7 +4,7 @@ import contextlib
 import os
 import time
 
-from .cluster import Cluster, has_transactions, killing_routers, rolling
+from ..cluster import Cluster, has_transactions, killing_routers, rolling
 
 FAULTS = ("calm", "rolling", "primary-killed")
 TRANSACTION_FAULTS = (*FAULTS, "routers-killed")

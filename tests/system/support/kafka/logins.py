@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from confluent_kafka import Consumer
 
-from .cluster import Cluster
+from ..cluster import Cluster
 
 CA = ".seam/pki/ca.crt"
 

@@ -3,7 +3,7 @@
 import json
 import time
 
-from .counters import total
+from ..counters import total
 
 TOPIC_RANGES = 1000
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, TopicPartition
 
-from .kafka_clients import numbers
-from .paths import PROGRAMS
-from .processes import Background, run
+from ..kafka.clients import numbers
+from ..paths import PROGRAMS
+from ..processes import Background, run
 from .store import URL
 
 # The backups of `tiered.QUICK` come too often for a large state.

@@ -7,10 +7,10 @@ import shlex
 import shutil
 from pathlib import Path
 
-from .cluster import Cluster
-from .paths import PROGRAMS
-from .processes import run
-from .writers import read_back
+from ..cluster import Cluster
+from ..paths import PROGRAMS
+from ..processes import run
+from ..writers import read_back
 
 QUOTA_US = 2000
 CGROUPS = Path("/sys/fs/cgroup")

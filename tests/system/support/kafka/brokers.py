@@ -7,9 +7,9 @@ import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
-from .kafka_clients import java
-from .needs import installed
-from .processes import Background, free_port, run
+from ..needs import installed
+from ..processes import Background, free_port, run
+from .clients import java
 
 FOLDER = Path("kafka")
 NODES = (1, 2, 3)

@@ -2,8 +2,8 @@
 
 import contextlib
 
-from .kafka_clients import CLIENTS, java
-from .processes import Background
+from ..processes import Background
+from .clients import CLIENTS, java
 
 PARTITIONS = 10
 

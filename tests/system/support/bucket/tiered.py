@@ -5,9 +5,9 @@ import shutil
 from pathlib import Path
 from urllib.request import urlopen
 
-from .cluster import Cluster
-from .paths import PROGRAMS
-from .processes import run, until
+from ..cluster import Cluster
+from ..paths import PROGRAMS
+from ..processes import run, until
 from .store import SECRET, URL
 
 MIB, LINE_BYTES = 1 << 20, 16 << 10

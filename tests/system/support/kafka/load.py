@@ -15,9 +15,9 @@ import json
 import sys
 import time
 
-from .cluster import Cluster
-from .kafka_clients import CLIENTS, java, leaders, new_topic
-from .processes import Background, until
+from ..cluster import Cluster
+from ..processes import Background, until
+from .clients import CLIENTS, java, leaders, new_topic
 
 LOAD_CLIENTS = ("librdkafka", "java")
 SIDES = {"acked": "an ack", "read": "a delivery"}

@@ -10,9 +10,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from xml.etree import ElementTree
 
-from .kafka_clients import compile_java, java
-from .needs import installed
-from .processes import attempt
+from ..needs import installed
+from ..processes import attempt
+from .clients import compile_java, java
 
 # These multiply librdkafka's timeouts. 0127 allows a fetch only 30 ms times its multiplier.
 MULTIPLIER = 5

@@ -7,11 +7,11 @@ import time
 
 from confluent_kafka import Producer
 
-from .cluster import Cluster
-from .counters import peak_mib, total
-from .kafka_clients import kcat_read
-from .paths import PROGRAMS
-from .processes import run, until
+from ..cluster import Cluster
+from ..counters import peak_mib, total
+from ..kafka.clients import kcat_read
+from ..paths import PROGRAMS
+from ..processes import run, until
 
 TOPIC = "state"
 SERVICES = "--metad 1 --segd 3 --router 1"

@@ -7,9 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import Producer
 
-from .cluster import Cluster
-from .counters import peak_mib, total
-from .kafka_clients import kcat_read
+from ..cluster import Cluster
+from ..counters import peak_mib, total
+from ..kafka.clients import kcat_read
 from .swarm import consumer, converse, starter
 
 TOPIC = "huge"

@@ -18,8 +18,8 @@ from unittest import mock
 from urllib.parse import quote
 from xml.etree import ElementTree
 
-from .paths import SUPPORT
-from .processes import Background, free_port, run
+from ..paths import SUPPORT
+from ..processes import Background, free_port, run
 
 BUCKET, URL = "seam", "s3://seam"
 # A distant store takes about this long for each request. A `Store` with a delay needs Go.
@@ -46,7 +46,7 @@ class Store:
                 env=os.environ | own))
             self.server.until("the store takes a bucket", self.makes_bucket)
             if self.delay_ms:
-                run("go", "build", "-o", "store/delay", SUPPORT / "delay.go", timeout_s=900)
+                run("go", "build", "-o", "store/delay", SUPPORT / "bucket/delay.go", timeout_s=900)
                 proxy = Background("delay", "store/delay", address, f"{self.delay_ms}ms",
                                    *["cache"] * self.caches)
                 stack.enter_context(proxy).until("the proxy listens", proxy.lines)

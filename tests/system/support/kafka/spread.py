@@ -10,9 +10,9 @@ from collections import Counter, defaultdict
 
 from confluent_kafka import Producer
 
-from .kafka_clients import CLIENTS, java, kcat_read, leaders, new_topic
-from .kafka_proxy import proxied
-from .processes import Background, until
+from ..processes import Background, until
+from .clients import CLIENTS, java, kcat_read, leaders, new_topic
+from .proxy import proxied
 
 BEHIND_S = 0.05
 PARTITIONS = 24

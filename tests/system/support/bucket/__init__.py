@@ -1,0 +1,1 @@
+"""An object store, and clusters that keep their segments in it."""

@@ -1,0 +1,1 @@
+"""Kafka's clients and brokers, and the loads that use them."""

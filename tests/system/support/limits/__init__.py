@@ -1,0 +1,1 @@
+"""Clusters with little memory or CPU, and the loads that fill them."""
