@@ -81,6 +81,13 @@ def test_the_sample_takes_quick_tests_that_short_omits(ran):
     assert ran("--short --sample 1 -n 2") == {"short", *sample}
 
 
+def test_a_second_run_leaves_the_folder_of_a_running_one_alone(folder):
+    Path("log").touch()
+    with pytest.raises(RuntimeError, match="another run uses"), scratch(folder):
+        pass
+    assert Path("log").exists()
+
+
 def test_a_test_ends_only_the_processes_of_its_killed_predecessor(folder):
     (folder / "test").mkdir()
     own, other = (subprocess.Popen(["sleep", "600"], env=os.environ | {OWNER: str(folder / it)})

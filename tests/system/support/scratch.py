@@ -1,6 +1,7 @@
 """Gives a test or a benchmark an empty folder, and removes what a killed one has left running."""
 
 import contextlib
+import fcntl
 import os
 import shutil
 import signal
@@ -17,14 +18,20 @@ OWNER = "SEAM_TEST_FOLDER"
 @contextlib.contextmanager
 def scratch(folder):
     """Runs the block in the emptied folder. The logs stay, and the environment is restored."""
-    clean_up(folder)
-    shutil.rmtree(folder, ignore_errors=True)
-    folder.mkdir(parents=True)
-    try:
-        with contextlib.chdir(folder), mock.patch.dict(os.environ, {OWNER: str(folder)}):
-            yield folder
-    finally:
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    with folder.with_name(f".{folder.name}.lock").open("w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise RuntimeError(f"another run uses {folder}: wait until it ends") from None
         clean_up(folder)
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.mkdir()
+        try:
+            with contextlib.chdir(folder), mock.patch.dict(os.environ, {OWNER: str(folder)}):
+                yield folder
+        finally:
+            clean_up(folder)
 
 
 def clean_up(folder):
