@@ -26,7 +26,7 @@ OPTIONS = {
 WARM_MIB = 256
 
 
-@benchmark(minutes=30, runs=1, needs=["kafka", "optimized"], **OPTIONS)
+@benchmark(minutes=25, runs=1, needs=["kafka", "optimized"], **OPTIONS)
 def compare(**options):
     """Drives Seamlog and Kafka with Kafka's own benchmarks.
 
@@ -37,7 +37,7 @@ def compare(**options):
     yield from measure(encrypted=False, **options)
 
 
-@benchmark(minutes=30, runs=1, needs=["kafka", "openssl", "optimized"], **OPTIONS)
+@benchmark(minutes=25, runs=1, needs=["kafka", "openssl", "optimized"], **OPTIONS)
 def compare_tls(**options):
     """Runs `compare` with TLS on all connections.
 
