@@ -6,6 +6,7 @@ import inspect
 import pytest
 
 from ..support.kafka.faults import FAULTS, TRANSACTION_FAULTS, run_under
+from ..support.paths import IS_OPTIMIZED
 
 
 def under_faults(*names, transactional=False, short=None):
@@ -13,7 +14,7 @@ def under_faults(*names, transactional=False, short=None):
 
     A quick test repeats on its cluster until the fault has happened, so its topics need unique
     names. By default it gets all faults of its kind. `short` names the one with that marker."""
-    faults = [pytest.param(it, marks=[pytest.mark.short] if it == short else [])
+    faults = [pytest.param(it, marks=list(markers(it, short)))
               for it in names or (TRANSACTION_FAULTS if transactional else FAULTS)]
 
     def decorate(scenario):
@@ -26,6 +27,14 @@ def under_faults(*names, transactional=False, short=None):
         return pytest.mark.parametrize("fault", faults)(test)
 
     return decorate
+
+
+def markers(fault, short):
+    if fault == short:
+        yield pytest.mark.short
+    if fault != "calm" and not IS_OPTIMIZED:
+        # The rolls of one unoptimized cluster take most of a core, so these run one at a time.
+        yield from [pytest.mark.xdist_group("rolls"), pytest.mark.slow]
 
 
 def needing(client, *needs):

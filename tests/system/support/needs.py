@@ -6,7 +6,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from .paths import PROGRAMS, ROOT, SUPPORT, TARGET
+from .paths import IS_OPTIMIZED, ROOT, SUPPORT, TARGET
 
 # Each of these commands of deploy/lib.sh puts a program on the PATH.
 COMMANDS = {
@@ -44,7 +44,7 @@ NEEDS = {*COMMANDS, *PACKAGES, "last-release", "optimized"}
 def provide(name):
     """Makes one of `NEEDS` available to this process and to its children."""
     if name == "optimized":
-        assert PROGRAMS.name != "debug", "this needs optimized programs: unset PROGRAMS"
+        assert IS_OPTIMIZED, "this needs optimized programs: unset PROGRAMS"
     elif name == "last-release":
         last_release()
     elif name in PACKAGES:

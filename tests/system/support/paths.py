@@ -7,4 +7,5 @@ SUPPORT = Path(__file__).resolve().parent
 ROOT = SUPPORT.parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 PROGRAMS = Path(os.environ.get("PROGRAMS") or TARGET / "release").resolve()
+IS_OPTIMIZED = PROGRAMS.name != "debug"
 PROGRAM_NAMES = ("seam", "metad", "segd", "router", "loadgen")

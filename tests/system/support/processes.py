@@ -12,8 +12,11 @@ from .paths import PROGRAMS
 
 
 def attempt(*command, stdin="", timeout_s=180, **options):
+    # Linux may share the CPUs among sessions first, and each service has one. In a common session,
+    # the clients of all tests together would get only the share of one service.
     return subprocess.run(list(map(str, command)), input=stdin, timeout=timeout_s,
-                          capture_output=True, encoding="utf-8", errors="replace", **options)
+                          capture_output=True, encoding="utf-8", errors="replace",
+                          start_new_session=True, **options)
 
 
 def run(*command, **options):
