@@ -4,7 +4,9 @@ Their tight time bounds are off here. The benchmark kafka-client-deadlines keeps
 """
 
 import os
+import re
 from itertools import islice
+from pathlib import Path
 
 import pytest
 from kafka import KafkaAdminClient, KafkaConsumer, TopicPartition
@@ -121,4 +123,33 @@ def test_franz_go_passes_its_test_of_transactions(bootstrap):
 def test_franz_go_passes_its_test_of_transactions_over_broken_connections(bootstrap):
     """It fails if a router refuses connections for a second, so a proxy lets them wait."""
     with proxied(bootstrap, patience_s=120) as proxies:
-        assert_none(client_suites.franz_go(",".join(proxies), ["TestTxnEtl"]))
+        for _ in range(5):
+            failures = client_suites.franz_go(",".join(proxies), ["TestTxnEtl"])
+            if not failures or not only_lost_a_rebalance(Path("kgo.log").read_text()):
+                break
+            print("A coordinator died during a rebalance, so the test starts again.")
+        assert_none(failures)
+
+
+def only_lost_a_rebalance(log):
+    """Returns whether TestTxnEtl has broken off before its checks, and for no other reason.
+
+    A coordinator stores a generation with its assignments, as Kafka's does. If it dies before that,
+    its successor refuses the members' syncs. They join again, but the test ends at any error."""
+    lost = r"poll got .* unable to join group session: (?:ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID)"
+    others = rf"(?:sendErr \S+|txn_test.go:\d+:) (?!{lost}|FAILED TESTING)"
+    ended = len(re.findall(rf"helpers_test.go:\d+: {lost}", log))
+    return 0 < ended == log.count("--- FAIL: TestTxnEtl/") and not re.search(others, log)
+
+
+def test_only_a_lost_rebalance_starts_the_test_of_franz_go_again():
+    error = "poll got unexpected errs: [{ 0 unable to join group session: ILLEGAL_GENERATION: }]"
+    log = f"""testConsumer sendErr group=1a: {error}
+        helpers_test.go:983: {error}
+        txn_test.go:21: FAILED TESTING -- NOT DELETING TOPIC 8b
+        --- FAIL: TestTxnEtl/cooperative-sticky/static (13.57s)
+        """
+    assert only_lost_a_rebalance(log)
+    for more in ["--- FAIL: TestTxnEtl/range", "testConsumer sendErr group=1a: saw double offset",
+                 "txn_test.go:99: partition 1 produced offsets out of order"]:
+        assert not only_lost_a_rebalance(log + more)
