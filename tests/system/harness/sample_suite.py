@@ -27,7 +27,8 @@ def test_short():
 
 @pytest.mark.reads(FOLDER / "page")
 def test_page():
-    pass
+    if "EDIT" in os.environ:
+        (FOLDER / "page").write_text("edited")
 
 
 def test_plain():

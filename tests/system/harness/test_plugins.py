@@ -47,6 +47,18 @@ def test_a_failed_test_runs_again(ran):
     assert ran("--resume") == {"short", "slow"}
 
 
+def test_a_failure_revokes_an_earlier_pass(ran):
+    assert ran("--resume") == ALL
+    assert ran("-k short", code=1, FAIL="") == {"short"}
+    assert ran("--resume") == {"short"}
+
+
+def test_a_pass_does_not_count_if_an_input_changed_during_the_run(ran):
+    assert ran("--resume", EDIT="") == ALL
+    Path("page").write_text("")
+    assert ran("--resume") == {"page"}
+
+
 def test_a_result_counts_only_for_the_same_inputs(ran):
     assert ran("--resume", ONLY="a part") == ALL
     assert ran("--resume") == ALL

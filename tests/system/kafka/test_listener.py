@@ -16,6 +16,7 @@ pytestmark = pytest.mark.short
 
 
 @pytest.mark.needs("kcat")
+@pytest.mark.reads("Cargo.lock")
 def test_kcat_and_seam_read_each_others_file_over_rolls(cluster):
     # kcat skips empty lines.
     lines = [it + "\n" for it in (ROOT / "Cargo.lock").read_text().splitlines() if it]
