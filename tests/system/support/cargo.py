@@ -46,18 +46,22 @@ class RustTest:
         return pytest.param(self, id=id.replace("::", "/"), marks=[reads, *marks])
 
     def run(self, **environment):
-        """Runs the test in a process of its own, as `cargo test` would."""
+        """Runs the test in a process of its own, as `cargo test` would.
+
+        Linux may share the cores among sessions first, and each service of a cluster has one. The
+        clients of parallel tests would starve if they shared the session of pytest."""
         output = check(self.executable, "--exact", self.name, "--nocapture", cwd=self.crate,
-                       **environment)
+                       new_session=self.target == "cluster", **environment)
         assert "test result: ok. 1 passed" in output, "the test did not run"
 
 
-def check(*command, cwd=ROOT, **environment):
+def check(*command, cwd=ROOT, new_session=False, **environment):
     """Runs a command, which must succeed. Returns its output, and keeps it in output.log."""
     environment = os.environ | {key: str(value) for key, value in environment.items()}
     with open("output.log", "a+", errors="replace") as log:
         start = log.tell()
-        code = subprocess.call(command, cwd=cwd, env=environment, stdout=log, stderr=log)
+        code = subprocess.call(command, cwd=cwd, env=environment, stdout=log, stderr=log,
+                               start_new_session=new_session)
         log.seek(start)
         output = log.read()
     if code:

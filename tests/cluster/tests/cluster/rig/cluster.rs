@@ -128,7 +128,7 @@ impl Cluster {
 
     /// Runs `loadgen`, which must succeed, and returns its JSON report.
     pub fn loadgen(&self, line: &str) -> Value {
-        let mut loadgen = self.program("loadgen", &format!("{line} --json report.json"));
+        let mut loadgen = self.program("loadgen", &format!("{line} --wait 1m --json report.json"));
         stdout_of(loadgen.output().expect("loadgen is built"));
         let report = fs::read(self.scratch().join("report.json")).expect("a report");
         serde_json::from_slice(&report).expect("JSON")
