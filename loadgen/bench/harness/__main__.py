@@ -5,6 +5,7 @@ import os
 import signal
 import subprocess
 import sys
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
@@ -43,6 +44,8 @@ def find_builds(against):
     builds = {THIS: PROGRAMS}
     if against:
         folder = Path(os.environ.get("CALLER", ""), against).resolve()
+        if against.startswith(("/", ".")) and not folder.is_dir():
+            sys.exit(f"{folder} is no folder: name that of a release build, a release or a commit")
         builds[EARLIER] = folder if folder.is_dir() else Path(subprocess.check_output(
             [ROOT / "tests/scripts/build-commit", against], text=True).strip())
     if not os.environ.get("PROGRAMS"):
@@ -57,9 +60,11 @@ def run_benchmark(benchmark, options, builds, arguments):
     """Runs one benchmark, and saves its report. Returns a summary, and whether it has failed."""
     folder = RESULTS / benchmark.name
     releases = {name: run(it / "seam", "--version").split()[1] for name, it in builds.items()}
+    digests = {name: run("sha256sum", *(it / one for one in PROGRAM_NAMES)).splitlines()
+               for name, it in builds.items()}
     adrs = [it.read_text() for it in ROOT.glob("docs/internals/adr/*.md")]
     for stale in folder.glob("report.*"):
-        stale.unlink()
+        stale.rename(stale.with_stem("previous"))
 
     def measure(name, index):
         logs = folder / f"{name}-{index}"
@@ -94,6 +99,7 @@ def run_benchmark(benchmark, options, builds, arguments):
     (folder / "report.md").write_text(f"{report.markdown(table)}\n{line}\n")
     (folder / "report.json").write_text(json.dumps({
         "benchmark": benchmark.name, "options": options, "settings": arguments.set,
+        "ended": datetime.now(UTC).isoformat(timespec="seconds"), "programs": digests,
         "releases": releases, "complete": is_complete, "failed": has_failed,
         "figures": list(map(report.as_json, table))}, indent=1) + "\n")
     print(f"\n{report.markdown(table)}\nThe report is {folder}/report.md, and report.json.\n")

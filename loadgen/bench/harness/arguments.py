@@ -18,7 +18,8 @@ A missed goal prints as a miss, and the command succeeds. It fails for a wrong r
 that clients feel, and for a regression: a median that is worse than the earlier build's by more
 than the spread and any price that an ADR records.
 
-PROGRAMS=DIR in the environment takes ready programs in place of a release build."""
+PROGRAMS=DIR in the environment takes ready programs in place of a release build. `planner` and
+`acl-decision` time code without any program, and always compile this tree."""
 
 
 def parse(benchmarks, words):
@@ -38,12 +39,15 @@ def parse(benchmarks, words):
                         help="change a setting of this build's clusters, as for `seam dev up`")
     for name, option in {name: it for one in chosen for name, it in one.options.items()}.items():
         add_option(parser, name, option)
-    arguments = parser.parse_intermixed_args(words)
+    # A misspelled benchmark makes its flags unknown too, so its name is checked first.
+    arguments, _ = parser.parse_known_intermixed_args(words)
+    if chosen:
+        arguments = parser.parse_intermixed_args(words)
     if arguments.list:
         print_list(benchmarks)
         sys.exit()
-    if unknown := set(arguments.names) - {*benchmarks, "all"}:
-        parser.error(f"no benchmark has the name {', '.join(sorted(unknown))}: see --list")
+    if unknown := [it for it in arguments.names if it not in {*benchmarks, "all"}]:
+        parser.error(f"no benchmark has the name {unknown[0]}: see --list")
     if not arguments.names:
         parser.exit(2, parser.format_help())
     arguments.chosen = [

@@ -21,6 +21,8 @@ def pytest_addoption(parser):
 
 def pytest_configure(config):
     config.stash[LEFT_OUT] = Counter()
+    if config.option.sample < 0:
+        raise pytest.UsageError("--sample takes the number of tests to run")
     for name in NEEDS:
         config.addinivalue_line("markers", f"{name}: each test with needs({name!r}) has this")
 
@@ -71,6 +73,8 @@ def pytest_testnodedown(node):
     node.config.stash[LEFT_OUT] |= Counter(getattr(node, "workeroutput", {}).get("left_out", {}))
 
 
-def pytest_terminal_summary(config, terminalreporter):
+def pytest_terminal_summary(config, terminalreporter, exitstatus):
+    if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and not +config.stash[LEFT_OUT]:
+        terminalreporter.line("No test matches. `deploy/verify --list SUITE` lists their names.")
     for reason, count in (+config.stash[LEFT_OUT]).items():
         terminalreporter.line(f"{count} tests {reason}.")

@@ -47,7 +47,9 @@ class Cluster:
     def remove(self):
         logs = attempt(PROGRAMS / "seam", "dev", "logs", "all", "-n", 5000)
         Path("cluster.log").write_text(logs.stdout + logs.stderr)
-        self.seam("dev down --wipe")
+        # `seam dev up` leaves no cluster if it refuses a setting, and its error must come last.
+        if Path(os.environ["SEAM_DEV_DIR"], "cluster.toml").exists():
+            self.seam("dev down --wipe")
 
     def seam(self, line, *more, **options):
         return run(PROGRAMS / "seam", *line.split(), *more, **options)
