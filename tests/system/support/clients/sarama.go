@@ -36,7 +36,13 @@ func write(codec string, records []record) {
 		}
 		messages = append(messages, message)
 	}
-	producer := must(sarama.NewSyncProducer(brokers, config))
+	// Two partitions may race to open one connection. Sarama then closes it with requests in
+	// flight, and resends them without idempotence. So this opens the connections first.
+	client := must(sarama.NewClient(brokers, config))
+	for _, broker := range client.Brokers() {
+		must(must(client.Broker(broker.ID())).Connected())
+	}
+	producer := must(sarama.NewSyncProducerFromClient(client))
 	check(producer.SendMessages(messages))
 	check(producer.Close())
 }
