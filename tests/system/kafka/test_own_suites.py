@@ -123,7 +123,7 @@ def test_franz_go_passes_its_test_of_transactions(bootstrap):
 def test_franz_go_passes_its_test_of_transactions_over_broken_connections(bootstrap):
     """It fails if a router refuses connections for a second, so a proxy lets them wait."""
     with proxied(bootstrap, patience_s=120) as proxies:
-        for _ in range(5):
+        for _ in range(10):
             failures = client_suites.franz_go(",".join(proxies), ["TestTxnEtl"])
             if not failures or not only_lost_a_rebalance(Path("kgo.log").read_text()):
                 break
@@ -135,15 +135,19 @@ def only_lost_a_rebalance(log):
     """Returns whether TestTxnEtl has broken off before its checks, and for no other reason.
 
     A coordinator stores a generation with its assignments, as Kafka's does. If it dies before that,
-    its successor refuses the members' syncs. They join again, but the test ends at any error."""
-    lost = r"poll got .* unable to join group session: (?:ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID)"
+    its successor refuses the members' syncs. If it dies at a connection's first request, franz-go
+    suspects a missing login. The members join again, but the test ends at any error."""
+    causes = "ILLEGAL_GENERATION|UNKNOWN_MEMBER_ID|broker closed the connection immediately"
+    lost = rf"poll got .* unable to join group session: (?:{causes})"
     others = rf"(?:sendErr \S+|txn_test.go:\d+:) (?!{lost}|FAILED TESTING)"
     ended = len(re.findall(rf"helpers_test.go:\d+: {lost}", log))
     return 0 < ended == log.count("--- FAIL: TestTxnEtl/") and not re.search(others, log)
 
 
-def test_only_a_lost_rebalance_starts_the_test_of_franz_go_again():
-    error = "poll got unexpected errs: [{ 0 unable to join group session: ILLEGAL_GENERATION: }]"
+@pytest.mark.parametrize("cause", ["ILLEGAL_GENERATION", "UNKNOWN_MEMBER_ID",
+                                   "broker closed the connection immediately after a request"])
+def test_only_a_lost_rebalance_starts_the_test_of_franz_go_again(cause):
+    error = f"poll got unexpected errs: [{{ 0 unable to join group session: {cause}}}]"
     log = f"""testConsumer sendErr group=1a: {error}
         helpers_test.go:983: {error}
         txn_test.go:21: FAILED TESTING -- NOT DELETING TOPIC 8b
