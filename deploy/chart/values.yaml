@@ -27,6 +27,9 @@ segd:
   replicas: 3
   # The size is at least 2Gi. The journal takes up to an eighth of it, and at most 1 GiB.
   storage: { size: 100Gi, class: "" }
+  # This gives each journal its own volume, so that the one above takes each record only once.
+  # Choose that before you install. The journal takes up to an eighth of this volume too.
+  journal: { enabled: false, size: 8Gi, class: "" }
   resources:
     requests: { cpu: 100m, memory: 256Mi }
     limits: { memory: 3Gi }

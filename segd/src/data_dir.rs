@@ -9,6 +9,7 @@ use crate::config::SegdConfig;
 use crate::identity::{self, IdentityFile};
 use crate::store::{Store, StoredReplicas, segment_of};
 use anyhow::{Context, bail, ensure};
+use rustix::fs::Access;
 use seam_journal::{Disk, OpenError, folder, open_dir, open_shared_dir};
 use seam_transport::TlsMaterial;
 use seam_transport::meta_client::MetaClient;
@@ -16,6 +17,8 @@ use seam_wire::NodeId;
 use seam_wire::codec::{FIRST_LEVEL, OLDEST_LEVEL, UPGRADE_FIRST};
 use seam_wire::identity::HistoryPoint;
 use segd_core::identity::Identity;
+use std::io::ErrorKind;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -151,10 +154,19 @@ fn try_open_from(
     if_bad: BadJournal,
 ) -> anyhow::Result<DataDir> {
     let may_give_up = if_bad != BadJournal::Refuse;
+    let path = config.data_dir.join("journal");
+    ensure!(
+        path.exists() || !path.is_symlink(),
+        "{} is a link that leads nowhere: mount the journal's volume, or correct the link; nothing \
+         was changed",
+        path.display()
+    );
+    if config.journal_volume {
+        require_both_volumes(config, &path)?;
+    }
     let home = open_shared_dir(&config.data_dir)?;
     let level = folder::claim(&*home)?;
     ensure!(level >= least_level, LowMark(level));
-    let path = config.data_dir.join("journal");
     let locked = open_dir(&path)?;
     let own = identity::read(&*home)?;
     let copy = identity::read(&*locked).context("in journal/")?;
@@ -207,6 +219,48 @@ fn try_open_from(
         stored,
         identity,
     })
+}
+
+/// Fails unless `journal` is a writable volume, and `data_dir` has the data that goes with it.
+///
+/// The files `identity` cannot show either. A first start would put the journal on the data's disk,
+/// where a later mount hides it. A start without the data would replay the journal into the wrong
+/// disk and release it, so the right disk would return without its newest records.
+fn require_both_volumes(config: &SegdConfig, journal: &Path) -> anyhow::Result<()> {
+    let data_dir = &config.data_dir;
+    let (home, shown) = (data_dir.display(), journal.display());
+    // Linux compares the two mounts before it looks for the file. Device numbers would miss a bind
+    // mount, which is how a container gets two volumes of one file system.
+    let renamed = std::fs::rename(journal.join(".no-file"), data_dir.join(".no-file"));
+    ensure!(
+        renamed.is_err_and(|why| why.kind() != ErrorKind::NotFound),
+        "journal_volume is set, but no volume is mounted at {shown}: mount it; nothing was changed"
+    );
+    if let Err(why) = rustix::fs::access(journal, Access::WRITE_OK | Access::EXEC_OK) {
+        bail!(
+            "cannot write to {shown}: {why}; mount the journal's volume for writing, and give it \
+             to the node's user with chown; nothing was changed"
+        );
+    }
+    // A first start writes `format` before any file of the journal.
+    if data_dir.join("format").exists() || data_dir.join("identity").exists() {
+        return Ok(());
+    }
+    let volume = open_shared_dir(journal)?;
+    let node = NodeId(config.id);
+    if let Some(owner) = identity::read(&*volume)?.filter(|it| it.node != node) {
+        bail!(
+            "the journal in {shown} belongs to {}, and this is {node}: mount the right volume; \
+             nothing was changed",
+            owner.node
+        );
+    }
+    ensure!(
+        journal_files(&*volume)?.is_empty(),
+        "{shown} has a journal, but {home} has none of the node's data: mount the data's volume. \
+         If that is lost or new, empty the journal's volume too; nothing was changed"
+    );
+    Ok(())
 }
 
 /// Returns the disk's identity, from its `own` file and the journal's `copy`. Fails if they belong

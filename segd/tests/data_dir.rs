@@ -7,22 +7,46 @@ use segd::SegdConfig;
 use segd::data_dir::{BadJournal, DamagedJournal, DataDir, try_open};
 use segd_core::identity::Identity;
 use std::fs;
-use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::os::unix::fs::{FileExt, symlink};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tempfile::TempDir;
 
-struct Folder(tempfile::TempDir);
+struct Folder {
+    dir: TempDir,
+    journal_volume: bool,
+}
 
 impl Folder {
     /// Returns a data directory on which segd-1 has run once.
     fn used() -> Folder {
-        let folder = Folder(tempfile::tempdir().unwrap());
+        let folder = Folder {
+            dir: tempfile::tempdir().unwrap(),
+            journal_volume: false,
+        };
         assert!(!folder.start(1, false).unwrap());
         folder
     }
 
+    /// Returns an empty data directory with `journal_volume`, on another mount than [`volume`].
+    fn expecting_a_volume() -> Folder {
+        Folder {
+            dir: tempfile::tempdir_in("/dev/shm").unwrap(),
+            journal_volume: true,
+        }
+    }
+
+    /// Puts `volume` at `journal`. A link stands in for the mount, which would need root.
+    fn mount(&self, volume: impl AsRef<Path>) {
+        symlink(volume, self.path("journal")).unwrap();
+    }
+
+    fn unmount(&self) {
+        fs::remove_file(self.path("journal")).unwrap();
+    }
+
     fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
+        self.dir.path().join(name)
     }
 
     /// Starts and stops node `id`. Returns whether it claimed to have all its earlier writes.
@@ -45,8 +69,9 @@ impl Folder {
         let settings = format!(
             "id = {id}\nname = ''\nzone = ''\nlisten = '0.0.0.0:0'\nmetrics_listen = '0.0.0.0:0'\n\
              data_dir = {:?}\ntls = {{ ca = '', cert = '', key = '' }}\nmetad = []\n\
-             limits.journal_file_bytes = {}",
-            self.0.path(),
+             journal_volume = {}\nlimits.journal_file_bytes = {}",
+            self.dir.path(),
+            self.journal_volume,
             21 << 20
         );
         let config: SegdConfig = toml::from_str(&settings).unwrap();
@@ -60,6 +85,81 @@ impl Folder {
         assert!(why.contains(words), "{why}");
         assert_eq!(fs::read(self.path("identity")).ok(), before);
     }
+}
+
+/// Returns a folder that looks like a new ext4 file system.
+fn volume() -> TempDir {
+    let volume = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    fs::create_dir(volume.path().join("lost+found")).unwrap();
+    volume
+}
+
+fn count_entries(dir: impl AsRef<Path>) -> usize {
+    fs::read_dir(dir).unwrap().count()
+}
+
+#[test]
+fn a_first_start_needs_a_journal_volume_that_it_can_write() {
+    let folder = Folder::expecting_a_volume();
+    folder.refuses(1, false, "no volume is mounted");
+    fs::create_dir(folder.path("journal")).unwrap();
+    folder.refuses(1, true, "no volume is mounted");
+    fs::remove_dir(folder.path("journal")).unwrap();
+    // Not even root may write there.
+    folder.mount("/proc/sys");
+    folder.refuses(1, false, "chown");
+    folder.unmount();
+    assert_eq!(count_entries(&folder.dir), 0);
+    let volume = volume();
+    folder.mount(&volume);
+    assert!(!folder.start(1, false).unwrap());
+    assert!(folder.start(1, false).unwrap());
+}
+
+#[test]
+fn a_journal_is_given_up_only_onto_another_volume() {
+    let (folder, first, second) = (Folder::expecting_a_volume(), volume(), volume());
+    folder.mount(&first);
+    folder.start(1, false).unwrap();
+    folder.unmount();
+    folder.refuses(1, true, "no volume is mounted");
+    folder.mount(&second);
+    folder.refuses(1, false, "--without-journal");
+    assert!(!folder.start(1, true).unwrap());
+    assert!(folder.start(1, false).unwrap());
+}
+
+#[test]
+fn a_journal_volume_is_not_replayed_without_its_data() {
+    let (folder, blank) = (Folder::expecting_a_volume(), Folder::expecting_a_volume());
+    let volume = volume();
+    folder.mount(&volume);
+    folder.start(1, false).unwrap();
+    blank.mount(&volume);
+    blank.refuses(1, true, "mount the data's volume");
+    assert_eq!(count_entries(&blank.dir), 1);
+    fs::create_dir(blank.path("segments")).unwrap();
+    blank.refuses(1, true, "mount the data's volume");
+    blank.refuses(2, true, "mount the right volume");
+    assert!(folder.start(1, false).unwrap(), "the journal is unchanged");
+    // A crash between a first start's two writes of `identity` leaves this state.
+    fs::remove_file(folder.path("identity")).unwrap();
+    assert!(!folder.start(1, false).unwrap());
+}
+
+#[test]
+fn a_journal_moves_to_a_volume_with_all_its_writes() {
+    let (folder, volume) = (Folder::used(), volume());
+    for file in fs::read_dir(folder.path("journal")).unwrap() {
+        let file = file.unwrap();
+        fs::copy(file.path(), volume.path().join(file.file_name())).unwrap();
+    }
+    fs::remove_dir_all(folder.path("journal")).unwrap();
+    folder.mount(volume.path().join("unmounted"));
+    folder.refuses(1, true, "a link that leads nowhere");
+    folder.unmount();
+    folder.mount(&volume);
+    assert!(folder.start(1, false).unwrap());
 }
 
 #[test]
@@ -169,7 +269,7 @@ fn an_unreadable_marker_or_identity_keeps_no_node_down() {
     for (name, has_all_writes) in [("stopped-clean", true), ("identity", false)] {
         fs::remove_file(folder.path(name)).unwrap();
         // A link to itself fails every read.
-        std::os::unix::fs::symlink(name, folder.path(name)).unwrap();
+        symlink(name, folder.path(name)).unwrap();
         assert_eq!(folder.start(1, false).unwrap(), has_all_writes, "{name}");
     }
 }

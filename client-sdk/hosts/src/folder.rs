@@ -75,6 +75,13 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
              [settings.segd] in {PLAN}, and run `seam cluster renew`"
         ),
     )?;
+    require(
+        !wanted.has_journal_volumes() || plan.has_journal_volumes(),
+        format!(
+            "{shown} holds this cluster without journal volumes; see \"Move a journal to a \
+             volume\" in docs/install/machines.md"
+        ),
+    )?;
     if !dir.join(CA_KEY).exists() && !dir.join(CA).exists() {
         let (_, own) = Authority::generate("Seamlog CA")?;
         written(dir, fs::create_dir_all(dir.join("tls")))?;

@@ -4,10 +4,10 @@
 use crate::archive::{self, Files};
 use crate::error::{HostsError, Result, require};
 use crate::files::{self, written};
-use crate::plan::bucket_url;
+use crate::plan::{bucket_url, has_journal_volume};
 use crate::settings::CA;
 use crate::unit::{self, call};
-use crate::{Slot, Tier, folder};
+use crate::{Slot, Tier};
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::io::{ErrorKind, Read};
@@ -127,9 +127,11 @@ fn compare(dir: &Path, new: &Files) -> Result<Joined> {
         joined.enabled.push(slot);
         if let Some(data_dir) = setting(text, "data_dir").map(|path| dir.join(path)) {
             unit::require_writable(dir, slot, &data_dir)?;
-            if old.is_none() && data_dir.exists() && !folder::is_empty(&data_dir)? {
+            // A new node's folder is not empty if it has the mount point of the journal.
+            if old.is_none() && data_dir.join("format").exists() {
                 joined.warnings.extend(kept_data(slot, &data_dir));
             }
+            joined.warnings.extend(missing_volume(text, &data_dir));
         }
         // A bucket that is out of reach must not keep a host from renewing its certificates.
         let known = old.as_deref().and_then(bucket_folder);
@@ -178,6 +180,22 @@ fn shared_disks(data_dirs: impl Iterator<Item = PathBuf>) -> Vec<String> {
         }
     }
     warnings
+}
+
+/// Returns a warning if the `settings` require a volume for the journal, and it has none. A refusal
+/// would keep a host with one failed disk from renewing its certificates.
+fn missing_volume(settings: &str, data_dir: &Path) -> Option<String> {
+    let table: toml::Table = toml::from_str(settings).ok()?;
+    let journal = data_dir.join("journal");
+    let device = |path: &Path| path.metadata().ok().map(|found| found.dev());
+    let has_volume = device(&journal).is_some_and(|own| Some(own) != device(data_dir));
+    (has_journal_volume(&table) && !has_volume).then(|| {
+        format!(
+            "{} has no file system of its own, and its node does not start unless a volume is \
+             mounted there; see \"Give the journal a volume\" in docs/install/machines.md",
+            journal.display()
+        )
+    })
 }
 
 /// Returns the warning for a new process with old data. Only metad knows whether it was removed.

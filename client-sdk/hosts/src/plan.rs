@@ -6,6 +6,8 @@ use crate::{Host, Process, Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+const JOURNAL_VOLUME: &str = "journal_volume";
+
 /// The content of `hosts.toml`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -84,6 +86,17 @@ impl Plan {
     /// Returns the URL of the nodes' bucket, if they have one.
     pub fn bucket(&self) -> Option<&str> {
         bucket_url(self.settings.get(&Tier::Segd)?)
+    }
+
+    /// Lets each node require a volume for its journal.
+    pub fn use_journal_volumes(&mut self) {
+        let segd = self.settings.entry(Tier::Segd).or_default();
+        segd.insert(JOURNAL_VOLUME.to_owned(), true.into());
+    }
+
+    pub(crate) fn has_journal_volumes(&self) -> bool {
+        let segd = self.settings.get(&Tier::Segd);
+        segd.is_some_and(has_journal_volume)
     }
 
     /// Returns the operator's first rules.
@@ -261,6 +274,11 @@ impl Plan {
 /// Returns `bucket.url` from a node's settings.
 pub(crate) fn bucket_url(settings: &toml::Table) -> Option<&str> {
     settings.get("bucket")?.get("url")?.as_str()
+}
+
+/// Tells whether a node's settings require a volume for its journal.
+pub(crate) fn has_journal_volume(settings: &toml::Table) -> bool {
+    settings.get(JOURNAL_VOLUME).and_then(toml::Value::as_bool) == Some(true)
 }
 
 #[cfg(test)]

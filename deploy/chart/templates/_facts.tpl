@@ -54,6 +54,9 @@ each node.
 {{- end }}
 {{- end }}
 
+{{/* Takes a tier's values. `--reuse-values` from 0.3.0 leaves them without `journal`. */}}
+{{- define "seamlog.hasJournalVolume" }}{{ if (.journal).enabled }}true{{ end }}{{ end }}
+
 {{/* Takes nested settings, and gives a JSON object with dotted keys. */}}
 {{- define "seamlog.flat" }}
 {{- $flat := dict }}
@@ -80,6 +83,10 @@ that the next upgrade can tell what changes.
 {{- with $tier.storage }}
   {{- $_ := set $fixed "storage.size" .size }}
   {{- $_ := set $fixed "storage.class" .class }}
+{{- end }}
+{{- if include "seamlog.hasJournalVolume" $tier }}
+  {{- $_ := set $fixed "journal.size" $tier.journal.size }}
+  {{- $_ := set $fixed "journal.class" $tier.journal.class }}
 {{- end -}}
 seamlog/replicas: {{ quote $tier.replicas }}
 seamlog/program: {{ list (include "seamlog.image" $) $tier.settings | toJson | sha256sum | quote }}

@@ -56,6 +56,9 @@ file, so a wrong one cannot reach an old pod that restarts during the rollout.
 - {{ printf "--set=access.first_rules=[%s]" (join "," $rules) | quote }}
 {{- else if eq $tier "segd" }}
 - --set=advertise=$(POD_IP)
+{{- if include "seamlog.hasJournalVolume" $.Values.segd }}
+- --set=journal_volume=true
+{{- end }}
 {{- with $.Values.bucket.url }}
 - --set=bucket.url={{ . }}
 {{- end }}

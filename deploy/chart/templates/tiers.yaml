@@ -80,8 +80,24 @@ spec:
         {{- if $values.storage }}
         - { name: data, mountPath: /data }
         {{- end }}
+        {{- if include "seamlog.hasJournalVolume" $values }}
+        - { name: journal, mountPath: /data/journal }
+        {{- end }}
   volumes:
     - {{- include "seamlog.files" (list $ $tier) | nindent 6 }}
+{{- end }}
+
+{{- /* Takes the name of a volume, and its size and class. */}}
+{{- define "seamlog.claim" -}}
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: { name: {{ first . }} }
+spec:
+  accessModes: [ReadWriteOnce]
+  resources: { requests: { storage: {{ (last .).size }} } }
+  {{- with (last .).class }}
+  storageClassName: {{ quote . }}
+  {{- end }}
 {{- end }}
 
 {{- range $tier := list "metad" "segd" "router" }}
@@ -108,15 +124,10 @@ spec:
     {{- include "seamlog.pod" (list $ $values $pod) | nindent 4 }}
   {{- with $values.storage }}
   volumeClaimTemplates:
-    - apiVersion: v1
-      kind: PersistentVolumeClaim
-      metadata: { name: data }
-      spec:
-        accessModes: [ReadWriteOnce]
-        resources: { requests: { storage: {{ .size }} } }
-        {{- with .class }}
-        storageClassName: {{ quote . }}
-        {{- end }}
+    - {{- include "seamlog.claim" (list "data" .) | nindent 6 }}
+    {{- if include "seamlog.hasJournalVolume" $values }}
+    - {{- include "seamlog.claim" (list "journal" $values.journal) | nindent 6 }}
+    {{- end }}
   {{- end }}
 ---
 apiVersion: policy/v1

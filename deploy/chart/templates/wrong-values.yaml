@@ -14,6 +14,12 @@
 {{- end }}
 {{- end }}
 
+{{- define "seamlog.isBelow2Gi" }}
+{{- $units := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 }}
+{{- $bytes := mulf (regexFind "^[0-9.]+" .) (get $units (regexFind "[MGT]i?" .)) }}
+{{- if lt $bytes (mulf 2 $units.Gi) }}true{{ end }}
+{{- end }}
+
 {{- if regexMatch "[:@][^/]*$" .Values.image.repository }}
   {{- fail "image.repository takes no tag or digest. Move that to image.tag." }}
 {{- end }}
@@ -21,12 +27,15 @@
   {{- fail "Set env.SEAM_LOG_FORMAT to text or json." }}
 {{- end }}
 
-{{- $size := .Values.segd.storage.size }}
-{{- $units := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 }}
-{{- $bytes := mulf (regexFind "^[0-9.]+" $size) (get $units (regexFind "[MGT]i?" $size)) }}
-{{- if lt $bytes (mulf 2 $units.Gi) }}
+{{- if include "seamlog.isBelow2Gi" .Values.segd.storage.size }}
   {{- include "seamlog.refuse" (list "Set segd.storage.size to 2Gi or more. A node needs room for"
     "its journal and for whole segments, because retention deletes only sealed ones.") }}
+{{- end }}
+{{- if include "seamlog.hasJournalVolume" .Values.segd }}
+  {{- if include "seamlog.isBelow2Gi" .Values.segd.journal.size }}
+    {{- include "seamlog.refuse" (list "Set segd.journal.size to 2Gi or more, and best to 8Gi."
+      "The journal takes only an eighth of its volume, and a small one slows writers down.") }}
+  {{- end }}
 {{- end }}
 
 {{- $tls := .Values.tls }}
@@ -66,8 +75,8 @@
   {{- include "seamlog.needKeys" (list $ .passwordSecret (list "password")) }}
 {{- end }}
 
-{{- $single := "id|name|zone|host|advertise|data_dir|(metrics_)?listen|bucket\\.url" }}
-{{- $owned := print "^(" $single "|(tls|metad|members)(\\..*)?)$" }}
+{{- $single := "id|name|zone|host|advertise|data_dir|journal_volume|(metrics_)?listen" }}
+{{- $owned := print "^(" $single "|bucket\\.url|(tls|metad|members)(\\..*)?)$" }}
 {{- range $tier := list "metad" "segd" "router" }}
   {{- $values := get $.Values $tier }}
   {{- $tooMany := gt (int $values.replicas) (int $tls.maxReplicas) }}
@@ -99,6 +108,12 @@
     {{- if ne (get $before "seamlog/etcd-prefix") (get $now "seamlog/etcd-prefix") }}
       {{- include "seamlog.refuse" (list "metad's log cannot move into etcd, out of it, or to"
         "another prefix. Keep the values below etcd that `helm get values` shows.") }}
+    {{- end }}
+    {{- $hadJournal := hasKey (get $before "seamlog/fixed" | fromJson) "journal.size" }}
+    {{- if ne $hadJournal (hasKey (get $now "seamlog/fixed" | fromJson) "journal.size") }}
+      {{- include "seamlog.refuse" (list "segd: journal.enabled must stay" (print $hadJournal ",")
+        "because a StatefulSet cannot change its volumes. See \"Give the journal a volume\" in"
+        "docs/install/kubernetes.md.") }}
     {{- end }}
     {{- range $key, $value := get $before "seamlog/fixed" | fromJson }}
       {{- if ne $value (get (get $now "seamlog/fixed" | fromJson) $key) }}

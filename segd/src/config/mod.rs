@@ -43,6 +43,10 @@ pub struct SegdConfig {
     pub host: String,
     /// The directory for the journal and the segment files. It is created if missing.
     pub data_dir: PathBuf,
+    /// The journal has its own volume, at `journal` in `data_dir`. The node then refuses to start
+    /// if nothing is mounted there, or if it finds a used journal and none of its other data.
+    #[serde(default)]
+    pub journal_volume: bool,
     /// The TCP address (`ip:port`) that serves `/metrics`, `/status` and `/healthz` over HTTP.
     pub metrics_listen: SocketAddr,
     /// The files with the cluster's CA certificate and this node's certificate and key.

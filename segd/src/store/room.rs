@@ -10,8 +10,8 @@ use tokio::sync::watch;
 /// The disk cannot hold the journal's first files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the disk has {free_bytes} bytes free, but the journal still needs {missing_bytes} \
-     ({files} files of {file_bytes}): free space there, put data_dir on a larger disk, \
+    "the disk of journal/ has {free_bytes} bytes free, but the journal still needs \
+     {missing_bytes} ({files} files of {file_bytes}): free space there, use a larger disk, \
      or lower limits.journal_file_bytes"
 )]
 pub struct NoRoom {

@@ -29,6 +29,7 @@ KINDS = {
 ISSUER = "tls.issuerRef.name=mine"
 ETCD = "etcd.endpoints={http://etcd:2379}"
 BUCKET, RESTORE = "bucket.url=s3://logs/prod", "bucket.restore.enabled=true"
+JOURNAL = "segd.journal.enabled=true"
 ZONE = "topology.kubernetes.io/zone"
 # The objects that Helm's `lookup` finds, by keys such as "secret/client".
 live = {}
@@ -316,6 +317,40 @@ def test_a_wrong_bucket_is_refused_without_its_secret():
         ("would replace the step", BUCKET, RESTORE, "podTemplate.spec.initContainers[0].name=a"),
     ]:
         assert "hunter2" not in refused(text, *values)
+
+
+def claims(objects, tier):
+    templates = objects[f"statefulset/{tier}"]["spec"]["volumeClaimTemplates"]
+    return {it["metadata"]["name"]: it["spec"] for it in templates}
+
+
+def test_only_a_node_that_asks_gets_a_journal_volume():
+    plain, own = render(), render(JOURNAL, "segd.journal.class=fast")
+    assert "journal" not in str(plain["statefulset/segd"])
+    # `--reuse-values` leaves an installation of 0.3.0 without these values.
+    assert render("segd.journal=null")["statefulset/segd"] == plain["statefulset/segd"]
+    assert restarted(plain, own) == ["segd"] and claims(own, "metad") == claims(plain, "metad")
+    assert claims(own, "segd") == claims(plain, "segd") | {"journal": {
+        "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Gi"}},
+        "storageClassName": "fast"}}
+    mount = {"name": "journal", "mountPath": settings(own, "segd")["data_dir"] + "/journal"}
+    assert mount in containers(own)["segd/segd"]["volumeMounts"]
+    assert "--set=journal_volume=true" in command(own, "segd")
+    refused("segd.journal.size to 2Gi", JOURNAL, "segd.journal.size=1Gi")
+    refused("size", JOURNAL, "segd.journal.size=lots")
+    refused("belongs to the chart", "segd.settings.journal_volume=true")
+
+
+def test_a_journal_volume_comes_and_goes_only_with_its_statefulset():
+    apply()
+    render("segd.journal.size=16Gi")
+    refused("journal.enabled must stay false", JOURNAL)
+    del live["statefulset/segd"]
+    apply(JOURNAL)
+    render(JOURNAL)
+    refused("journal.enabled must stay true")
+    refused("journal.size must stay", JOURNAL, "segd.journal.size=16Gi")
+    refused("journal.class must stay", JOURNAL, "segd.journal.class=fast")
 
 
 def test_wrong_values_are_refused():

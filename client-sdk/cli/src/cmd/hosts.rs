@@ -19,6 +19,7 @@ Examples:
   seam cluster init m1 m2 m3 --kafka sasl             also for Kafka clients
   seam cluster init m1 m2 m3 --bucket s3://logs       topics may keep old records there
   seam cluster init m1 m2 m3 --per-host 4             every host has four disks
+  seam cluster init m1 m2 m3 --journal-volume         every journal has its own volume
   seam cluster init m1 m2 m3 --segd d1,d2,d3,d4       segd runs on hosts of its own")]
     Init(Init),
     /// Install this host's archive from standard input, and start its services. Needs root.
@@ -93,6 +94,10 @@ pub struct Init {
     router: Vec<String>,
     #[command(flatten)]
     disks: Disks,
+    /// Each node keeps its journal on a volume of 8 GiB, and does not start without it. Mount that
+    /// at /var/lib/seamlog/segd/journal, /var/lib/seamlog/segd@2/journal and so on.
+    #[arg(long)]
+    journal_volume: bool,
     /// Let the routers serve Kafka clients on TCP port 9092. `sasl` takes a password or a
     /// certificate, and `mtls` only a certificate. With `none`, all clients act as User:ANONYMOUS,
     /// which has no rules at first.
@@ -162,6 +167,9 @@ impl Init {
         let own = [&self.metad, &self.segd, &self.router].map(Vec::as_slice);
         let mut plan = Plan::new(&self.hosts, own)?;
         plan.add_nodes(self.disks.per_host, |_| true);
+        if self.journal_volume {
+            plan.use_journal_volumes();
+        }
         if let Some(auth) = &self.kafka {
             plan.serve_kafka(auth);
         }

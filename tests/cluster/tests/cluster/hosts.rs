@@ -129,12 +129,35 @@ fn join_tells_of_a_pending_restart_an_older_archive_and_old_data() {
         says $first 'restart seamlog-segd'
         says $first 'restart seamlog-segd'
         echo 2 >InvocationID
-        mkdir -p segd/journal
+        touch segd/format
         says $first installed
         if grep -E 'restart|warning' said; then exit 1; fi
         says older.tar 'archive is older'
         rm etc/segd.toml
         says $first 'seam cluster scale --segd'
+    "#);
+}
+
+#[test]
+fn join_warns_of_a_missing_journal_volume_and_takes_none_for_old_data() {
+    run(r#"
+        seam cluster init a b c --per-host 2 --journal-volume --dir next
+        test "$(grep -lx 'journal_volume = true' next/*-?.toml)" = "$(ls next/segd-{1..6}.toml)"
+        refused 'without journal volumes' seam cluster init 203.0.113.1=a m2=b m3=c --journal-volume
+        if grep journal_volume etc/segd.toml; then exit 1; fi
+        echo 'journal_volume = true' >>cluster/hosts.toml
+        seam cluster renew
+        for step in true 'mkdir segd/journal'; do
+            $step
+            join $first >said 2>&1
+            grep 'segd/journal has no file system of its own' said
+        done
+        # The link stands in for a mount.
+        rmdir segd/journal
+        ln -s /proc segd/journal
+        rm etc/segd.toml
+        join $first >said 2>&1
+        if grep warning said; then exit 1; fi
     "#);
 }
 

@@ -14,9 +14,9 @@ use std::collections::BTreeMap;
 const STABLE: &[(&str, &str)] = &[
     (
         "Names, addresses and folders",
-        "id name zone host data_dir listen advertise metrics_listen [[members]] members.id \
-         members.name members.addr [[metad]] metad.name metad.addr [[routers]] routers.name \
-         routers.addr bucket.url",
+        "id name zone host data_dir journal_volume listen advertise metrics_listen [[members]] \
+         members.id members.name members.addr [[metad]] metad.name metad.addr [[routers]] \
+         routers.name routers.addr bucket.url",
     ),
     (
         "Certificates and access",
