@@ -44,7 +44,7 @@ def appending(topics, record_bytes, flags):
     assert read == len(load.times), f"{len(load.times)} records were acked, and {read} were read"
 
 
-def consumed_bytes(topic):
-    script = '"$0" consume "$1" --from earliest --wait 5m | wc -c'
+def consumed_bytes(topic, flags="--from earliest"):
+    script = f'"$0" consume "$1" {flags} --wait 5m | wc -c'
     return int(run("bash", "-o", "pipefail", "-c", script, PROGRAMS / "seam", topic,
                    timeout_s=TIMEOUT_S))
