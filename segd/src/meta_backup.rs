@@ -4,6 +4,7 @@
 //! Only a leader whose history contains all that this node has seen can replace the backup. So a
 //! cluster that blank members founded by accident cannot.
 
+use crate::store::Store;
 use anyhow::{Result, ensure};
 use seam_journal::{Disk, DiskFile, whole};
 use seam_service::metrics::{Counter, Registry};
@@ -31,8 +32,8 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The node's backup of metad.
 pub struct MetaBackup {
     client: MetaClient,
-    /// The data folder.
-    home: Arc<dyn Disk>,
+    /// It has the data folder.
+    store: Arc<Store>,
     /// Counts the failed attempts to fetch or store a backup.
     failures: Counter,
     /// The version of the backup that this process has last found or made durable; 0 for none.
@@ -40,12 +41,12 @@ pub struct MetaBackup {
 }
 
 impl MetaBackup {
-    pub fn new(client: MetaClient, home: Arc<dyn Disk>, registry: &Registry) -> Arc<Self> {
+    pub fn new(client: MetaClient, store: Arc<Store>, registry: &Registry) -> Arc<Self> {
         let help = "Attempts to fetch or store a backup of metad that failed";
         let failures = registry.counter("meta_backup_failures", help);
         Arc::new(MetaBackup {
             client,
-            home,
+            store,
             failures,
             version: AtomicU64::new(0),
         })
@@ -130,8 +131,17 @@ impl MetaBackup {
             written == total,
             "the leader sent {written} of {total} bytes"
         );
-        self.on_disk(|home| home.rename(NEW_NAME, NAME).and_then(|()| home.sync_dir()))
-            .await
+        let store = Arc::clone(&self.store);
+        self.on_disk(move |home| {
+            let replaced = home.open(NAME);
+            home.rename(NEW_NAME, NAME)?;
+            home.sync_dir()?;
+            if let Ok(file) = replaced {
+                store.trash().free(file);
+            }
+            Ok(())
+        })
+        .await
     }
 
     /// Returns the backup's version, size and file. Fails if there is none, or its head is damaged.
@@ -191,7 +201,7 @@ impl MetaBackup {
         &self,
         work: impl FnOnce(&dyn Disk) -> io::Result<T> + Send + 'static,
     ) -> Result<T> {
-        let home = self.home.clone();
+        let home = self.store.home();
         Ok(seam_work::blocking(move || work(&*home)).await??)
     }
 }

@@ -158,7 +158,7 @@ impl Server {
             &background,
             bucket.clone(),
         );
-        let meta_backup = MetaBackup::new(client.clone(), store.home(), &registry);
+        let meta_backup = MetaBackup::new(client.clone(), Arc::clone(&store), &registry);
         let metad = Arc::new(MetadLink {
             backup: Arc::clone(&meta_backup),
             bucket: bucket.clone(),

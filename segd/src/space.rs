@@ -66,6 +66,8 @@ pub async fn watch(
         if let Some(Ok((free, total))) = ask(&store, Store::disk_bytes).await {
             // A quota or a lack of inodes stops writes although bytes are free.
             report.disk = gauge.read(clock.now(), if is_out { 0 } else { free }, total);
+            let is_low = report.disk.level != SpaceLevel::Ok;
+            store.trash().set_disk_is_low(is_low);
             let value = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
             metrics.disk_free_bytes.set(value(free));
             metrics.disk_total_bytes.set(value(total));

@@ -26,6 +26,8 @@ seam_service::metric_struct! {
         journal_pinned_bytes: Gauge,
         /// Bytes that wait for their segment file
         segment_files_queued_bytes: Gauge,
+        /// Bytes of deleted files that the node has not freed yet
+        trash_bytes: Gauge,
     }
 }
 
@@ -52,6 +54,7 @@ pub fn register(registry: &Registry, store: &Arc<Store>) {
             .set(gauge_value(stats.pinned_bytes));
         disk.segment_files_queued_bytes
             .set(gauge_value(store.unwritten_bytes() as u64));
+        disk.trash_bytes.set(gauge_value(store.trash().bytes()));
     });
 }
 
@@ -97,7 +100,10 @@ pub fn json(name: String, store: &Arc<Store>) -> impl Fn() -> String + Send + Sy
             "queued_bytes": stats.queued_bytes,
             "pinned_bytes": stats.pinned_bytes,
         });
-        let files = json!({"queued_bytes": store.unwritten_bytes()});
+        let files = json!({
+            "queued_bytes": store.unwritten_bytes(),
+            "trash_bytes": store.trash().bytes(),
+        });
         json!({"name": name, "journal": journal, "segment_files": files}).to_string()
     }
 }

@@ -69,6 +69,10 @@ pub trait Disk: Send + Sync + 'static {
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
     /// Opens a file for reading and writing; `NotFound` if there is none.
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
+    /// Returns the stamp of what has this name, and does not follow a symbolic link.
+    fn stamp(&self, name: &str) -> io::Result<FileStamp> {
+        self.open(name)?.stamp()
+    }
     /// Removes a name; `NotFound` if there is none. Open handles go on working.
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Renames a file, replacing any file named `to`; `NotFound` if `from` does not exist.
@@ -92,6 +96,8 @@ pub struct FileStamp {
     /// Tells the file from the other files of its file system: the inode number.
     pub id: u64,
     pub bytes: u64,
+    /// The number of its names: the hard links.
+    pub links: u64,
     /// The time of the last change in nanoseconds, only for comparing. 0 on a simulated disk.
     pub changed_ns: i64,
 }
@@ -121,12 +127,21 @@ pub trait DiskFile: Send + Sync {
         buf.resize(known + (bytes.end - bytes.start) as usize, 0);
         self.read_exact_at(&mut buf[known..], bytes.start)
     }
+    /// Shortens the file to `bytes`. That may be durable at once, or only after a sync.
+    fn truncate(&self, _bytes: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// Returns whether any process has the file open through another handle. Fails if the file
+    /// system cannot tell.
+    fn is_open_elsewhere(&self) -> io::Result<bool> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// Makes all earlier writes to this file durable.
     fn sync_data(&self) -> io::Result<()>;
     /// Lets the disk begin to store these bytes, so that a later sync has less to do. This is only
     /// a hint: it makes nothing durable, and the sync reports any error.
     fn start_write_out(&self, _bytes: std::ops::Range<u64>) {}
-    /// Asks the kernel to drop the file's synced bytes from its cache, so that the next reads reach
-    /// the disk. This is only a hint.
-    fn drop_cache(&self) {}
+    /// Asks the kernel to drop these bytes from the page cache if they are synced, so that the next
+    /// reads reach the disk. This is only a hint.
+    fn drop_cache(&self, _bytes: std::ops::Range<u64>) {}
 }

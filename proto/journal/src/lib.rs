@@ -37,6 +37,7 @@ mod queue;
 mod real;
 mod recover;
 mod stats;
+mod trash;
 mod watched;
 mod wipe;
 mod write_loop;
@@ -53,6 +54,7 @@ pub use journal::{Completion, Journal};
 pub use real::RealDisk;
 pub use recover::OpenReport;
 pub use stats::{JournalStats, JournalUsage};
+pub use trash::Trash;
 
 /// The log sequence number of an entry. Numbers are consecutive and start at 1.
 ///

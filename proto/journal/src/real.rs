@@ -40,7 +40,12 @@ impl RealDisk {
     pub fn open_shared(path: &Path) -> Result<RealDisk, OpenError> {
         let name = path.display().to_string();
         make_durably(path).map_err(OpenError::io("make directory", &name))?;
-        let dir = File::open(path).map_err(OpenError::io("open directory", &name))?;
+        RealDisk::open_existing(path).map_err(OpenError::io("open directory", &name))
+    }
+
+    /// Like [`RealDisk::open_shared`], but fails if the directory does not exist.
+    pub fn open_existing(path: &Path) -> io::Result<RealDisk> {
+        let dir = File::open(path)?;
         let path = path.to_owned();
         Ok(RealDisk { path, dir })
     }
@@ -94,6 +99,10 @@ impl Disk for RealDisk {
         self.open_file(name, false)
     }
 
+    fn stamp(&self, name: &str) -> io::Result<FileStamp> {
+        Ok(stamp_of(&std::fs::symlink_metadata(self.path.join(name))?))
+    }
+
     fn remove(&self, name: &str) -> io::Result<()> {
         std::fs::remove_file(self.path.join(name))
     }
@@ -126,6 +135,16 @@ impl Disk for RealDisk {
     }
 }
 
+fn stamp_of(file: &std::fs::Metadata) -> FileStamp {
+    let second_ns = file.ctime().wrapping_mul(1_000_000_000);
+    FileStamp {
+        id: file.ino(),
+        bytes: file.len(),
+        links: file.nlink(),
+        changed_ns: second_ns.wrapping_add(file.ctime_nsec()),
+    }
+}
+
 struct RealFile {
     file: File,
     /// A second descriptor, opened by the first write of blocks. `None` if that has failed.
@@ -138,13 +157,7 @@ impl DiskFile for RealFile {
     }
 
     fn stamp(&self) -> io::Result<FileStamp> {
-        let file = self.file.metadata()?;
-        let second_ns = file.ctime().wrapping_mul(1_000_000_000);
-        Ok(FileStamp {
-            id: file.ino(),
-            bytes: file.len(),
-            changed_ns: second_ns.wrapping_add(file.ctime_nsec()),
-        })
+        Ok(stamp_of(&self.file.metadata()?))
     }
 
     fn write_all_at(&self, mut pieces: &mut [IoSlice<'_>], mut offset: u64) -> io::Result<()> {
@@ -191,13 +204,41 @@ impl DiskFile for RealFile {
         Ok(())
     }
 
+    fn truncate(&self, bytes: u64) -> io::Result<()> {
+        self.file.set_len(bytes)
+    }
+
+    /// Linux grants a write lease only to the sole open description of a file; see fcntl(2).
+    #[cfg(target_os = "linux")]
+    #[allow(unsafe_code)] // Neither std nor rustix has leases.
+    fn is_open_elsewhere(&self) -> io::Result<bool> {
+        const F_SETSIG: libc::c_int = 10;
+        let fd = std::os::fd::AsRawFd::as_raw_fd(&self.file);
+        // SAFETY: these commands take no pointer, and `self` keeps the descriptor open.
+        let control = |command, value: libc::c_int| match unsafe { libc::fcntl(fd, command, value) }
+        {
+            -1 => Err(io::Error::last_os_error()),
+            _ => Ok(()),
+        };
+        // An open during the lease signals us. SIGIO would end the process, but SIGURG is ignored.
+        control(F_SETSIG, libc::SIGURG)?;
+        match control(libc::F_SETLEASE, libc::F_WRLCK) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(true),
+            leased => {
+                leased.and_then(|()| control(libc::F_SETLEASE, libc::F_UNLCK).map(|()| false))
+            }
+        }
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         self.file.sync_data()
     }
 
     #[cfg(target_os = "linux")]
-    fn drop_cache(&self) {
-        let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
+    fn drop_cache(&self, bytes: std::ops::Range<u64>) {
+        if let len @ Some(_) = std::num::NonZero::new(bytes.end.saturating_sub(bytes.start)) {
+            let _ = rustix::fs::fadvise(&self.file, bytes.start, len, rustix::fs::Advice::DontNeed);
+        }
     }
 
     #[cfg(target_os = "linux")]

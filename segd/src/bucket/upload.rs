@@ -41,8 +41,10 @@ impl Bucket {
             async move {
                 let len = (range.end - at) as usize;
                 self.background.wait(Lane::Transfers, len).await;
+                let store = Arc::clone(&self.store);
                 let read = blocking(move || {
                     let mut piece = Vec::with_capacity(len);
+                    store.evict_behind(&*file, range.clone());
                     file.read_appending(&mut piece, range).map(|()| piece)
                 });
                 let piece = read.await.unwrap_or_else(|why| Err(why.into()));

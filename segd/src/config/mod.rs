@@ -149,6 +149,9 @@ pub struct SegdLimits {
     /// The most bytes of one segment's newest records that stay in the cache while it has a
     /// reader, and otherwise a sixteenth. Records that the segment file lacks stay in any case.
     pub cache_bytes: usize,
+    /// The newest bytes of each segment file that stay in the kernel's page cache when the node
+    /// writes or uploads the file. A reader that is further behind reads from the disk.
+    pub page_cache_bytes: u64,
     /// The most bytes of records in one message to a reader. A larger batch is still sent whole.
     pub tail_chunk_bytes: u32,
     /// The most bytes per second for all readers of uncached records together. With 0, they get
@@ -222,6 +225,7 @@ impl Default for SegdLimits {
             cache_idle_ms: 10_000,
             roll_spacing_ms: 1000,
             cache_bytes: 8 << 20,
+            page_cache_bytes: 64 << 20,
             tail_chunk_bytes: 256 << 10,
             old_read_bytes_per_s: 0,
             sync_bytes: 16 << 20,

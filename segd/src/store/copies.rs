@@ -98,6 +98,11 @@ impl Store {
         Ok((file, bytes))
     }
 
+    /// Limits the page cache of such a file, for a read of its `latest` bytes. Blocks.
+    pub fn evict_behind(&self, file: &dyn DiskFile, latest: std::ops::Range<u64>) {
+        self.folder.evict_behind(file, latest);
+    }
+
     /// Returns the range and the first offset of this node's data of `segment`, if it knows them.
     pub fn origin(&self, segment: SegmentId) -> Option<(RangeId, Offset)> {
         self.log(segment)?.origin()

@@ -116,7 +116,7 @@ impl CopyCheck {
         };
         if let Some((_, layout)) = closed {
             if self.drops_cache {
-                file.drop_cache();
+                file.drop_cache(0..file.bytes().unwrap_or(data_end));
             }
             log.unless_damaged(generation, footer::check_pieces(log.id, &file, layout))?;
         }

@@ -4,13 +4,19 @@
 //! copy by reading from other nodes.
 
 pub use seam_journal::is_shortage;
-use seam_journal::{Disk, DiskFile, whole};
+
+use anyhow::Context;
+use seam_journal::{Disk, DiskFile, Trash, open_shared_dir, whole};
 use seam_wire::SegmentId;
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
+
+/// The unit of an eviction. The kernel keeps a folio, of up to 2 MiB, that a range covers in part.
+const EVICTION_BYTES: u64 = 2 << 20;
 
 /// The files that one segment can have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +77,9 @@ pub fn lasting(error: io::Error) -> io::Error {
 
 pub struct Folder {
     pub disk: Arc<dyn Disk>,
+    pub trash: Trash,
+    /// The bytes that [`Folder::evict_behind`] leaves in the page cache.
+    page_cache_bytes: u64,
     pub cache_use: super::cache::CacheUse,
     /// For messages only.
     path: PathBuf,
@@ -80,22 +89,44 @@ pub struct Folder {
     pub name_syncs: AtomicU64,
     /// True while writes to segment files wait for room.
     pub out_of_space: watch::Sender<bool>,
-    /// The store is shutting down, so the file writer leaves deletions to the next start.
-    pub stopping: AtomicBool,
 }
 
 impl Folder {
-    pub fn new(disk: Arc<dyn Disk>, path: PathBuf) -> Arc<Folder> {
-        let listener = OnceLock::new();
+    /// Opens or creates the folder, and starts the thread of its trash.
+    pub fn open(path: PathBuf, page_cache_bytes: u64) -> anyhow::Result<Arc<Folder>> {
+        let disk = open_shared_dir(&path)?;
+        let trash = Trash::start(open_shared_dir(&path)?);
+        let trash = trash.with_context(|| format!("cannot list {}", path.display()))?;
+        Ok(Folder::new(disk, trash, path, page_cache_bytes))
+    }
+
+    #[cfg(test)]
+    pub fn simulated(disk: &seam_journal::sim::SimDisk) -> Arc<Folder> {
+        let trash = Trash::start(Arc::new(disk.clone())).expect("the disk runs");
+        Folder::new(Arc::new(disk.clone()), trash, "segments".into(), 0)
+    }
+
+    fn new(disk: Arc<dyn Disk>, trash: Trash, path: PathBuf, page_cache_bytes: u64) -> Arc<Folder> {
         Arc::new(Folder {
-            cache_use: Default::default(),
             disk,
+            trash,
+            page_cache_bytes,
+            cache_use: Default::default(),
             path,
-            listener,
+            listener: OnceLock::new(),
             name_syncs: AtomicU64::new(0),
             out_of_space: watch::Sender::new(false),
-            stopping: AtomicBool::new(false),
         })
+    }
+
+    /// Limits the page cache of a file that the node writes or reads from front to back, and whose
+    /// `latest` bytes it has just handled. The kernel then reuses the same pages (ADR 108).
+    pub fn evict_behind(&self, file: &dyn DiskFile, latest: Range<u64>) {
+        let border = |position: u64| {
+            let oldest_kept = position.saturating_sub(self.page_cache_bytes);
+            oldest_kept - oldest_kept % EVICTION_BYTES
+        };
+        file.drop_cache(border(latest.start)..border(latest.end));
     }
 
     pub fn set_out_of_space(&self, is_out: bool) {
@@ -120,9 +151,15 @@ impl Folder {
         }
     }
 
-    /// Removes a file and returns whether it existed. Does not sync the folder.
+    /// Removes a file and returns whether it existed. Its space returns later. Does not sync the
+    /// folder.
     pub fn remove(&self, kind: FileKind, segment: SegmentId) -> io::Result<bool> {
-        whole::remove(&*self.disk, &kind.name(segment))
+        match kind {
+            FileKind::Log | FileKind::Part | FileKind::Kept => {
+                self.trash.remove(&kind.name(segment))
+            }
+            FileKind::Damaged => whole::remove(&*self.disk, &kind.name(segment)),
+        }
     }
 
     /// Removes a segment's file and its damage marker. The caller must sync the folder.

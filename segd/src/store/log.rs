@@ -206,8 +206,11 @@ impl SegmentLog {
         {
             state.contents.add_to_index(base, position);
         }
-        state.file_bytes = state.contents.add_all(envelopes, position);
+        let end = state.contents.add_all(envelopes, position);
+        state.file_bytes = end;
         state.evict(self.cache_limit(cache_bytes));
+        drop(state);
+        self.folder.evict_behind(&*file, position..end);
         Ok(())
     }
 
@@ -340,7 +343,7 @@ mod tests {
             (false, None, false),
         ] {
             let disk = SimDisk::new(1);
-            let dir = Folder::new(Arc::new(disk.clone()), "segments".into());
+            let dir = Folder::simulated(&disk);
             let log = SegmentLog::new(SegmentId(3), &dir);
             log.file().expect("created");
             log.state.lock().damaged = damaged;
@@ -358,7 +361,7 @@ mod tests {
     fn what_was_synced_keeps_its_name_through_a_power_cut() {
         for seed in 0..16 {
             let disk = SimDisk::new(seed);
-            let dir = Folder::new(Arc::new(disk.clone()), "segments".into());
+            let dir = Folder::simulated(&disk);
             let log = SegmentLog::new(SegmentId(3), &dir);
             let (header, body) = (Bytes::from_static(b"some "), Bytes::from_static(b"bytes"));
             let envelope = RawEnvelope {

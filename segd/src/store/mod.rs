@@ -57,7 +57,7 @@ use file_writer::{FileTask, FileWrite, FileWriter};
 use folder::Folder;
 use parking_lot::{Mutex, RwLock};
 use seam_journal::{
-    CompleteWhen, Disk, Journal, JournalConfig, JournalError, open_dir, open_shared_dir,
+    CompleteWhen, Disk, Journal, JournalConfig, JournalError, Trash, open_dir, open_shared_dir,
 };
 use seam_wire::{Offset, RangeId, SegmentId};
 use segd_core::io::{self, Token, Write};
@@ -65,7 +65,6 @@ use segd_core::node::RestoredReplica;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 /// The replicas that the store found on disk at the start.
 #[derive(Default)]
@@ -110,8 +109,7 @@ impl Store {
         // files.
         let disk = open_dir(&data_dir.join("journal"))?;
         let home = open_shared_dir(data_dir)?;
-        let path = data_dir.join("segments");
-        let folder = Folder::new(open_shared_dir(&path)?, path);
+        let folder = Folder::open(data_dir.join("segments"), limits.page_cache_bytes)?;
         Store::open_on(home, disk, folder, limits)
     }
 
@@ -324,11 +322,16 @@ impl Store {
         &self.journal
     }
 
+    /// Returns the deleted files whose space has not returned yet.
+    pub fn trash(&self) -> &Trash {
+        &self.folder.trash
+    }
+
     /// Writes and syncs all queued data, then writes the clean-stop marker unless the journal has
     /// failed. `unknown` lists the replicas that may lack acknowledged records since an earlier
-    /// crash. Leaves queued deletions to the next start. Blocks; errors are only logged.
+    /// crash. Leaves the trash to the next start. Blocks; errors are only logged.
     pub fn shutdown(&self, unknown: &BTreeSet<SegmentId>) {
-        self.folder.stopping.store(true, Ordering::Relaxed);
+        self.folder.trash.stop();
         self.file_writer.stop();
         if let Err(error) = self.journal.shutdown() {
             tracing::error!(%error, "the journal did not shut down cleanly");

@@ -167,7 +167,9 @@ impl Part {
         let envelopes = entry::encode(self.segment(), &write);
         write_envelopes(&*self.file, &envelopes, self.position)
             .map_err(|error| self.claim.fail(error))?;
-        self.position = self.contents.add_all(&envelopes, self.position);
+        let written = self.position..self.contents.add_all(&envelopes, self.position);
+        self.position = written.end;
+        self.claim.store.folder.evict_behind(&*self.file, written);
         Ok(())
     }
 

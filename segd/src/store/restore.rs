@@ -283,7 +283,7 @@ mod tests {
     /// it.
     fn after_a_failed_sync(seed: u64) -> (SimDisk, Arc<Folder>, Vec<u8>) {
         let disk = SimDisk::new(seed);
-        let dir = Folder::new(Arc::new(disk.clone()), "segments".into());
+        let dir = Folder::simulated(&disk);
         let log = SegmentLog::new(SEGMENT, &dir);
         for epoch in 1..=PROMISES {
             let envelope = &entry::encode(SEGMENT, &Write::Promise(Epoch(epoch)))[0];

@@ -32,7 +32,7 @@ fn open(disks: &Disks) -> (Arc<Store>, Vec<RestoredReplica>) {
         ..SegdLimits::default()
     };
     let [home, journal, segments] = disks.clone().map(Arc::new);
-    let folder = Folder::new(segments, "segments".into());
+    let folder = Folder::simulated(&segments);
     let (store, stored) = Store::open_on(home, journal, folder, &limits).unwrap();
     store.begin().unwrap();
     (store, stored.replicas)
@@ -184,15 +184,11 @@ fn a_deletion_and_a_stop_overtake_a_journal_that_has_no_room_left() {
 }
 
 #[test]
-fn a_stop_leaves_queued_deletions_to_the_next_start() {
+fn a_stop_leaves_the_trash_to_the_next_start() {
     let disks = [1, 2, 3].map(SimDisk::new);
     let (store, _) = open(&disks);
     (1..=3).for_each(|id| append(&store, id, 0, 100));
     append(&store, 3, 1, 100);
-    // The listener holds the file writer from the closing of segment 1 until the stop.
-    let folder = Arc::clone(&store.folder);
-    let hold = move |_: SegmentId| until(|| folder.stopping.load(Ordering::Relaxed));
-    assert!(store.folder.listener.set(Box::new(hold)).is_ok());
     let decision = Decision {
         end: Offset(1),
         next: SegmentId(9),
@@ -200,17 +196,21 @@ fn a_stop_leaves_queued_deletions_to_the_next_start() {
     store.close(spec(1), Offset(0), decision, None);
     until(|| store.summary(SegmentId(1)).is_some());
     let old_file = disks[2].contents("3.log").unwrap();
+    store.trash().stop();
     (1..=3).for_each(|id| store.forget(SegmentId(id), None));
     append(&store, 3, 0, 100);
     store.shutdown(&BTreeSet::new());
     disks.iter().for_each(SimDisk::power_cut);
-    assert!(disks[2].contents("2.log").is_some());
+    let in_trash = || {
+        let names = disks[2].list().unwrap();
+        names.iter().filter(|it| Trash::is_its_name(it)).count()
+    };
+    assert_eq!(in_trash(), 3);
     assert!(disks[2].contents("3.log").unwrap().len() < old_file.len());
 
     let (store, replicas) = open(&disks);
-    assert!(disks[2].contents("2.log").is_none());
-    let closed = store.summary(SegmentId(1));
-    assert!(closed.is_some(), "metad has a closed copy deleted again");
+    until(|| in_trash() == 0);
+    assert!(store.log(SegmentId(1)).is_none() && store.log(SegmentId(2)).is_none());
     let states = replicas.iter().map(|it| &it.state);
     let ends = Vec::from_iter(states.map(|it| (it.durable_end.0, it.tail_known)));
     assert_eq!(ends, [(1, true)], "the stop counts as clean");

@@ -13,7 +13,7 @@ pub use tamper::Tampering;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use parking_lot::{Mutex, MutexGuard};
 use seam_wire::mix::SplitMix64;
@@ -66,6 +66,8 @@ struct SimDirectory {
     /// `names` as of the last directory sync.
     durable_names: BTreeMap<String, u64>,
     next_inode: u64,
+    /// By inode number, the token that the file's open handles share.
+    handles: BTreeMap<u64, Weak<()>>,
     /// The number of power cuts and kills so far. Handles opened before the last one fail.
     restarts: u64,
     /// The number of modifying operations so far, including syncs and failed ones.
@@ -88,6 +90,7 @@ impl SimDisk {
             names: BTreeMap::new(),
             durable_names: BTreeMap::new(),
             next_inode: 0,
+            handles: BTreeMap::new(),
             restarts: 0,
             operations: 0,
             fault: None,
@@ -182,9 +185,16 @@ impl SimDisk {
         fault.map_or(Ok(sim), |fault| Err(fault.error()))
     }
 
-    fn handle(&self, sim: &SimDirectory, id: u64) -> Arc<dyn DiskFile> {
-        let (disk, restarts) = (self.clone(), sim.restarts);
-        Arc::new(SimFile { disk, id, restarts })
+    fn handle(&self, sim: &mut SimDirectory, id: u64) -> Arc<dyn DiskFile> {
+        let shared = sim.handles.entry(id).or_default();
+        let token = shared.upgrade().unwrap_or_default();
+        *shared = Arc::downgrade(&token);
+        Arc::new(SimFile {
+            disk: self.clone(),
+            id,
+            restarts: sim.restarts,
+            token,
+        })
     }
 }
 
@@ -199,6 +209,7 @@ impl SimDirectory {
 
     fn restart(&mut self) {
         self.restarts += 1;
+        self.handles.clear();
         self.is_crashed = false;
         self.fault = None;
     }
@@ -330,13 +341,13 @@ impl Disk for SimDisk {
         sim.next_inode += 1;
         sim.inodes.insert(id, Inode::default());
         sim.names.insert(name.to_owned(), id);
-        Ok(self.handle(&sim, id))
+        Ok(self.handle(&mut sim, id))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        let sim = self.running()?;
+        let mut sim = self.running()?;
         let id = *sim.names.get(name).ok_or(io::ErrorKind::NotFound)?;
-        Ok(self.handle(&sim, id))
+        Ok(self.handle(&mut sim, id))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -373,6 +384,7 @@ struct SimFile {
     id: u64,
     /// The directory's count of restarts when this handle was opened.
     restarts: u64,
+    token: Arc<()>,
 }
 
 impl SimFile {
@@ -390,11 +402,28 @@ impl DiskFile for SimFile {
     }
 
     fn stamp(&self) -> io::Result<FileStamp> {
+        let mut sim = self.running()?;
         Ok(FileStamp {
             id: self.id,
-            bytes: self.bytes()?,
+            bytes: sim.inode(self.id).current.len() as u64,
+            links: sim.names.values().filter(|id| **id == self.id).count() as u64,
             changed_ns: 0,
         })
+    }
+
+    /// It is durable at once, which is the worst case for a caller that has not synced a rename.
+    fn truncate(&self, bytes: u64) -> io::Result<()> {
+        drop(self.running()?);
+        let mut sim = self.disk.begin_change()?;
+        let inode = sim.inode(self.id);
+        inode.current.truncate(bytes as usize);
+        inode.durable.clone_from(&inode.current);
+        inode.unsynced.clear();
+        Ok(())
+    }
+
+    fn is_open_elsewhere(&self) -> io::Result<bool> {
+        Ok(Arc::strong_count(&self.token) > 1)
     }
 
     fn write_all_at(&self, pieces: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {

@@ -75,6 +75,27 @@ fn a_disk_keeps_its_contract() {
 }
 
 #[test]
+fn a_file_knows_its_names_and_handles_and_can_be_truncated() {
+    on_both(|disk| {
+        let disk = disk();
+        let file = disk.create("one").unwrap();
+        file.write_all_at(&mut [IoSlice::new(b"abcdef")], 0)
+            .unwrap();
+        let other = disk.open("one").unwrap();
+        assert!(file.is_open_elsewhere().unwrap());
+        file.truncate(2).unwrap();
+        assert_eq!(other.bytes().unwrap(), 2);
+        assert_eq!(disk.stamp("one").unwrap(), file.stamp().unwrap());
+        assert_eq!(file.stamp().unwrap().links, 1);
+        disk.remove("one").unwrap();
+        assert_eq!(file.stamp().unwrap().links, 0);
+        assert!(file.is_open_elsewhere().unwrap());
+        drop(other);
+        crate::until(|| !file.is_open_elsewhere().unwrap());
+    });
+}
+
+#[test]
 fn a_sim_disk_forgets_what_was_not_synced() {
     let mut kept = [0; 2];
     for seed in 0..64 {

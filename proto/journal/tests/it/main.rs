@@ -4,6 +4,7 @@
 
 mod conformance;
 mod failure;
+mod trash;
 
 use seam_journal::{CompleteWhen, Disk, Journal, JournalConfig, JournalError, Lsn, OpenReport};
 use std::sync::{Arc, mpsc};
@@ -29,4 +30,13 @@ fn write(journal: &Journal, entry: Vec<u8>, durability: CompleteWhen) -> Result<
     let done = Box::new(move |outcome| sender.send(outcome).unwrap());
     journal.append(entry, durability, done)?;
     outcome.recv().unwrap()
+}
+
+#[track_caller]
+fn until(mut holds: impl FnMut() -> bool) {
+    let began = std::time::Instant::now();
+    while !holds() {
+        assert!(began.elapsed().as_secs() < 50, "timed out");
+        std::thread::sleep(std::time::Duration::from_millis(2));
+    }
 }

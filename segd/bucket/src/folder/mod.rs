@@ -1,6 +1,7 @@
 //! A folder as a bucket: each object is a file. Several nodes may share the folder over a network.
 
 mod put;
+mod remove;
 mod walk;
 
 use crate::{Listed, ObjectStore, Pieces, StoreError, name};
@@ -8,7 +9,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
@@ -25,6 +26,7 @@ pub(crate) struct Folder {
     /// Nothing here creates it, because it may be a share that is not mounted.
     root: Arc<Path>,
     threads: Arc<Semaphore>,
+    trashes: Arc<remove::Trashes>,
 }
 
 impl Folder {
@@ -32,6 +34,7 @@ impl Folder {
         Self {
             root: root.into(),
             threads: Arc::new(Semaphore::new(THREADS)),
+            trashes: Arc::default(),
         }
     }
 
@@ -92,7 +95,15 @@ fn read(root: &Path, name: &str, range: Range<u64>) -> io::Result<Option<Bytes>>
     let length = range.end.min(metadata.len()).saturating_sub(range.start);
     let mut bytes = vec![0; length as usize];
     file.read_exact_at(&mut bytes, range.start)?;
+    drop_cache(&file, range.start + length);
     Ok(Some(bytes.into()))
+}
+
+/// Drops the file's synced bytes before `end` from the page cache. Nodes cache objects themselves,
+/// and a read-back must see the disk.
+fn drop_cache(file: &File, end: u64) {
+    #[cfg(target_os = "linux")]
+    let _ = rustix::fs::fadvise(file, 0, end.try_into().ok(), rustix::fs::Advice::DontNeed);
 }
 
 impl ObjectStore for Folder {
@@ -126,7 +137,8 @@ impl ObjectStore for Folder {
                     self.run("list", |root| Walk::start(root, folder)).await?
                 }
             };
-            let step = move |root: &Path| Ok((walk.step(root)?, walk));
+            let owner = self.clone();
+            let step = move |_: &Path| Ok((walk.step(&owner)?, walk));
             let (batch, walk) = self.run("list", step).await?;
             Ok(Some((stream::iter(batch).map(Ok), Some(walk))))
         });
@@ -136,8 +148,8 @@ impl ObjectStore for Folder {
     fn delete<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), StoreError>> {
         Box::pin(async move {
             let name = name::object(name)?.to_owned();
-            let remove = |root: &Path| if_present(root, fs::remove_file(root.join(name)));
-            self.run("delete", remove).await.map(drop)
+            let owner = self.clone();
+            self.run("delete", move |_| owner.remove(&name)).await
         })
     }
 }

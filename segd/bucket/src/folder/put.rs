@@ -1,12 +1,12 @@
 //! Writes an object into a partial file, which gets the object's name once it is durable.
 
-use super::Folder;
+use super::{Folder, drop_cache};
 use crate::{Pieces, StoreError};
 use futures::TryStreamExt;
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Seek, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// A put syncs after so many bytes, since one large sync would hold up a journal on the same disk.
 const SYNC_BYTES: usize = 4 << 20;
@@ -21,7 +21,7 @@ pub(super) async fn put(
     name: &str,
     mut pieces: Pieces<'_>,
 ) -> Result<(), StoreError> {
-    let (owner, name) = (folder.clone(), PathBuf::from(name));
+    let (owner, name) = (folder.clone(), name.to_owned());
     let mut partial = folder
         .run("write", |_| Partial::create(owner, name))
         .await?;
@@ -39,33 +39,35 @@ pub(super) async fn put(
 struct Partial {
     folder: Folder,
     /// The object's name.
-    name: PathBuf,
-    path: PathBuf,
+    name: String,
+    /// The file's present name below the root.
+    own_name: String,
     /// It is `None` once the file has the object's name.
     file: Option<File>,
     unsynced: usize,
 }
 
 impl Partial {
-    fn create(folder: Folder, name: PathBuf) -> io::Result<Self> {
+    fn create(folder: Folder, name: String) -> io::Result<Self> {
         let mut path = folder.root.to_path_buf();
-        for part in name.parent().into_iter().flatten() {
+        let parent = name.trim_end_matches(|it| it != '/');
+        for part in Path::new(parent) {
             path.push(part);
             match DirBuilder::new().mode(FOLDER_MODE).create(&path) {
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
                 outcome => outcome?,
             }
         }
-        path.push(format!("{PARTIAL}{:016x}", rand::random::<u64>()));
+        let own_name = format!("{parent}{PARTIAL}{:016x}", rand::random::<u64>());
         let file = File::options()
             .write(true)
             .create_new(true)
             .mode(FILE_MODE)
-            .open(&path)?;
+            .open(folder.root.join(&own_name))?;
         Ok(Self {
             folder,
             name,
-            path,
+            own_name,
             file: Some(file),
             unsynced: 0,
         })
@@ -81,17 +83,19 @@ impl Partial {
         if self.unsynced >= SYNC_BYTES {
             self.unsynced = 0;
             self.file().sync_data()?;
+            drop_cache(self.file(), self.file().stream_position()?);
         }
         Ok(())
     }
 
     fn finish(mut self) -> io::Result<()> {
         self.file().sync_all()?;
-        fs::rename(&self.path, self.folder.root.join(&self.name))?;
+        let root = &self.folder.root;
+        fs::rename(root.join(&self.own_name), root.join(&self.name))?;
         self.file = None;
         // Even a folder that existed needs the sync: another put may have just created it.
-        for above in self.name.ancestors().skip(1) {
-            File::open(self.folder.root.join(above))?.sync_all()?;
+        for above in Path::new(&self.name).ancestors().skip(1) {
+            File::open(root.join(above))?.sync_all()?;
         }
         Ok(())
     }
@@ -104,11 +108,13 @@ impl Drop for Partial {
         if tokio::runtime::Handle::try_current().is_err() {
             return;
         }
-        let (folder, path) = (self.folder.clone(), self.path.clone());
+        let folder = self.folder.clone();
+        let own_name = self.own_name.clone();
+        let owner = folder.clone();
         // Both the close and the removal can hang on a share, and this may be an async thread.
         let remove = move |_: &Path| {
             drop(file);
-            fs::remove_file(path)
+            owner.remove(&own_name)
         };
         seam_work::spawn(async move { drop(folder.run("delete", remove).await) });
     }

@@ -1,8 +1,10 @@
-//! Lists a tree of folders in steps, and removes the partial files that killed processes have left.
+//! Lists a tree of folders in steps, and removes the files that ended processes have left: partial
+//! ones, and those of their trash.
 
-use super::if_present;
 use super::put::PARTIAL;
+use super::{Folder, if_present};
 use crate::{Listed, name};
+use seam_journal::Trash;
 use std::fs::{self, DirEntry, ReadDir};
 use std::io;
 use std::path::Path;
@@ -28,7 +30,8 @@ impl Walk {
     }
 
     /// Returns the next objects. There may be none although the walk has not ended.
-    pub(super) fn step(&mut self, root: &Path) -> io::Result<Vec<Listed>> {
+    pub(super) fn step(&mut self, owner: &Folder) -> io::Result<Vec<Listed>> {
+        let root = &*owner.root;
         let mut objects = Vec::new();
         for _ in 0..STEP {
             let Some((folder, entries)) = self.0.last_mut() else {
@@ -41,14 +44,16 @@ impl Walk {
             let Ok(part) = entry.file_name().into_string() else {
                 continue;
             };
-            if part.starts_with(PARTIAL) && is_abandoned(&entry) {
-                // A node that may only read the folder must still get its listing.
-                let _ = fs::remove_file(entry.path());
+            let name = format!("{folder}/{part}");
+            // A node that may only read the folder must still get its listing.
+            if Trash::is_its_name(&part) {
+                let _ = owner.trash(folder);
+            } else if part.starts_with(PARTIAL) && is_abandoned(&entry) {
+                let _ = owner.remove(&name);
             }
             if !name::is_name(&part) {
                 continue;
             }
-            let name = format!("{folder}/{part}");
             match if_present(root, entry.metadata())? {
                 Some(found) if found.is_dir() => self.enter(root, name)?,
                 Some(found) if found.is_file() => objects.push(Listed {

@@ -45,7 +45,8 @@ async fn a_listing_skips_foreign_files_and_removes_only_old_partial_ones() {
     let root = tempfile::tempdir().unwrap();
     let store = store(root.path());
     store.put("a/b", pieces(&content(1))).await.unwrap();
-    let files: [(&[u8], u64, bool); 4] = [
+    let files: [(&[u8], u64, bool); 5] = [
+        (b"notes.trash", 25, true),
         (b".seam-partial-1", 25, false),
         (b".seam-partial-2", 23, true),
         (b"notes.txt", 25, true),
@@ -63,4 +64,26 @@ async fn a_listing_skips_foreign_files_and_removes_only_old_partial_ones() {
     for (name, _, stays) in files {
         assert_eq!(path(name).exists(), stays, "{:?}", path(name));
     }
+}
+
+#[tokio::test]
+async fn a_listing_resumes_a_trash_and_no_deletion_keeps_the_share_busy() {
+    let root = tempfile::tempdir().unwrap();
+    let path = root.path().canonicalize().unwrap();
+    let store = store(&path);
+    for name in ["a/b", "c/d"] {
+        store.put(name, pieces(&content(1))).await.unwrap();
+    }
+    let left = File::create(path.join("a/e.7.trash"));
+    left.unwrap().set_len(9 << 20).unwrap();
+    assert_eq!(list(&*store, "a/").await, Ok(vec![("a/b".to_owned(), 1)]));
+    store.delete("c/d").await.unwrap();
+    let files = |folder| fs::read_dir(path.join(folder)).unwrap().count();
+    until("empty trashes", || files("a") == 1 && files("c") == 0).await;
+    until("the last descriptor to close", || {
+        let descriptors = fs::read_dir("/proc/self/fd").unwrap().flatten();
+        let mut targets = descriptors.filter_map(|it| it.path().read_link().ok());
+        !targets.any(|it| it.starts_with(&path))
+    })
+    .await;
 }

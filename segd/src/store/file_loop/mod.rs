@@ -16,7 +16,7 @@ use super::checkpoint::Checkpoint;
 use super::closing::Closing;
 use super::contents::STEP_BYTES;
 use super::file_writer::{FileTask, FileWrite};
-use super::folder::{FileKind, Folder, is_shortage, may_pass};
+use super::folder::{FileKind, Folder, file_name, is_shortage, may_pass};
 use super::log::SegmentLog;
 use crate::config::SegdLimits;
 use seam_journal::{Journal, Lsn};
@@ -49,9 +49,6 @@ pub struct FileLoop {
     closings: VecDeque<Box<Closing>>,
     /// The segments whose file could not be deleted. The loop keeps trying.
     undeleted: Vec<SegmentId>,
-    /// The deletions that a stop has skipped, each with its tombstone, which the journal keeps.
-    /// The next start finds them as it would after a crash.
-    left_by_stop: BTreeMap<SegmentId, Lsn>,
     /// A file was deleted since the last release.
     has_deleted: bool,
     /// The last journal entry that was applied to the files or postponed; 0 before the first.
@@ -146,7 +143,6 @@ impl FileLoop {
             broken: Default::default(),
             closings: VecDeque::new(),
             undeleted: Vec::new(),
-            left_by_stop: BTreeMap::new(),
             has_deleted: false,
             done_through: Lsn(0),
             checkpoint,
@@ -211,7 +207,6 @@ impl FileLoop {
         if self.failed || log.is_closed() || self.skips(segment, &writes) {
             return; // The next start finds the entries in the journal, or does not need them.
         }
-        self.delete_if_left(segment);
         self.undeleted.retain(|other| *other != segment);
         let written = if self.postponed.has(segment) {
             0
@@ -263,36 +258,23 @@ impl FileLoop {
                 keep_old,
                 done,
             } => {
-                self.delete_if_left(log.id);
+                // Without this handle, the rename would free the old file at once.
+                let replaced = self.folder.disk.open(&file_name(log.id));
                 let outcome = log.install(&summary, keep_old).and_then(|()| {
                     self.let_go(log.id);
                     let confirmed = log.confirm_install();
                     confirmed.inspect_err(|error| self.fail("install", self.path(log.id), error))
                 });
+                if let (Ok(()), Ok(file)) = (&outcome, replaced) {
+                    self.folder.trash.free(file);
+                }
                 let _ = done.send(outcome);
             }
             FileTask::Forget { lsn, segment } => {
-                self.delete_or_leave(segment, lsn);
+                self.delete(segment);
                 self.done_through = lsn;
             }
             FileTask::Write(..) | FileTask::Stop => unreachable!("`turn` handles these"),
-        }
-    }
-
-    /// Deletes the segment's file, unless the store stops: many large files would take minutes.
-    fn delete_or_leave(&mut self, segment: SegmentId, tombstone: Lsn) {
-        if self.folder.stopping.load(Ordering::Relaxed) {
-            self.let_go(segment);
-            self.left_by_stop.insert(segment, tombstone);
-        } else {
-            self.delete(segment);
-        }
-    }
-
-    /// Carries out a skipped deletion after all, because a new copy needs the file's name.
-    fn delete_if_left(&mut self, segment: SegmentId) {
-        if self.left_by_stop.remove(&segment).is_some() {
-            self.delete(segment);
         }
     }
 
@@ -360,7 +342,6 @@ impl FileLoop {
             .first_lsn()
             .into_iter()
             .chain(self.postponed.first_lsn())
-            .chain(self.left_by_stop.values().min().copied())
             .chain(self.kept_for_broken_files());
         let needed = oldest.min().unwrap_or(self.done_through.next());
         if self.may_release && !self.failed && needed.0 > self.checkpoint.journal_from {

@@ -9,7 +9,6 @@ use seam_wire::SegmentId;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 #[derive(Default)]
@@ -91,9 +90,7 @@ impl FileLoop {
         let mut tasks = std::mem::take(&mut self.taken);
         tasks.extend(self.queue.try_iter());
         for task in &tasks {
-            if let FileTask::Forget { segment, .. } = task
-                && !self.folder.stopping.load(Ordering::Relaxed)
-            {
+            if let FileTask::Forget { segment, .. } = task {
                 self.delete(*segment);
             } else if let FileTask::Stop = task {
                 self.journal.fail("the disk is full at the stop".to_owned());

@@ -14,6 +14,7 @@ mod bucket;
 mod certificates;
 mod compaction;
 mod credentials;
+mod deletions;
 mod disk_space;
 mod docs;
 mod erasure;

@@ -111,6 +111,7 @@ situations! {
     InventoryPaged WithFaults "an inventory takes several pages",
     FillFailed WithFaults "a fill fails",
     FillInterrupted WithFaults "a node crashes with a partial copy",
+    DeletionInterrupted WithFaults "a node crashes with a file in its trash",
     TrimDuringFill WithFaults "retention deletes a segment that is being filled",
     DeletionDuringFill WithFaults "a topic is deleted during a fill",
     LeaderLostDuringFill WithFaults "metad loses its leader during a fill",

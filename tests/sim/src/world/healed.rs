@@ -6,7 +6,7 @@ use super::coverage::Situation;
 use super::files::{digest_on, sealed_offsets, segments_on, sound_batches};
 use super::process::id_of;
 use super::servers::node_dir;
-use seam_journal::Disk;
+use seam_journal::{Disk, Trash};
 use seam_wire::meta::SegmentView;
 use std::collections::BTreeMap;
 
@@ -82,7 +82,8 @@ impl World {
         ))
     }
 
-    /// Finds a partial copy or a spare. After an accepted loss only an operator deletes spares.
+    /// Finds a partial copy, a file in the trash, or a spare. After an accepted loss only an
+    /// operator deletes spares.
     fn find_leftover(&self, n: u8) -> Option<String> {
         let (node, names) = (id_of(n), node_dir(n, "segments").list().unwrap_or_default());
         let is_needless = |id: &_| {
@@ -94,7 +95,8 @@ impl World {
             .into_iter()
             .find(is_needless)
             .map(segd::store::file_name);
-        let name = spare.or(names.into_iter().find(|name| name.ends_with(".part")))?;
+        let is_temporary = |name: &String| name.ends_with(".part") || Trash::is_its_name(name);
+        let name = spare.or(names.into_iter().find(is_temporary))?;
         Some(format!("{node} still has the file {name}"))
     }
 

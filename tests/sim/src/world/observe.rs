@@ -5,7 +5,7 @@ use super::World;
 use super::coverage::Situation;
 use super::process::Proc;
 use metad_core::{Command, Outcome, RollBy};
-use seam_journal::Disk;
+use seam_journal::{Disk, Trash};
 use seam_wire::meta::{BeginRight, MetaItem, NodeState, SegmentState, SegmentView};
 use seam_wire::msg::Peer;
 use seam_wire::topic::AckMode;
@@ -134,6 +134,10 @@ impl World {
         self.reached(
             Situation::FillInterrupted,
             names.iter().any(|name| name.ends_with(".part")),
+        );
+        self.reached(
+            Situation::DeletionInterrupted,
+            names.iter().any(|name| Trash::is_its_name(name)),
         );
         for view in self.own_segments(n) {
             let Some(primary) = self.primary_of(&view) else {
