@@ -28,7 +28,7 @@ LEAD_S = 0.25
 RATE = Option(25, "how many MiB it writes each second")
 
 
-@benchmark(minutes=18, runs=1, mib_per_s=RATE,
+@benchmark(minutes=20, runs=1, mib_per_s=RATE,
            count=Option(10, "how many rolls with a deletion it measures"),
            bucket=Option(("off", "on"), "whether it uploads to a folder on the same disk",
                          choices=("off", "on")))
@@ -88,13 +88,14 @@ def write_rolls(mib_per_s, count, bucket, window_s):
     return load, starts[-count:], syncs
 
 
-@benchmark(minutes=5, mib_per_s=RATE)
+@benchmark(minutes=7, mib_per_s=RATE)
 def lagging_reader(mib_per_s):
     """What a reader pays that is a second or a minute behind a busy writer.
 
     The reader takes the records up to the end that it found at its start. The servers' CPU time
-    excludes what the writer alone costs in as long a time."""
-    with Cluster(SIZES, settings=ETHERNET) as cluster:
+    excludes what the writer alone costs in as long a time. The scrub is off, because its reads
+    would count as the reader's."""
+    with Cluster(SIZES, settings=[*ETHERNET, "segd.limits.scrub_period_ms=0"]) as cluster:
         cluster.seam(f"topic create {TOPIC}")
         servers = cluster.processes("segd") + cluster.processes("router")
         with steady_load(mib_per_s):
