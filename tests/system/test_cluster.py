@@ -3,8 +3,9 @@
 import pytest
 
 from .cluster_tests import cluster_tests
+from .support.paths import PROGRAMS
 
 
 @pytest.mark.parametrize("test", cluster_tests("cluster"))
 def test_cluster(test):
-    test.run()
+    test.run(SEAM_PROGRAMS=PROGRAMS)
