@@ -45,7 +45,13 @@ use seam_wire::topic::TopicConfig;
 use seam_wire::{Incarnation, NodeId, RangeId, TraceContext};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use tokio::sync::Semaphore;
 use tonic::{Code, Request, Status};
+
+/// The most reports that are under way at once. A connection carries 256 calls, and the session
+/// must never wait for one of those. A busy leader also ends a connection on which hundreds of
+/// calls have timed out before it has read them.
+const MAX_REPORTS: usize = 64;
 
 /// A client of the metadata cluster. Clones share the connections and the known leader.
 #[derive(Clone)]
@@ -54,6 +60,8 @@ pub struct MetaClient {
     config: MetaClientConfig,
     /// The client in whose name a router makes admin calls.
     forwards_for: Option<Principal>,
+    /// Holds a permit for each further report that may be under way.
+    report_turns: Arc<Semaphore>,
 }
 
 fn metadata(channel: Channel) -> MetadataClient<Channel> {
@@ -106,6 +114,7 @@ impl MetaClient {
             members,
             config,
             forwards_for: None,
+            report_turns: Arc::new(Semaphore::new(MAX_REPORTS)),
         })
     }
 
@@ -203,7 +212,8 @@ impl MetaClient {
     }
 
     /// Sends a node's report to the leader, under `trace` if given and else under the current span.
-    /// If the answer's `done` is false, the node must send the report again later.
+    /// If the answer's `done` is false, the node must send the report again later. Many reports at
+    /// once wait their turn, in order.
     pub async fn report(
         &self,
         node: NodeId,
@@ -211,6 +221,7 @@ impl MetaClient {
         report: &Report,
         trace: Option<TraceContext>,
     ) -> Result<rpc::ReportResponse, MetaError> {
+        let _turn = self.report_turns.acquire().await;
         let body = report.encode(self.cluster().form());
         let request = rpc::ReportRequest {
             node_id: node.0,

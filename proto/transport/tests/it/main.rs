@@ -7,6 +7,7 @@ mod greeting;
 mod grpc;
 mod leases;
 mod quic;
+mod reports;
 mod rotation;
 mod runner;
 mod sender;
