@@ -244,7 +244,9 @@ impl AdminService {
                 let guard = self.lock_for(caller).await?;
                 let mut health = cluster_health(&guard);
                 drop(guard);
-                health.router_cuts = self.check_ins.cuts(Instant::now(), &health.nodes);
+                let cuts = |kind| self.check_ins.cuts(Instant::now(), &health.nodes, kind);
+                health.router_cuts = cuts(|it| &it.cuts);
+                health.bulk_cuts = cuts(|it| &it.bulk_cuts);
                 health.routers = self.check_ins.loads(Instant::now());
                 answer_to::<request::Health>(&health)
             }

@@ -55,14 +55,20 @@ impl CheckIns {
         valid.filter_map(|(_, it)| it.load.clone()).collect()
     }
 
-    /// Returns the reported cuts. A node that the leader does not hear either is no router's fault.
-    pub fn cuts(&self, now: Instant, nodes: &[NodeInfo]) -> Vec<RouterCut> {
+    /// Returns the reported cuts of one `kind`. A node that the leader does not hear either is no
+    /// router's fault.
+    pub fn cuts(
+        &self,
+        now: Instant,
+        nodes: &[NodeInfo],
+        kind: fn(&CheckIn) -> &[RouterCut],
+    ) -> Vec<RouterCut> {
         let runs = |node: &&NodeInfo| !matches!(node.state, NodeStatus::Dead | NodeStatus::Silent);
         let running = BTreeSet::from_iter(nodes.iter().filter(runs).map(|node| &node.name));
         let all = self.0.lock();
         let valid = all.values().filter(|(at, _)| now < *at + VALID_FOR);
         let cuts = valid
-            .flat_map(|(_, it)| &it.cuts)
+            .flat_map(|(_, it)| kind(it))
             .filter(|cut| match &cut.from {
                 CutFrom::Node(name) => running.contains(name),
                 CutFrom::Metad | CutFrom::Router(_) => true,
@@ -92,7 +98,7 @@ fn a_check_in_counts_for_a_while_and_blames_no_router_for_a_dead_node() {
     };
     all.exchange(start, check_in("one", &cuts));
     for (now, count) in [(start + VALID_FOR / 2, 1), (start + VALID_FOR, 0)] {
-        assert_eq!(all.cuts(now, &nodes), cuts[..count]);
+        assert_eq!(all.cuts(now, &nodes, |it| &it.cuts), cuts[..count]);
         assert_eq!(all.exchange(now, check_in("two", &[])).len(), count);
     }
 }

@@ -166,6 +166,7 @@ pub fn cluster_health(guard: &EngineGuard<'_>) -> ClusterHealth {
         zone_dependent: meta.zone_dependent_topics(),
         removed_nodes: meta.removed_nodes().map(|id| id.to_string()).collect(),
         router_cuts: Vec::new(),
+        bulk_cuts: Vec::new(),
         routers: Vec::new(),
         bucket: planner.bucket_health(now, meta),
     }

@@ -8,11 +8,13 @@ use router_service::{Router, Setup};
 use seam_service::metrics::{MetricsServer, Registry, serve_health};
 use seam_service::ready::Readiness;
 use seam_transport::Role;
+use seam_transport::bulk;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
 use seam_transport::quic::{self, Acceptor, Dialer, Greeter, QuicConfig};
 use seam_transport::tls::{CertWatch, TlsMaterial};
 use seam_wire::meta::MetaUpdate;
+use seam_work::{BackgroundRuntime, Runtimes};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +31,7 @@ pub struct Server {
     metrics: MetricsServer,
     kafka_addr: Option<SocketAddr>,
     kafka_connections: Option<Connections>,
+    _background: BackgroundRuntime,
 }
 
 impl Server {
@@ -116,6 +119,7 @@ impl Server {
             })
         };
         let tail_quic = quic.with_independent_streams(limits.tail_window_bytes);
+        let (runtimes, _background) = Runtimes::start()?;
         let setup = Setup {
             name: config.name.clone(),
             zone: config.zone.clone(),
@@ -124,6 +128,12 @@ impl Server {
             registration: config.registration(),
             dialer: dialer(Role::Segd, quic)?,
             tail_dialer: dialer(Role::Segd, &tail_quic)?,
+            bulk_dialer: bulk::Dialer {
+                cluster: cluster.clone(),
+                tls: tls.clone(),
+                config: tail_quic,
+            },
+            runtimes,
             open_timeout: quic.open_timeout(),
         };
         let router = Router::new(setup, &registry);
@@ -169,6 +179,7 @@ impl Server {
             metrics,
             kafka_addr: config.kafka.as_ref().map(|section| section.listen),
             kafka_connections,
+            _background,
         })
     }
 

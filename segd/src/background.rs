@@ -1,5 +1,5 @@
 //! Shares the node's [`Pace`] between the node loop, which times the appends, and the tasks that
-//! do background work.
+//! do background work. Those tasks have a runtime of their own.
 
 use parking_lot::Mutex;
 use seam_transport::clock::Clock;
@@ -7,19 +7,22 @@ use segd_core::io::{Token, Write};
 use segd_core::pace::{Ceilings, JournalUse, Lane, Pace};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::Handle;
 
 /// A handle of the pace. Its clones share one rate.
 #[derive(Clone)]
 pub struct Background {
     pace: Arc<Mutex<Pace>>,
     clock: Clock,
+    pub runtime: Handle,
 }
 
 impl Background {
-    pub fn new(ceilings: Ceilings) -> Self {
+    pub fn new(ceilings: Ceilings, runtime: Handle) -> Self {
         Background {
             pace: Arc::new(Mutex::new(Pace::new(ceilings))),
             clock: Clock::new(),
+            runtime,
         }
     }
 

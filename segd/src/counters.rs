@@ -23,6 +23,8 @@ seam_service::metric_struct! {
         pub busy_percent: Gauge,
         /// Bytes of records journaled, as a primary or as a follower
         pub stored_bytes: Counter,
+        /// Requests of fills that used QUIC, because their source's TCP port was unreachable
+        pub fill_fallbacks: Counter,
         /// Tails ended with an error
         pub tail_errors: Counter,
         /// Tails ended because retention deleted their records

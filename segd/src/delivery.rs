@@ -15,6 +15,7 @@ use seam_wire::frame::{EncodedFrame, Frame};
 use seam_wire::msg::FromSegd;
 use seam_wire::{Offset, SegmentId, TraceContext, WireError};
 use segd_core::pace::Lane;
+use segd_core::tail_mode::ModeAdvisor;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,6 +56,7 @@ pub enum Records<'a> {
 pub struct Delivery<'a> {
     pub segment: SegmentId,
     pub records: Records<'a>,
+    pub advisor: ModeAdvisor,
     pub credit: &'a Credit,
     pub shares: &'a TailShares,
     pub shared: &'a StreamContext,
@@ -90,6 +92,9 @@ impl Delivery<'_> {
         let (bytes, counters) = (payload.len(), &*self.shared.counters);
         counters.tail_bytes.inc_by(bytes as u64);
         self.credit.spend(bytes);
+        if is_old {
+            self.advisor.on_uncached(bytes);
+        }
         let records = Frame::new(FromSegd::Records { next }).segment(self.segment);
         let records = records.payload(payload).trace(trace);
         // A read of the file has checked its batches, and one of the cache has not.
@@ -119,6 +124,14 @@ impl Delivery<'_> {
             };
             let head = Bytes::new();
             unsent = EncodedFrame { head, payload };
+        }
+    }
+
+    /// Tells the router if the other mode suits the tail now. See [`ModeAdvisor::suggest`].
+    pub async fn suggest_mode(&mut self, writer: &mut FrameWriter, is_at_end: bool) {
+        if let Some(mode) = self.advisor.suggest(is_at_end) {
+            let frame = Frame::new(FromSegd::SuggestMode { mode }).segment(self.segment);
+            let _ = writer.write(&frame).await; // This fails only if the router has left.
         }
     }
 

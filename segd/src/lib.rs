@@ -7,7 +7,8 @@
 pub mod appends;
 pub mod background;
 pub mod bucket;
-pub mod cluster_clock;
+pub mod bulk;
+mod cluster_clock;
 pub mod completions;
 pub mod config;
 pub mod counters;

@@ -112,7 +112,8 @@ async fn serve_node(connection: Connection, node: NodeId, shared: StreamContext)
     };
     let fetches = async {
         while let Ok((send, recv)) = connection.accept_bi().await {
-            seam_work::spawn(Fills::serve(node, send, recv, shared.clone()));
+            let (writer, reader) = (FrameWriter::new(send), FrameReader::new(recv));
+            seam_work::spawn(Fills::serve(node, writer, reader, shared.clone()));
         }
     };
     tokio::join!(messages, fetches);
@@ -121,7 +122,7 @@ async fn serve_node(connection: Connection, node: NodeId, shared: StreamContext)
 
 /// Finds the node id among a certificate's names, the only trusted source of a peer's identity.
 /// Returns `None` unless they name exactly one node.
-fn node_of(principal: &Principal) -> Option<NodeId> {
+pub fn node_of(principal: &Principal) -> Option<NodeId> {
     let names = principal.names.iter();
     let mut ids = names.filter_map(|name| name.strip_prefix("segd-")?.parse::<u32>().ok());
     let id = ids.next()?;
@@ -164,20 +165,9 @@ async fn router_stream(
             ToSegd::AppendOpen => {
                 appends::serve(frame.segment, frame.form, send, reader, shared).await
             }
-            ToSegd::TailOpen {
-                from,
-                until,
-                credit_bytes,
-            } => {
-                let request = tails::TailRequest {
-                    segment: frame.segment,
-                    range: frame.range,
-                    form: frame.form,
-                    from,
-                    until,
-                    credit_bytes,
-                };
-                tails::serve(request, send, reader, shares, shared).await;
+            ToSegd::TailOpen { .. } => {
+                let request = tails::TailRequest::of(&frame).expect("the frame opens a tail");
+                tails::serve(request, FrameWriter::new(send), reader, shares, shared).await;
             }
             ToSegd::Committed => tails::committed(frame.segment, frame.form, send, shared).await,
             ToSegd::Ping => answer_ping(frame.form, send, &shared).await,

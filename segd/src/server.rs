@@ -6,7 +6,7 @@ use crate::completions::Completions;
 use crate::config::SegdConfig;
 use crate::counters::NodeMetrics;
 use crate::data_dir::{self, DataDir};
-use crate::fill::Fills;
+use crate::fill::{Fills, NodeDialers};
 use crate::health::NodeHealth;
 use crate::links::PeerLinks;
 use crate::listen::{StreamContext, accept_loop};
@@ -21,13 +21,14 @@ use anyhow::Context;
 use seam_service::memory_limit::MemoryLimit;
 use seam_service::metrics::{MetricsServer, Registry, serve_health};
 use seam_service::ready::Readiness;
-use seam_transport::Role;
 use seam_transport::clock::Clock;
 use seam_transport::meta_client::MetaClient;
 use seam_transport::quic::{self, Acceptor, Dialer, Greeter};
 use seam_transport::runner::Runner;
 use seam_transport::tls::{CertWatch, TlsMaterial};
+use seam_transport::{Role, bulk};
 use seam_wire::{NodeId, SegmentId};
+use seam_work::{BackgroundRuntime, Runtimes};
 use segd_bucket::ObjectStore;
 use segd_core::io::Input;
 use segd_core::node::{Node, NodeSettings};
@@ -60,6 +61,7 @@ pub struct Server {
     endpoint: quic::Endpoint,
     /// Keeps the HTTP server for `/metrics`, `/status` and `/healthz` running.
     _metrics: MetricsServer,
+    _background: BackgroundRuntime,
 }
 
 impl Server {
@@ -127,7 +129,8 @@ impl Server {
         }
         let events = inbox.internal.clone();
         store.on_copy_changed(move |segment| drop(events.send(NodeEvent::CopyChanged(segment))));
-        let background = Background::new(config.limits.ceilings());
+        let (runtimes, _background) = Runtimes::start()?;
+        let background = Background::new(config.limits.ceilings(), runtimes.background.clone());
         let scrub = crate::store::scrub(
             Arc::clone(&store),
             config.limits.clone(),
@@ -149,9 +152,18 @@ impl Server {
         };
         let parts = (&client, &store, &inbox);
         let bucket = Bucket::open(&config, objects, parts, &background, &registry)?;
+        let sources = NodeDialers {
+            bulk: bulk::Dialer {
+                cluster: cluster.clone(),
+                tls: tls.clone(),
+                config: config.quic.clone(),
+            },
+            quic: nodes.clone(),
+            foreground: runtimes.foreground,
+        };
         let fills = Fills::new(
             &config,
-            &nodes,
+            sources,
             &store,
             &inbox,
             &counters,
@@ -219,15 +231,27 @@ impl Server {
         registry.show_handshakes(acceptor.failures());
         registry.show_udp();
         let greeter = Greeter::new(cluster, &acceptor, handshake_timeout);
+        let bulk_port = crate::bulk::listen(
+            endpoint.local_addr()?,
+            tls,
+            greeter.clone(),
+            config.quic,
+            shared.clone(),
+        );
         store.begin().context("cannot clear the clean-stop mark")?;
         let node_loop = tokio::spawn(node_loop.run(stop.clone()));
         let (refuse, refusal) = oneshot::channel();
         let mut tasks = JoinSet::new();
-        tasks.spawn(seam_work::task(scrub));
-        tasks.spawn(seam_work::task(Arc::clone(&fills).run_verifications()));
-        tasks.spawn(seam_work::task(Arc::clone(&fills).run_builds()));
+        for task in [
+            seam_work::task(scrub),
+            seam_work::task(Arc::clone(&fills).run_verifications()),
+            seam_work::task(Arc::clone(&fills).run_builds()),
+            seam_work::task(fills.run()),
+            seam_work::task(bulk_port),
+        ] {
+            tasks.spawn_on(task, &runtimes.background);
+        }
         tasks.spawn(seam_work::task(space));
-        tasks.spawn(seam_work::task(fills.run()));
         tasks.spawn(seam_work::task(backups));
         tasks.spawn(seam_work::task(trim));
         if let Some(bucket) = bucket {
@@ -251,6 +275,7 @@ impl Server {
             store,
             endpoint,
             _metrics: metrics,
+            _background,
         })
     }
 

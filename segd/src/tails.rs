@@ -13,9 +13,10 @@ use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
 use seam_wire::message::Form;
-use seam_wire::msg::{Decision, FromSegd, ToSegd};
+use seam_wire::msg::{Decision, FromSegd, TailMode, ToSegd};
 use seam_wire::{Offset, RangeId, SegmentId};
 use segd_core::io::Input;
+use segd_core::tail_mode::ModeAdvisor;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -37,18 +38,44 @@ pub struct TailRequest {
     pub credit_bytes: Option<u64>,
     /// The form of the request, and so of the first answer.
     pub form: Form,
+    /// `None` if the router wants no suggestions of a mode.
+    pub mode: Option<TailMode>,
+}
+
+impl TailRequest {
+    /// Returns `None` unless `frame` opens a tail.
+    pub fn of(frame: &Frame<ToSegd>) -> Option<TailRequest> {
+        let ToSegd::TailOpen {
+            from,
+            until,
+            credit_bytes,
+            mode,
+        } = frame.msg
+        else {
+            return None;
+        };
+        Some(TailRequest {
+            segment: frame.segment,
+            range: frame.range,
+            form: frame.form,
+            from,
+            until,
+            credit_bytes,
+            mode,
+        })
+    }
 }
 
 /// Serves one tail (read stream) until it reaches `until` or the segment's end, fails, or the
 /// router leaves. At the segment's end it sends `End` with the successor, and on a failure `Error`.
 pub async fn serve(
     tail: TailRequest,
-    send: SendStream,
+    mut writer: FrameWriter,
     mut reader: FrameReader,
     shares: &TailShares,
     shared: StreamContext,
 ) {
-    let (stopped, mut writer) = (send.stopped(), FrameWriter::new(send));
+    let stopped = writer.stopped();
     shared.counters.tails.inc();
     let credit = Credit::new(tail.credit_bytes);
     // A write may be cut short here, but only if the router has left or sent a bad frame.
@@ -141,6 +168,7 @@ async fn follow_object(
     let mut delivery = Delivery {
         segment,
         records: Records::Object(reader),
+        advisor: ModeAdvisor::new(tail.mode, shared.limits.tail_chunk_bytes),
         credit,
         shares,
         shared,
@@ -151,6 +179,7 @@ async fn follow_object(
             Some(through) => next = through,
             None => return Ok(()),
         }
+        delivery.suggest_mode(writer, false).await;
     }
     if tail.until.is_none_or(|until| next < until) {
         send_end(writer, segment, decision).await;
@@ -206,6 +235,7 @@ async fn follow_log(
     let mut delivery = Delivery {
         segment,
         records: Records::Log(&log),
+        advisor: ModeAdvisor::new(tail.mode, shared.limits.tail_chunk_bytes),
         credit,
         shares,
         shared,
@@ -227,6 +257,8 @@ async fn follow_log(
             if log.first_delivery() {
                 shared.inbox.push(Input::Delivered { segment });
             }
+            let is_at_end = next >= bounds.committed && bounds.decision.is_none();
+            delivery.suggest_mode(writer, is_at_end).await;
             continue;
         }
         if until.is_some_and(|until| next >= until) {
@@ -238,6 +270,9 @@ async fn follow_log(
             send_end(writer, segment, decision).await;
             return Ok(());
         }
+        delivery
+            .suggest_mode(writer, bounds.decision.is_none())
+            .await;
         let now = wait(&mut published, |p| *p != bounds).await?;
         check_serves(segment, Some(next), &now)?;
     }

@@ -67,6 +67,10 @@ spec:
       {{- end }}
       ports:
         - { name: metrics, containerPort: {{ include "seamlog.metricsPort" $tier }} }
+        {{- if eq $tier "segd" }}
+        - { name: quic, protocol: UDP, containerPort: 7001 }
+        - { name: bulk, protocol: TCP, containerPort: 7001 }
+        {{- end }}
       {{- if and (eq $tier "router") $canSleep }}
       # A router serves on until the Service has dropped it, or its clients would dial it again.
       lifecycle: { preStop: { sleep: { seconds: 5 } } }

@@ -3,6 +3,8 @@
 //! | modules | purpose |
 //! | --- | --- |
 //! | `quic`, `stream` | QUIC connections, and frames over their streams |
+//! | `bulk` | the connections of catch-up reads and fills, with the same frames over TCP |
+//! | `tcp` | mutual TLS for `bulk` and `grpc` |
 //! | `grpc`, `meta_client` | gRPC over mutual TLS, and the client of metad |
 //! | `tls`, `identity`, `crypto`, `handshake` | certificates, and who a peer is |
 //! | `handshake_slots` | the limit on peers that have not proved who they are |
@@ -21,6 +23,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod bulk;
 pub mod clock;
 pub mod cluster;
 pub mod config;
@@ -40,6 +43,8 @@ pub mod quic;
 pub mod runner;
 pub mod scram;
 pub mod stream;
+#[cfg(not(feature = "sim"))]
+mod tcp;
 pub mod telemetry;
 #[cfg_attr(feature = "sim", path = "memory/tls.rs")]
 pub mod tls;

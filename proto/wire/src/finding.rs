@@ -71,6 +71,7 @@ pub enum FindingCode {
     BucketPublic,
     CompactionOverdue,
     ManySegments,
+    BulkUnreachable,
     MemberBehind,
     NodeFilling,
     UnderReplicated,
@@ -107,7 +108,7 @@ impl FindingCode {
             | CompactionOverdue | MemberBehind | UnderReplicated | DiskLow | ClockWrong
             | RulesNotEnforced | AdminsMisconfigured | ZoneIndispensable | DiskFilling
             | BucketFailing | BucketReadOnly | BucketBehind | ObjectsDamaged | BucketPublic
-            | ManySegments | Waiting => Severity::Warning,
+            | ManySegments | BulkUnreachable | Waiting => Severity::Warning,
             NodeFilling | RepairDelayed | Verifying | NodeLeaving | SegmentsCrowded
             | InventoryPending | SingleCopy | MixedReleases | UpgradeUnfinished => Severity::Info,
         }

@@ -35,6 +35,9 @@ pub struct ClusterHealth {
     /// What routers do not reach although it runs, sorted.
     #[serde(default)]
     pub router_cuts: Vec<crate::routers::RouterCut>,
+    /// The nodes whose TCP port a router does not reach, sorted.
+    #[serde(default)]
+    pub bulk_cuts: Vec<crate::routers::RouterCut>,
     /// The loads of the running routers, by name. Empty below format level 4.
     #[serde(default)]
     pub routers: Vec<crate::routers::RouterLoad>,

@@ -187,6 +187,9 @@ pub enum ToSegd {
         /// The first credit, as for `TailCredit`; `None` for no limit. Needs format level 4.
         #[serde(default)]
         credit_bytes: Option<u64>,
+        /// Asks for `SuggestMode` when the other mode suits the tail. Release 0.3 ignores it.
+        #[serde(default)]
+        mode: Option<TailMode>,
     },
     /// The only frame of a query stream. Asks for the segment's committed end.
     Committed,
@@ -265,6 +268,18 @@ pub enum FromSegd {
     Producers { all: Option<Vec<ProducerState>> },
     /// Says four times a second that the tail waits for the bucket. Needs format level 4.
     Waiting,
+    /// Suggests that the router open the tail again in `mode`. The stream goes on meanwhile. Only a
+    /// tail that has named its mode gets this.
+    SuggestMode { mode: TailMode },
+}
+
+/// Whether a tail keeps up with the writers. That decides its connection and its threads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TailMode {
+    /// The tail uses QUIC and the threads of the appends, for a low latency.
+    Live,
+    /// The tail uses a bulk connection and the background threads, for a low cost.
+    CatchUp,
 }
 
 /// The write rate and roll latency that the old primary passes on, so that the new primary can

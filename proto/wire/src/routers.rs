@@ -161,6 +161,9 @@ pub struct CheckIn {
     /// Asks for the loads of all routers.
     #[serde(default)]
     pub wants_loads: bool,
+    /// The nodes whose TCP port this router does not reach, although they answer on QUIC.
+    #[serde(default)]
+    pub bulk_cuts: Vec<RouterCut>,
 }
 
 /// The answer to a [`CheckIn`].

@@ -194,7 +194,8 @@ proptest! {
         let (next, end, start) = (SegmentId(seq), Offset(!seq), maybe.map(Offset));
         check(&parts, ToSegd::AppendOpen);
         check(&parts, ToSegd::Append { seq });
-        check(&parts, ToSegd::TailOpen { from: start, until: None, credit_bytes: None });
+        let tail = ToSegd::TailOpen { from: start, until: None, credit_bytes: None, mode: None };
+        check(&parts, tail);
         check(&parts, ToSegd::Committed);
         check(&parts, FromSegd::Moved { next, start: end, accepted_through: maybe, primary: None });
         check(&parts, FromSegd::End { end, next });

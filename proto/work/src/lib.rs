@@ -5,6 +5,8 @@
 //! the current runtime, so a whole process runs repeatably on one thread and a simulated clock. The
 //! loop's code is the same in both: it does one turn (iteration) and says when it needs the next.
 
+#[cfg(feature = "background")]
+mod background;
 #[cfg(feature = "simulated")]
 pub mod simulated;
 mod tasks;
@@ -16,6 +18,8 @@ use simulated as runtime;
 #[cfg(not(feature = "simulated"))]
 use threads as runtime;
 
+#[cfg(feature = "background")]
+pub use background::{BackgroundRuntime, Runtimes};
 pub use runtime::{Bell, Worker};
 pub use tasks::{Blocking, Task, blocking, spawn, task};
 

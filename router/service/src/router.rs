@@ -21,10 +21,12 @@ use crate::transactions::TxnCoordinator;
 use futures::stream::{BoxStream, StreamExt};
 use seam_service::metrics::Registry;
 use seam_service::ready::Readiness;
+use seam_transport::bulk;
 use seam_transport::meta_client::MetaClient;
 use seam_transport::quic::Dialer;
 use seam_wire::meta::MetaUpdate;
 use seam_wire::routers::RouterRegistration;
+use seam_work::Runtimes;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -42,8 +44,11 @@ pub struct Setup {
     pub registration: Option<RouterRegistration>,
     /// Dials segd nodes for appends and queries.
     pub dialer: Dialer,
-    /// Dials segd nodes for tails.
+    /// Dials segd nodes for live tails.
     pub tail_dialer: Dialer,
+    /// Dials segd nodes for the tails that catch up.
+    pub bulk_dialer: bulk::Dialer,
+    pub runtimes: Runtimes,
     /// How long a request waits for a node to allow another stream.
     pub open_timeout: Duration,
 }
@@ -58,7 +63,13 @@ pub struct Router {
 impl Router {
     /// Creates a router that has no metadata yet, and shows its metrics in `registry`.
     pub fn new(setup: Setup, registry: &Registry) -> Arc<Router> {
-        let process = Arc::new(Process::new(setup.name, setup.zone, setup.limits, registry));
+        let process = Arc::new(Process::new(
+            setup.name,
+            setup.zone,
+            setup.limits,
+            setup.runtimes,
+            registry,
+        ));
         let tenants = Arc::new(Tenants::new(process.clone(), registry));
         let identity = setup.dialer.cluster.clone();
         let list = |own| {
@@ -71,7 +82,7 @@ impl Router {
                 stop,
             ))
         };
-        let connections = |dialer| NodeConnections::new(dialer, setup.open_timeout);
+        let connections = |dialer, bulk| NodeConnections::new(dialer, bulk, setup.open_timeout);
         let cluster = Arc::new(Cluster {
             identity: identity.clone(),
             metadata: MetadataCache::new(process.zone.clone()),
@@ -81,8 +92,8 @@ impl Router {
             awaited: Default::default(),
             metad: Default::default(),
             brokers: setup.registration.map(list),
-            nodes: connections(setup.dialer),
-            tail_nodes: connections(setup.tail_dialer),
+            nodes: connections(setup.dialer, None),
+            tail_nodes: connections(setup.tail_dialer, Some(setup.bulk_dialer)),
             process,
         });
         let service = Service {

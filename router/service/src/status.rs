@@ -20,6 +20,10 @@ pub fn refresh_gauges(cluster: &Cluster, ranges: &ActiveRanges) {
     let links = [cluster.nodes.status(), cluster.tail_nodes.status()];
     let connected = links.iter().flatten().filter(|link| link.connected);
     metrics.segd_connections.set(connected.count() as i64);
+    let bulk = links[1]
+        .iter()
+        .filter(|link| cluster.tail_nodes.has_bulk(link.id));
+    metrics.bulk_connections.set(bulk.count() as i64);
 }
 
 /// Returns the JSON document of `/status`.

@@ -32,6 +32,7 @@ pub mod replica;
 mod salvage;
 mod segment;
 pub mod table;
+pub mod tail_mode;
 pub use seam_wire::traps;
 
 /// Short constructors for unit tests.

@@ -39,7 +39,8 @@ impl Bucket {
     pub fn order(self: &Arc<Self>, BucketJob { id, task }: BucketJob) {
         let (bucket, mut jobs) = (Arc::clone(self), self.jobs.lock());
         let is_full = jobs.running.len() >= MAX_JOBS;
-        jobs.running.spawn(Box::pin(async move {
+        let is_bulk = matches!(task, BucketTask::Put { .. } | BucketTask::Check { .. });
+        let job = Box::pin(async move {
             let outcome = if is_full {
                 Err(JobError::Skipped("has too many jobs".to_owned()))
             } else {
@@ -50,7 +51,12 @@ impl Bucket {
                 JobError::Skipped(why) => JobResult::Skipped(why),
             });
             (id, result)
-        }));
+        });
+        // The other jobs are small, and some share the session's connection to metad.
+        match is_bulk {
+            true => jobs.running.spawn_on(job, &self.background.runtime),
+            false => jobs.running.spawn(job),
+        };
     }
 
     /// Aborts all jobs. Call it before each attempt to open a session.

@@ -25,8 +25,8 @@ pub struct SegdConfig {
     /// The node's name. It must be `segd-<id>` and match the name in the node's certificate.
     #[cfg_attr(feature = "schema", schemars(extend("derived" = "from the certificate")))]
     pub name: String,
-    /// The UDP address (`ip:port`) on which the node accepts QUIC connections from routers and
-    /// other nodes.
+    /// The address (`ip:port`) on which the node accepts routers and other nodes: by QUIC on UDP,
+    /// and for catch-up reads and repairs on TCP.
     #[serde(default = "default_listen")]
     pub listen: SocketAddr,
     /// The address that other processes dial: `host:port`, or a bare host or IP, which gets the

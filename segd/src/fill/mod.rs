@@ -13,6 +13,7 @@ mod source;
 mod verify;
 
 pub use copy::FillFacts;
+pub use links::NodeDialers;
 
 use crate::background::Background;
 use crate::bucket::Bucket;
@@ -23,7 +24,6 @@ use crate::store::Store;
 use links::SourceLinks;
 use parking_lot::Mutex;
 use seam_transport::clock::Clock;
-use seam_transport::quic::Dialer;
 use seam_wire::copies::{Fill, Inventory};
 use seam_wire::{NodeId, SegmentId};
 use segd_core::fill::FillQueue;
@@ -53,7 +53,7 @@ pub struct Fills {
     builds: Mutex<build::Builds>,
     /// Wakes [`Fills::run_builds`].
     build_ordered: Notify,
-    links: SourceLinks,
+    links: Arc<SourceLinks>,
     bucket: Option<Arc<Bucket>>,
     /// metad has accepted this disk. Before that, its data may be another cluster's (invariant H7).
     is_admitted: AtomicBool,
@@ -68,7 +68,7 @@ const WARNING_PAUSE_US: u64 = 10_000_000;
 impl Fills {
     pub fn new(
         config: &crate::SegdConfig,
-        nodes: &Dialer,
+        nodes: NodeDialers,
         store: &Arc<Store>,
         inbox: &Inbox,
         counters: &Arc<NodeMetrics>,
@@ -91,7 +91,7 @@ impl Fills {
             builds: Mutex::default(),
             build_ordered: Notify::new(),
             is_admitted: AtomicBool::new(false),
-            links: SourceLinks::new(nodes.clone(), timeout),
+            links: SourceLinks::new(nodes, timeout, Arc::clone(counters)),
             bucket,
             background: background.clone(),
             last_warning: Mutex::default(),

@@ -6,7 +6,6 @@
 use super::Fills;
 use crate::listen::StreamContext;
 use crate::store::{ReadError, Store};
-use seam_transport::quic::{RecvStream, SendStream};
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::fetch::{Fetch, Fetched, Wanted};
 use seam_wire::frame::Frame;
@@ -20,8 +19,12 @@ impl Fills {
     /// Answers the one request on a stream that the node `from` opened. A request for batches waits
     /// for the ceiling, and gets one step's worth at most, or a single batch. A failed read
     /// becomes a retryable [`Fetched::Error`].
-    pub async fn serve(from: NodeId, send: SendStream, recv: RecvStream, shared: StreamContext) {
-        let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
+    pub async fn serve(
+        from: NodeId,
+        mut writer: FrameWriter,
+        mut reader: FrameReader,
+        shared: StreamContext,
+    ) {
         let mut request = match reader.read::<Fetch>().await {
             Ok(Some(request)) => request,
             Ok(None) => return,

@@ -6,7 +6,7 @@ use super::file_reader::ReadError;
 use super::folder::{FileKind, Folder, file_name, is_shortage, lasting};
 use super::footer::Layout;
 use crate::entry::RawEnvelope;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use parking_lot::Mutex;
 use seam_journal::{DiskFile, FileStamp};
 use seam_wire::msg::Decision;
@@ -14,6 +14,7 @@ use seam_wire::{Offset, RangeId, SegmentId, TopicId, TraceContext};
 use segd_core::io::{ClosedCopy, StoredCopy};
 use std::collections::VecDeque;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -295,37 +296,38 @@ impl LogState {
         }
     }
 
-    pub fn cached(&self, from: Offset, until: Option<Offset>, max_bytes: usize) -> Option<Batches> {
-        let (first, _, _) = self.cache.front()?;
-        if from < *first {
-            return None;
-        }
+    /// Returns the cached batches from the one that contains `from`. They end at or below `until`,
+    /// and unless there is only one, they have at most `max_bytes`.
+    pub fn cached(&self, from: Offset, until: Option<Offset>, max_bytes: usize) -> Option<Pieces> {
+        self.first_cached().filter(|first| *first <= from)?;
         let at = self.cache.partition_point(|(_, next, _)| *next <= from);
-        let (base, mut end, batch) = self.cache.get(at)?.clone();
-        if until.is_some_and(|until| end > until) {
-            return None;
-        }
-        let fits = |total: usize, next: Offset| {
-            total <= max_bytes && until.is_none_or(|until| next <= until)
-        };
-        let mut total = batch.len();
-        let mut count = 1;
-        for (_, next, more) in self.cache.iter().skip(at + 1) {
-            if !fits(total + more.len(), *next) {
+        let (base, ..) = *self.cache.get(at)?;
+        let (mut found, mut bytes) = (Pieces(base..base, Vec::new()), 0);
+        for (_, next, batch) in self.cache.range(at..) {
+            bytes += batch.len();
+            let is_full = bytes > max_bytes && !found.1.is_empty();
+            if is_full || until.is_some_and(|until| *next > until) {
                 break;
             }
-            total += more.len();
-            end = *next;
-            count += 1;
+            found.0.end = *next;
+            found.1.push(batch.clone());
         }
-        if count == 1 {
-            return Some((base, end, batch));
-        }
-        let mut payload = BytesMut::with_capacity(total);
-        for (_, _, batch) in self.cache.range(at..at + count) {
-            payload.extend_from_slice(batch);
-        }
-        Some((base, end, payload.freeze()))
+        (!found.1.is_empty()).then_some(found)
+    }
+}
+
+/// Consecutive batches and their offsets. A reader copies them only after it has released the log's
+/// lock, because the node loop must not wait for a background thread.
+pub(super) struct Pieces(Range<Offset>, Vec<Bytes>);
+
+impl Pieces {
+    pub fn join(self) -> Batches {
+        let Pieces(offsets, batches) = self;
+        let payload = match &batches[..] {
+            [only] => only.clone(),
+            several => several.concat().into(),
+        };
+        (offsets.start, offsets.end, payload)
     }
 }
 

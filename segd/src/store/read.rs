@@ -5,7 +5,7 @@
 use super::file_reader::{FileReader, ReadError};
 use super::folder::file_name;
 use super::footer::{self, Layout, Summary};
-use super::log::{Batches, SegmentLog};
+use super::log::{Batches, Pieces, SegmentLog};
 use super::time_index::{Stretches, look_up};
 use crate::entry::Content;
 use seam_journal::DiskFile;
@@ -59,10 +59,11 @@ impl SegmentLog {
     ) -> Result<Option<Batches>, ReadError> {
         let mut state = self.state.lock();
         self.note_use(&mut state, 0);
-        if let Some(found) = state.cached(from, until, max_bytes) {
-            return Ok(Some(found));
-        }
+        let cached = state.cached(from, until, max_bytes);
         drop(state);
+        if let Some(cached) = cached {
+            return Ok(Some(cached.join()));
+        }
         let found = match self.open()? {
             Some(open) => self.read_file(&open, from, until, max_bytes)?,
             None => None,
@@ -74,9 +75,9 @@ impl SegmentLog {
             .first_cached()
             .map(|first| first.max(from))
             .filter(is_better);
-        Ok(first
-            .and_then(|first| state.cached(first, until, max_bytes))
-            .or(found))
+        let cached = first.and_then(|first| state.cached(first, until, max_bytes));
+        drop(state);
+        Ok(cached.map(Pieces::join).or(found))
     }
 
     fn read_file(

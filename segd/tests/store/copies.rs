@@ -455,7 +455,7 @@ fn the_scrub_keeps_its_period_and_finds_rot_in_an_open_replica() {
         ..limits()
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let background = segd::background::Background::new(limits.ceilings());
+    let background = segd::background::Background::new(limits.ceilings(), runtime.handle().clone());
     runtime.spawn(segd::store::scrub(
         Arc::clone(&rig.store),
         limits,
@@ -482,7 +482,7 @@ fn the_scrub_of_a_small_node_stores_its_position_before_it_waits_for_days() {
         ..limits()
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let background = segd::background::Background::new(limits.ceilings());
+    let background = segd::background::Background::new(limits.ceilings(), runtime.handle().clone());
     runtime.spawn(segd::store::scrub(
         Arc::clone(&rig.store),
         limits,

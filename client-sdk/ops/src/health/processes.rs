@@ -6,6 +6,7 @@ use seam_wire::finding::FindingCode::{self, *};
 use seam_wire::units::count;
 use seamlog::HealthState::{Healing, Healthy, NeedsOperator};
 use seamlog::{CutFrom, NodeInfo, NodeStatus, RouterCut};
+use std::collections::BTreeSet;
 
 impl Survey {
     pub(super) fn process_findings(&self) -> Vec<Finding> {
@@ -21,6 +22,7 @@ impl Survey {
         found.extend(self.routers.iter().filter_map(|it| of_peer(it, RouterDown)));
         let by_router = self.router_cuts.chunk_by(|a, b| a.router == b.router);
         found.extend(by_router.map(of_cuts));
+        found.extend(self.bulk_finding());
         match &self.unknown {
             Some(why) if self.is_refused => {
                 let remedy = "use a client with that permission; see docs/operating/access.md";
@@ -51,6 +53,28 @@ impl Survey {
             found.push(finding.making(NeedsOperator, "no node reaches its address"));
         }
         found
+    }
+
+    /// Names the nodes whose TCP port a router does not reach. During an upgrade a node may have no
+    /// such port yet, so only those of the router's release count.
+    fn bulk_finding(&self) -> Option<Finding> {
+        let (mut routers, mut nodes) = (BTreeSet::new(), BTreeSet::new());
+        for RouterCut { router, from } in &self.bulk_cuts {
+            if let CutFrom::Node(node) = from
+                && self.releases.version(node) == self.releases.version(router)
+            {
+                routers.insert(router.clone());
+                nodes.insert(node.clone());
+            }
+        }
+        let [routers, nodes] = [routers, nodes].map(Vec::from_iter);
+        let summary = format!(
+            "the TCP port of {} is closed to {}, so catch-up reads cost more and slow the writers",
+            nodes.join(", "),
+            routers.join(", ")
+        );
+        let remedy = "let routers and nodes reach each node's `listen` port by TCP too";
+        (!nodes.is_empty()).then(|| Finding::new(BulkUnreachable, summary, remedy).about(nodes))
     }
 }
 

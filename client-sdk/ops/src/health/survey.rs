@@ -40,6 +40,8 @@ pub struct Survey {
     pub router_loads: Vec<RouterLoad>,
     /// What routers do not reach although it runs, sorted. Empty if `unknown` is set.
     pub router_cuts: Vec<RouterCut>,
+    /// The nodes whose TCP port a router does not reach, sorted. It leaves `state` alone.
+    pub bulk_cuts: Vec<RouterCut>,
     /// `None` if `unknown` is set.
     pub nodes: Option<Vec<NodeInfo>>,
     /// Only the ranges that are stuck or under-replicated. Empty if `unknown` is set.
@@ -171,6 +173,7 @@ impl Survey {
         self.bucket = health.bucket;
         self.router_loads = health.routers;
         self.router_cuts = health.router_cuts;
+        self.bulk_cuts = health.bulk_cuts;
         self.unknown_nodes = health.unknown_nodes;
     }
 

@@ -57,6 +57,33 @@ fn a_router_that_is_cut_off_gets_one_finding_and_needs_an_operator() {
 }
 
 #[test]
+fn closed_tcp_ports_share_one_finding_and_leave_the_cluster_healthy() {
+    use seamlog::{CutFrom, RouterCut};
+    let mut health = ClusterHealth::default();
+    health.copies.state = HealthState::Healthy;
+    health.nodes = cluster(Live).nodes;
+    health
+        .nodes
+        .iter_mut()
+        .for_each(|it| it.space.full_in_s = None);
+    for (router, node) in [
+        ("router-1", "segd-2"),
+        ("router-2", "segd-1"),
+        ("router-2", "segd-2"),
+    ] {
+        let from = CutFrom::Node(node.into());
+        health.bulk_cuts.push(RouterCut {
+            router: router.into(),
+            from,
+        });
+    }
+    let found = survey(health);
+    assert_eq!(found.state, HealthState::Healthy);
+    assert_eq!(outline(&found), ["warning bulk-unreachable"]);
+    assert_eq!(found.findings[0].subjects, ["segd-1", "segd-2"]);
+}
+
+#[test]
 fn a_dead_node_stands_first_with_its_consequences_and_their_severity() {
     let mut health = cluster(Dead);
     health.waits.push(Wait {

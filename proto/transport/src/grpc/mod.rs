@@ -4,14 +4,10 @@
 //! Generated clients and servers decode at most 4 MiB by default. Set
 //! `.max_decoding_message_size(MAX_MESSAGE_BYTES)` on both sides.
 
-#[cfg(all(feature = "grpc-server", not(feature = "sim")))]
-mod accept;
 #[cfg(not(feature = "sim"))]
 mod client;
 mod config;
 mod error;
-#[cfg(not(feature = "sim"))]
-mod guarded;
 #[cfg(feature = "sim")]
 mod memory;
 mod peer;

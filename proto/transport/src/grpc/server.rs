@@ -1,22 +1,22 @@
 //! Serves tonic routes to peers with a verified certificate.
 
-use super::accept::accept_loop;
-use super::{GrpcConfig, GrpcError};
+use super::{GrpcConfig, GrpcError, Peer};
 use crate::handshake::HandshakeFailures;
 use crate::net::TcpListener;
 use crate::pool::Pool;
+use crate::tcp::{TlsListener, VerifiedConnection};
 use crate::tls::TlsMaterial;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
+use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
 use tonic::transport::Server;
+use tonic::transport::server::Connected;
 
-/// The most verified connections that may wait for tonic.
-const BACKLOG: usize = 64;
 /// The most calls that run on one connection. Further ones wait at their sender.
 const MAX_CALLS: u32 = 256;
 /// The default of the most connections of one client principal.
@@ -24,12 +24,8 @@ const MAX_CLIENT_CONNECTIONS: usize = 4096;
 
 /// A bound listener that serves once `serve` is called.
 pub struct GrpcServer {
-    pub(super) listener: TcpListener,
-    pub(super) tls: TlsMaterial,
-    pub(super) config: GrpcConfig,
-    /// Has one place for each connection of a client. Those of services do not count.
-    pub(super) clients: Arc<Pool>,
-    failures: Arc<HandshakeFailures>,
+    listener: TlsListener,
+    config: GrpcConfig,
 }
 
 impl GrpcServer {
@@ -40,29 +36,32 @@ impl GrpcServer {
         config: GrpcConfig,
     ) -> Result<GrpcServer, GrpcError> {
         let bound = TcpListener::bind(addr).await;
-        Ok(GrpcServer {
-            listener: bound.map_err(|source| GrpcError::Bind { addr, source })?,
+        let listener = TlsListener {
+            protocol: "grpc",
+            socket: bound.map_err(|source| GrpcError::Bind { addr, source })?,
             tls: tls.clone(),
-            config,
+            timeout: Duration::from_millis(config.connect_timeout_ms),
             clients: Pool::new(MAX_CLIENT_CONNECTIONS),
             failures: Arc::default(),
-        })
+        };
+        Ok(GrpcServer { listener, config })
     }
 
     /// Lets each connection of a client take one place in `clients`, or be closed.
     #[must_use]
-    pub fn with_clients_in(self, clients: Arc<Pool>) -> GrpcServer {
-        GrpcServer { clients, ..self }
+    pub fn with_clients_in(mut self, clients: Arc<Pool>) -> GrpcServer {
+        self.listener.clients = clients;
+        self
     }
 
     /// Returns the bound address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.listener.local_addr()
+        self.listener.socket.local_addr()
     }
 
     /// Returns this listener's counter of failed TLS handshakes.
     pub fn failures(&self) -> Arc<HandshakeFailures> {
-        Arc::clone(&self.failures)
+        Arc::clone(&self.listener.failures)
     }
 
     /// Serves until `shutdown` completes. Running calls then get `drain_ms` to finish, and the rest
@@ -72,11 +71,10 @@ impl GrpcServer {
         routes: Routes,
         shutdown: impl Future<Output = ()>,
     ) -> Result<(), GrpcError> {
-        let config = self.config.clone();
+        let config = self.config;
         // Dropping `_kill` cuts all connections, however this function ends.
         let (_kill, killed) = watch::channel(());
-        let (sender, accepted) = mpsc::channel(BACKLOG);
-        seam_work::spawn(accept_loop(self, killed, sender));
+        let accepted = ReceiverStream::new(self.listener.start(killed)).map(io::Result::Ok);
 
         let (draining, drain) = oneshot::channel();
         let serving = Server::builder()
@@ -88,7 +86,7 @@ impl GrpcServer {
             // Many calls of a router can reach their deadline together.
             .http2_max_pending_accept_reset_streams(Some(MAX_CALLS as usize))
             .add_routes(routes)
-            .serve_with_incoming_shutdown(ReceiverStream::new(accepted), async move {
+            .serve_with_incoming_shutdown(accepted, async move {
                 shutdown.await;
                 let _ = draining.send(());
             });
@@ -103,5 +101,13 @@ impl GrpcServer {
             result = serving => Ok(result?),
             () = drained => Ok(()),
         }
+    }
+}
+
+impl Connected for VerifiedConnection {
+    type ConnectInfo = Peer;
+
+    fn connect_info(&self) -> Peer {
+        self.peer.clone()
     }
 }

@@ -46,12 +46,19 @@ pub fn both_greet(connection: &Connection) -> bool {
 }
 
 async fn send(connection: &Connection, cluster: &KnownCluster) -> Result<(), StreamError> {
+    write(FrameWriter::new(connection.open_uni().await?), cluster).await
+}
+
+/// Writes this process's greeting, and finishes the stream.
+pub(crate) async fn write(
+    mut writer: FrameWriter,
+    cluster: &KnownCluster,
+) -> Result<(), StreamError> {
     let levels = Levels {
         known: NEWEST_LEVEL,
         cluster: *cluster.level.borrow(),
     };
     let first = Frame::new(Hello::Cluster(cluster.id()));
-    let mut writer = FrameWriter::new(connection.open_uni().await?);
     writer.write(&first).await?;
     // Release 0.2 reads only the first frame, and may have stopped the stream.
     let _ = writer.write(&Frame::new(Hello::Levels(levels))).await;
@@ -61,7 +68,13 @@ async fn send(connection: &Connection, cluster: &KnownCluster) -> Result<(), Str
 
 async fn receive(connection: &Connection) -> Result<(Option<ClusterId>, Levels), GreetingError> {
     let stream = connection.accept_uni().await.map_err(StreamError::from)?;
-    let mut reader = FrameReader::new(stream);
+    read(FrameReader::new(stream)).await
+}
+
+/// Reads the peer's greeting: its cluster, if it knows one, and its levels.
+pub(crate) async fn read(
+    mut reader: FrameReader,
+) -> Result<(Option<ClusterId>, Levels), GreetingError> {
     let Some(Hello::Cluster(theirs)) = next(&mut reader).await? else {
         return Err(GreetingError::Unfinished);
     };
@@ -101,7 +114,7 @@ pub(super) async fn greet(
 #[derive(Clone)]
 pub struct Greeter {
     cluster: KnownCluster,
-    failures: Arc<HandshakeFailures>,
+    pub(crate) failures: Arc<HandshakeFailures>,
     timeout: Duration,
 }
 

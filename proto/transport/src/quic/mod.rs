@@ -11,7 +11,7 @@ mod congestion;
 mod connect;
 #[cfg(not(feature = "sim"))]
 mod endpoint;
-mod greeting;
+pub(crate) mod greeting;
 #[cfg(not(feature = "sim"))]
 mod gso;
 #[cfg_attr(feature = "sim", path = "../memory/guard.rs")]

@@ -25,6 +25,9 @@ pub enum StreamError {
          raise quic.max_bidi_streams or quic.max_uni_streams there"
     )]
     OpenTimeout { after_ms: u128 },
+    /// The peer has reset a stream of a bulk connection, or that connection is lost.
+    #[error("the bulk stream broke: {0}")]
+    Bulk(String),
     #[error("the stream is finished; open another")]
     Finished,
 }
@@ -35,6 +38,12 @@ impl From<ReadError> for StreamError {
             ReadError::ConnectionLost(lost) => StreamError::Connection(lost),
             other => StreamError::Read(other),
         }
+    }
+}
+
+impl From<h2::Error> for StreamError {
+    fn from(error: h2::Error) -> Self {
+        StreamError::Bulk(error.to_string())
     }
 }
 

@@ -1,14 +1,15 @@
-//! Frames over QUIC streams.
+//! Frames over the streams of QUIC and of bulk connections.
 //!
 //! `FrameReader` and `FrameWriter` belong to one task each. Where several tasks send, or one must
 //! not wait for the network, `spawn_writer` gives the stream an owner task and hands out
 //! `FrameSender`s.
 //!
-//! A bad frame ends its stream, never the connection: the reader stops the stream with
+//! A bad frame ends its stream, never the connection: the reader stops a QUIC stream with
 //! `code::BAD_FRAME` and the other streams go on.
 
 mod coalesce;
 mod error;
+mod half;
 mod open;
 mod outbox;
 mod reader;

@@ -2,12 +2,12 @@
 //! a large frame only after it has checked the header.
 
 use super::StreamError;
+use super::half::RecvHalf;
+use crate::bulk;
 use crate::quic::{RecvStream, code};
 use bytes::{Bytes, BytesMut};
-use quinn::{ReadError, VarInt};
+use quinn::VarInt;
 use seam_wire::frame::{self, Frame, FrameError, FrameHeader, HEADER_LEN, Message};
-use std::io;
-use tokio::io::AsyncReadExt;
 
 /// The size of the buffer that small frames share, and all that an idle stream holds. A larger
 /// frame gets a buffer of exactly its size, so that its payload keeps no other memory alive.
@@ -17,7 +17,7 @@ const READ_AHEAD: usize = if cfg!(feature = "sim") { 960 } else { 4 << 10 };
 /// The reading end of a stream of frames. Belongs to one task.
 #[derive(Debug)]
 pub struct FrameReader {
-    stream: RecvStream,
+    stream: RecvHalf,
     /// The bytes that were received and not yet returned as a frame.
     buffer: BytesMut,
     /// The parsed and the raw header of the frame whose body is still arriving.
@@ -29,6 +29,15 @@ pub struct FrameReader {
 impl FrameReader {
     /// Takes over a stream from its current position.
     pub fn new(stream: RecvStream) -> FrameReader {
+        FrameReader::of(RecvHalf::Quic(stream))
+    }
+
+    #[cfg_attr(feature = "sim", expect(dead_code))]
+    pub(crate) fn of_bulk(stream: bulk::stream::RecvStream) -> FrameReader {
+        FrameReader::of(RecvHalf::Bulk(stream))
+    }
+
+    fn of(stream: RecvHalf) -> FrameReader {
         FrameReader {
             stream,
             buffer: BytesMut::new(),
@@ -138,8 +147,7 @@ impl FrameReader {
             self.buffer = larger;
         }
         while self.buffer.len() < need {
-            let read = self.stream.read_buf(&mut self.buffer).await;
-            if read.map_err(read_error)? == 0 {
+            if self.stream.read_buf(&mut self.buffer).await? == 0 {
                 return Ok(false);
             }
         }
@@ -153,17 +161,9 @@ impl FrameReader {
         self.failed = Some(error);
     }
 
-    /// Tells the peer to stop sending. Dropping the reader does the same with code 0.
+    /// Tells the peer to stop sending. Dropping the reader does the same with code 0. On a bulk
+    /// connection the peer learns it only when the reader and the writer are dropped.
     pub fn stop(&mut self, code: VarInt) {
-        // This fails only if the stream has already ended.
-        let _ = self.stream.stop(code);
-    }
-}
-
-/// Unwraps quinn's error from the `io::Error` of its `AsyncRead` interface.
-fn read_error(error: io::Error) -> StreamError {
-    match error.downcast::<ReadError>() {
-        Ok(read) => read.into(),
-        Err(_) => StreamError::Read(ReadError::ClosedStream),
+        self.stream.stop(code);
     }
 }

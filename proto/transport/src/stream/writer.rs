@@ -1,6 +1,8 @@
 //! Writes frames from the task that owns the stream, without copying their payloads.
 
 use super::StreamError;
+use super::half::SendHalf;
+use crate::bulk;
 use crate::pool::Held;
 use crate::quic::SendStream;
 use quinn::VarInt;
@@ -17,7 +19,7 @@ const PIECE_BYTES: usize = 128 << 10;
 /// Where the stream must go on after a cancelled write, use `spawn_writer`.
 #[derive(Debug)]
 pub struct FrameWriter {
-    stream: SendStream,
+    stream: SendHalf,
 }
 
 impl FrameWriter {
@@ -26,6 +28,13 @@ impl FrameWriter {
 
     /// Takes over a stream from its current position.
     pub fn new(stream: SendStream) -> FrameWriter {
+        let stream = SendHalf::Quic(stream);
+        FrameWriter { stream }
+    }
+
+    #[cfg_attr(feature = "sim", expect(dead_code))]
+    pub(crate) fn of_bulk(stream: bulk::stream::SendStream) -> FrameWriter {
+        let stream = SendHalf::Bulk(stream);
         FrameWriter { stream }
     }
 
@@ -43,7 +52,7 @@ impl FrameWriter {
         held: Held,
     ) -> Result<(), StreamError> {
         let head = held.attach_to(frame.encode()?.head);
-        Ok(self.stream.write_all_chunks(&mut [head]).await?)
+        self.stream.write_all(head).await
     }
 
     /// Like `write`, with a pause before each piece. `pause_before` is given the piece's size, at
@@ -82,7 +91,7 @@ impl FrameWriter {
             while chunks.iter().any(|chunk| !chunk.is_empty()) {
                 tokio::select! {
                     biased;
-                    written = self.stream.write_chunks(&mut chunks) => written.map(drop)?,
+                    written = self.stream.write_chunks(&mut chunks) => written?,
                     () = stall() => {
                         // Keep one byte to write: that write returns when the peer reads again.
                         let [head, piece] = chunks;
@@ -90,7 +99,7 @@ impl FrameWriter {
                         let probe = [&head[..], &piece[..kept]].concat();
                         let missing = piece.len() - kept + payload.len();
                         drop((piece, payload));
-                        self.stream.write_all_chunks(&mut [probe.into()]).await?;
+                        self.stream.write_all(probe.into()).await?;
                         return Ok(missing);
                     }
                 }
@@ -106,20 +115,20 @@ impl FrameWriter {
     /// Ends the stream without waiting. The peer still receives all written frames, if the
     /// connection stays open. Fails with `Finished` if the stream was already finished or reset.
     pub fn finish(&mut self) -> Result<(), StreamError> {
-        self.stream.finish().map_err(|_| StreamError::Finished)
+        self.stream.finish()
     }
 
     /// Waits until the peer has received everything after `finish` and returns `None`, or until the
-    /// peer stops the stream and returns its code.
-    pub async fn stopped(&self) -> Result<Option<VarInt>, StreamError> {
-        self.stream.stopped().await.map_err(|error| match error {
-            quinn::StoppedError::ConnectionLost(lost) => StreamError::Connection(lost),
-            quinn::StoppedError::ZeroRttRejected => StreamError::Finished,
-        })
+    /// peer stops the stream and returns its code. A bulk stream reports only the second.
+    pub fn stopped(&self) -> impl Future<Output = Result<Option<VarInt>, StreamError>> + use<> {
+        self.stream.stopped()
     }
 
-    /// Gives the stream back.
+    /// Gives back the stream that [`Self::new`] has taken. Panics for a bulk stream.
     pub fn into_inner(self) -> SendStream {
-        self.stream
+        match self.stream {
+            SendHalf::Quic(stream) => stream,
+            SendHalf::Bulk(_) => panic!("a bulk stream carries only frames"),
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! What a [`TailRelay`](super::TailRelay) exchanges with its shell.
 
 use bytes::Bytes;
-use seam_wire::msg::FromSegd;
+use seam_wire::msg::{FromSegd, TailMode};
 use seam_wire::{NodeId, Offset, SegmentId, WireError};
 
 /// Identifies a read stream from the router to one replica. A relay never reuses a number.
@@ -27,6 +27,8 @@ pub struct RelaySettings {
     pub patience_us: u64,
     /// It fails with `NoCopy` after this time, if missing copies may be the cause.
     pub no_copy_us: u64,
+    /// A tail that has left catch-up mode stays live for this long, so that it does not flap.
+    pub min_live_us: u64,
 }
 
 impl Default for RelaySettings {
@@ -39,6 +41,7 @@ impl Default for RelaySettings {
             retry_max_us: 1_000_000,
             patience_us: 60_000_000,
             no_copy_us: 3_000_000,
+            min_live_us: 3_000_000,
         }
     }
 }
@@ -61,6 +64,9 @@ pub enum Input {
     },
     /// A stream failed to open, broke, or ended without `End`.
     Broken { stream: TailStream },
+    /// The shell has not opened this stream in catch-up mode, because it has no bulk connection to
+    /// the node. That is no fault of the node.
+    NoBulk { stream: TailStream },
     /// The metadata of this range or of a node changed. This is also a relay's first input.
     ChainChanged,
     /// The timer fired.
@@ -86,6 +92,7 @@ pub enum Effect {
         node: NodeId,
         /// The first offset to read. `None` reads a candidate from whatever start it will get.
         from: Option<Offset>,
+        mode: TailMode,
     },
     /// Close a read stream.
     Close { stream: TailStream },
@@ -115,4 +122,6 @@ pub struct RelayCounters {
     pub breaks: u64,
     /// Messages discarded because they were malformed or unexpected, or left a gap in the offsets.
     pub order_faults: u64,
+    /// Changes between live and catch-up mode, in either direction.
+    pub mode_changes: u64,
 }

@@ -5,6 +5,7 @@
 //! so that it continues in the new segment after a roll without a round trip.
 
 mod io;
+mod mode;
 mod payload;
 mod receive;
 mod replica;
@@ -16,6 +17,7 @@ pub use io::*;
 pub use window::TailWindow;
 
 use crate::Chains;
+use seam_wire::msg::TailMode;
 use seam_wire::{Machine, NodeId, Offset, RangeId, SegmentId, Tick, WireError};
 use silence::SilenceTimer;
 use std::collections::BTreeMap;
@@ -67,6 +69,9 @@ pub struct TailRelay {
     /// The exclusive end of a bounded tail. With `None` the tail follows the range for ever.
     until: Option<Offset>,
     state: RelayState,
+    mode: TailMode,
+    /// A live tail does not begin to catch up before this time.
+    live_until: Tick,
     /// The streams opened in advance, by the candidate that they read.
     successors: BTreeMap<SegmentId, Successor>,
     /// The number of the next `TailStream`.
@@ -103,6 +108,7 @@ impl Machine for TailRelay {
                 payload,
             } => self.on_message(cx, stream, msg, payload),
             Input::Broken { stream } => self.on_broken(cx, stream, None),
+            Input::NoBulk { stream } => self.on_no_bulk(cx, stream),
             Input::Tick => self.check_silence(cx),
             Input::Committed { segment, bounds } => self.on_committed(now, segment, bounds),
             Input::ChainChanged => {}
@@ -160,6 +166,8 @@ impl TailRelay {
             next_offset: from,
             until,
             state: RelayState::searching(None),
+            mode: TailMode::Live,
+            live_until: Tick::default(),
             successors: BTreeMap::new(),
             next_stream: 0,
             rotation,

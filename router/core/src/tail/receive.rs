@@ -36,6 +36,7 @@ impl TailRelay {
                 return (self.no_copy_at, self.unserved_since) = (None, None);
             }
             FromSegd::Waiting => return,
+            FromSegd::SuggestMode { mode } => return self.follow_suggestion(cx, source, mode),
             FromSegd::Records { next } => {
                 match undelivered_batches(payload, from, self.until, next) {
                     Ok((batches, next)) => return self.deliver(cx, next, batches),

@@ -2,6 +2,7 @@
 
 use super::{Context, Effect, RelayState, SilenceTimer, SourceReplica, TailRelay, TailStream};
 use crate::chain::Chains;
+use seam_wire::msg::TailMode;
 use seam_wire::{Certainty, ErrorCode, NodeId, Offset, SegmentId, WireError};
 
 /// The relay believes `OffsetOutOfRange` after this many rounds over all replicas.
@@ -33,12 +34,14 @@ impl TailRelay {
 
     /// Closes the current stream and schedules a try at the next replica: at once after the first
     /// failure, and with a backoff after further ones. Keeps `error` for the tail's final failure;
-    /// `None` keeps the earlier one.
+    /// `None` keeps the earlier one. The next stream is live, because only the bulk connection may
+    /// have failed.
     pub(super) fn leave_replica(&mut self, cx: &mut Context<'_>, error: Option<WireError>) {
         let earlier = self.failures.checked_sub(1);
         let wait_us = earlier.map_or(0, |earlier| self.settings.backoff_us(earlier));
         let (segment, retry_at) = (self.segment(), Some(cx.now.after_us(wait_us)));
         self.stop_reading(cx, RelayState::Searching { segment, retry_at });
+        self.set_mode(cx.now, TailMode::Live);
         self.failures = self.failures.saturating_add(1);
         self.rotation = self.rotation.wrapping_add(1);
         self.unserved_since.get_or_insert(cx.now);
@@ -180,6 +183,7 @@ impl TailRelay {
             segment,
             node,
             from,
+            mode: self.mode,
         });
         SourceReplica {
             segment,

@@ -2,7 +2,7 @@
 
 use super::{Context, Effect, RelaySettings, RelayState, SourceReplica, TailRelay, TailStream};
 use bytes::Bytes;
-use seam_wire::msg::FromSegd;
+use seam_wire::msg::{FromSegd, TailMode};
 use seam_wire::{SegmentId, Tick};
 
 /// The relay's stream to one candidate.
@@ -47,15 +47,15 @@ impl Successor {
 
 impl TailRelay {
     /// Closes the streams of candidates that can no longer be chosen. Then, unless the tail is
-    /// bounded, opens one on each ready candidate of the current segment that has neither stream
-    /// nor backoff. Does nothing while the relay reads no segment.
+    /// bounded or catches up, opens one on each ready candidate of the current segment that has
+    /// neither stream nor backoff. Does nothing while the relay reads no segment.
     pub(super) fn open_successors(&mut self, cx: &mut Context<'_>) {
         let Some(segment) = self.segment() else {
             return;
         };
         let chains = cx.chains;
         self.drop_successors(cx, |id| chains.unusable(id));
-        if self.until.is_some() {
+        if self.until.is_some() || self.mode == TailMode::CatchUp {
             return;
         }
         let ready: Vec<SegmentId> = chains.candidates(self.range, Some(segment)).collect();

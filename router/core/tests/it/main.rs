@@ -10,6 +10,7 @@ mod no_copy;
 mod quorum;
 mod support;
 mod tail;
+mod tail_mode;
 mod tail_model;
 mod tail_stuck;
 mod withdrawals;

@@ -7,7 +7,7 @@ use router_core::Chains;
 use router_core::tail::*;
 use seam_wire::batch::headers;
 use seam_wire::meta::{MetaItem, SegmentState};
-use seam_wire::msg::FromSegd;
+use seam_wire::msg::{FromSegd, TailMode};
 use seam_wire::{ErrorCode, Machine, Offset, SegmentId, WireError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -32,6 +32,7 @@ pub struct ModelStream {
     segment: u64,
     /// The replica's position in its segment; 0 is the primary. Replica 2 never sends records.
     pub node: u64,
+    pub mode: TailMode,
     /// The next offset to send. `None` stands for the segment's start.
     at: Option<u64>,
     /// True once the replica sends nothing more, after its last message or because it is stuck.
@@ -135,7 +136,7 @@ impl World {
         Some(self.tail.next_deadline()?.0.saturating_sub(self.now))
     }
 
-    fn feed(&mut self, input: Input) {
+    pub fn feed(&mut self, input: Input) {
         for effect in step(&mut self.tail, self.now, input, &self.chains) {
             assert!(self.result.is_none(), "{effect:?} follows the end");
             self.carry_out(effect);
@@ -162,6 +163,7 @@ impl World {
                 segment,
                 node,
                 from,
+                mode,
             } => {
                 let sealed = self.segments[&segment.0].next.is_some();
                 let node = u64::from(node.0) - segment.0 * 10;
@@ -169,6 +171,7 @@ impl World {
                 let new = ModelStream {
                     segment: segment.0,
                     node,
+                    mode,
                     at: from.map(|offset| offset.0),
                     ended: false,
                     late: self.trimmed.contains(&segment.0),
@@ -310,6 +313,15 @@ impl World {
             .push_back((FromSegd::Records { next: Offset(next) }, payload));
     }
 
+    /// Has the replica on stream `id` suggest `mode`, behind the messages that are on their way.
+    pub fn suggest(&mut self, id: TailStream, mode: TailMode) {
+        if let Some(stream) = self.streams.get_mut(&id).filter(|stream| !stream.ended) {
+            stream
+                .from
+                .push_back((FromSegd::SuggestMode { mode }, Bytes::new()));
+        }
+    }
+
     /// Delivers the next message on `stream` to the relay, if the relay reads that stream now.
     pub fn hear(&mut self, stream: TailStream) {
         if self.tail.reads(stream)
@@ -354,6 +366,7 @@ impl World {
                 self.hear(id);
             }
             (23, _) if self.until.is_none() => self.trim(),
+            (24, _) => self.suggest(id, [TailMode::Live, TailMode::CatchUp][usize::from(b % 2)]),
             (25, Some(stream)) => stream.ended = true,
             _ => self.tick(u64::from(a) * 1_000),
         }

@@ -21,6 +21,7 @@ fn reopen(segment: u32) -> [Effect; 2] {
         segment: SegmentId(segment.into()),
         node: NodeId(segment * 10),
         from: Some(Offset(5)),
+        mode: seam_wire::msg::TailMode::Live,
     };
     let stream = TailStream(0);
     [Effect::Close { stream }, open]

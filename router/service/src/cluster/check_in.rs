@@ -111,6 +111,12 @@ impl Rounds {
         let mut unreached = Vec::new();
         let chains = cluster.metadata.read();
         for node in chains.all_nodes() {
+            if cluster.tail_nodes.lacks_bulk(node.id) {
+                check_in.bulk_cuts.push(RouterCut {
+                    router: check_in.router.clone(),
+                    from: CutFrom::Node(node.name.clone()),
+                });
+            }
             if !cluster.nodes.answers(node.id) || !cluster.tail_nodes.answers(node.id) {
                 silent.push(Upstream::Node(node.id));
                 unreached.extend(
@@ -122,6 +128,8 @@ impl Rounds {
         }
         let reaches_nodes = unreached.is_empty() && chains.live_nodes().next().is_some();
         drop(chains);
+        let unreached_ports = &cluster.process.metrics.unreached_bulk_ports;
+        unreached_ports.set(check_in.bulk_cuts.len() as i64);
         if let Some(list) = &cluster.brokers {
             let (peers, now) = (list.peers(), Instant::now());
             check_in.contacts = self.compare(cluster, list, silent, &peers);

@@ -3,6 +3,7 @@
 pub mod awaited;
 pub mod away;
 pub mod brokers;
+mod bulk;
 pub mod check_in;
 pub mod ends;
 pub mod loads;

@@ -1,16 +1,18 @@
 //! Keeps a connection to every live segd node, so that no roll waits for a handshake.
 //!
 //! The router has two such sets: one for appends and queries, and one for tails. Records that a
-//! paused client leaves unread thus use no flow-control window that acks need.
+//! paused client leaves unread thus use no flow-control window that acks need. The set for tails
+//! also has a bulk connection to each node.
 
+use super::bulk::BulkLink;
 use super::metadata::MetadataCache;
 use crate::process::error::unavailable;
 use crate::process::state::Process;
 use parking_lot::Mutex;
 use router_core::contacts::AckWatch;
-use seam_transport::quic;
 use seam_transport::quic::{Connection, Dialer, SendStream};
 use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
+use seam_transport::{bulk, quic};
 use seam_wire::frame::Frame;
 use seam_wire::message::Form;
 use seam_wire::meta::NodeView;
@@ -32,6 +34,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// One connection to each segd node, all from one QUIC endpoint.
 pub struct NodeConnections {
     dialer: Dialer,
+    bulk_dialer: Option<bulk::Dialer>,
     links: Mutex<BTreeMap<NodeId, NodeLink>>,
     /// How long a request waits for the node to allow another stream.
     open_timeout: Duration,
@@ -44,6 +47,7 @@ struct NodeLink {
     /// `None` while the node is not connected.
     connection: watch::Receiver<Option<Connection>>,
     acks: AckWatch,
+    bulk: Option<BulkLink>,
     /// Connects, and reconnects after each loss.
     _dialer: AbortOnDropHandle<()>,
 }
@@ -60,17 +64,18 @@ impl Drop for NodeLink {
 /// One node's entry in `/status`.
 #[derive(serde::Serialize)]
 pub struct LinkStatus {
-    id: NodeId,
+    pub id: NodeId,
     name: String,
     /// True while this router has an established connection to the node.
     pub connected: bool,
 }
 
 impl NodeConnections {
-    /// Creates a set without connections. `update` dials the nodes with `dialer`.
-    pub fn new(dialer: Dialer, open_timeout: Duration) -> Self {
+    /// Creates a set without connections. `update` dials the nodes with the dialers.
+    pub fn new(dialer: Dialer, bulk_dialer: Option<bulk::Dialer>, open_timeout: Duration) -> Self {
         NodeConnections {
             dialer,
+            bulk_dialer,
             links: Mutex::default(),
             open_timeout,
         }
@@ -119,6 +124,36 @@ impl NodeConnections {
         let frame = frame.form(self.form());
         writer.write(&frame).await.map_err(unavailable)?;
         Ok((writer, reader))
+    }
+
+    /// Like [`Self::begin`], on the bulk connection. Fails at once if there is none.
+    pub async fn begin_bulk(
+        &self,
+        node: NodeId,
+        frame: Frame<ToSegd>,
+    ) -> Result<(FrameWriter, FrameReader), WireError> {
+        let open = self.with_bulk(node, BulkLink::open);
+        let open = open.ok_or_else(|| unavailable(format!("{node} is not known yet")))?;
+        let (mut writer, reader) = open.await?;
+        writer
+            .write(&frame.form(self.form()))
+            .await
+            .map_err(unavailable)?;
+        Ok((writer, reader))
+    }
+
+    /// Returns whether a bulk connection to `node` is established now.
+    pub fn has_bulk(&self, node: NodeId) -> bool {
+        self.with_bulk(node, BulkLink::is_connected) == Some(true)
+    }
+
+    /// Returns whether `node` answers on QUIC, but has not for seconds on its TCP port.
+    pub fn lacks_bulk(&self, node: NodeId) -> bool {
+        self.answers(node) && self.with_bulk(node, BulkLink::is_unreachable) == Some(true)
+    }
+
+    fn with_bulk<T>(&self, node: NodeId, access: impl FnOnce(&BulkLink) -> T) -> Option<T> {
+        self.links.lock().get(&node)?.bulk.as_ref().map(access)
     }
 
     /// Returns the form for the first frame of a stream.
@@ -201,8 +236,10 @@ impl NodeConnections {
             if links.get(&node.id).map(|link| identity(&link.node)) != Some(identity(node)) {
                 let (sender, connection) = watch::channel(None);
                 let dialer = dial(self.dialer.clone(), node.clone(), sender, process.clone());
+                let start_bulk = |it| BulkLink::start(it, node, connection.clone(), process);
                 let link = NodeLink {
                     node: node.clone(),
+                    bulk: self.bulk_dialer.as_ref().map(start_bulk),
                     connection,
                     acks: AckWatch::default(),
                     _dialer: AbortOnDropHandle::new(seam_work::spawn(dialer)),

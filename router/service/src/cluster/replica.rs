@@ -123,6 +123,7 @@ impl ReplicaAddress {
             from,
             until: None,
             credit_bytes: None,
+            mode: None,
         });
         let mut answers = cluster.nodes.request(self.node, request).await?;
         next_answer(&mut answers).await?;

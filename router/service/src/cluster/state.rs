@@ -13,7 +13,7 @@ use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::meta::MetaUpdate;
-use seam_wire::topic::is_group_log;
+use seam_wire::topic::{is_group_log, is_internal};
 use seam_wire::{ErrorCode, RangeId, WireError};
 use std::sync::{Arc, OnceLock};
 
@@ -42,6 +42,14 @@ impl Cluster {
             .read()
             .topic_name(range)
             .is_some_and(is_group_log)
+    }
+
+    /// Returns whether `range` belongs to a topic of the cluster's own, such as a group's log.
+    pub fn is_internal(&self, range: RangeId) -> bool {
+        self.metadata
+            .read()
+            .topic_name(range)
+            .is_some_and(is_internal)
     }
 
     /// Fails until the cluster has the format level of transactions.

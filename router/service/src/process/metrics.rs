@@ -27,6 +27,10 @@ seam_service::metric_struct! {
         pub segd_connections: Gauge,
         /// Live nodes and routers that this router has not reached for seconds.
         pub unreached_peers: Gauge,
+        /// Nodes that answer on QUIC, but not on their TCP port.
+        pub unreached_bulk_ports: Gauge,
+        /// Established bulk connections to segd nodes.
+        pub bulk_connections: Gauge,
         /// 1 while this router leaves ranges to another, which reaches their nodes or metad.
         pub withdrawn: Gauge,
         /// The version of this router's copy of the metadata.
@@ -53,6 +57,8 @@ seam_service::metric_struct! {
         pub append_bytes: Counter,
         /// Bytes of batches sent to tails.
         pub tail_bytes: Counter,
+        /// Bytes of records that tails in catch-up mode have read from nodes.
+        pub catch_up_bytes: Counter,
         /// Tails of known ranges that clients asked for, refused ones included.
         pub tails_opened: Counter,
         /// Questions to the time indexes of nodes
@@ -123,6 +129,8 @@ seam_service::metric_struct! {
         tail_breaks: Counter,
         /// Messages discarded because they did not continue a tail at its offset.
         tail_order_faults: Counter,
+        /// Changes of a tail between live and catch-up mode.
+        tail_mode_changes: Counter,
     }
 }
 
@@ -154,6 +162,10 @@ impl RouterMetrics {
         add(
             &self.tail_warm_handovers,
             now.warm_handovers - before.warm_handovers,
+        );
+        add(
+            &self.tail_mode_changes,
+            now.mode_changes - before.mode_changes,
         );
         add(&self.tail_stalls, now.stalls - before.stalls);
         add(&self.tail_stuck, now.stuck - before.stuck);

@@ -7,6 +7,7 @@ use super::topic_metrics::TopicLabels;
 use seam_service::memory_limit::MemoryLimit;
 use seam_service::metrics::Registry;
 use seam_transport::clock::Clock;
+use seam_work::Runtimes;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -18,6 +19,7 @@ pub struct Process {
     pub zone: String,
     pub limits: RouterLimits,
     pub clock: Clock,
+    pub runtimes: Runtimes,
     pub memory: MemoryLimit,
     pub metrics: RouterMetrics,
     pub busy: Arc<BusyConnections>,
@@ -30,13 +32,20 @@ pub struct Process {
 }
 
 impl Process {
-    pub fn new(name: String, zone: String, limits: RouterLimits, registry: &Registry) -> Self {
+    pub fn new(
+        name: String,
+        zone: String,
+        limits: RouterLimits,
+        runtimes: Runtimes,
+        registry: &Registry,
+    ) -> Self {
         let reaction = "this router reads nothing ahead for slow readers";
         let metrics = RouterMetrics::new(registry);
         Process {
             name,
             zone,
             clock: Clock::new(),
+            runtimes,
             memory: MemoryLimit::start(limits.memory_bytes, reaction, registry),
             busy: BusyConnections::new(metrics.busy_connections.clone()),
             metrics,

@@ -1,5 +1,7 @@
 //! The shell around one [`TailRelay`]: it reads from segd only as fast as its feed takes records. A
 //! slow feed thus stops only its own streams, each with its [`TailWindow`] buffered.
+//!
+//! A relay in catch-up mode runs in the background runtime. Its task moves when the mode changes.
 
 use super::feeds::{Feed, FeedReader, Feeds, Position, Records, SMALL_BYTES};
 use crate::cluster::replica::ReplicaAddress;
@@ -12,12 +14,13 @@ use seam_transport::runner::Runner;
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::frame::Frame;
 use seam_wire::message::Form;
-use seam_wire::msg::{FromSegd, ToSegd};
-use seam_wire::{Offset, RangeId, TraceContext, WireError, batch};
+use seam_wire::msg::{FromSegd, TailMode, ToSegd};
+use seam_wire::{NodeId, Offset, RangeId, TraceContext, WireError, batch};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, timeout};
 
@@ -35,10 +38,13 @@ enum RelayEnd {
     Deserted,
     /// No reader has room for the next message.
     NoRoom { bytes: usize },
+    /// The relay must go on in the runtime of its new mode.
+    ModeChanged,
 }
 
 /// An open stream from segd.
 struct Source {
+    node: NodeId,
     reader: FrameReader,
     writer: FrameWriter,
     /// The bytes that the node may send beyond those that the relay has read. `None` below format
@@ -53,60 +59,26 @@ type OpenResult = Result<(Source, Option<Frame<FromSegd>>), WireError>;
 /// of the pool `feeds`.
 pub fn join_feed(feeds: &Arc<Feeds>, position: Position, share: &Arc<Share>) -> FeedReader {
     let (reader, new) = FeedReader::new(feeds, position, share);
-    if let Some(mut feed) = new {
-        seam_work::spawn(async move {
-            feed.feeds.cluster.process.metrics.feeds.inc();
-            run_feed(&mut feed).await;
-            feed.feeds.cluster.process.metrics.feeds.dec();
-        });
+    if let Some(feed) = new {
+        feed.feeds.cluster.process.metrics.feeds.inc();
+        RelayLoop::new(feed, TailMode::Live).spawn(None);
     }
     reader
 }
 
-async fn run_feed(feed: &mut Feed) {
-    let mut reserved = None;
-    loop {
-        match relay(feed, reserved.take()).await {
-            RelayEnd::Ended(end) => return feed.end(end),
-            RelayEnd::Deserted => return,
-            RelayEnd::NoRoom { bytes } => tokio::select! {
-                biased;
-                () = feed.deserted() => return,
-                held = feed.until_room(bytes) => reserved = Some(held),
-            },
-        }
+fn runtime_of(cluster: &Cluster, mode: TailMode) -> &Handle {
+    match mode {
+        TailMode::Live => &cluster.process.runtimes.foreground,
+        TailMode::CatchUp => &cluster.process.runtimes.background,
     }
 }
 
-/// Delivers the records from the position of `feed` on. Fails if the core gives up or the router
-/// stops. `reserved` covers the first message.
-async fn relay(feed: &mut Feed, reserved: Option<Held>) -> RelayEnd {
-    let (cluster, Position { range, next, until }) = (&feed.feeds.cluster.clone(), feed.position);
-    let rotation = NEXT_ROTATION.fetch_add(1, Ordering::Relaxed);
-    let (clock, limits) = (cluster.process.clock, &cluster.process.limits);
-    let settings = limits.tail(until.is_some());
-    let core = TailRelay::new(range, next, until, rotation, settings);
-    let relay = RelayLoop {
-        cluster,
-        range,
-        runner: Runner::new(core, clock),
-        feed,
-        sources: BTreeMap::new(),
-        window: TailWindow::new(clock.now(), limits.tail_window_bytes),
-        opening: JoinSet::new(),
-        aborts: BTreeMap::new(),
-        queries: JoinSet::new(),
-        roll_trace: None,
-        partial_frame: None,
-    };
-    relay.run(reserved).await
-}
-
-struct RelayLoop<'a> {
-    cluster: &'a Arc<Cluster>,
+/// Delivers the records of one feed, until the core gives up or the router stops.
+struct RelayLoop {
+    cluster: Arc<Cluster>,
     range: RangeId,
     runner: Runner<TailRelay>,
-    feed: &'a mut Feed,
+    feed: Feed,
     /// The open streams from segd: the current one and those of candidates.
     sources: BTreeMap<TailStream, Source>,
     window: TailWindow,
@@ -122,9 +94,63 @@ struct RelayLoop<'a> {
     partial_frame: Option<(TailStream, usize)>,
 }
 
-impl RelayLoop<'_> {
+impl RelayLoop {
+    /// Creates a relay at the position of `feed`.
+    fn new(feed: Feed, mode: TailMode) -> Box<Self> {
+        let cluster = feed.feeds.cluster.clone();
+        let Position { range, next, until } = feed.position;
+        let rotation = NEXT_ROTATION.fetch_add(1, Ordering::Relaxed);
+        let (clock, limits) = (cluster.process.clock, &cluster.process.limits);
+        let settings = limits.tail(until.is_some());
+        let core = TailRelay::new(range, next, until, rotation, settings).in_mode(mode);
+        // The alarm keeps the timer of the runtime that creates it.
+        let foreground = cluster.process.runtimes.foreground.clone();
+        let _entered = foreground.enter();
+        Box::new(RelayLoop {
+            range,
+            runner: Runner::new(core, clock),
+            feed,
+            sources: BTreeMap::new(),
+            window: TailWindow::new(clock.now(), limits.tail_window_bytes),
+            opening: JoinSet::new(),
+            aborts: BTreeMap::new(),
+            queries: JoinSet::new(),
+            roll_trace: None,
+            partial_frame: None,
+            cluster,
+        })
+    }
+
+    /// Starts a task in the runtime of the relay's mode. `reserved` covers the first message.
+    fn spawn(self: Box<Self>, reserved: Option<Held>) {
+        let runtime = runtime_of(&self.cluster, self.runner.machine.mode()).clone();
+        runtime.spawn(seam_work::task(self.run_feed(reserved)));
+    }
+
+    async fn run_feed(mut self: Box<Self>, reserved: Option<Held>) {
+        match self.run(reserved).await {
+            RelayEnd::ModeChanged => return self.spawn(None),
+            RelayEnd::Ended(end) => self.feed.end(end),
+            RelayEnd::Deserted => {}
+            RelayEnd::NoRoom { bytes } => {
+                self.sources.clear();
+                self.opening.abort_all();
+                let held = tokio::select! {
+                    biased;
+                    () = self.feed.deserted() => None,
+                    held = self.feed.until_room(bytes) => Some(held),
+                };
+                if held.is_some() {
+                    return RelayLoop::new(self.feed, self.runner.machine.mode()).spawn(held);
+                }
+            }
+        }
+        self.cluster.process.metrics.feeds.dec();
+    }
+
     /// `held` covers the message that is arriving.
-    async fn run(mut self, mut held: Option<Held>) -> RelayEnd {
+    async fn run(&mut self, mut held: Option<Held>) -> RelayEnd {
+        let mode = self.runner.machine.mode();
         // A relay that has had room passes those that wait, or each message would cost a stream.
         let mut had_room = held.is_some();
         let mut metadata = self.cluster.metadata.subscribe(self.range);
@@ -136,8 +162,11 @@ impl RelayLoop<'_> {
                 }
             }
             let core = &self.runner.machine;
+            if core.mode() != mode {
+                return RelayEnd::ModeChanged;
+            }
             let current = self.sources.iter_mut().find(|(id, _)| core.reads(**id));
-            let feed = &*self.feed;
+            let feed = &self.feed;
             let read = async {
                 let (stream, Source { reader, .. }) = current?;
                 let Ok(Some(header)) = reader.peek(usize::MAX, usize::MAX).await else {
@@ -234,6 +263,18 @@ impl RelayLoop<'_> {
         let Some(frame) = frame else {
             return self.step(Input::Broken { stream });
         };
+        if let FromSegd::SuggestMode {
+            mode: TailMode::CatchUp,
+        } = frame.msg
+            && let Some(source) = self.sources.get(&stream)
+            && !self.cluster.tail_nodes.has_bulk(source.node)
+        {
+            return;
+        }
+        if self.runner.machine.mode() == TailMode::CatchUp {
+            let metrics = &self.cluster.process.metrics;
+            metrics.catch_up_bytes.inc_by(frame.payload.len() as u64);
+        }
         self.roll_trace = frame.trace;
         self.partial_frame.take_if(|(of, _)| *of == stream);
         self.step(Input::FromSegd {
@@ -268,13 +309,23 @@ impl RelayLoop<'_> {
         match effect {
             Effect::Open {
                 stream,
+                node,
+                mode: TailMode::CatchUp,
+                ..
+            } if !self.cluster.tail_nodes.has_bulk(node) => self.step(Input::NoBulk { stream }),
+            Effect::Open {
+                stream,
                 segment,
                 node,
                 from,
+                mode,
             } => {
                 let (cluster, credit) = (self.cluster.clone(), self.window.bytes());
-                let opened = open(cluster, replica(segment, node), from, credit);
-                let task = self.opening.spawn(async move { (stream, opened.await) });
+                let opened = open(cluster, replica(segment, node), from, mode, credit);
+                let opened = async move { (stream, opened.await) };
+                let task = self
+                    .opening
+                    .spawn_on(opened, runtime_of(&self.cluster, mode));
                 self.aborts.insert(stream, task);
             }
             Effect::Close { stream } => {
@@ -285,7 +336,7 @@ impl RelayLoop<'_> {
             }
             Effect::AskEnd { segment, node } => {
                 let (cluster, replica) = (self.cluster.clone(), replica(segment, node));
-                self.queries.spawn(async move {
+                let query = async move {
                     let answer = timeout(
                         cluster.process.limits.query(),
                         replica.committed(&cluster.nodes),
@@ -293,7 +344,9 @@ impl RelayLoop<'_> {
                     .await;
                     let bounds = answer.ok().and_then(Result::ok);
                     Input::Committed { segment, bounds }
-                });
+                };
+                self.queries
+                    .spawn_on(query, &self.cluster.process.runtimes.foreground);
             }
             Effect::Deliver { next, payload } => {
                 let (since, roll_trace) = (Instant::now(), self.roll_trace.take());
@@ -322,23 +375,33 @@ async fn open(
     cluster: Arc<Cluster>,
     replica: ReplicaAddress,
     from: Option<Offset>,
+    mode: TailMode,
     credit_bytes: u64,
 ) -> OpenResult {
     let trace = cluster.metadata.read().roll_trace(replica.segment);
     let since = Instant::now();
-    let credit = (cluster.tail_nodes.form() == Form::Named).then_some(credit_bytes);
+    let nodes = &cluster.tail_nodes;
+    let is_named = nodes.form() == Form::Named;
+    let credit = is_named.then_some(credit_bytes);
+    // Clients wait while a coordinator loads its log, so that is no background work.
+    let may_change = is_named && !cluster.is_internal(replica.range);
     let request = replica.frame(ToSegd::TailOpen {
         from,
         until: None,
         credit_bytes: credit,
+        mode: may_change.then_some(mode),
     });
-    let (writer, mut reader) = cluster.tail_nodes.begin(replica.node, request).await?;
+    let (writer, mut reader) = match mode {
+        TailMode::Live => nodes.begin(replica.node, request).await?,
+        TailMode::CatchUp => nodes.begin_bulk(replica.node, request).await?,
+    };
     let first = reader.read().await.map_err(unavailable)?;
     if from.is_none() && first.is_some() {
         record_span("router.open_tail", trace, since, replica.segment);
     }
     Ok((
         Source {
+            node: replica.node,
             reader,
             writer,
             credit,

@@ -11,6 +11,7 @@
 
 mod bad_input;
 mod bucket;
+mod bulk;
 mod certificates;
 mod compaction;
 mod credentials;

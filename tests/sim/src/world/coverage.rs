@@ -72,6 +72,8 @@ situations! {
     DamageLooksTorn Never "a journal mistakes damage for a torn write",
     TrimUnderReader Always "a segment is trimmed before a consumer has read it",
     ReaderOvertaken Always "retention overtakes a reader",
+    TailCatchesUp Always "a tail moves to a bulk connection",
+    TailReturns Always "a tail returns from a bulk connection",
     Straggler Always "a follower opens a segment that is already written",
     DuplicateAcross WithFaults "a retry is answered from before the boundary",
     DrainedAway WithFaults "a planned roll leaves a drained node",

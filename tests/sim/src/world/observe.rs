@@ -5,9 +5,11 @@ use super::World;
 use super::coverage::Situation;
 use super::process::Proc;
 use metad_core::{Command, Outcome, RollBy};
+use router_core::tail::{self, TailRelay};
 use seam_journal::{Disk, Trash};
 use seam_wire::meta::{BeginRight, MetaItem, NodeState, SegmentState, SegmentView};
 use seam_wire::msg::Peer;
+use seam_wire::msg::{FromSegd, TailMode};
 use seam_wire::topic::AckMode;
 use seam_wire::{NodeId, Offset, SegmentId};
 use segd_core::primary::Phase;
@@ -224,6 +226,22 @@ impl World {
             views.any(|view| self.range_index(view.spec.range) == consumer.range)
         });
         self.reached(Situation::RouterDiesAtBoundary, between);
+    }
+
+    /// Observes that a relay gets records on a bulk connection, or is told to leave that.
+    pub(super) fn see_relay_input(&mut self, relay: &TailRelay, input: &tail::Input) {
+        if let tail::Input::FromSegd { msg, .. } = input
+            && relay.mode() == TailMode::CatchUp
+        {
+            self.reached(
+                Situation::TailCatchesUp,
+                matches!(msg, FromSegd::Records { .. }),
+            );
+            self.reached(
+                Situation::TailReturns,
+                matches!(msg, FromSegd::SuggestMode { .. }),
+            );
+        }
     }
 
     /// Counts the segment boundaries that each consumer has crossed before the final read.

@@ -67,6 +67,11 @@ impl World {
                     forwarder.assert_invariants();
                 }
             }
+            (Proc::Router(_), Seen::Input(input)) => {
+                if let Some(relay) = core.downcast_ref() {
+                    self.see_relay_input(relay, cast(input));
+                }
+            }
             (Proc::Router(_), Seen::Effect(effect)) => {
                 if let Some(effect) = effect.downcast_ref::<router_core::forwarder::Effect>() {
                     trace!(self, "{who:?} {effect:?}");

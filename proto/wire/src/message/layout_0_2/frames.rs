@@ -71,7 +71,7 @@ enums! {
     ToSegd {
         0 AppendOpen,
         1 Append { seq },
-        2 TailOpen { from, until; credit_bytes },
+        2 TailOpen { from, until; credit_bytes, mode },
         3 Committed,
         4 Ping,
         5 Gauge,

@@ -7,10 +7,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-pub(super) struct Guarded<S, P> {
+pub(crate) struct Guarded<S, P> {
     stream: S,
     /// Who is at the other end. A server attaches it to each request.
-    #[cfg_attr(not(feature = "grpc-server"), expect(dead_code))]
+    #[cfg_attr(not(feature = "tcp-server"), expect(dead_code))]
     pub peer: P,
     /// Reads and writes fail once this completes. It is `None` from then on.
     cut: Option<BoxFuture<'static, ()>>,

@@ -1,11 +1,11 @@
 //! Accepts TCP connections and runs their TLS handshakes concurrently.
 
 use super::guarded::{Guarded, lease_id};
-use super::{GrpcServer, Peer};
 use crate::Role;
-use crate::handshake::log_distrust;
+use crate::grpc::Peer;
+use crate::handshake::{HandshakeFailures, log_distrust};
 use crate::handshake_slots::HandshakeSlots;
-use crate::net::TcpStream;
+use crate::net::{TcpListener, TcpStream};
 use crate::pool::Pool;
 use crate::tls::{ALPN_RENEWAL, TlsMaterial};
 use std::io;
@@ -15,25 +15,50 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
-use tonic::transport::server::Connected;
 
 /// The most concurrent handshakes. A silent socket counts as one.
 const MAX_HANDSHAKES: usize = 1024;
 /// The pause after a failed accept, which usually means that the process has no descriptor left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// The most verified connections that may wait for their server.
+const BACKLOG: usize = 64;
 
-/// Sends each verified connection to `sender`, until its receiver is dropped. The connections are
-/// cut when the sender of `killed` is dropped.
-pub(super) async fn accept_loop(
-    server: GrpcServer,
+/// A TLS connection with its verified peer.
+pub(crate) type VerifiedConnection = Guarded<TlsStream<TcpStream>, Peer>;
+
+/// A bound port that admits peers with a valid certificate.
+pub(crate) struct TlsListener {
+    /// Names the listener in the log.
+    pub protocol: &'static str,
+    pub socket: TcpListener,
+    pub tls: TlsMaterial,
+    /// The deadline of a handshake.
+    pub timeout: Duration,
+    /// Has one place for each connection of a client. Those of services do not count.
+    pub clients: Arc<Pool>,
+    pub failures: Arc<HandshakeFailures>,
+}
+
+impl TlsListener {
+    /// Accepts connections until the returned queue is dropped. They are cut when the sender of
+    /// `killed` is dropped.
+    pub fn start(self, killed: watch::Receiver<()>) -> mpsc::Receiver<VerifiedConnection> {
+        let (sender, accepted) = mpsc::channel(BACKLOG);
+        seam_work::spawn(accept_loop(self, killed, sender));
+        accepted
+    }
+}
+
+async fn accept_loop(
+    server: TlsListener,
     killed: watch::Receiver<()>,
-    sender: mpsc::Sender<io::Result<VerifiedConnection>>,
+    sender: mpsc::Sender<VerifiedConnection>,
 ) {
     let slots = HandshakeSlots::for_sockets(MAX_HANDSHAKES);
     loop {
         let accepted = tokio::select! {
             () = sender.closed() => return,
-            accepted = server.listener.accept() => accepted,
+            accepted = server.socket.accept() => accepted,
         };
         let (tcp, addr) = match accepted {
             Ok(accepted) => accepted,
@@ -44,13 +69,15 @@ pub(super) async fn accept_loop(
             }
         };
         let slot = slots.enter(addr.ip());
-        let (tls, failures) = (server.tls.clone(), server.failures());
+        let (tls, failures) = (server.tls.clone(), server.failures.clone());
         let (sender, killed, clients) = (sender.clone(), killed.clone(), server.clients.clone());
-        let timeout = Duration::from_millis(server.config.connect_timeout_ms);
+        let TlsListener {
+            protocol, timeout, ..
+        } = server;
         seam_work::spawn(async move {
             let opening = async {
                 if let Some(stream) = handshake(tcp, addr, &tls, &clients, killed).await? {
-                    drop(sender.send(Ok(stream)).await);
+                    drop(sender.send(stream).await);
                 }
                 io::Result::Ok(())
             };
@@ -59,9 +86,9 @@ pub(super) async fn accept_loop(
                 .await
             {
                 Ok(Ok(Ok(()))) => {}
-                Ok(Ok(Err(error))) => failures.record("grpc", addr.ip(), &error),
-                Ok(Err(_)) => failures.record("grpc", addr.ip(), &"the handshake timed out"),
-                Err(ousted) => failures.record("grpc", addr.ip(), &ousted),
+                Ok(Ok(Err(error))) => failures.record(protocol, addr.ip(), &error),
+                Ok(Err(_)) => failures.record(protocol, addr.ip(), &"the handshake timed out"),
+                Err(ousted) => failures.record(protocol, addr.ip(), &ousted),
             }
         });
     }
@@ -99,15 +126,4 @@ async fn handshake(
         }
     });
     Ok(Some(Guarded::new(stream, Peer { principal, addr }, cut)))
-}
-
-/// A TLS connection with its verified peer.
-pub(super) type VerifiedConnection = Guarded<TlsStream<TcpStream>, Peer>;
-
-impl Connected for VerifiedConnection {
-    type ConnectInfo = Peer;
-
-    fn connect_info(&self) -> Peer {
-        self.peer.clone()
-    }
 }
