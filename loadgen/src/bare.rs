@@ -1,24 +1,17 @@
-//! Measures what the machine can do without Seamlog: synced writes, and one QUIC stream. Runs
-//! compare the cluster with these.
+//! Measures what the machine can do without Seamlog: synced writes. Runs compare the cluster with
+//! these.
 
 use crate::clock::RunClock;
 use crate::measure::latency::Summary;
 use crate::measure::{schedule::due_times, window::Window};
 use crate::report::contract::RunConfig;
-use anyhow::{Context, Result};
-use bytes::Bytes;
-use lab::Lab;
-use seam_transport::{TlsMaterial, pki::DevCa, quic};
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
-use std::time::{Duration, Instant};
-use std::{io, net::Ipv4Addr, path::Path};
-use tokio::io::AsyncReadExt;
+use std::{io, path::Path};
 
 const BLOCK_BYTES: u64 = 4096;
 /// The size of a replica's file, which it overwrites in a circle as the journal does.
 const FILE_BYTES: u64 = 16 << 20;
-const CHUNK_BYTES: usize = 256 << 10;
 
 /// Makes the journal's syncs for `load` in the directory `dir`, with one thread and one file for
 /// each replica. Returns the times from each record's due time until an ack quorum had synced it.
@@ -71,33 +64,6 @@ fn sync_all(file: &File, due_us: &[u64], bytes: u64, clock: RunClock) -> io::Res
         synced_us.resize(end, clock.now_us());
     }
     Ok(synced_us)
-}
-
-/// Sends `bytes` from memory over one stream on loopback, with the certificates and the QUIC
-/// settings of the local cluster. Returns the time that this took.
-pub async fn quic_stream(lab: &Lab, bytes: u64) -> Result<Duration> {
-    const SERVER: &str = "router-1";
-    let config = lab.client_config()?.quic;
-    let tls = TlsMaterial::load(&DevCa::load(lab.pki_dir())?.paths(SERVER))?;
-    let server = quic::endpoint((Ipv4Addr::LOCALHOST, 0).into(), &tls, &config)?;
-    let (addr, timeout) = (server.local_addr()?.to_string(), config.handshake_timeout());
-    let client = quic::client_endpoint(&tls, &config)?;
-    let mut acceptor = quic::Acceptor::new(server, timeout);
-    let dialed = quic::connect(&client, &addr, SERVER, timeout).await?;
-    let accepted = acceptor.accept().await.context("the endpoint is closed")?;
-
-    let (began, mut stream) = (Instant::now(), accepted.connection.open_uni().await?);
-    let sender = tokio::spawn(async move {
-        let chunk = Bytes::from(vec![7; CHUNK_BYTES]);
-        for _ in 0..bytes.div_ceil(CHUNK_BYTES as u64) {
-            stream.write_all_chunks(&mut [chunk.clone()]).await?;
-        }
-        anyhow::Ok(())
-    });
-    let (mut stream, mut buffer) = (dialed.accept_uni().await?, vec![0; CHUNK_BYTES]);
-    while AsyncReadExt::read(&mut stream, &mut buffer).await? > 0 {}
-    sender.await??;
-    Ok(began.elapsed())
 }
 
 #[test]

@@ -70,7 +70,7 @@ def measure(encrypted, samples, warm_s, loads, systems, **sizes):
     Path("compare.svg").write_text(report.picture(results))
     print(f"The files table.md and compare.svg are in {Path.cwd()}.")
     if seamlog:
-        yield from goals(results, seamlog, started.get("kafka"))
+        yield from goals(results, seamlog, started.get("kafka"), encrypted)
 
 
 def warm_up(systems, clients, sizes, warm_s):
@@ -92,9 +92,9 @@ def rotated(systems, samples):
             yield systems[(sample + index) % len(systems)]
 
 
-def goals(results, seamlog, kafka):
+def goals(results, seamlog, kafka, encrypted):
     for row, cells in results.items():
-        if row.goal and kafka:
+        if row.goal and kafka and (encrypted or not row.goal_needs_tls):
             ratio = median(cells[seamlog]) / median(cells[kafka])
             yield Figure(f"Seamlog / Kafka: {row.name}", ratio, at_least=row.goal)
     if READ_ALONE in results and READ_BESIDE in results:

@@ -26,6 +26,8 @@ class Row:
     unit: str
     # Seamlog's median should reach this multiple of the median of Kafka as it ships.
     goal: float | None = None
+    # Kafka sends plain reads straight from the page cache, so their goals hold only with TLS.
+    goal_needs_tls: bool = False
 
     def __str__(self):
         return f"{self.name}, {self.unit}"
@@ -35,7 +37,7 @@ class Row:
         return HIGHER if self.unit.endswith("/s") else LOWER
 
 
-READ_ALONE = Row("old records alone", "MiB/s", goal=0.75)
+READ_ALONE = Row("old records alone", "MiB/s", goal=1, goal_needs_tls=True)
 READ_BESIDE = Row(f"old records beside {STEADY_PER_S:,} appends a second", "MiB/s")
 
 
@@ -180,7 +182,8 @@ class Loads:
         write_s, _ = self.fill(topic, self.count, ROUND_ROBIN)
         yield rate(Row(f"{name}, appends", "records/s", goal=1), self.count, write_s)
         read_s, _ = self.read(topic)
-        yield rate(Row(f"{name}, read", "records/s", goal=0.6), self.acked[topic], read_s)
+        row = Row(f"{name}, read", "records/s", goal=1, goal_needs_tls=True)
+        yield rate(row, self.acked[topic], read_s)
 
     def transactions(self):
         topic = self.new_topic()

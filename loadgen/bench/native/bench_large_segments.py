@@ -1,19 +1,16 @@
 """Measures segments of the default size under a heavy load: their rolls, and their readers."""
 
 import contextlib
-import re
 import time
-from pathlib import Path
-from statistics import median
 
-from loadgen.bench.compare.systems import ETHERNET, cpu_s
+from loadgen.bench.compare.systems import ETHERNET
 from loadgen.bench.harness import HIGHER, LOWER, Figure, Option, benchmark
 from tests.system.support.cluster import Cluster
 from tests.system.support.paths import PROGRAMS
 from tests.system.support.processes import Background, until
 from tests.system.support.writers import MIB, RECORD_BYTES, Load
 
-from .loads import consumed_bytes
+from .loads import consumed_bytes, percentiles_ms, usage
 from .sync_loop import sync_loop
 
 TOPIC = "large"
@@ -128,20 +125,6 @@ def steady_load(mib_per_s):
     load.check_acks({(TOPIC, 0): 0}, {(TOPIC, 0): len(load.times)})
 
 
-@contextlib.contextmanager
-def usage(processes):
-    """Yields a dict, which then has the block's time, and the processes' CPU time and reads."""
-    def totals():
-        folders = [Path(f"/proc/{it['pid']}") for it in processes]
-        reads = (re.search(r"\nread_bytes: (\d+)", (it / "io").read_text()) for it in folders)
-        return {"s": time.monotonic(), "cpu_s": sum(map(cpu_s, folders)),
-                "disk_bytes": sum(int(it[1]) for it in reads)}
-
-    used = totals()
-    yield used
-    used.update({name: now - used[name] for name, now in totals().items()})
-
-
 def segment_starts(cluster):
     segments = cluster.json(f"topic describe {TOPIC}")["ranges"][0]["segments"]
     return [it["start"] for it in segments if it["state"] in ("open", "sealed")]
@@ -149,8 +132,3 @@ def segment_starts(cluster):
 
 def longest_ms(spans, begin, end):
     return 1000 * max(done - began for began, done in spans if begin <= began < end)
-
-
-def percentiles_ms(spans):
-    waits = sorted(1000 * (done - began) for began, done in spans)
-    return median(waits), waits[len(waits) * 99 // 100]

@@ -1,9 +1,13 @@
-"""Runs loadgen's commands on the current cluster, and checks their records."""
+"""Runs loadgen's commands on the current cluster, and checks their records and their cost."""
 
 import contextlib
 import json
+import re
+import time
 from pathlib import Path
+from statistics import median
 
+from loadgen.bench.compare.systems import cpu_s
 from tests.system.support.paths import PROGRAMS
 from tests.system.support.processes import Background, run
 from tests.system.support.writers import Load
@@ -48,3 +52,22 @@ def consumed_bytes(topic, flags="--from earliest"):
     script = f'"$0" consume "$1" {flags} --wait 5m | wc -c'
     return int(run("bash", "-o", "pipefail", "-c", script, PROGRAMS / "seam", topic,
                    timeout_s=TIMEOUT_S))
+
+
+@contextlib.contextmanager
+def usage(processes):
+    """Yields a dict, which then has the block's time, and the processes' CPU time and reads."""
+    def totals():
+        folders = [Path(f"/proc/{it['pid']}") for it in processes]
+        reads = (re.search(r"\nread_bytes: (\d+)", (it / "io").read_text()) for it in folders)
+        return {"s": time.monotonic(), "cpu_s": sum(map(cpu_s, folders)),
+                "disk_bytes": sum(int(it[1]) for it in reads)}
+
+    used = totals()
+    yield used
+    used.update({name: now - used[name] for name, now in totals().items()})
+
+
+def percentiles_ms(spans):
+    waits = sorted(1000 * (done - began) for began, done in spans)
+    return median(waits), waits[len(waits) * 99 // 100]

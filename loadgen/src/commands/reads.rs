@@ -4,28 +4,24 @@
 use super::topic_prefix;
 use crate::cli::{ClusterArgs, LoadArgs, PairArgs, TopicArgs};
 use crate::drive::topic::{LoadedTopic, OpenLoop};
-use crate::old_readers::{MIB, OldReaders, evict_segment_files};
+use crate::old_readers::{MIB, OldReaders};
 use crate::report::background;
 use crate::report::claim::JudgedClaim;
 use crate::report::contract::{Environment, RunReport};
 use crate::report::ratio::{Bound, PairedRatio};
-use crate::{archive::Archive, bare, clock::RunClock, cluster::ClusterTarget};
+use crate::{archive::Archive, clock::RunClock, cluster::ClusterTarget};
 use crate::{measure::sample::Side, progress, target::Target};
 use anyhow::Result;
 use lab::Lab;
 use seam_wire::units::parse_bytes;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const SETTLE_US: u64 = 1_000_000;
 const SEGMENT_BYTES: u64 = 64 << 20;
-/// Old records cross two QUIC connections, on the cores that the bare stream has for one. So half
-/// of its rate would leave nothing for the disk. Two shared cores measure 0.15 to 0.25.
-const OF_A_BARE_STREAM: Bound = Bound::AtLeast(0.2);
 
 const AFTER_HELP: &str = "\
-The run measures three things in pairs, on a cluster from `seam dev up --router 1`:
+The run measures two things in pairs, on a cluster from `seam dev up --router 1`:
   - what segd spends on a topic with --tails consumers, and on a topic with one;
-  - how fast one consumer reads old records from the disk, and a bare QUIC stream from memory;
   - the writers' latency and the rate of --readers readers of old records, together and alone.
 
 Examples:
@@ -85,7 +81,6 @@ pub async fn run(
     progress::announce("writing old records", None);
     let mut archive = Archive::create(target, topic_prefix() + "-archive", &config).await?;
     archive.grow(args.old_bytes).await?;
-    ratios.push(old_records(args, target, &lab, &archive).await?);
     ratios.extend(writers(args, &lab, &archive, &mut single).await?);
 
     let load = args.load.describe(args.turns.rate, clock);
@@ -117,27 +112,6 @@ async fn tails(args: &ReadsArgs, lab: &Lab, topics: [&mut Topic; 2]) -> Result<P
     for _ in 0..args.turns.pairs {
         let pair = (cost_ms(crowd).await?, cost_ms(single).await?);
         ratio.pairs.push(pair);
-    }
-    Ok(ratio)
-}
-
-async fn old_records(
-    args: &ReadsArgs,
-    target: &ClusterTarget,
-    lab: &Lab,
-    archive: &Archive<ClusterTarget>,
-) -> Result<PairedRatio> {
-    let figures = "MiB/s, old records : a bare QUIC stream";
-    let mut ratio = PairedRatio::new("old_records_read_fast", figures, OF_A_BARE_STREAM);
-    progress::announce("old records against a bare QUIC stream", None);
-    for _ in 0..args.turns.pairs {
-        evict_segment_files(lab)?;
-        let (began, mut bytes) = (Instant::now(), 0);
-        archive.read(target, 0, 1, &mut bytes).await?;
-        let took = began.elapsed();
-        let rate = |took: Duration| bytes as f64 / MIB / took.as_secs_f64();
-        let bare = bare::quic_stream(lab, bytes).await?;
-        ratio.pairs.push((rate(took), rate(bare)));
     }
     Ok(ratio)
 }

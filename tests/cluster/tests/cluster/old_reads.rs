@@ -9,13 +9,10 @@ fn a_reader_of_old_records_is_held_to_the_set_rate() {
     let cluster = Cluster::up(&format!("{SMALL} {limits}"));
     let line = "reads --tails 2 --pairs 1 --duration-s 3 --old-bytes 24MiB --no-fail";
     let report = cluster.loadgen(line);
-    let mib_per_s = |name: &str| {
-        let mut ratios = array(&report["ratios"]).iter();
-        let found = ratios.find(|ratio| ratio["name"] == name);
-        found.and_then(|ratio| ratio["pairs"][0][0].as_f64())
-    };
-    let [alone, beside_writers] = ["old_records_read_fast", "the_reader_catches_up"]
-        .map(|name| mib_per_s(name).expect("the report has it"));
+    let mut ratios = array(&report["ratios"]).iter();
+    let rates = ratios.find(|ratio| ratio["name"] == "reads_keep_half");
+    let mib_per_s = &rates.expect("the report has it")["pairs"][0];
+    let [beside_writers, alone] = [0, 1].map(|at| mib_per_s[at].as_f64().expect("a rate"));
     assert!(beside_writers > 0.0, "{report}");
     // The slack covers the newest records, which come from the cache.
     assert!(alone.max(beside_writers) < 8.0, "{report}");
