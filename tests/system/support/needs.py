@@ -66,8 +66,9 @@ def installed(name):
 @functools.cache
 def last_release():
     """Returns a folder with the programs of the last release. SEAM_EARLIER_DIR may name it."""
-    return ROOT / (os.environ.get("SEAM_EARLIER_DIR")
-                   or exclusively([ROOT / "tests/scripts/build-commit"]))
+    # The script has a lock of its own, so that its long build holds up no other installer.
+    return ROOT / (os.environ.get("SEAM_EARLIER_DIR") or subprocess.check_output(
+        [ROOT / "tests/scripts/build-commit"], text=True).strip())
 
 
 def exclusively(command):
