@@ -32,7 +32,7 @@ def upgrade():
                 if programs:
                     restart_all(cluster, programs, progress)
                 else:
-                    cluster.seam("cluster finish-upgrade --yes --compact")
+                    cluster.seam("cluster finish-upgrade --yes")
                 progress(2 * RATE)
                 periods[step] = (began, time.time())
     restart_ms = longest_ack_ms(load, *periods.pop("restart"))

@@ -21,9 +21,7 @@ class Cluster:
     overrides = ()
 
     def __init__(self, flags="", programs=PROGRAMS, settings=()):
-        if programs == PROGRAMS:
-            flags += " --any-kafka-port"
-        self.flags, self.first_programs = flags.split(), programs
+        self.flags, self.first_programs = [*flags.split(), "--any-kafka-port"], programs
         self.flags += [f"--set={it}" for it in [*settings, *self.overrides]]
 
     def __enter__(self):

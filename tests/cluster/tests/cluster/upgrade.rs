@@ -6,7 +6,7 @@
 //! The benchmark `upgrade` has the goal for the longest ack.
 
 use crate::rig::{Background, Cluster, assert_contains, text, until};
-use seam_wire::codec::{NEWEST_LEVEL, OLDEST_LEVEL};
+use seam_wire::codec::NEWEST_LEVEL;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
@@ -66,11 +66,7 @@ async fn clients_lose_nothing_in_an_upgrade_or_on_the_way_back() {
     seam(&cluster, old, "topic create state --cleanup compact", "");
     seam(&cluster, old, "produce state --key k", "old\nnew\n");
     let level = || cluster.json("status")["format_level"].to_string();
-    let first_level = if release.is_some() {
-        OLDEST_LEVEL
-    } else {
-        NEWEST_LEVEL
-    };
+    let first_level = level();
     let seen = cluster.scratch().join("seen");
     let mut follow = cluster.program(old.join("seam"), "consume notes --follow");
     let _old_tail = Background::start(follow.stdout(fs::File::create(&seen).expect("created")));
@@ -96,10 +92,7 @@ async fn clients_lose_nothing_in_an_upgrade_or_on_the_way_back() {
         let acked_before = load.acked();
         let lab = cluster.lab.with_programs(programs).expect("the programs");
         if step == "finish" {
-            if release.is_some() {
-                cluster.refuses("cluster finish-upgrade --yes", &["state", "--keep-history"]);
-            }
-            let said = cluster.seam("cluster finish-upgrade --yes --compact");
+            let said = cluster.seam("cluster finish-upgrade --yes");
             assert_contains(&said, &["format level"]);
         } else {
             // The way back has the same order, so each tier is once ahead and once behind.
@@ -126,7 +119,7 @@ async fn clients_lose_nothing_in_an_upgrade_or_on_the_way_back() {
         let version = assert_all_run(&cluster, programs);
         let expected = match step {
             "finish" => NEWEST_LEVEL.to_string(),
-            _ => first_level.to_string(),
+            _ => first_level.clone(),
         };
         let level = level();
         assert_eq!(level, expected, "after the step {step}");
@@ -142,11 +135,8 @@ async fn clients_lose_nothing_in_an_upgrade_or_on_the_way_back() {
         "\n{table}{sent} records were acked, and read once and in order; no client saw an error"
     );
     cluster.seam("topic compact state");
-    assert_eq!(cluster.seam("consume state"), "new\n");
-    if release.is_some() {
-        let mut read = cluster.program(old.join("seam"), "consume state");
-        let said = read.output().expect("it runs").stderr;
-        assert_contains(&String::from_utf8_lossy(&said), &["update this client"]);
+    for programs in [old, new] {
+        assert_eq!(seam(&cluster, programs, "consume state", ""), "new\n");
     }
     for line in [
         "topic describe state",
