@@ -350,10 +350,14 @@ impl Admin for AdminService {
         let leader = known
             .leader
             .filter(|it| known.is_leader || *it != self.name);
-        let (version, counters, mode) = {
+        let (version, counters, mode, unmatchable_principals) = {
             let guard = self.engine.lock();
             let meta = guard.meta();
-            (meta.version(), meta.counters(), meta.policy().mode())
+            let (mode, unmatchable) = (
+                meta.policy().mode(),
+                meta.policy().unmatchable_principals(8),
+            );
+            (meta.version(), meta.counters(), mode, unmatchable)
         };
         let time = self.engine.node_clocks.cluster_time();
         let mut response = Response::new(StatusResponse {
@@ -378,6 +382,7 @@ impl Admin for AdminService {
             cluster_unix_ms: if time.agreed { time.unix_ms } else { 0 },
             admins: self.engine.access.config.sorted_admins(),
             access_mode: mode.to_string(),
+            unmatchable_principals,
             joining: matches!(&self.log, Log::Raft(log) if !log.votes()),
         });
         name_leader(&self.engine, response.metadata_mut());

@@ -232,6 +232,7 @@ pub struct AdminMessage {
 pub struct StatusRequest {}
 /// The state of one metad member.
 #[derive(Serialize, Deserialize)]
+#[serde(default)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatusResponse {
     /// The member that answers.
@@ -300,6 +301,9 @@ pub struct StatusResponse {
     /// `off`, `warn` or `enforce`.
     #[prost(string, tag = "51")]
     pub access_mode: ::prost::alloc::string::String,
+    /// Up to eight principals that have a rule or a quota, and as which nobody can log in.
+    #[prost(string, repeated, tag = "52")]
+    pub unmatchable_principals: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Serialize, Deserialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -78,6 +78,7 @@ pub enum FindingCode {
     DiskLow,
     ClockWrong,
     RulesNotEnforced,
+    PrincipalUnmatchable,
     AdminsMisconfigured,
     ZoneIndispensable,
     DiskFilling,
@@ -108,7 +109,7 @@ impl FindingCode {
             | CompactionOverdue | MemberBehind | UnderReplicated | DiskLow | ClockWrong
             | RulesNotEnforced | AdminsMisconfigured | ZoneIndispensable | DiskFilling
             | BucketFailing | BucketReadOnly | BucketBehind | ObjectsDamaged | BucketPublic
-            | ManySegments | BulkUnreachable | Waiting => Severity::Warning,
+            | ManySegments | BulkUnreachable | PrincipalUnmatchable | Waiting => Severity::Warning,
             NodeFilling | RepairDelayed | Verifying | NodeLeaving | SegmentsCrowded
             | InventoryPending | SingleCopy | MixedReleases | UpgradeUnfinished => Severity::Info,
         }

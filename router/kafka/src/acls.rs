@@ -6,7 +6,7 @@ use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::delete_acls_response::DeleteAclsMatchingAcl;
 use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use kafka_protocol::protocol::StrBytes;
-use seam_wire::policy::{Effect, Operation, Pattern, ResourceType, Rule, RuleFilter};
+use seam_wire::policy::{Effect, Operation, Pattern, PolicyChange, ResourceType, Rule, RuleFilter};
 use std::collections::BTreeMap;
 
 /// In each number of a filter, this selects all values.
@@ -67,7 +67,8 @@ pub fn rule_of(acl: &AclCreation) -> Result<Rule, String> {
             .ok_or("a rule's pattern must be literal or prefixed")?,
         name: acl.resource_name.to_string(),
     };
-    rule.check().map_err(|why| why.to_string())?;
+    let change = PolicyChange::AddRule(rule.clone());
+    change.check().map_err(|why| why.to_string())?;
     Ok(rule)
 }
 

@@ -13,6 +13,8 @@ fn the_grpc_code_matches_the_proto_file() -> Result<(), Box<dyn std::error::Erro
         .build_transport(false)
         .bytes(".")
         .type_attribute("StatusResponse", "#[derive(Serialize, Deserialize)]")
+        // A router passes it on with named fields, and an earlier release knows fewer of them.
+        .type_attribute("StatusResponse", "#[serde(default)]")
         .type_attribute("NodeClock", "#[derive(Serialize, Deserialize)]")
         .type_attribute("Release", "#[derive(Serialize, Deserialize)]")
         .type_attribute("ProcessRelease", "#[derive(Serialize, Deserialize)]")

@@ -122,6 +122,8 @@ def test_kafka_acls_and_seam_acl_edit_one_list(start):
     for line in ["--list", f"--add {rules}", "--remove --force --topic own"]:
         assert_refused(ann, line, "ClusterAuthorizationException")
     assert_refused(ops, f"--add {rules} --allow-host 10.0.0.1", "the host *")
+    subject = "--deny-principal User:CN=bob,O=Shop --operation read --topic other"
+    assert_refused(ops, f"--add {subject}", "only the certificate's common name")
     run(*command(ops, f"--add {rules}"))
     assert "User:bob" in cluster.seam("acl list")
     assert visit_by_librdkafka(bob, "other", "bobs") == "OK"

@@ -1,15 +1,19 @@
-//! Warns if a cluster does not enforce its rules, or if metad's members disagree about the admins.
+//! Warns if rules have no effect, or if metad's members disagree about the admins.
 
 use super::Finding;
 use seam_wire::codec::OLDEST_LEVEL;
-use seam_wire::finding::FindingCode::{AdminsMisconfigured, RulesNotEnforced};
+use seam_wire::finding::FindingCode::{
+    AdminsMisconfigured, PrincipalUnmatchable, RulesNotEnforced,
+};
 use seam_wire::policy::Mode;
 use seamlog::Status;
 use std::collections::BTreeSet;
 
 pub fn findings<'a>(members: impl Iterator<Item = &'a Status>) -> Vec<Finding> {
     let (mut modes, mut lists) = (BTreeSet::new(), BTreeSet::new());
+    let mut unmatchable = BTreeSet::new();
     for member in members {
+        unmatchable.extend(&member.unmatchable_principals);
         if let Ok(mode) = member.access_mode.parse::<Mode>() {
             // A member below this level has not applied the start of the log yet.
             modes.extend((member.format_level >= OLDEST_LEVEL).then_some(mode));
@@ -26,6 +30,14 @@ pub fn findings<'a>(members: impl Iterator<Item = &'a Status>) -> Vec<Finding> {
         // The leader has failed between the two commits of that command.
         let remedy = "run `seam cluster finish-upgrade` again";
         add(RulesNotEnforced, "the cluster has no rules yet", remedy);
+    }
+    if !unmatchable.is_empty() {
+        let summary = format!(
+            "no client can log in as {unmatchable:?}, so their rules and quotas have no effect"
+        );
+        let remedy = "add them again for User:CN=NAME or User:NAME, and remove the old ones with \
+                      `seam acl remove --principal PRINCIPAL --all` and `seam quota remove`";
+        add(PrincipalUnmatchable, &summary, remedy);
     }
     if lists.len() > 1 {
         let summary = format!("metad's members name different admins, {lists:?}");
@@ -59,4 +71,16 @@ fn a_lax_mode_and_missing_or_different_admins_get_a_warning() {
     assert!(said(2, [("off", ""); 2]).contains("no admin"));
     assert!(said(3, [("enforce", "a"), ("enforce", "a b")]).contains("different admins"));
     assert!(said(3, [("off", "a"); 2]).contains("finish-upgrade"));
+}
+
+#[cfg(test)]
+#[test]
+fn a_stored_principal_that_never_matches_is_named_once() {
+    let member = Status {
+        unmatchable_principals: vec!["User:CN=reports,O=Shop".to_owned()],
+        ..Status::default()
+    };
+    let found = findings([&member, &member].into_iter());
+    let said = String::from_iter(found.iter().map(Finding::sentence));
+    assert_eq!(said.matches("User:CN=reports,O=Shop").count(), 1);
 }

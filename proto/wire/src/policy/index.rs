@@ -1,6 +1,7 @@
 //! Holds the rules in sorted maps, so that a look-up or a change takes logarithmic time.
 
 use super::rule::{ANY_NAME, Effect, Operation, Pattern, ResourceType, Rule};
+use super::user::check_new_principal;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -17,6 +18,8 @@ pub(super) struct RuleIndex {
     /// No table is empty, so equal rules give equal indexes.
     tables: BTreeMap<(ResourceType, Pattern), Table>,
     pub(super) count: usize,
+    /// The number of rules of each principal as which nobody can log in.
+    pub(super) unmatchable: BTreeMap<String, usize>,
 }
 
 fn key_of(principal: &str, name: &str) -> String {
@@ -69,6 +72,13 @@ impl RuleIndex {
             table.insert(key, list);
         } else if table.is_empty() {
             self.tables.remove(&kind);
+        }
+        if check_new_principal(&rule.principal).is_err() {
+            let before = self.unmatchable.remove(&rule.principal).unwrap_or(0);
+            let count = if is_present { before + 1 } else { before - 1 };
+            if count > 0 {
+                self.unmatchable.insert(rule.principal.clone(), count);
+            }
         }
         true
     }

@@ -25,8 +25,9 @@ use crate::choice::UnknownWord;
 use crate::meta::{MetaItem, MetaUpdate};
 use index::RuleIndex;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use thiserror::Error;
+use user::check_new_principal;
 
 /// The most rules of a cluster.
 pub const MAX_RULES: usize = 100_000;
@@ -43,6 +44,11 @@ pub enum InvalidPolicy {
          User:* for everybody, in at most 255 printable bytes"
     )]
     Principal,
+    #[error(
+        "no client can log in as this principal: write User:CN=NAME with only the certificate's \
+         common name, or User:NAME for a password; the only wildcard is User:*"
+    )]
+    NoSuchLogin,
     #[error("the name in a rule needs 1 to 255 printable bytes")]
     Name,
     #[error("no rule matches a topic under `seam.`; give the rule to the group instead")]
@@ -117,13 +123,20 @@ impl PolicyChange {
         Ok(())
     }
 
-    /// Refuses a change that no client may ask for, whatever the policy holds.
+    /// Refuses a change that no client may ask for, whatever the policy holds. A client may remove
+    /// what an earlier release has stored for a principal that never matches.
     pub fn check(&self) -> Result<(), InvalidPolicy> {
         match self {
-            Self::AddRule(rule) | Self::RemoveRule(rule) => rule.check(),
+            Self::AddRule(rule) => rule.check().and(check_new_principal(&rule.principal)),
+            Self::RemoveRule(rule) => rule.check(),
             Self::SetUser(user) => user.check(),
             Self::RemoveUser(name) => check_user_name(name),
-            Self::SetQuota { principal, quota } => check_principal(principal).and(quota.check()),
+            Self::SetQuota { principal, quota } if *quota == Quota::default() => {
+                check_principal(principal)
+            }
+            Self::SetQuota { principal, quota } => {
+                check_new_principal(principal).and(quota.check())
+            }
             Self::SetMode(Mode::Off) => Err(InvalidPolicy::ModeOff),
             Self::SetMode(Mode::Warn | Mode::Enforce) => Ok(()),
             Self::SetSaltKey(_) => Err(InvalidPolicy::SaltKey),
@@ -134,7 +147,12 @@ impl PolicyChange {
             } if !it.fits(*hash) => Err(InvalidPolicy::Verifier),
             Self::SetVerifier { name, .. } => check_user_name(name),
             Self::SetByteRate { per_s: Some(0), .. } => Err(InvalidPolicy::ZeroRate),
-            Self::SetByteRate { principal, .. } => check_principal(principal),
+            Self::SetByteRate {
+                principal,
+                per_s: None,
+                ..
+            } => check_principal(principal),
+            Self::SetByteRate { principal, .. } => check_new_principal(principal),
         }
     }
 }
@@ -173,6 +191,17 @@ impl Policy {
 
     pub fn rule_count(&self) -> usize {
         self.rules.count
+    }
+
+    /// Returns up to `most` principals that have a rule or a quota, and as which nobody can log in.
+    pub fn unmatchable_principals(&self, most: usize) -> Vec<String> {
+        let with_quota = self
+            .quotas
+            .keys()
+            .filter(|it| check_new_principal(it).is_err());
+        let with_rules = self.rules.unmatchable.keys().take(most);
+        let found = BTreeSet::from_iter(with_rules.chain(with_quota.take(most)));
+        found.into_iter().take(most).cloned().collect()
     }
 
     pub fn user(&self, name: &str) -> Option<&User> {

@@ -245,3 +245,54 @@ fn a_verifier_keeps_the_other_unless_both_had_one_password() {
         assert_eq!(policy.user("ann").map(both), expected);
     }
 }
+
+#[test]
+fn nothing_is_added_for_a_principal_that_never_matches_and_what_is_stored_can_go() {
+    let changes = |principal: &str, adds: bool| {
+        let rule = |name| Rule::allow(principal, Operation::Read, ResourceType::Topic, name);
+        let (principal, rate) = (principal.to_owned(), ByteRate::Producer);
+        let to_change = [PolicyChange::RemoveRule, PolicyChange::AddRule][usize::from(adds)];
+        let per_s = adds.then_some(5);
+        let limit = PolicyChange::SetByteRate {
+            principal,
+            rate,
+            per_s,
+        };
+        [to_change(rule("a")), to_change(rule("b")), limit]
+    };
+    for sound in [
+        "*",
+        "ANONYMOUS",
+        "not-yet@shop",
+        "CN=Shop, Inc.",
+        "CN=*.shop.example",
+        "CN=c++",
+    ] {
+        for change in changes(&format!("User:{sound}"), true) {
+            assert_eq!(change.check(), Ok(()), "{sound}");
+        }
+    }
+    for name in [
+        "CN=reports,OU=guests,O=Shop",
+        "CN=reports, O = Shop",
+        "CN=reports+UID=7",
+        "CN=reports,1.2.840.113549.1.9.1=#16",
+        "CN=Shop\\, Inc.",
+        "O=Shop,CN=reports",
+        "cn=reports",
+        "CN=*",
+        "team-*",
+        "kafka/host@REALM",
+    ] {
+        let (principal, mut policy) = (format!("User:{name}"), Policy::default());
+        for change in changes(&principal, true) {
+            assert_eq!(change.check(), Err(InvalidPolicy::NoSuchLogin), "{name}");
+            policy.apply(&change);
+        }
+        for change in changes(&principal, false).iter().rev() {
+            assert_eq!(policy.unmatchable_principals(8), [principal.as_str()]);
+            assert!(change.check().is_ok() && policy.apply(change), "{name}");
+        }
+        assert_eq!(policy, Policy::default());
+    }
+}

@@ -1,7 +1,7 @@
 //! The names of principals, and the users that log in with a password.
 
 use super::InvalidPolicy;
-use super::rule::is_printable;
+use super::rule::{ANY_NAME, is_printable};
 use crate::access::{ANONYMOUS, CERTIFICATE_PREFIX, USER_PREFIX};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -130,4 +130,26 @@ pub fn check_principal(principal: &str) -> Result<(), InvalidPolicy> {
     let is_nameless = [USER_PREFIX, CERTIFICATE_PREFIX].contains(&principal);
     let fits = principal.starts_with(USER_PREFIX) && !is_nameless && is_printable(principal);
     fits.then_some(()).ok_or(InvalidPolicy::Principal)
+}
+
+/// Refuses what [`check_principal`] refuses, and a form that no login has, such as a certificate's
+/// whole subject or a prefix. A rule that denies something to it would deny nothing.
+pub fn check_new_principal(principal: &str) -> Result<(), InvalidPolicy> {
+    check_principal(principal)?;
+    let can_match = match principal.strip_prefix(CERTIFICATE_PREFIX) {
+        Some(name) => name != ANY_NAME && !has_subject_syntax(name),
+        None => {
+            let name = &principal[USER_PREFIX.len()..];
+            [ANY_NAME, ANONYMOUS].contains(&name) || check_user_name(name).is_ok()
+        }
+    };
+    can_match.then_some(()).ok_or(InvalidPolicy::NoSuchLogin)
+}
+
+/// Returns whether a common name is followed by another attribute, or has an escaped comma
+/// (RFC 2253). A plain comma is part of names such as `Shop, Inc.`.
+fn has_subject_syntax(name: &str) -> bool {
+    let is_type = |it: &str| it.chars().all(|it| it.is_ascii_alphanumeric() || it == '.');
+    let is_attribute = |part: &str| part.split_once('=').is_some_and(|it| is_type(it.0.trim()));
+    name.contains("\\,") || name.split([',', '+']).skip(1).any(is_attribute)
 }
