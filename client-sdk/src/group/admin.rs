@@ -79,19 +79,30 @@ impl Groups {
         let mut ranges = Vec::from_iter(0..subscription.ranges);
         ranges.retain(|range| only.is_empty() || only.contains(range));
         let offsets = self.resolve(topic, to.0, ranges).await?;
-        LogNeeds::copies(&self.client, group, topic).raise().await?;
         let reset = Reset {
             force,
             topic: subscription,
             offsets: offsets.clone().into_iter().collect(),
         };
+        self.apply(group, &log, reset).await.map(|()| offsets)
+    }
+
+    pub(super) async fn apply(
+        &self,
+        group: &str,
+        log: &LogId,
+        reset: Reset,
+    ) -> Result<(), GroupAdminError> {
+        LogNeeds::copies(&self.client, group, &reset.topic.topic)
+            .raise()
+            .await?;
         let action = |silence| GroupAction::Reset {
             reset: reset.clone(),
             silence,
         };
         let what = format!("reset group {group:?}");
-        match self.ask_when_idle(&what, &log, &action).await? {
-            GroupAnswer::Reset => Ok(offsets),
+        match self.ask_when_idle(&what, log, &action).await? {
+            GroupAnswer::Reset => Ok(()),
             other => Err(refusal(group, other)),
         }
     }

@@ -1,5 +1,6 @@
 //! Opens and reads a group's log, an internal topic with one range. `log` is that topic's name.
 
+use crate::consumer::resolve;
 use crate::error::{ConsumeError, Error, GroupAdminError, require};
 use crate::query::{self, FoundTopic};
 use crate::{Client, ConsumedRecord, Consumer, Offsets, Producer, ReadFrom, Record};
@@ -8,6 +9,7 @@ use seam_group::log::{is_plain_name, recent_start, topic_of};
 use seam_group::replay::{LogRecord, Replay};
 use seam_group::state::Group;
 use seam_wire::{ErrorCode, Offset, WireError};
+use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -68,6 +70,45 @@ pub struct GroupLog<'c> {
 impl<'c> GroupLog<'c> {
     /// Opens the log and folds it up to its current end.
     pub async fn read(client: &'c Client, group: &str) -> Result<Self, GroupAdminError> {
+        let (mut log, offsets) = Self::open(client, group).await?;
+        if let Some(recent) = recent_start(&offsets) {
+            log.fold_all(ReadFrom::Offset(recent), offsets.end).await?;
+        }
+        if log.replay.group().is_none() {
+            log.fold_all(ReadFrom::Earliest, offsets.end).await?;
+        }
+        match log.replay.at_end() {
+            Ok(_) => Ok(log),
+            Err(error) => Err(log.error(error)),
+        }
+    }
+
+    /// Returns the state after the entries that had surely arrived before `unix_ms`. Fails if
+    /// retention has deleted the last snapshot before them.
+    pub async fn state_at(
+        client: &'c Client,
+        group: &str,
+        unix_ms: i64,
+    ) -> Result<Group, GroupAdminError> {
+        let (mut log, offsets) = Self::open(client, group).await?;
+        let end = resolve(&log.reader.reader.source, 0, ReadFrom::Timestamp(unix_ms)).await;
+        let end = end.map_err(Error::during(format!("search the log of group {group:?}")))?;
+        if end == Offset(0) {
+            return Ok(Group::default());
+        }
+        if end > offsets.start {
+            log.fold_all(ReadFrom::Earliest, end).await?;
+        }
+        let why = "its log no longer reaches back to that time; reset it to an offset that it had \
+                   surely processed, or to the earliest";
+        log.replay.group().cloned().ok_or_else(|| log.error(why))
+    }
+
+    /// Also returns the offsets that the log has.
+    async fn open(
+        client: &'c Client,
+        group: &str,
+    ) -> Result<(Self, Range<Offset>), GroupAdminError> {
         let (log, group) = (&topic_of(group), group.to_owned());
         let reader = match reader(client, log).await {
             Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {
@@ -87,22 +128,13 @@ impl<'c> GroupLog<'c> {
             },
         ) = ends.map_err(Error::during(format!("read group {group:?}")))?;
         let replay = Replay::new();
-        let mut log = GroupLog {
+        let log = GroupLog {
             client,
             group,
             replay,
             reader,
         };
-        if let Some(recent) = recent_start(&(earliest..latest)) {
-            log.fold_all(ReadFrom::Offset(recent), latest).await?;
-        }
-        if log.replay.group().is_none() {
-            log.fold_all(ReadFrom::Earliest, latest).await?;
-        }
-        match log.replay.at_end() {
-            Ok(_) => Ok(log),
-            Err(error) => Err(log.error(error)),
-        }
+        Ok((log, earliest..latest))
     }
 
     async fn fold_all(&mut self, from: ReadFrom, end: Offset) -> Result<(), GroupAdminError> {

@@ -10,6 +10,7 @@ mod info;
 mod log;
 mod member_loop;
 mod ownership;
+mod rewind;
 mod thread;
 mod upkeep;
 

@@ -11,6 +11,8 @@ use std::path::Path;
 
 /// A line names at most this many topics.
 const MAX_NAMES: usize = 10;
+/// metad dates a seal when it records it, which is after the segment's last append.
+const REWIND_MARGIN_MS: u64 = 60_000;
 
 /// Returns the lineage and its first snapshot. Fails unless the member's `own` state is blank.
 pub fn new_lineage(own: &Meta, path: &Path) -> Result<(Lineage, Vec<u8>)> {
@@ -75,9 +77,10 @@ fn describe(fetched: &FetchedBackup, restored: &Restored) -> String {
         0 => "Some topics were still uploading old records, and may lack records of any age."
             .to_owned(),
         ms => format!(
-            "Topics with a bucket have all records from before {0}. A group may have committed \
-             later input whose output is lost: `seam group reset GROUP --to {0}` repeats it.",
-            time(ms)
+            "Topics with a bucket have all records from before {}. A group may have committed \
+             later work whose output is lost: `seam group reset GROUP --as-of {}` repeats it.",
+            time(ms),
+            time(ms.saturating_sub(REWIND_MARGIN_MS))
         ),
     });
     lines.push(

@@ -1,6 +1,6 @@
 //! `seam group`: lists, describes, resets and deletes consumer groups.
 
-use super::position::{POSITION_HELP, Position, parse_position};
+use super::position::{POSITION_HELP, Position, parse_position, parse_time};
 use crate::consent::Consent;
 use crate::global::Global;
 use crate::output::{Out, or_dash, printable};
@@ -8,7 +8,7 @@ use crate::session;
 use anyhow::{Result, ensure};
 use clap::Subcommand;
 use seam_ops::{activity, reach::Tier};
-use seamlog::{GroupInfo, GroupMember, GroupRange, ResetTo};
+use seamlog::{GroupInfo, GroupMember, GroupRange, Offset, ReadFrom, ResetTo};
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -36,18 +36,28 @@ Examples:
   seam group reset billing --topic events --to earliest
   seam group reset billing --topic events --to 2026-11-29T12:00:00Z
   seam group reset billing --topic events --to 5000 --range 0
+  seam group reset billing --as-of 2026-11-29T12:00:00Z     repeat the work since then
+
+A time in --to means the first record that arrived then, so a group with a backlog skips records.
+--as-of means the offsets that the group had committed then, and only moves it backward.
 
 Stop the members that consume the topic first, or use --force. If a member was killed, the command
 waits until its session times out.")]
     Reset {
         group: String,
-        /// The topic whose offsets are moved.
-        #[arg(long)]
-        topic: String,
+        /// The topic whose offsets are moved. --as-of takes all topics by default.
+        #[arg(long, required_unless_present = "as_of")]
+        topic: Option<String>,
         /// The new position of the group.
         #[arg(long, value_name = "WHERE", value_parser = parse_position)]
         #[arg(allow_hyphen_values = true, help = format!("The new position: {POSITION_HELP}"))]
-        to: Position,
+        #[arg(required_unless_present = "as_of")]
+        to: Option<Position>,
+        /// Go back to the offsets that the group had committed at this time: a timestamp
+        /// (2026-11-29T12:00:00Z), or a time ago (1h).
+        #[arg(long, value_name = "TIME", value_parser = parse_time)]
+        #[arg(conflicts_with_all = ["to", "range"])]
+        as_of: Option<Position>,
         /// Move only this range; may be repeated. By default all ranges move.
         #[arg(long, value_name = "INDEX")]
         range: Vec<u32>,
@@ -115,16 +125,27 @@ impl GroupCommand {
             GroupCommand::Reset {
                 group,
                 topic,
+                as_of: Some(time),
+                force,
+                ..
+            } => {
+                let before = groups.describe(&group).await?;
+                let ReadFrom::Timestamp(unix_ms) = time.resolve(&client).await else {
+                    unreachable!("`parse_time` takes only times");
+                };
+                let lowered = groups.rewind(&group, unix_ms, topic.as_deref(), force);
+                show_rewind(&before, &lowered.await?, out)
+            }
+            GroupCommand::Reset {
+                group,
+                topic,
                 to,
                 range,
                 force,
+                as_of: None,
             } => {
-                let before = groups.describe(&group).await?.topics.into_iter();
-                let before = before
-                    .filter(|it| it.topic == topic)
-                    .flat_map(|it| it.ranges);
-                let before =
-                    BTreeMap::from_iter(before.filter_map(|it| Some((it.range, it.committed?))));
+                let (topic, to) = topic.zip(to).expect("clap requires both without --as-of");
+                let before = commits_in(&groups.describe(&group).await?, &topic);
                 let to = to.resolve(&client).await;
                 let moved = groups.reset(&group, &topic, ResetTo(to), &range, force);
                 let moved = BTreeMap::from_iter(moved.await?);
@@ -147,6 +168,39 @@ impl GroupCommand {
                 out.json_or_line(&json!({ "deleted": group }), format!("{group} is deleted"))
             }
         }
+    }
+}
+
+fn commits_in(group: &GroupInfo, topic: &str) -> BTreeMap<u32, Offset> {
+    let topic = group.topics.iter().find(|it| it.topic == topic);
+    let ranges = topic.into_iter().flat_map(|it| &it.ranges);
+    BTreeMap::from_iter(ranges.filter_map(|it| Some((it.range, it.committed?))))
+}
+
+fn show_rewind(
+    group: &GroupInfo,
+    lowered: &BTreeMap<String, BTreeMap<u32, Offset>>,
+    out: &mut Out,
+) -> Result<()> {
+    let (mut topics, mut rows) = (Vec::new(), Vec::new());
+    for (topic, committed) in lowered {
+        let before = commits_in(group, topic);
+        rows.extend(committed.iter().map(|(range, offset)| {
+            [
+                printable(topic),
+                range.to_string(),
+                offset.to_string(),
+                or_dash(before.get(range)),
+            ]
+        }));
+        topics.push(json!({ "topic": topic, "committed": committed, "before": before }));
+    }
+    if out.is_json() {
+        out.json(&json!({ "group": group.name, "topics": topics }))
+    } else if rows.is_empty() {
+        out.line("no offset has risen since that time, so nothing has changed")
+    } else {
+        out.table(&["TOPIC", "RANGE", "COMMITTED", "BEFORE"], rows)
     }
 }
 

@@ -64,6 +64,13 @@ pub fn parse_position(text: &str) -> Result<Position> {
     }))
 }
 
+/// Parses a timestamp or a time ago.
+pub fn parse_time(text: &str) -> Result<Position> {
+    let is_time = |it: &_| matches!(it, Position::At(ReadFrom::Timestamp(_)) | Position::Ago(_));
+    let time = parse_position(text).ok().filter(is_time);
+    time.context("write a timestamp (2026-11-29T12:00:00Z), or a time ago (1h)")
+}
+
 /// Returns whether `text` is one or more decimal digits.
 fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())

@@ -23,6 +23,7 @@ mod explain;
 mod faults;
 mod full_disks;
 mod greedy_tenants;
+mod group_rewind;
 mod group_stories;
 mod groups;
 mod healing;

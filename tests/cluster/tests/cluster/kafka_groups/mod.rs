@@ -52,6 +52,8 @@ fn a_coordinator_dies_without_a_rebalance_or_a_lost_commit() {
     }
     let log = || cluster.json("topic describe seam.group.billing");
     until("a trim", || number(&log()["ranges"][0]["start"]) > 0);
+    let rewind = "group reset billing --as-of 1d --force";
+    cluster.refuses(rewind, &["no longer reaches back"]);
 
     let _unanswered = member.send_commit(2_601, &metadata);
     cluster.kill(&coordinator);

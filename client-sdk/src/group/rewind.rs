@@ -1,0 +1,89 @@
+//! Takes a group back to the commits that it had at an earlier time.
+//!
+//! A reset to that time would go by the arrival of the input, and skip the backlog that the group
+//! had then. So this folds the group's own log up to that time.
+
+use super::Groups;
+use super::admin::unknown;
+use super::log::{self, GroupLog};
+use crate::error::GroupAdminError;
+use seam_group::admin::Reset;
+use seam_group::topic_of;
+use seam_wire::Offset;
+use std::collections::BTreeMap;
+
+impl Groups {
+    /// Lowers the group's committed offsets to those that it had at the Unix time `unix_ms`, or up
+    /// to 1.1 s before. A range without a commit at that time goes back to its earliest offset. No
+    /// offset rises, so the group repeats work and skips none.
+    ///
+    /// It covers `topic`, or else all topics that the client may describe, one after the other.
+    /// Returns the offsets that it has lowered, by topic and range index. `force` is that of
+    /// [`Self::reset`].
+    ///
+    /// # Errors
+    /// Changes nothing if the group's log no longer reaches back to that time; it keeps 8 MiB. After
+    /// any other error, repeat the call.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, topic| {
+    /// # let group = topic;
+    /// use seamlog::{Offset, ReadFrom, ResetTo};
+    ///
+    /// client.consumer(topic).group(group).build().await?.close().await?;
+    /// let groups = client.groups();
+    /// groups.reset(group, topic, ResetTo(ReadFrom::Latest), &[], false).await?;
+    /// let lowered = groups.rewind(group, 0, None, false).await?;
+    /// assert_eq!(lowered[topic][&0], Offset(0));
+    /// # Ok(()) });
+    /// ```
+    pub async fn rewind(
+        &self,
+        group: &str,
+        unix_ms: i64,
+        topic: Option<&str>,
+        force: bool,
+    ) -> Result<BTreeMap<String, BTreeMap<u32, Offset>>, GroupAdminError> {
+        if let Some(topic) = topic {
+            crate::query::find_topic(&self.client, topic).await?;
+        }
+        let log = self.find_log(&topic_of(group)).await?;
+        let log = log.ok_or_else(|| unknown(group))?;
+        let then = GroupLog::state_at(&self.client, group, unix_ms).await?;
+        let now = self.view(&log.topic).await?.ok_or_else(|| unknown(group))?;
+        let mut lowered = BTreeMap::new();
+        for (name, progress) in now.topics {
+            if topic.is_some_and(|it| it != name) {
+                continue;
+            }
+            // The commits in a deleted topic concern nobody.
+            let found = log::find(&self.client, &name).await?;
+            let Some(found) = found.filter(|it| it.id == progress.id) else {
+                continue;
+            };
+            let mut offsets = Vec::new();
+            for (range, present) in (0u32..).zip(progress.ranges) {
+                let earlier = match then.commit_of(&name, found.id, range) {
+                    Some((offset, _)) => offset,
+                    None => self.client.offsets(&name, range).await?.earliest,
+                };
+                offsets.extend((Some(earlier) < present.committed).then_some((range, earlier)));
+            }
+            if !offsets.is_empty() {
+                let topic = log::subscription(&name, found);
+                lowered.insert(name, BTreeMap::from_iter(offsets.iter().copied()));
+                self.apply(
+                    group,
+                    &log,
+                    Reset {
+                        force,
+                        topic,
+                        offsets,
+                    },
+                )
+                .await?;
+            }
+        }
+        Ok(lowered)
+    }
+}
