@@ -166,6 +166,14 @@ impl WireError {
         self.code == ErrorCode::OutOfSequence && self.detail == Self::out_of_sequence(0).detail
     }
 
+    /// Creates a primary's error for a batch that may belong to an earlier transaction of its
+    /// producer. The text is part of the protocol too (ADR 110).
+    #[doc(hidden)]
+    pub fn reused_sequence() -> Self {
+        let detail = "an earlier transaction has used this sequence; abort, and take a new epoch";
+        WireError::refused(ErrorCode::OutOfSequence, detail)
+    }
+
     /// Creates an error for a request that may have taken effect. It is retryable, because an
     /// idempotent producer cannot write a batch twice.
     #[doc(hidden)]

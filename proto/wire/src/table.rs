@@ -32,6 +32,10 @@ pub struct ProducerEntry {
     /// Only a transactional producer uses it, which needs format level 4.
     #[serde(default, skip_serializing_if = "is_default")]
     pub slot: Slot,
+    /// The checksums of the last transactional batches, oldest first. It is `None` until a marker
+    /// aborts in this epoch. Release 0.3.0 drops it, so the table's hash leaves it out.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub checksums_since_abort: Option<Vec<u32>>,
 }
 
 /// A table, whole or in part, ordered by producer id.

@@ -222,6 +222,14 @@ traps! {
     StrayAbortsLaterWrites = "stray-aborts-later-writes",
     /// An `End` counts at once although it comes on another connection than the last `Add`.
     LateEndCounts = "late-end-counts",
+    /// A late `Add` makes its connection the present one, so the abort behind it counts.
+    LateAddVouches = "late-add-vouches",
+    /// A primary takes a batch for the retry of one that stands before its producer's last marker.
+    RetryAcrossMarker = "retry-across-marker",
+    /// A primary takes a batch for the retry of one with other records.
+    RetryWithOtherRecords = "retry-with-other-records",
+    /// A primary refuses a batch of an aborted transaction, and takes the one behind it.
+    LateSuccessorWritten = "late-successor-written",
     /// An entry of a coordinator counts although its transactional id has changed meanwhile.
     StaleEntryCounts = "stale-entry-counts",
     /// A filter goes on although a pass has removed the marker that it waits for.

@@ -165,6 +165,7 @@ fn table() -> impl Strategy<Value = TableSnapshot> {
         epoch,
         batches,
         slot: Default::default(),
+        checksums_since_abort: None,
     });
     prop::collection::vec(entry, 0..5).prop_map(|entries| TableSnapshot { entries })
 }

@@ -56,7 +56,10 @@ impl From<WireError> for Failure {
             ErrorCode::BadBatch => ResponseError::InvalidRecord,
             ErrorCode::ProducerFenced => ResponseError::InvalidProducerEpoch,
             ErrorCode::TransactionState => ResponseError::InvalidTxnState,
-            ErrorCode::OutOfSequence if cause.is_unknown_producer() => {
+            // Only this error makes librdkafka abort, and go on in a new epoch.
+            ErrorCode::OutOfSequence
+                if cause.is_unknown_producer() || cause == WireError::reused_sequence() =>
+            {
                 ResponseError::UnknownProducerId
             }
             ErrorCode::OutOfSequence => ResponseError::OutOfOrderSequenceNumber,
@@ -145,6 +148,7 @@ mod tests {
         let unknown = "expected producer sequence 0; resend from there";
         for (cause, number) in [
             (WireError::retry(ErrorCode::OutOfSequence, unknown), 59),
+            (WireError::reused_sequence(), 59),
             (hole(), 45),
             (full(), 19),
             (WireError::unknown(ErrorCode::DeadlineExceeded, ""), 20),

@@ -42,6 +42,7 @@ fn spec() -> SegmentSpec {
 fn table() -> TableSnapshot {
     let mut table = sample::<TableSnapshot>();
     table.entries[0].slot = Default::default();
+    table.entries[0].checksums_since_abort = None;
     table
 }
 

@@ -4,7 +4,7 @@
 //! The result equals the computed checksum exactly if each batch's own checksum is right. A reader
 //! that computes it over the bytes therefore checks the batches too.
 
-use super::header::{AT_ATTRIBUTES, BatchHeader};
+use super::header::{AT_ATTRIBUTES, AT_PRODUCER_ID, BatchHeader};
 
 /// A pass over a smaller batch costs less than the derivation.
 const DERIVED_BYTES: u32 = 4 << 10;
@@ -35,6 +35,16 @@ pub fn append_stated_crc(mut crc: u32, batches: &[u8]) -> u32 {
 pub fn is_crc_proven(batch: &[u8], computed: u32) -> bool {
     let is_derived = |it: BatchHeader| it.length >= DERIVED_BYTES;
     BatchHeader::parse(batch).is_ok_and(is_derived) && append_stated_crc(0, batch) == computed
+}
+
+/// Returns a checksum that is equal for all attempts of one batch. It leaves an append time out,
+/// because a router stamps each attempt anew.
+pub fn retry_checksum(header: &BatchHeader) -> u32 {
+    if !header.has_append_time {
+        return header.crc;
+    }
+    let time = crc32c::crc32c(&header.max_timestamp_ms.to_be_bytes());
+    header.crc ^ shift(time, header.length - AT_PRODUCER_ID as u32)
 }
 
 /// Returns what `crc` adds to the checksum of a message that goes on for `bytes` more.
@@ -74,7 +84,7 @@ const fn shifts() -> [[u32; 256]; 4] {
 #[cfg(test)]
 mod tests {
     use super::super::header::BATCH_HEADER_LEN;
-    use super::super::stamp::{finish_header, write_producer};
+    use super::super::stamp::{finish_header, with_append_time, write_producer};
     use super::*;
     use crc32c::{crc32c, crc32c_append};
 
@@ -94,6 +104,18 @@ mod tests {
         assert_eq!(append_stated_crc(7, &run), crc32c_append(7, &run));
         run.extend(b"no batch");
         assert_eq!(append_stated_crc(7, &run), crc32c_append(7, &run));
+    }
+
+    #[test]
+    fn attempts_with_different_append_times_have_one_checksum() {
+        let of = |batch: Vec<u8>, unix_ms| {
+            let stamped = with_append_time(batch.into(), unix_ms);
+            retry_checksum(&BatchHeader::parse(&stamped).expect("it is valid"))
+        };
+        let mut other = batch(300);
+        other[299] ^= 1;
+        assert_eq!(of(batch(300), 1), of(batch(300), 1 << 40));
+        assert_ne!(of(batch(300), 1), of(other, 1));
     }
 
     #[test]

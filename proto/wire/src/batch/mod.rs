@@ -62,7 +62,7 @@ mod varint;
 
 pub use arrival::{arrived_by_ms, with_arrival};
 pub use builder::BatchBuilder;
-pub use checksum::{append_stated_crc, is_crc_proven};
+pub use checksum::{append_stated_crc, is_crc_proven, retry_checksum};
 pub use compress::{Codec, Compression};
 pub use error::{BatchError, DECOMPRESSED_BYTES, FURTHER_HEADERS};
 pub use export::for_kafka;

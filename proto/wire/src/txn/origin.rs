@@ -3,7 +3,12 @@
 //! A Kafka request does not say which transaction it means. A client that stops waiting for an
 //! answer also closes that connection, so it never repeats a late request there. A router therefore
 //! applies a request from another connection than the last only if the client sends it again.
+//!
+//! An `Add` counts at once. If it changes the connection inside a transaction, it may be late and
+//! have an abort behind it. So it proves its connection only for a commit, which no client sends
+//! behind an unanswered `Add` (ADR 110).
 
+use super::Outcome;
 use crate::ProducerId;
 use crate::traps::{self, Trap};
 use serde::{Deserialize, Serialize};
@@ -22,6 +27,19 @@ pub enum Origin {
     Connection(u64),
     /// A transaction of the SDK. An instance counts its transactions.
     Counted(u64),
+}
+
+impl Origin {
+    /// Returns the origin that the log has for a connection whose abort must ask twice. It is the
+    /// number of another connection, so that routers of 0.3.0 fold the log in the same way.
+    fn unproven(self) -> Origin {
+        match self {
+            Origin::Connection(number) if !traps::active(Trap::LateAddVouches) => {
+                Origin::Connection(!number)
+            }
+            Origin::Connection(_) | Origin::Counted(_) => self,
+        }
+    }
 }
 
 /// Whether a request counts.
@@ -55,6 +73,24 @@ impl LastRequest {
             return false;
         };
         next < last || (next == last && !is_open)
+    }
+
+    /// Returns the origin to write for an `Add` that joins the open transaction.
+    pub fn origin_for_add(&self, origin: Origin) -> Origin {
+        if origin == self.origin {
+            origin
+        } else {
+            origin.unproven()
+        }
+    }
+
+    /// Returns the origin to write for an `End` of the open transaction.
+    pub fn origin_for_end(&self, origin: Origin, outcome: Outcome) -> Origin {
+        if outcome == Outcome::Commit && origin.unproven() == self.origin {
+            self.origin
+        } else {
+            origin
+        }
     }
 
     /// Judges and notes the next request.

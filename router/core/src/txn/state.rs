@@ -84,8 +84,18 @@ impl Transactions {
     }
 
     /// Returns the entry for a request, which counts if the id stays as this state shows it.
-    pub fn entry_for(&self, id: String, request: Request) -> Entry {
-        let seen = self.ids.get(&id).map(|it| it.changed_at);
+    pub fn entry_for(&self, id: String, mut request: Request) -> Entry {
+        let known = self.ids.get(&id);
+        if let Some(last) = known.and_then(|it| it.open.as_ref().and(it.last_request)) {
+            match &mut request {
+                Request::Add { origin, .. } => *origin = last.origin_for_add(*origin),
+                Request::End {
+                    origin, outcome, ..
+                } => *origin = last.origin_for_end(*origin, *outcome),
+                Request::Init { .. } => {}
+            }
+        }
+        let seen = known.map(|it| it.changed_at);
         Entry::Request { id, seen, request }
     }
 

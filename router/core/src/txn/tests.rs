@@ -118,6 +118,26 @@ fn no_instance_and_no_marker_gets_the_epoch_of_routers() {
 }
 
 #[test]
+fn an_add_that_changes_the_connection_proves_it_for_a_commit_and_not_for_an_abort() {
+    let second = Origin::Connection(2);
+    for (outcome, first_answer) in [
+        (Outcome::Commit, Answer::Applied),
+        (Outcome::Abort, Answer::AskAgain),
+    ] {
+        let log = &mut Log::default();
+        let by = log.start("p", "a");
+        for (origin, ranges) in [(FIRST, 1), (second, 2), (second, 3)] {
+            assert_eq!(log.add("a", by, origin, ranges).answer, Answer::Applied);
+        }
+        assert_eq!(log.end(by, second, outcome), first_answer);
+        assert_eq!(log.end(by, second, outcome), Answer::Applied);
+        log.done(1);
+        log.add("a", by, second, 1);
+        assert_eq!(log.end(by, second, Outcome::Abort), Answer::Applied);
+    }
+}
+
+#[test]
 fn an_end_on_a_new_connection_must_ask_twice_and_a_late_one_of_the_sdk_never_counts() {
     let (log, commit) = (&mut Log::default(), Outcome::Commit);
     let (by, second) = (log.start("p", "a"), Origin::Connection(2));

@@ -4,8 +4,10 @@
 //! The table depends only on the log, never on a clock. A segment stores the table at its start,
 //! and each batch updates it, so all replicas compute the same table.
 
+mod reuse;
 mod slots;
 
+pub use reuse::ReuseGuard;
 pub use slots::MarkerCheck;
 
 use crate::traps::{self, Trap};
@@ -191,9 +193,11 @@ impl ProducerTable {
             epoch,
             batches: Vec::new(),
             slot: Slot::default(),
+            checksums_since_abort: None,
         });
         if producer.epoch != epoch {
             (producer.epoch, producer.batches) = (epoch, Vec::new());
+            producer.checksums_since_abort = None;
             if let Some(open) = producer.slot.open.take() {
                 self.open.remove(&open.first);
             }

@@ -6,7 +6,7 @@
 use super::{ProducerTable, claim};
 use crate::traps::{self, Trap};
 use seam_wire::batch::{BatchHeader, EntryKind};
-use seam_wire::txn::{MAX_OPEN_SLOTS, Marker, ProducerState, Slot};
+use seam_wire::txn::{MAX_OPEN_SLOTS, Marker, Outcome, ProducerState, Slot};
 use seam_wire::{ErrorCode, Offset, ProducerId, WireError};
 
 /// What a primary does with a marker.
@@ -32,10 +32,14 @@ impl ProducerTable {
                 self.record(&claim, at);
                 if header.is_transactional {
                     self.change_slot(claim.id, |slot| slot.write(at));
+                    self.note_checksum(claim.id, header);
                 }
             }
             EntryKind::Marker(marker) => {
-                self.session(marker.producer, marker.epoch);
+                let producer = self.session(marker.producer, marker.epoch);
+                if marker.outcome_in(marker.epoch) == Outcome::Abort {
+                    producer.checksums_since_abort.get_or_insert_default();
+                }
                 self.change_slot(marker.producer, |slot| slot.close(&marker, at));
                 self.evict();
             }
@@ -120,7 +124,7 @@ mod tests {
     use super::*;
     use crate::table::{MAX_PRODUCERS, SequenceCheck};
     use seam_wire::batch::{self, BatchBuilder, BatchError};
-    use seam_wire::txn::{Ending, Outcome};
+    use seam_wire::txn::Ending;
 
     fn at(offset: u64, entry: Result<bytes::Bytes, BatchError>) -> BatchHeader {
         let entry = entry.and_then(|entry| batch::stamped(entry, Offset(offset)));

@@ -71,6 +71,11 @@ impl Writer {
         if let Some(marker) = append.header.marker() {
             return self.admit_marker(&marker, append, cx);
         }
+        if !self.reuse.admits(&self.replica.table, &append.header) {
+            cx.count(Counter::OutOfSequence);
+            let error = WireError::reused_sequence();
+            return cx.reply(stream, FromSegd::AppendError { seq, error }, None);
+        }
         let is_unchecked =
             append.header.is_transactional && traps::active(Trap::TransactionalRetryWritten);
         let claim = claim(&append.header).filter(|_| !is_unchecked);

@@ -20,6 +20,7 @@ use crate::node::context::Context;
 use crate::node::timers::Timer;
 use crate::node::usage::Usage;
 use crate::primary::{Phase, Primary};
+use crate::table::ReuseGuard;
 use crate::traps::{self, Trap};
 use seam_wire::meta::{SegmentSpec, SegmentView};
 use seam_wire::msg::{Decision, RollPace};
@@ -39,6 +40,8 @@ pub(crate) struct Writer {
     pending_start: begin::PendingStart,
     /// The appends that wait for an answer.
     window: window::AppendWindow,
+    /// The producers that must take a new epoch before they write again.
+    reuse: ReuseGuard,
     /// What each follower was sent, and the batches cached for them.
     followers: followers::Followers,
     /// The segment's size and rates, which say when to roll.
@@ -69,6 +72,7 @@ impl Writer {
             replica,
             pending_start: Default::default(),
             window: Default::default(),
+            reuse: Default::default(),
             followers: followers::Followers::new(&spec.replicas[1..]),
             marks: Marks::new(&spec.config, cx.now, RollPace::default()),
             roll: Default::default(),

@@ -1,8 +1,8 @@
 //! One producer runs two transactions, on two ranges and through two routers.
 //!
 //! The coordinator's fold, the producer tables and the filter are the real ones. Every request,
-//! entry, batch and marker may arrive at any later time. The checks are the invariants T1 to T3,
-//! and the goal is T4: no transaction and no slot stays open.
+//! entry, batch and marker may arrive at any later time. The checks are the invariants T1 to T3
+//! and T5, and the goal is T4: no transaction and no slot stays open.
 
 mod producer;
 mod range;
@@ -59,6 +59,12 @@ pub enum Step {
     Restart,
     /// The producer gives its batch up, aborts, and takes a new epoch.
     GiveUp,
+    /// The producer gives its batch up, aborts, and uses the sequence again, as librdkafka does.
+    Rewind,
+    /// The same, but the producer has sent a second batch behind the first.
+    RewindTwo,
+    /// The producer sends an `Add` and an abort without waiting, and aborts on a new connection.
+    AbortBehindAdd,
     /// A range loses the entries that are not committed.
     Recover(usize),
     ExpireEarly,
@@ -71,15 +77,20 @@ enum Message {
     Request {
         turn: usize,
         request: Request,
+        /// The next request on its connection, which the router reads once it has answered.
+        behind: Option<Request>,
     },
     Entry {
         turn: usize,
         entry: Entry,
+        behind: Option<Request>,
     },
     Write {
         range: usize,
         written: Written,
         ack: Ack,
+        /// The next batch on its stream, which arrives with it.
+        behind: Option<Written>,
     },
 }
 
@@ -132,6 +143,7 @@ impl Protocol for Commits {
         use Step::*;
         let mut ordinary = vec![Send, Hear, Expire, Check];
         let mut faults = vec![Reconnect, Crash, LoseAnswer, Restart, GiveUp, ExpireEarly];
+        faults.extend([Rewind, RewindTwo, AbortBehindAdd]);
         ordinary.extend([Outcome::Commit, Outcome::Abort].map(Choose));
         ordinary.extend((0..MAX_MESSAGES).map(Deliver));
         for n in 0..2 {
@@ -164,7 +176,10 @@ impl Protocol for Commits {
             Step::Crash => state.crash(),
             Step::LoseAnswer => state.lose_answer(),
             Step::Restart => state.restart(),
-            Step::GiveUp => state.give_up(),
+            Step::GiveUp => state.give_up(true),
+            Step::Rewind => state.give_up(false),
+            Step::RewindTwo => state.rewind_two(),
+            Step::AbortBehindAdd => state.abort_behind_add(),
             Step::Recover(range) => {
                 only_if(!state.ranges[range].is_committed())?;
                 state.ranges[range].edit(Range::recover);
@@ -196,12 +211,38 @@ impl State {
         only_if(index < self.net.len())?;
         let (message, is_awaited) = self.net.remove(index);
         match Message::clone(&message) {
-            Message::Request { turn, request } => {
+            Message::Request {
+                turn,
+                request,
+                behind,
+            } => {
                 let entry = self.log.entry_for(ID.to_owned(), request);
-                self.post(Message::Entry { turn, entry }, is_awaited);
+                self.post(
+                    Message::Entry {
+                        turn,
+                        entry,
+                        behind,
+                    },
+                    is_awaited,
+                );
             }
-            Message::Entry { turn, entry } => {
+            Message::Entry {
+                turn,
+                entry,
+                behind,
+            } => {
                 let verdict = self.append(&entry, Some(turn));
+                if let Some(request) = behind {
+                    let behind = None;
+                    self.post(
+                        Message::Request {
+                            turn,
+                            request,
+                            behind,
+                        },
+                        false,
+                    );
+                }
                 if is_awaited {
                     self.producer.wait = Wait::Verdict(verdict);
                     if (self.producer.phase, verdict.answer) == (Phase::Add, Answer::Applied) {
@@ -213,9 +254,13 @@ impl State {
                 range,
                 written,
                 ack,
+                behind,
             } => {
                 if !self.ranges[range].edit(|it| it.append(written, ack)) {
                     self.producer.on_refused(ack);
+                }
+                if let Some(written) = behind {
+                    self.ranges[range].edit(|it| it.append(written, Ack::Nobody));
                 }
                 self.take_acks(range);
             }
@@ -238,11 +283,28 @@ impl State {
             } = entry
             {
                 let meant = turn.and_then(|turn| self.numbers[turn]);
-                assert_eq!(meant, Some(number), "T1: an end of another transaction");
+                // A late `Add` opens a transaction of its own, and its abort may end that.
+                let is_unused =
+                    decided.outcome == Outcome::Abort && !self.numbers.contains(&Some(number));
+                let is_meant = meant == Some(number) || is_unused;
+                assert!(is_meant, "T1: an end of another transaction");
+            }
+            if decided.outcome == Outcome::Commit {
+                self.assert_own_batches(number);
             }
             self.decisions.edit(|all| all.push(decided));
         }
         verdict
+    }
+
+    /// Asserts that the markers of the transaction `number` will commit its batches and no others.
+    fn assert_own_batches(&self, number: u64) {
+        let turn = self.numbers.iter().position(|it| *it == Some(number));
+        let turn = turn.expect("T1: a commit of a transaction that the producer has not begun");
+        for range in RANGES_OF[turn] {
+            let turns = self.ranges[*range].unmarked_turns();
+            assert_eq!(turns, [turn], "T5: a commit has other batches than its own");
+        }
     }
 
     fn outcome_of(&self, number: u64) -> Option<Outcome> {
@@ -279,6 +341,7 @@ impl State {
             range,
             written,
             ack,
+            behind: None,
         };
         only_if(self.net.iter().all(|(other, _)| **other != message))?;
         only_if(!self.ranges[range].owes(ack))?;

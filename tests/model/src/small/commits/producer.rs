@@ -1,4 +1,5 @@
 //! A Kafka producer: it has one request or batch on its way, and repeats it until it has an answer.
+//! Its faults are what real clients do when a connection stalls.
 
 use super::range::{Ack, Written};
 use super::{ID, Message, RANGES_OF, State, TOPIC};
@@ -95,6 +96,15 @@ impl Producer {
     }
 }
 
+fn add(by: Instance, origin: Origin, ranges: &[usize]) -> Request {
+    let (name, indices) = (String::new(), ranges.iter().map(|it| *it as u32).collect());
+    Request::Add {
+        by,
+        origin,
+        participants: [(TOPIC, TopicRanges { name, indices })].into(),
+    }
+}
+
 impl State {
     pub(super) fn send(&mut self) -> Option<()> {
         let producer = &self.producer;
@@ -107,15 +117,7 @@ impl State {
                 timeout_ms: 1,
                 current,
             },
-            (Phase::Add, by) => {
-                let indices = RANGES_OF[turn].iter().map(|it| *it as u32).collect();
-                let name = String::new();
-                Request::Add {
-                    by: by?,
-                    origin,
-                    participants: [(TOPIC, TopicRanges { name, indices })].into(),
-                }
-            }
+            (Phase::Add, by) => add(by?, origin, RANGES_OF[turn]),
             (Phase::Write(position), by) => {
                 let (range, by) = (RANGES_OF[turn][position], by?);
                 let sequence = producer.sequences[range];
@@ -130,7 +132,15 @@ impl State {
             (Phase::Choose | Phase::Finished, _) => return None,
         };
         self.producer.wait = Wait::Entry;
-        self.post(Message::Request { turn, request }, true);
+        let behind = None;
+        self.post(
+            Message::Request {
+                turn,
+                request,
+                behind,
+            },
+            true,
+        );
         Some(())
     }
 
@@ -219,9 +229,47 @@ impl State {
         Some(())
     }
 
-    pub(super) fn give_up(&mut self) -> Option<()> {
+    pub(super) fn give_up(&mut self, needs_epoch: bool) -> Option<()> {
         only_if(matches!(self.producer.phase, Phase::Write(_)))?;
-        (self.producer.phase, self.producer.needs_epoch) = (Phase::End(Outcome::Abort), true);
+        self.producer.phase = Phase::End(Outcome::Abort);
+        self.producer.needs_epoch = needs_epoch;
         Some(())
+    }
+
+    pub(super) fn rewind_two(&mut self) -> Option<()> {
+        let is_awaited = |message: &Message| match message {
+            Message::Write { ack, .. } => self.producer.awaited_position(*ack).is_some(),
+            Message::Request { .. } | Message::Entry { .. } => false,
+        };
+        let index = self.net.iter().position(|(it, _)| is_awaited(it))?;
+        let mut message = Message::clone(&self.net.remove(index).0);
+        if let Message::Write {
+            written, behind, ..
+        } = &mut message
+            && let Written::Batch { turn, by, sequence } = *written
+        {
+            let sequence = sequence + 1;
+            *behind = Some(Written::Batch { turn, by, sequence });
+        }
+        self.post(message, false);
+        self.give_up(false)
+    }
+
+    pub(super) fn abort_behind_add(&mut self) -> Option<()> {
+        only_if(self.producer.phase == Phase::Choose)?;
+        let (turn, by) = (self.producer.turn, self.producer.instance?);
+        let (origin, outcome) = (Origin::Connection(self.producer.connection), Outcome::Abort);
+        let message = Message::Request {
+            turn,
+            request: add(by, origin, &RANGES_OF[turn][..1]),
+            behind: Some(Request::End {
+                by,
+                origin,
+                outcome,
+            }),
+        };
+        self.post(message, false);
+        self.change_router();
+        self.producer.choose(outcome)
     }
 }

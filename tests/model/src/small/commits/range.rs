@@ -3,7 +3,7 @@
 use seam_wire::Offset;
 use seam_wire::batch::{BatchHeader, Codec, EntryKind};
 use seam_wire::txn::{Filter, Instance, Marker, Outcome};
-use segd_core::table::{MarkerCheck, ProducerTable, SequenceCheck, claim};
+use segd_core::table::{MarkerCheck, ProducerTable, ReuseGuard, SequenceCheck, claim};
 
 #[derive(Clone, Copy, Hash, PartialEq, Eq)]
 pub enum Written {
@@ -36,23 +36,25 @@ pub struct Range {
     entries: Vec<Written>,
     committed: usize,
     table: ProducerTable,
+    reuse: ReuseGuard,
     /// Each ack with the end that must be committed first.
     acks: Vec<(usize, Ack)>,
 }
 
 fn header(offset: usize, written: Written) -> BatchHeader {
-    let (kind, producer) = match written {
-        Written::Batch { by, sequence, .. } => {
-            (EntryKind::Records, Some((by.id, by.epoch, sequence)))
+    let (kind, producer, crc) = match written {
+        Written::Batch { turn, by, sequence } => {
+            let crc = (turn as u32) << 16 | sequence as u32;
+            (EntryKind::Records, Some((by.id, by.epoch, sequence)), crc)
         }
-        Written::Marker(marker) => (EntryKind::Marker(marker), None),
+        Written::Marker(marker) => (EntryKind::Marker(marker), None, 0),
     };
     BatchHeader {
         kind,
         base_offset: Offset(offset as u64),
         span: 1,
         length: 0,
-        crc: 0,
+        crc,
         compression: Codec::None,
         base_timestamp_ms: 0,
         max_timestamp_ms: 0,
@@ -72,6 +74,7 @@ impl Range {
                 MarkerCheck::Write => None,
                 MarkerCheck::Acknowledge { end } => Some(end),
             },
+            (None, _) if !self.reuse.admits(&self.table, &header) => return false,
             (None, claim) => match self.table.judge(&claim.expect("a batch has a producer")) {
                 SequenceCheck::New if self.table.check_slot(&header).is_ok() => None,
                 SequenceCheck::Duplicate { base_offset } => Some(base_offset.plus(1)),
@@ -108,7 +111,7 @@ impl Range {
     /// Continues with the table of a replica that has only the committed entries.
     pub fn recover(&mut self) {
         self.entries.truncate(self.committed);
-        (self.table, self.acks) = Default::default();
+        (self.table, self.reuse, self.acks) = Default::default();
         for (offset, written) in self.entries.iter().enumerate() {
             self.table.apply(&header(offset, *written));
         }
@@ -124,6 +127,19 @@ impl Range {
 
     pub fn has_committed(&self, marker: Marker) -> bool {
         self.entries[..self.committed].contains(&Written::Marker(marker))
+    }
+
+    /// Returns the transaction of each batch in the open slot.
+    pub fn unmarked_turns(&self) -> Vec<usize> {
+        let open = self
+            .table
+            .open_from()
+            .map(|it| &self.entries[it.0 as usize..]);
+        let turns = open.into_iter().flatten().filter_map(|it| match *it {
+            Written::Batch { turn, .. } => Some(turn),
+            Written::Marker(_) => None,
+        });
+        turns.collect()
     }
 
     pub fn stray_marker(&self) -> Option<Marker> {
