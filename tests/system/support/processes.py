@@ -51,7 +51,8 @@ class Background:
         """Returns the complete lines of its output so far."""
         return self.out.read_text(errors="replace").split("\n")[:-1]
 
-    def until(self, what, condition, timeout_s=120):
+    def until(self, what, condition, timeout_s=600):
+        """On a busy machine, Flink and Connect take over two minutes to start."""
         until(what, lambda: not self.runs() or condition(), timeout_s)
         assert self.runs(), f"the program ended before {what}: {self.log.read_text()[-2000:]}"
 
