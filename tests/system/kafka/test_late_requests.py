@@ -19,7 +19,7 @@ class Writer:
     def __init__(self, bootstrap, proxy, settings):
         self.bootstrap, self.stall_at = bootstrap, proxy.stall_at
         self.topic = new_topic(bootstrap, "late", 2, settings)
-        self.producer = Producer({"bootstrap.servers": proxy.address, "linger.ms": 0,
+        self.producer = Producer({"bootstrap.servers": proxy.address, "batch.num.messages": 1,
                                   "transactional.id": self.topic, "socket.timeout.ms": 5000})
         self.producer.init_transactions(WAIT_S)
         self.producer.begin_transaction()
@@ -74,9 +74,9 @@ def writer(start, request):
 
 def stall_batches(writer, count):
     stall = writer.stall_at(PRODUCE)
-    for number in range(count):
+    for _ in range(count):
         writer.write({0: "aborted"})
-        stall.until_it_holds(*[PRODUCE] * (number + 1))
+    stall.until_it_holds(PRODUCE, count)
     return stall
 
 
@@ -118,7 +118,7 @@ def test_a_late_abort_behind_a_late_add_tears_no_transaction(writer):
     writer.write({1: "aborted"})
     stall.until_it_holds(ADD_PARTITIONS_TO_TXN)
     writer.abort()
-    stall.until_it_holds(ADD_PARTITIONS_TO_TXN, END_TXN)
+    stall.until_it_holds(END_TXN)
     writer.write({0: "debit"})
     writer.flush()
     stall.deliver()

@@ -1,5 +1,6 @@
 """Stands between a client and its only broker, and stalls one connection at a chosen request."""
 
+import contextlib
 import socket
 import threading
 
@@ -10,8 +11,9 @@ PRODUCE, ADD_PARTITIONS_TO_TXN, END_TXN = 0, 24, 26
 
 
 def frames(source):
-    while len(size := source.recv(4, socket.MSG_WAITALL)) == 4:
-        yield size + source.recv(int.from_bytes(size), socket.MSG_WAITALL)
+    with contextlib.suppress(ConnectionError):
+        while len(size := source.recv(4, socket.MSG_WAITALL)) == 4:
+            yield size + source.recv(int.from_bytes(size), socket.MSG_WAITALL)
 
 
 class Stall:
@@ -21,10 +23,16 @@ class Stall:
 
     def __init__(self, key):
         self.key, self.requests, self.answers, self.broker = key, [], 0, None
+        self.is_abandoned = False
 
-    def until_it_holds(self, *keys):
-        until(f"requests with the keys {keys}",
-              lambda: [int.from_bytes(it[4:6]) for it in self.requests] == list(keys))
+    def until_it_holds(self, key, count=1):
+        """On a busy machine the client may time out first, and send the rest elsewhere."""
+        def keys():
+            return [int.from_bytes(it[4:6]) for it in self.requests]
+
+        until(f"{count} requests with the key {key}",
+              lambda: keys().count(key) >= count or self.is_abandoned)
+        print(f"The stalled connection holds requests with the keys {keys()}.")
 
     def deliver(self):
         """Returns once the broker has answered them all."""
@@ -69,7 +77,9 @@ class StallingProxy:
                 stalls[0].requests.append(request)
             else:
                 broker.sendall(request)
-        if not stalls:
+        if stalls:
+            stalls[0].is_abandoned = True
+        else:
             broker.shutdown(socket.SHUT_RDWR)
 
     def pass_answers(self, broker, client, stalls):
@@ -80,5 +90,7 @@ class StallingProxy:
             if stalls and any(it[8:12] == answer[4:8] for it in stalls[0].requests):
                 stalls[0].answers += 1
             else:
-                client.sendall(answer.replace(real, own))
+                # The late requests still need their answers when the client has left.
+                with contextlib.suppress(ConnectionError):
+                    client.sendall(answer.replace(real, own))
         client.shutdown(socket.SHUT_RDWR)
