@@ -46,7 +46,7 @@ pub enum InvalidPolicy {
     Principal,
     #[error(
         "no client can log in as this principal: write User:CN=NAME with only the certificate's \
-         common name, or User:NAME for a password; the only wildcard is User:*"
+         common name, unescaped, or User:NAME for a password; the only wildcard is User:*"
     )]
     NoSuchLogin,
     #[error("the name in a rule needs 1 to 255 printable bytes")]

@@ -280,7 +280,11 @@ fn nothing_is_added_for_a_principal_that_never_matches_and_what_is_stored_can_go
         "CN=Shop\\, Inc.",
         "O=Shop,CN=reports",
         "cn=reports",
+        "CN=reports/O=Shop",
+        "CN=CN=reports",
+        "CN=reports ",
         "CN=*",
+        "CN=team-*",
         "team-*",
         "kafka/host@REALM",
     ] {

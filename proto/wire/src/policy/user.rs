@@ -137,7 +137,7 @@ pub fn check_principal(principal: &str) -> Result<(), InvalidPolicy> {
 pub fn check_new_principal(principal: &str) -> Result<(), InvalidPolicy> {
     check_principal(principal)?;
     let can_match = match principal.strip_prefix(CERTIFICATE_PREFIX) {
-        Some(name) => name != ANY_NAME && !has_subject_syntax(name),
+        Some(name) => !name.ends_with(ANY_NAME) && name.trim() == name && !has_subject_syntax(name),
         None => {
             let name = &principal[USER_PREFIX.len()..];
             [ANY_NAME, ANONYMOUS].contains(&name) || check_user_name(name).is_ok()
@@ -151,5 +151,7 @@ pub fn check_new_principal(principal: &str) -> Result<(), InvalidPolicy> {
 fn has_subject_syntax(name: &str) -> bool {
     let is_type = |it: &str| it.chars().all(|it| it.is_ascii_alphanumeric() || it == '.');
     let is_attribute = |part: &str| part.split_once('=').is_some_and(|it| is_type(it.0.trim()));
-    name.contains("\\,") || name.split([',', '+']).skip(1).any(is_attribute)
+    name.contains("\\,")
+        || name.starts_with("CN=")
+        || name.split([',', '+', ';', '/']).skip(1).any(is_attribute)
 }
