@@ -17,13 +17,13 @@ impl Groups {
     /// to 1.1 s before. A range without a commit at that time goes back to its earliest offset. No
     /// offset rises, so the group repeats work and skips none.
     ///
-    /// It covers `topic`, or else all topics that the client may describe, one after the other.
+    /// It covers `topic`, or else all topics of the group, one after the other.
     /// Returns the offsets that it has lowered, by topic and range index. `force` is that of
     /// [`Self::reset`].
     ///
     /// # Errors
-    /// Changes nothing if the group's log no longer reaches back to that time; it keeps 8 MiB. After
-    /// any other error, repeat the call.
+    /// Changes nothing if the client may not describe one of those topics, or if the 8 MiB of the
+    /// group's log no longer reach back to that time. After any other error, repeat the call.
     ///
     /// ```
     /// # seamlog::example::run(async |client, topic| {
@@ -50,39 +50,39 @@ impl Groups {
         let log = self.find_log(&topic_of(group)).await?;
         let log = log.ok_or_else(|| unknown(group))?;
         let then = GroupLog::state_at(&self.client, group, unix_ms).await?;
-        let now = self.view(&log.topic).await?.ok_or_else(|| unknown(group))?;
-        let mut lowered = BTreeMap::new();
-        for (name, progress) in now.topics {
+        let now = GroupLog::read(&self.client, group).await?;
+        let mut resets = Vec::new();
+        for (name, progress) in now.state().topics() {
             if topic.is_some_and(|it| it != name) {
                 continue;
             }
             // The commits in a deleted topic concern nobody.
-            let found = log::find(&self.client, &name).await?;
+            let found = log::find(&self.client, name).await?;
             let Some(found) = found.filter(|it| it.id == progress.id) else {
                 continue;
             };
             let mut offsets = Vec::new();
-            for (range, present) in (0u32..).zip(progress.ranges) {
-                let earlier = match then.commit_of(&name, found.id, range) {
+            for (range, present) in (0u32..).zip(&progress.ownerships) {
+                let earlier = match then.commit_of(name, found.id, range) {
                     Some((offset, _)) => offset,
-                    None => self.client.offsets(&name, range).await?.earliest,
+                    None => self.client.offsets(name, range).await?.earliest,
                 };
                 offsets.extend((Some(earlier) < present.committed).then_some((range, earlier)));
             }
             if !offsets.is_empty() {
-                let topic = log::subscription(&name, found);
-                lowered.insert(name, BTreeMap::from_iter(offsets.iter().copied()));
-                self.apply(
-                    group,
-                    &log,
-                    Reset {
-                        force,
-                        topic,
-                        offsets,
-                    },
-                )
-                .await?;
+                let topic = log::subscription(name, found);
+                resets.push(Reset {
+                    force,
+                    topic,
+                    offsets,
+                });
             }
+        }
+        let mut lowered = BTreeMap::new();
+        for reset in resets {
+            let offsets = BTreeMap::from_iter(reset.offsets.iter().copied());
+            lowered.insert(reset.topic.topic.clone(), offsets);
+            self.apply(group, &log, reset).await?;
         }
         Ok(lowered)
     }

@@ -8,7 +8,7 @@ use crate::session;
 use anyhow::{Result, ensure};
 use clap::Subcommand;
 use seam_ops::{activity, reach::Tier};
-use seamlog::{GroupInfo, GroupMember, GroupRange, Offset, ReadFrom, ResetTo};
+use seamlog::{GroupInfo, GroupMember, GroupRange, Offset, ResetTo};
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -39,7 +39,8 @@ Examples:
   seam group reset billing --as-of 2026-11-29T12:00:00Z     repeat the work since then
 
 A time in --to means the first record that arrived then, so a group with a backlog skips records.
---as-of means the offsets that the group had committed then, and only moves it backward.
+--as-of means the offsets that the group had committed then, and only moves it backward. Where the
+group had no commit yet, it goes back to the earliest record.
 
 Stop the members that consume the topic first, or use --force. If a member was killed, the command
 waits until its session times out.")]
@@ -58,7 +59,7 @@ waits until its session times out.")]
         #[arg(long, value_name = "TIME", value_parser = parse_time)]
         #[arg(conflicts_with_all = ["to", "range"])]
         as_of: Option<Position>,
-        /// Move only this range; may be repeated. By default all ranges move.
+        /// Move only this range; may be repeated. By default, and with --as-of, all ranges move.
         #[arg(long, value_name = "INDEX")]
         range: Vec<u32>,
         /// Reset even while members consume the topic. They continue from the new position.
@@ -130,9 +131,7 @@ impl GroupCommand {
                 ..
             } => {
                 let before = groups.describe(&group).await?;
-                let ReadFrom::Timestamp(unix_ms) = time.resolve(&client).await else {
-                    unreachable!("`parse_time` takes only times");
-                };
+                let unix_ms = time.past_ms(&client).await?;
                 let lowered = groups.rewind(&group, unix_ms, topic.as_deref(), force);
                 show_rewind(&before, &lowered.await?, out)
             }

@@ -2,7 +2,7 @@
 
 use crate::timestamp;
 use crate::units;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use seamlog::{Client, Offset, ReadFrom};
 use std::time::Duration;
 
@@ -39,6 +39,17 @@ impl Position {
             seam_ops::sample::now_ms()
         });
         at(now_ms.saturating_sub_unsigned(ago_ms))
+    }
+
+    /// Returns the Unix time in milliseconds. Fails unless this is a time of arrival in the past.
+    pub async fn past_ms(self, client: &Client) -> Result<i64> {
+        match (
+            self.resolve(client).await,
+            Position::Ago(0).resolve(client).await,
+        ) {
+            (ReadFrom::Timestamp(then), ReadFrom::Timestamp(now)) if then <= now => Ok(then),
+            _ => bail!("that time is in the future; check its date and its time zone"),
+        }
     }
 }
 

@@ -31,6 +31,9 @@ fn a_group_goes_back_to_its_own_commits_whatever_the_age_of_its_input() {
     cluster.seam("group reset lowered --topic orders --to 1");
 
     let rewind = |line: &str| format!("group reset {line} --as-of {then}ms");
+    cluster.seam("access issue few --consume orders --group busy");
+    let with_few_rights = format!("--config few/client.toml {}", rewind("busy"));
+    cluster.refuses(&with_few_rights, &["refunds"]);
     for group in ["backlog", "lowered"] {
         assert_contains(&cluster.seam(&rewind(group)), &["nothing has changed"]);
     }
@@ -51,5 +54,6 @@ fn a_group_goes_back_to_its_own_commits_whatever_the_age_of_its_input() {
         assert_eq!(consume(line), expected, "{line}");
     }
     cluster.refuses(&rewind("busy --topic absent"), &["absent"]);
+    cluster.refuses("group reset busy --as-of 2099-01-01T00:00:00Z", &["future"]);
     cluster.refuses("group reset busy --as-of earliest", &["write a timestamp"]);
 }
