@@ -294,8 +294,7 @@ impl AdminService {
             }
             AdminRequest::RollHistory { name, last } => {
                 let guard = self.lock_for(caller).await?;
-                let rolls =
-                    traced_rolls(&guard, caller, &find_topic(&guard, &name)?, last as usize);
+                let rolls = traced_rolls(&guard, &find_topic(&guard, &name)?, last as usize);
                 answer_to::<request::RollHistory>(&rolls)
             }
             AdminRequest::SummarizeTopics => {

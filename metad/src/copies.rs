@@ -8,7 +8,7 @@ use bytes::Bytes;
 use metad_core::{Answer, Input, InventoryPage, SessionId};
 use seam_grpc::HeartbeatRequest;
 use seam_wire::copies::CopyOrder;
-use seam_wire::message::Body;
+use seam_wire::message::{Body, Form};
 use seam_wire::{Incarnation, NodeId};
 use std::sync::Arc;
 use tonic::Status;
@@ -50,5 +50,5 @@ pub async fn exchange(
         let barrier = engine.log().barrier().await;
         barrier.map_err(|why| read_failed(engine, &why))?;
     }
-    Ok(orders.encode(engine.releases.form()).into())
+    Ok(orders.encode(Form::Named).into())
 }

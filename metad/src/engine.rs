@@ -201,14 +201,7 @@ impl Engine {
         if self.lock().meta().policy().mode() != Mode::Off {
             return Ok(());
         }
-        let mut changes = self.access.config.first_changes(mode);
-        let level = self.lock().meta().format_level().number;
-        for change in changes.extract_if(.., |change| change.check_level(level).is_err()) {
-            tracing::warn!(
-                ?change,
-                "left a first rule out; add it after `finish-upgrade`"
-            );
-        }
+        let changes = self.access.config.first_changes(mode);
         self.commit(Command::ChangePolicy(changes)).await?;
         let rules = &self.access.config.first_rules;
         tracing::info!(target: "audit", %mode, ?rules, "the cluster has got its first rules");
@@ -317,8 +310,7 @@ impl StateMachine for Applier {
         engine.metrics.applied.inc();
         let segments = applied.segments();
         // Publish first: a caller that gets an answer may expect watchers to have the change.
-        let form = engine.releases.form();
-        engine.hub.publish(form, core.meta.version(), applied.items);
+        engine.hub.publish(core.meta.version(), applied.items);
         if core.runner.machine.leads() {
             log_event(&entry.command, &applied.outcome, &engine.metrics);
         }

@@ -6,7 +6,6 @@
 use bytes::Bytes;
 use parking_lot::Mutex;
 use seam_wire::access::Role;
-use seam_wire::message::Form;
 use seam_wire::meta::{MetaItem, MetaUpdate};
 use std::collections::VecDeque;
 use tokio::sync::watch;
@@ -54,13 +53,13 @@ const MAX_UPDATE_ITEMS: usize = 32_768;
 
 /// Encodes a [`MetaUpdate`]. `reset` marks it as part of a snapshot that replaces all that the
 /// watcher knows.
-pub fn encode_update(form: Form, version: u64, reset: bool, items: Vec<MetaItem>) -> Bytes {
+pub fn encode_update(version: u64, reset: bool, items: Vec<MetaItem>) -> Bytes {
     let update = MetaUpdate {
         version,
         reset,
         items,
     };
-    update.encode(form).into()
+    update.encode().into()
 }
 
 impl Hub {
@@ -76,13 +75,13 @@ impl Hub {
 
     /// Adds an update and wakes the watchers. `version` must be one above the newest. Evicts old
     /// updates beyond the limits.
-    pub fn publish(&self, form: Form, version: u64, items: Vec<MetaItem>) {
+    pub fn publish(&self, version: u64, items: Vec<MetaItem>) {
         if items.len() > MAX_UPDATE_ITEMS {
             return self.reset(version);
         }
         let is_policy = items.iter().any(|item| matches!(item, MetaItem::Policy(_)));
-        let empty = is_policy.then(|| encode_update(form, version, false, Vec::new()));
-        let update = encode_update(form, version, false, items);
+        let empty = is_policy.then(|| encode_update(version, false, Vec::new()));
+        let update = encode_update(version, false, items);
         let mut ring = self.ring.lock();
         debug_assert_eq!(ring.base + ring.updates.len() as u64 + 1, version);
         ring.bytes += update.len();
@@ -139,7 +138,7 @@ mod tests {
         match next {
             HubRead::Updates(updates) => updates
                 .iter()
-                .map(|bytes| MetaUpdate::decode(bytes, &mut []).unwrap().version)
+                .map(|bytes| MetaUpdate::decode(bytes).unwrap().version)
                 .collect(),
             other => panic!("{other:?}"),
         }
@@ -150,7 +149,7 @@ mod tests {
         let hub = Hub::new(3, usize::MAX);
         assert_eq!(hub.after(0, Role::Segd), HubRead::UpToDate);
         for version in 1..=5 {
-            hub.publish(Form::Named, version, Vec::new());
+            hub.publish(version, Vec::new());
         }
         assert_eq!(versions(hub.after(2, Role::Segd)), [3, 4, 5]);
         assert_eq!(versions(hub.after(4, Role::Segd)), [5]);
@@ -161,10 +160,10 @@ mod tests {
 
     #[test]
     fn the_ring_is_bounded_in_bytes() {
-        let one = encode_update(Form::Named, 1, false, Vec::new()).len();
+        let one = encode_update(1, false, Vec::new()).len();
         let hub = Hub::new(usize::MAX, one * 2);
         for version in 1..=9 {
-            hub.publish(Form::Named, version, Vec::new());
+            hub.publish(version, Vec::new());
         }
         assert_eq!(versions(hub.after(7, Role::Segd)), [8, 9]);
         assert_eq!(hub.after(6, Role::Segd), HubRead::TooOld);
@@ -174,7 +173,6 @@ mod tests {
     fn a_huge_update_sends_watchers_to_the_whole_state() {
         let (hub, next_segment) = (Hub::new(8, usize::MAX), seam_wire::SegmentId(1));
         hub.publish(
-            Form::Named,
             1,
             vec![MetaItem::Ids { next_segment }; MAX_UPDATE_ITEMS + 1],
         );
@@ -187,11 +185,11 @@ mod tests {
     #[test]
     fn a_reset_evicts_all_updates() {
         let hub = Hub::new(8, usize::MAX);
-        hub.publish(Form::Named, 1, Vec::new());
+        hub.publish(1, Vec::new());
         hub.reset(10);
         assert_eq!(hub.after(1, Role::Segd), HubRead::TooOld);
         assert_eq!(hub.after(10, Role::Segd), HubRead::UpToDate);
-        hub.publish(Form::Named, 11, Vec::new());
+        hub.publish(11, Vec::new());
         assert_eq!(versions(hub.after(10, Role::Segd)), [11]);
     }
 }

@@ -17,7 +17,7 @@ use seam_transport::telemetry::{OpenSpan, extract};
 use seam_wire::access::{Action, Resource};
 use seam_wire::health::CheckAnswer;
 use seam_wire::identity::{Admission, DiskClaim, MAX_EARLIER_INCARNATIONS};
-use seam_wire::message::Body;
+use seam_wire::message::{Body, Form};
 use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId, RangeId};
 use std::sync::Arc;
@@ -86,7 +86,7 @@ impl Metadata for NodesService {
                 }
             }
         };
-        let admission = admission.encode(engine.releases.form()).into();
+        let admission = admission.encode(Form::Named).into();
         Ok(Response::new(RegisterResponse { admission }))
     }
 

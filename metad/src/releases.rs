@@ -16,7 +16,6 @@ use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::{RETRY_KEY, WRONG_RELEASE_KEY};
 use seam_wire::access::Principal;
 use seam_wire::members::MemberAddr;
-use seam_wire::message::Form;
 use seam_wire::meta::NodeState;
 use seam_wire::policy::Mode;
 use std::path::PathBuf;
@@ -54,11 +53,6 @@ impl Releases {
             number: self.own.newest_level,
             release: self.own.version.clone(),
         }
-    }
-
-    /// Returns the form in which this member now sends its messages to nodes and routers.
-    pub fn form(&self) -> Form {
-        Form::at_level(self.level.borrow().number)
     }
 
     /// Notes the level of the member's state. Fails with the remedy if the member is too old.

@@ -55,27 +55,20 @@ pub fn recent_segments(
 ) -> RecentSegments {
     topic.ranges = span.pick(&topic.ranges);
     RecentSegments {
-        rolls: traced_rolls(view, caller, &topic, RecentSegments::ROLLS),
+        rolls: traced_rolls(view, &topic, RecentSegments::ROLLS),
         topic: caller.readable(describe(view, topic, RecentSegments::ROLLS + 1)),
     }
 }
 
 /// Returns the `last` newest rolls of each range, or all that metad keeps for 0.
-pub fn traced_rolls(
-    view: &EngineGuard<'_>,
-    caller: &Caller,
-    topic: &TopicView,
-    last: usize,
-) -> Vec<TracedRoll> {
+pub fn traced_rolls(view: &EngineGuard<'_>, topic: &TopicView, last: usize) -> Vec<TracedRoll> {
     let meta = view.meta();
     let rolls = topic
         .ranges
         .iter()
         .flat_map(|range| meta.history(*range, last));
     let trace = |segment| meta.segment(segment)?.trace;
-    rolls
-        .map(|roll| (caller.readable_roll(*roll), trace(roll.segment)))
-        .collect()
+    rolls.map(|roll| (*roll, trace(roll.segment))).collect()
 }
 
 /// Returns how many segments of each chain an answer about `topics` may list.

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use futures::Stream;
 use seam_grpc::WatchUpdate;
 use seam_wire::access::Role;
-use seam_wire::message::Form;
 use seam_wire::meta::MetaItem;
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,8 +65,7 @@ pub fn watch(
         let policy = (role == Role::Router).then(|| meta.policy().as_changes());
         let policy = policy.into_iter().flatten().map(MetaItem::Policy);
         let items = meta.into_items().chain(policy);
-        let form = engine.releases.form();
-        watcher.unsent = Box::new(snapshot_parts(form, watcher.version, items));
+        watcher.unsent = Box::new(snapshot_parts(watcher.version, items));
         engine.metrics.watch_snapshots.inc();
     }
     futures::stream::try_unfold(watcher, |mut watcher| async move {
@@ -113,8 +111,7 @@ impl Watcher {
             // The hub lives as long as `self.engine`, so only the timeout can fail.
             let changed = tokio::time::timeout(self.idle, self.changes.changed()).await;
             if changed.is_err() {
-                let form = self.engine.releases.form();
-                return Ok(encode_update(form, self.version, false, Vec::new()));
+                return Ok(encode_update(self.version, false, Vec::new()));
             }
         }
     }
@@ -123,7 +120,6 @@ impl Watcher {
 /// Splits a snapshot into messages of bounded size. All but the last carry version 0, so a watcher
 /// that is interrupted asks for a new snapshot.
 fn snapshot_parts(
-    form: Form,
     version: u64,
     items: impl Iterator<Item = MetaItem>,
 ) -> impl Iterator<Item = Bytes> {
@@ -132,7 +128,7 @@ fn snapshot_parts(
         let part = rest.as_mut()?.take(PART_ITEMS).collect();
         let is_last = rest.take_if(|rest| rest.peek().is_none()).is_some();
         let version = if is_last { version } else { 0 };
-        Some(encode_update(form, version, true, part))
+        Some(encode_update(version, true, part))
     })
 }
 
@@ -148,16 +144,13 @@ mod tests {
     fn a_large_snapshot_comes_in_parts_and_only_the_last_has_its_version() {
         let ids = (0..=PART_ITEMS as u64 * 2).map(seam_wire::SegmentId);
         let items = Vec::from_iter(ids.map(|next_segment| MetaItem::Ids { next_segment }));
-        let parts: Vec<MetaUpdate> = snapshot_parts(Form::Named, 9, items.iter().cloned())
-            .map(|part| MetaUpdate::decode(&part, &mut []).unwrap())
+        let parts: Vec<MetaUpdate> = snapshot_parts(9, items.iter().cloned())
+            .map(|part| MetaUpdate::decode(&part).unwrap())
             .collect();
         assert_eq!(Vec::from_iter(parts.iter().map(|p| p.version)), [0, 0, 9]);
         assert!(parts.iter().all(|part| part.reset));
         assert!(parts.into_iter().flat_map(|part| part.items).eq(items));
-        assert_eq!(
-            snapshot_parts(Form::Named, 3, std::iter::empty()).count(),
-            1
-        );
+        assert_eq!(snapshot_parts(3, std::iter::empty()).count(), 1);
     }
 
     /// Returns an engine whose hub has room for four updates.
@@ -176,7 +169,7 @@ mod tests {
         stream: &mut (impl Stream<Item = Result<WatchUpdate, Status>> + Unpin),
     ) -> Result<u64, Status> {
         let next = stream.next().await.expect("the stream goes on")?;
-        Ok(MetaUpdate::decode(&next.update, &mut []).unwrap().version)
+        Ok(MetaUpdate::decode(&next.update).unwrap().version)
     }
 
     #[tokio::test]
@@ -198,7 +191,7 @@ mod tests {
         assert_eq!(update(&mut slow).await.unwrap(), 0);
         assert_eq!(engine.metrics.watchers.get(), 2);
         for version in 1..=5 {
-            engine.hub.publish(Form::Named, version, Vec::new());
+            engine.hub.publish(version, Vec::new());
             assert_eq!(update(&mut quick).await.unwrap(), version);
         }
         let status = update(&mut slow).await.unwrap_err();
@@ -207,7 +200,7 @@ mod tests {
         drop(slow);
         assert_eq!(engine.metrics.watchers.get(), 1);
         assert_eq!(engine.metrics.watchers_dropped.get(), 1);
-        engine.hub.publish(Form::Named, 6, Vec::new());
+        engine.hub.publish(6, Vec::new());
         assert_eq!(update(&mut quick).await.unwrap(), 6);
     }
 
@@ -222,7 +215,7 @@ mod tests {
         ));
         let publish = async {
             for version in 1..=3 {
-                engine.hub.publish(Form::Named, version, Vec::new());
+                engine.hub.publish(version, Vec::new());
                 tokio::task::yield_now().await;
             }
         };

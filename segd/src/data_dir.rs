@@ -80,7 +80,7 @@ pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<Dat
             Err(error) if error.is::<LowMark>() => {
                 tracing::warn!(
                     "{error}; this node waits until metad tells the cluster's level. If metad \
-                     cannot start, run this node with seamlog 0.2.0"
+                     cannot start, run this node with the release that it had"
                 );
                 confirm_level(config).await?;
                 least_level = FIRST_LEVEL;
@@ -132,7 +132,7 @@ async fn confirm_level(config: &SegdConfig) -> anyhow::Result<()> {
         tokio::select! {
             biased;
             why = metad.release_refused() => {
-                bail!("{why}. From level {FIRST_LEVEL}, {UPGRADE_FIRST}; nothing was changed")
+                bail!("{why}. From a lower level, {UPGRADE_FIRST}; nothing was changed")
             }
             update = watch.next() => ensure!(update.is_some(), "the watch of metad has ended"),
         }

@@ -4,7 +4,6 @@
 use crate::meta::MetadLink;
 use crate::node_loop::NodeEvent;
 use seam_transport::meta_client::MetaError;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::compaction::{BuildState, BuilderReport};
 use seam_wire::copies::{CopyOrder, Inventory, MAX_INVENTORY_COPIES};
 use seam_wire::message::Body;
@@ -61,13 +60,8 @@ impl MetadLink {
         if let Some((_, state @ BuildState::Built(_))) = build.as_mut().filter(|_| is_full) {
             *state = BuildState::Running { percent: 100 };
         }
-        let has_level = *self.marked.borrow() >= LEVEL_OF_0_3;
-        inventory.bucket = self
-            .bucket
-            .as_ref()
-            .filter(|_| has_level)
-            .map(|it| it.report());
-        inventory.builder = has_level.then(|| BuilderReport {
+        inventory.bucket = self.bucket.as_ref().map(|it| it.report());
+        inventory.builder = Some(BuilderReport {
             max_keys: max_keys(self.config.limits.memory_bytes as u64),
             backup_version: self.backup.version(),
             build,

@@ -95,10 +95,7 @@ impl PeerLinks {
     /// the queue is full.
     pub fn send(&mut self, to: NodeId, mut frame: Frame<Peer>) -> bool {
         if frame.msg.has_table() {
-            frame.form = self.nodes.cluster.form();
-        }
-        if let (Peer::Begin { pace, .. }, Form::Positional) = (&mut frame.msg, frame.form) {
-            pace.spread_period_us = 0; // Release 0.2 would refuse the message.
+            frame.form = Form::Named;
         }
         let link = self.links.get_mut(&to);
         let stream = link.and_then(|link| link.stream(frame.segment));

@@ -204,7 +204,6 @@ async fn answer_gauge(segment: SegmentId, form: Form, send: SendStream, shared: 
         .network
         .try_send(NodeEvent::Gauge(segment, reply));
     let (gauge, bytes) = gauge.await.ok().flatten().unzip();
-    let bytes = bytes.filter(|_| form == Form::Named);
     answer(form, send, FromSegd::Gauge { gauge, bytes }).await;
 }
 

@@ -11,7 +11,7 @@ use crate::registration::{MIN_PAUSE, Registration};
 use seam_grpc::HeartbeatRequest;
 use seam_journal::Disk;
 use seam_transport::meta_client::{MetaClient, MetaError};
-use seam_wire::message::Body;
+use seam_wire::message::{Body, Form};
 use seam_wire::report::Report;
 use seam_wire::{Incarnation, NodeId, TraceContext};
 use segd_core::io::{Input, ReportId};
@@ -112,7 +112,6 @@ impl MetadLink {
     fn heartbeat(&self, round_trip: Duration) -> HeartbeatRequest {
         let load = *self.health.load.lock();
         let space = self.health.space.lock().report;
-        let form = self.client.cluster().form();
         HeartbeatRequest {
             unix_ms: seam_transport::clock::unix_ms(),
             disk_wait_ms: self.health.disk_wait().as_millis() as u64,
@@ -123,13 +122,13 @@ impl MetadLink {
             host: self.config.host.clone(),
             incarnation: self.incarnation.0,
             free_bytes: self.home.free_bytes().unwrap_or(0),
-            space: space.encode(form).into(),
+            space: space.encode(Form::Named).into(),
             write_bytes_per_s: load.write_bytes_per_s,
             open_segments: load.open_segments,
             journal_end: self.registration.journal_end(),
             disk_failed: self.health.disk_failed.load(Ordering::Relaxed),
             round_trip_us: u64::try_from(round_trip.as_micros()).unwrap_or(u64::MAX),
-            inventory: self.inventory().encode(form).into(),
+            inventory: self.inventory().encode(Form::Named).into(),
         }
     }
 

@@ -165,13 +165,11 @@ impl NodeLoop {
                     self.counters.busy_percent.set(report.busy_percent.into());
                     self.counters.stored_bytes.inc_by(report.stored_bytes);
                 }
-                if *self.metad.marked.borrow() >= seam_wire::codec::LEVEL_OF_0_3 {
-                    if report.is_some() {
-                        *self.health.load_report.lock() = report;
-                    }
-                    self.take(NodeEvent::Input(Input::CheckIdle));
-                    self.settle();
+                if report.is_some() {
+                    *self.health.load_report.lock() = report;
                 }
+                self.take(NodeEvent::Input(Input::CheckIdle));
+                self.settle();
             }
             // While the disk is behind, peers and routers wait. This bounds the node's memory.
             let behind = self.store.is_behind();

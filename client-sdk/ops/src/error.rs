@@ -79,8 +79,7 @@ pub enum OpsError {
     /// No running node has a bucket, and no topic needs one.
     #[error(
         "this cluster has no bucket: set bucket.url for each node, as docs/operating/bucket.md \
-         shows, or start a local cluster with `seam dev up --bucket`; after an upgrade from 0.2, \
-         also run `seam cluster finish-upgrade`"
+         shows, or start a local cluster with `seam dev up --bucket`"
     )]
     NoBucket,
     /// No node has reported a bucket, and metad's leader still waits for some.

@@ -82,7 +82,7 @@ impl Admin {
     }
 
     /// Like [`Self::check_zone`], but for all segd nodes of one host. Also fails if nodes of
-    /// several zones name that host, or if metad's leader is of release 0.2.
+    /// several zones name that host.
     pub async fn check_host(&self, host: &str) -> Result<NodeCheck, Error> {
         let check = request::CheckHost { host: host.into() };
         self.read(&format!("check host {host:?}"), check).await

@@ -57,9 +57,6 @@ impl Admin {
     /// release that does not know the level cannot start afterwards. Fails while a member or a live
     /// node does not answer, or any process runs such a release.
     ///
-    /// A topic that asked for compaction under release 0.2 keeps its history, by an endless
-    /// `min_compaction_lag_ms`. Lower that setting to start its compaction.
-    ///
     /// ```
     /// # seamlog::example::run(async |client, _| {
     /// let level = client.admin().finish_upgrade().await?;

@@ -21,7 +21,6 @@ use seam_transport::clock::Clock;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::quic::{self, ConnectError, Connection, code};
 use seam_transport::stream::{self, FrameReader, FrameWriter, StreamError};
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
 use seam_wire::message::Form;
@@ -61,10 +60,6 @@ pub(crate) struct RouterConnection {
     /// The router's own name, once it has told its load.
     own_name: OnceLock<String>,
     pub dial: DialNumber,
-    /// The form of each stream's first frame, by the format level that the router has named.
-    form: Form,
-    /// The newest format level that the router's release knows.
-    known_level: u32,
 }
 
 /// A stream whose opening request the router has answered.
@@ -200,29 +195,12 @@ impl RouterConnector {
         request: Frame<ToRouter>,
         used: &mut Option<DialNumber>,
     ) -> Result<(Frame<FromRouter>, RouterStream), WireError> {
-        if router.known_level < LEVEL_OF_0_3
-            && matches!(
-                request.msg,
-                ToRouter::FindTime { .. }
-                    | ToRouter::Group
-                    | ToRouter::Loads
-                    | ToRouter::Transaction
-                    | ToRouter::TailOpen {
-                        isolation: Isolation::Uncommitted,
-                        ..
-                    }
-            )
-        {
-            let remedy = "upgrade it, or use a client of 0.2.0";
-            let detail = format!("{} is too old for this request: {remedy}", router.name);
-            return Err(WireError::refused(ErrorCode::InvalidArgument, detail));
-        }
         let broken = |error| self.stream_error(&router, &error);
         let opening = stream::open_bi(&router.quic, self.config.quic.open_timeout());
         let (send, recv) = opening.await.map_err(broken)?;
         *used = Some(router.dial);
         let (mut writer, mut reader) = (FrameWriter::new(send), FrameReader::new(recv));
-        let request = request.form(router.form);
+        let request = request.form(Form::Named);
         writer.write(&request).await.map_err(broken)?;
         if !matches!(request.msg, ToRouter::ProduceOpen { .. }) {
             writer.finish().map_err(broken)?;
@@ -359,13 +337,11 @@ impl RouterConnector {
         let limit = Duration::from_millis(self.config.connect_timeout_ms);
         let (cluster, tls, config) = (&self.cluster, &self.tls, &self.config.quic);
         let dialing = quic::connect_from_new_sockets(cluster, tls, config, addr, name, limit);
-        let (quic, guard, levels) = dialing.await?;
+        let (quic, guard, _) = dialing.await?;
         let serial = self.serials.fetch_add(1, Ordering::Relaxed) + 1;
         Ok(Arc::new(RouterConnection {
             quic,
             _guard: guard,
-            form: Form::at_level(levels.cluster),
-            known_level: levels.known,
             name: name.clone(),
             own_name: OnceLock::new(),
             dial: DialNumber { serial, listed },

@@ -138,10 +138,9 @@ pub enum Command {
     /// Adds a node, or brings it back after a restart or after it was marked dead. Refused for an
     /// outdated incarnation.
     RegisterNode(Registration),
-    /// Adds a router under the next broker id, or updates the addresses of a known name. Needs
-    /// format level 3.
+    /// Adds a router under the next broker id, or updates the addresses of a known name.
     RegisterRouter(RouterRegistration),
-    /// Forgets a router, if it is registered. Needs format level 3.
+    /// Forgets a router, if it is registered.
     RemoveRouter { name: String },
     /// `Dead` marks this incarnation as dead, until the node registers again. `Draining` and `Live`
     /// set and clear an operator's drain order, which survives restarts. They never revive a dead
@@ -158,7 +157,7 @@ pub enum Command {
         name: String,
         config: TopicConfig,
         placements: Vec<Vec<NodeId>>,
-        /// The principal whose quota the topic counts against. It needs format level 3.
+        /// The principal whose quota the topic counts against.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         owner: Option<String>,
     },
@@ -170,15 +169,14 @@ pub enum Command {
         expected: TopicConfig,
         config: TopicConfig,
     },
-    /// Adds a range for each of the `placements` to a topic that has `expected` ranges. It needs
-    /// format level 3.
+    /// Adds a range for each of the `placements` to a topic that has `expected` ranges.
     AddRanges {
         topic: TopicId,
         expected: u32,
         placements: Vec<Vec<NodeId>>,
     },
     /// Raises the floor of each range to its offset, unless the log start is that high already.
-    /// Nobody can read below a floor. It needs format level 3.
+    /// Nobody can read below a floor.
     #[serde(rename = "RaiseStarts")]
     DeleteRecords(Vec<(RangeId, Offset)>),
     /// Reclaims every segment of the topic and frees its name.
@@ -257,22 +255,21 @@ pub enum Command {
     GateOpened { segment: SegmentId, gate: GateStats },
     /// Stores how long the log took to commit the roll into `segment`.
     RollRecorded { segment: SegmentId, record_us: u64 },
-    /// Works like many `GateOpened` and `RollRecorded` commands, but skips unknown segments. It
-    /// needs format level 3.
+    /// Works like many `GateOpened` and `RollRecorded` commands, but skips unknown segments.
     RecordTimings {
         gates: Vec<(SegmentId, GateStats)>,
         commits_us: Vec<(SegmentId, u64)>,
     },
-    /// Makes all of these changes, or none if they exceed a limit. It needs format level 3.
+    /// Makes all of these changes, or none if they exceed a limit.
     ChangePolicy(Vec<seam_wire::policy::PolicyChange>),
-    /// Takes one step of a pass of compaction. It needs format level 4.
+    /// Takes one step of a pass of compaction.
     Compact {
         range: RangeId,
         step: crate::CompactionStep,
     },
-    /// Asks for passes that compact each range through this segment. It needs format level 4.
+    /// Asks for passes that compact each range through this segment.
     RequestCompaction(Vec<(RangeId, SegmentId)>),
-    /// Records a backup in the bucket, or changes the cluster's use of it. It needs format level 4.
+    /// Records a backup in the bucket, or changes the cluster's use of it.
     Bucket(crate::BucketStep),
 }
 

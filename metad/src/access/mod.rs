@@ -141,11 +141,6 @@ impl Caller {
         topic
     }
 
-    /// Leaves out the causes that the caller's release cannot decode.
-    pub fn readable_roll(&self, roll: RollRecord) -> RollRecord {
-        roll.at_level(self.level)
-    }
-
     /// Describes the caller for the audit.
     pub fn source(&self) -> Source<'_> {
         Source {

@@ -25,7 +25,7 @@ impl AdminService {
             AccessRequest::Change(changes) => {
                 answer_to::<request::ChangePolicy>(&self.change_policy(changes).await?)
             }
-            AccessRequest::ListRules(filter) => self.list_rules(filter, caller.level).await?,
+            AccessRequest::ListRules(filter) => self.list_rules(filter).await?,
             AccessRequest::ListUsers => {
                 let policy = self.current_policy().await?;
                 answer_to::<request::ListUsers>(&Vec::from_iter(policy.users().keys().cloned()))
@@ -67,15 +67,13 @@ impl AdminService {
     }
 
     /// Builds the list outside the engine's lock and off the network threads, because it may be
-    /// long. One list at a time bounds the memory. The caller knows the format level `level`.
-    async fn list_rules(&self, filter: RuleFilter, level: u32) -> Result<AdminMessage, Status> {
+    /// long. One list at a time bounds the memory.
+    async fn list_rules(&self, filter: RuleFilter) -> Result<AdminMessage, Status> {
         let turn = self.engine.access.listing.clone().lock_owned().await;
         let policy = self.current_policy().await?;
         let list = seam_work::blocking(move || {
             let _turn = turn;
-            let rules = policy
-                .rules()
-                .filter(|rule| filter.matches(rule) && rule.is_known_at(level));
+            let rules = policy.rules().filter(|rule| filter.matches(rule));
             answer_to::<request::ListRules>(&Vec::from_iter(rules))
         });
         list.await
@@ -93,10 +91,6 @@ impl AdminService {
             .iter()
             .try_for_each(PolicyChange::check)
             .map_err(invalid)?;
-        let level = self.lock_current().await?.meta().format_level().number;
-        for change in &changes {
-            change.check_level(level).map_err(invalid)?;
-        }
         let changed = {
             let policy = self.current_policy().await?;
             if policy.mode() == Mode::Off {

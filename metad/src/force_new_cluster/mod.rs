@@ -122,7 +122,7 @@ async fn new_lineage(own: Meta, source: &Source, tls: &TlsMaterial) -> Result<(L
         .history_point()
         .context("this node has no backup: name another one")?;
     crate::oldest_level::check_state(&meta, OLDEST_LEVEL)
-        .context("the newest state needs `metad --found-again` of seamlog 0.2.0")?;
+        .context("the newest state needs `metad --found-again` of the release that wrote it")?;
     let diverges = |seen| {
         matches!(
             meta.check_history(seen),

@@ -8,8 +8,7 @@ use seam_transport::Role;
 use seam_transport::meta_client::{MetaClient, MetaClientConfig, MetaWatch};
 use seam_wire::NodeId;
 use seam_wire::admin::request;
-use seam_wire::codec::{LEVEL_OF_0_2, NEWEST_LEVEL};
-use seam_wire::message::Form;
+use seam_wire::codec::NEWEST_LEVEL;
 use seam_wire::meta::MetaItem;
 use seam_wire::topic::{Cleanup, TopicConfig};
 use tokio::time::timeout;
@@ -130,36 +129,4 @@ async fn a_new_cluster_has_the_newest_level_and_its_folders_refuse_the_release_b
         why.contains(&mark) && why.contains("nothing was changed"),
         "{why}"
     );
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_open_watch_brings_all_settings_of_a_segment_once_the_level_has_risen() {
-    let mut cluster = Cluster::new();
-    (cluster.suspect_ms, cluster.release.newest_level) = (600_000, LEVEL_OF_0_2);
-    cluster.start_all().await;
-    finish(&cluster, &format!("level {LEVEL_OF_0_2}")).await;
-    restart(&mut cluster, &[0, 1, 2], Release::this()).await;
-    cluster.leader().await;
-    let (node, mut watch) = watcher(&cluster, "segd-1", Role::Segd).await;
-    let nodes = FakeNodes::start(&cluster, 1).await;
-    let admin = &nodes.admin;
-    let config = TopicConfig {
-        replicas: 1,
-        ack_quorum: 1,
-        cleanup: Cleanup::Compact,
-        ..TopicConfig::default()
-    };
-    let mut create = async |name: &str| {
-        admin.create_topic(name, config.clone()).await.unwrap();
-        loop {
-            let update = timeout(TIMEOUT, watch.next()).await.unwrap().unwrap();
-            if let [MetaItem::Topic(topic), MetaItem::Segment(first)] = &update.items[..] {
-                assert_eq!(topic.config, config);
-                return (node.cluster().form(), first.spec.config.cleanup);
-            }
-        }
-    };
-    assert_eq!(create("before").await, (Form::Positional, Cleanup::Delete));
-    finish(&cluster, &format!("level {NEWEST_LEVEL}")).await;
-    assert_eq!(create("after").await, (Form::Named, Cleanup::Compact));
 }

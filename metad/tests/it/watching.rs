@@ -113,7 +113,7 @@ async fn an_idle_watch_sends_keep_alives() {
             .unwrap()
             .unwrap()
             .unwrap();
-        seen.push(MetaUpdate::decode(&message.update, &mut []).unwrap());
+        seen.push(MetaUpdate::decode(&message.update).unwrap());
     }
     assert!(seen[0].reset);
     assert!(

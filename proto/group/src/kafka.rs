@@ -35,7 +35,7 @@ pub enum KafkaChange {
     Alive,
     /// Records the name of a group whose log is named by a hash.
     Name(String),
-    /// Adds offsets to a transaction. It needs format level 4.
+    /// Adds offsets to a transaction.
     Pending(PendingCommits),
 }
 

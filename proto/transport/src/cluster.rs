@@ -4,7 +4,6 @@
 //! A process therefore keeps the first cluster that it learns of, and refuses all others.
 
 use seam_wire::identity::ClusterId;
-use seam_wire::message::Form;
 use thiserror::Error;
 use tokio::sync::watch;
 use tonic::Request;
@@ -69,11 +68,6 @@ impl KnownCluster {
     /// Returns the cluster's format level, or 0 until a watch has told it.
     pub fn level(&self) -> u32 {
         *self.level.borrow()
-    }
-
-    /// Returns the form in which this process now sends the messages that may grow.
-    pub fn form(&self) -> Form {
-        Form::at_level(*self.level.borrow())
     }
 
     /// Names the cluster in the headers of a gRPC call or answer, if the process knows it.

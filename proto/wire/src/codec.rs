@@ -16,18 +16,18 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// The lowest format level of a cluster in which this release can run.
-pub const OLDEST_LEVEL: u32 = LEVEL_OF_0_2;
+pub const OLDEST_LEVEL: u32 = LEVEL_OF_0_3;
 
 /// The format level of release 0.1.0, and of an empty log. Every release reads what it has stored.
 pub const FIRST_LEVEL: u32 = 2;
 
-/// Tells an operator how a cluster gets from [`FIRST_LEVEL`] to [`OLDEST_LEVEL`].
-pub const UPGRADE_FIRST: &str =
-    "run seamlog 0.2.0 on all services, then `seam cluster finish-upgrade`, and then this release";
+/// Tells an operator how a cluster reaches [`OLDEST_LEVEL`].
+pub const UPGRADE_FIRST: &str = "upgrade one release at a time up to seamlog 0.3.0, run \
+                                 `seam cluster finish-upgrade` after each, and then start this one";
 
-/// Tells the user of a client that knows only [`FIRST_LEVEL`] why a service refuses it.
+/// Tells the user of a client that does not know [`OLDEST_LEVEL`] why a service refuses it.
 pub const CLIENT_TOO_OLD: &str =
-    "this cluster no longer serves clients of seamlog 0.1.0: update this client to 0.2.0 or later";
+    "this cluster no longer serves clients before seamlog 0.3.0: update this client";
 
 /// The format level of all that release 0.2.0 stores or sends and 0.1.0 cannot read.
 pub const LEVEL_OF_0_2: u32 = 3;
@@ -35,9 +35,12 @@ pub const LEVEL_OF_0_2: u32 = 3;
 /// The format level of all that release 0.3.0 stores or sends and 0.2.0 cannot read.
 pub const LEVEL_OF_0_3: u32 = 4;
 
+/// The format level of all that release 0.4.0 stores or sends and 0.3.0 cannot read.
+pub const LEVEL_OF_0_4: u32 = 5;
+
 /// The highest format level that this release knows. No process may store or send what a level has
 /// introduced before the cluster has reached that level.
-pub const NEWEST_LEVEL: u32 = LEVEL_OF_0_3;
+pub const NEWEST_LEVEL: u32 = LEVEL_OF_0_4;
 
 /// The version of the encoding of stored values. A new field or variant does not change it.
 pub const STORAGE_VERSION: u8 = 2;

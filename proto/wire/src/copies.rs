@@ -76,13 +76,13 @@ pub struct Inventory {
     pub repair_bytes_per_s: u64,
     /// The size of the node's data disk; 0 if unknown.
     pub disk_bytes: u64,
-    /// The node's load. About one heartbeat in a second has it, from format level 4 on.
+    /// The node's load. About one heartbeat in a second has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<crate::load::LoadReport>,
-    /// Each heartbeat has it from format level 4 on.
+    /// Each heartbeat has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub builder: Option<crate::compaction::BuilderReport>,
-    /// Each heartbeat of a node with a bucket has it, from format level 4 on.
+    /// Each heartbeat of a node with a bucket has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<crate::bucket::BucketReport>,
 }
@@ -116,9 +116,9 @@ pub enum CopyOrder {
     },
     /// Read these copies and replicas in full, and list those that are damaged.
     Verify(Vec<SegmentId>),
-    /// Build the outputs of a pass of compaction. It needs format level 4.
+    /// Build the outputs of a pass of compaction.
     Build(crate::compaction::Build),
-    /// Do some work in the bucket. It needs format level 4.
+    /// Do some work in the bucket.
     Bucket(crate::bucket::BucketJob),
 }
 

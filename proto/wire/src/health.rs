@@ -38,7 +38,7 @@ pub struct ClusterHealth {
     /// The nodes whose TCP port a router does not reach, sorted.
     #[serde(default)]
     pub bulk_cuts: Vec<crate::routers::RouterCut>,
-    /// The loads of the running routers, by name. Empty below format level 4.
+    /// The loads of the running routers, by name.
     #[serde(default)]
     pub routers: Vec<crate::routers::RouterLoad>,
     /// `None` if no node has a bucket, and the cluster has never used one.
@@ -53,7 +53,7 @@ pub struct Wait {
     pub ends_by_itself: bool,
     /// A sentence that names the cause and the remedy.
     pub why: String,
-    /// The code that `seam status` shows, such as `too-few-nodes`. metad 0.2 leaves it empty.
+    /// The code that `seam status` shows, such as `too-few-nodes`.
     #[serde(default)]
     pub code: String,
     /// The end of `why` that says what to do. Empty if there is nothing to do.

@@ -42,10 +42,15 @@ pub struct Levels {
 
 impl Levels {
     /// Stands for a peer that has named no levels.
-    pub const OF_0_2: Levels = Levels {
-        known: crate::codec::LEVEL_OF_0_2,
+    pub const UNNAMED: Levels = Levels {
+        known: 0,
         cluster: 0,
     };
+
+    /// Returns whether the sender's release is too old to work with this one.
+    pub fn is_retired(self) -> bool {
+        self.known < crate::codec::OLDEST_LEVEL
+    }
 }
 
 impl Message for Hello {

@@ -12,7 +12,7 @@ pub const MAX_REPORTED_RANGES: usize = 16_384;
 /// A node is *saturated* from this [`LoadReport::busy_percent`] on.
 pub const SATURATED_PERCENT: u8 = 80;
 
-/// What a node has done since its previous report. It needs format level 4.
+/// What a node has done since its previous report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadReport {
     /// The time that the report covers: about a second.

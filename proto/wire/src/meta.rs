@@ -216,11 +216,10 @@ pub struct SegmentView {
     #[serde(default, skip_serializing_if = "is_default")]
     pub holders_version: u32,
     /// The segment is in no chain, and routers ignore it: a pass of compaction has yet to swap it
-    /// in, or has swapped it out. It needs format level 4.
+    /// in, or has swapped it out.
     #[serde(default, skip_serializing_if = "is_default")]
     pub off_chain: bool,
-    /// The segment's object in the bucket. With one, `holders` may be empty. It needs format
-    /// level 4.
+    /// The segment's object in the bucket. With one, `holders` may be empty.
     #[serde(default, skip_serializing_if = "is_default")]
     pub object: Option<Box<crate::bucket::Object>>,
 }
@@ -277,7 +276,7 @@ pub enum RollReason {
     Expiry,
     /// Other nodes have more room than those of the segment.
     DiskSpace,
-    /// Other nodes have less load than those of the segment. It needs format level 4.
+    /// Other nodes have less load than those of the segment.
     Load,
 }
 
@@ -338,17 +337,16 @@ pub enum MetaItem {
     /// Says which history this update and the next ones belong to. Sent in a full snapshot, and
     /// when a leader's term begins.
     History(HistoryPoint),
-    /// All routers that serve Kafka clients, ordered by id. Needs format level 3. A full snapshot
+    /// All routers that serve Kafka clients, ordered by id. A full snapshot
     /// leaves an empty list out.
     Routers(Vec<crate::routers::RouterView>),
     /// A client has deleted the records of `range` below `floor`. Segments may still hold them, so
-    /// routers must not serve them. It needs format level 3.
+    /// routers must not serve them.
     Floor {
         range: RangeId,
         floor: Offset,
     },
-    /// Only routers get it. A full snapshot lists the changes that build the whole policy. It needs
-    /// format level 3.
+    /// Only routers get it. A full snapshot lists the changes that build the whole policy.
     Policy(crate::policy::PolicyChange),
 }
 

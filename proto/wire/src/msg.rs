@@ -89,15 +89,14 @@ pub enum ToRouter {
     Admin { timeout_ms: u64 },
     /// Like `Admin`, without a payload. Asks for the status of one metad member.
     MetadStatus { timeout_ms: u64 },
-    /// The only frame of a query stream. Payload: a `seam_group::admin::GroupRequest`. Only a
-    /// router that knows format level 4 takes it.
+    /// The only frame of a query stream. Payload: a `seam_group::admin::GroupRequest`.
     Group,
     /// The only frame of a query stream. Asks how full the heads of these ranges are.
     HeadGauges { span: RangeSpan },
     /// The only frame of a query stream. Asks how long this router's acks of these ranges took.
     AckLatency { span: RangeSpan },
     /// The only frame of a query stream. Asks for the first record whose time is at least
-    /// `target_ms`. Needs a router that knows format level 4.
+    /// `target_ms`.
     FindTime {
         topic: String,
         topic_id: Option<TopicId>,
@@ -105,11 +104,9 @@ pub enum ToRouter {
         by: TimeKind,
         target_ms: i64,
     },
-    /// The only frame of a query stream. Asks for the zones and loads of the routers. Needs a
-    /// router that knows format level 4.
+    /// The only frame of a query stream. Asks for the zones and loads of the routers.
     Loads,
-    /// The only frame of a query stream. Payload: a [`TxnRequest`](crate::txn::TxnRequest). Needs a
-    /// router that knows format level 4.
+    /// The only frame of a query stream. Payload: a [`TxnRequest`](crate::txn::TxnRequest).
     Transaction,
 }
 
@@ -160,7 +157,7 @@ pub enum FromRouter {
     /// Answers `FindTime` with the record's offset, or with the committed end if there is none.
     TimeFound { offset: Offset },
     /// Answers `Loads`. The figures of the `others` are some seconds old. They come from metad's
-    /// leader, so the list is empty without one, and below format level 4.
+    /// leader, so the list is empty without one.
     Loads {
         own: Box<RouterLoad>,
         others: Vec<RouterLoad>,
@@ -184,7 +181,7 @@ pub enum ToSegd {
     TailOpen {
         from: Option<Offset>,
         until: Option<Offset>,
-        /// The first credit, as for `TailCredit`; `None` for no limit. Needs format level 4.
+        /// The first credit, as for `TailCredit`; `None` for no limit.
         #[serde(default)]
         credit_bytes: Option<u64>,
         /// Asks for `SuggestMode` when the other mode suits the tail. Release 0.3 ignores it.
@@ -195,21 +192,21 @@ pub enum ToSegd {
     Committed,
     /// The only frame of a stream that checks the link to the node.
     Ping,
-    /// The only frame of a query stream. Asks how full the segment is. Needs format level 3.
+    /// The only frame of a query stream. Asks how full the segment is.
     Gauge,
     /// The only frame of a query stream. Looks `target_ms` up in the time index of these committed
-    /// offsets. Needs format level 4.
+    /// offsets.
     FindTime {
         offsets: Range<Offset>,
         target_ms: i64,
     },
     /// Like `Append`, and vouches that no earlier batch of its producer is still to be written. The
-    /// primary then takes it from a producer that it does not know. Needs format level 4.
+    /// primary then takes it from a producer that it does not know.
     Resume { seq: u64 },
     /// A later frame of a read stream. Lets the node send `bytes` more of records. All records use
-    /// up credit, but only uncached ones wait for it. Needs format level 4.
+    /// up credit, but only uncached ones wait for it.
     TailCredit { bytes: u64 },
-    /// The only frame of a query stream. Asks the primary for its producers. Needs format level 4.
+    /// The only frame of a query stream. Asks the primary for its producers.
     Producers,
 }
 
@@ -266,7 +263,7 @@ pub enum FromSegd {
     TimeFound { hint: Option<TimeHint> },
     /// Answers `Producers`. `None` unless the segment is open, and the node is its primary.
     Producers { all: Option<Vec<ProducerState>> },
-    /// Says four times a second that the tail waits for the bucket. Needs format level 4.
+    /// Says four times a second that the tail waits for the bucket.
     Waiting,
     /// Suggests that the router open the tail again in `mode`. The stream goes on meanwhile. Only a
     /// tail that has named its mode gets this.
@@ -291,7 +288,7 @@ pub struct RollPace {
     /// A decaying maximum of the time from announcing a roll to a ready candidate; 0 if unknown.
     pub roll_latency_us: u64,
     /// The time between the range's rolls for which it is out of step with a crowd, so that the new
-    /// segment need not roll early. 0 if it is not, and always below format level 4.
+    /// segment need not roll early. 0 if it is not.
     #[serde(default)]
     pub spread_period_us: u64,
 }
@@ -433,7 +430,7 @@ pub enum Peer {
     },
     /// Like `Promised`, from a replica whose file is damaged. It has acknowledged no batch that
     /// begins at or after `tail.durable_end`, and no other seal entry. It serves the batches that
-    /// it can read, and stores no more. Needs format level 3.
+    /// it can read, and stores no more.
     Testified { epoch: Epoch, tail: ReplicaTail },
 }
 

@@ -14,7 +14,7 @@ const RANDOM_MASK: u64 = (1 << 47) - 1;
 const ROUTER_IDS: ProducerId = ProducerId(0x5ea3 << 47);
 const ROUTER_EPOCH: i16 = i16::MAX;
 
-/// Returns a router's own stamp for a batch that came without a producer id. Needs format level 4.
+/// Returns a router's own stamp for a batch that came without a producer id.
 pub fn router_stamp(random: u64, base_sequence: i32) -> ProducerStamp {
     (ROUTER_IDS.redrawn(random), ROUTER_EPOCH, base_sequence)
 }

@@ -7,7 +7,6 @@
 //! Each duration is measured on one clock, in microseconds. It is 0 if the phase did not happen or
 //! if the measurement was lost in a change of metad's leader.
 
-use crate::codec::LEVEL_OF_0_3;
 use crate::meta::RollReason;
 use crate::{Epoch, NodeId, Offset, RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
@@ -43,16 +42,6 @@ pub struct RollRecord {
 }
 
 impl RollRecord {
-    /// Leaves out the causes that a client of this format level cannot decode.
-    #[must_use]
-    pub fn at_level(mut self, level: u32) -> RollRecord {
-        let is_unknown =
-            |cause| level < LEVEL_OF_0_3 && cause == RollCause::Asked(RollReason::Load);
-        self.stats.announced.take_if(|it| is_unknown(it.cause));
-        self.stats.switched_by.take_if(|it| is_unknown(*it));
-        self
-    }
-
     /// Returns the network's part of `announce_to_ready_us`, both ways together: what remains after
     /// the leader's `commit_us`, `open_us` and `ready_us`, or 0 if nothing does.
     pub fn announce_us(&self) -> u64 {

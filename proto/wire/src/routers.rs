@@ -66,13 +66,11 @@ pub enum RouterHeartbeat {
     /// The router with this name serves Kafka clients.
     Serving {
         name: String,
-        /// The version of the router's metadata; 0 below format level 4.
+        /// The version of the router's metadata.
         #[serde(default)]
         version: u64,
-        /// `None` below format level 4.
         #[serde(default)]
         contacts: Option<Contacts>,
-        /// `None` below format level 4.
         #[serde(default)]
         zone: Option<String>,
     },
@@ -145,7 +143,7 @@ impl RouterLoad {
     }
 }
 
-/// What a router tells metad's leader twice a second, from format level 4 on.
+/// What a router tells metad's leader twice a second.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckIn {
     pub router: String,

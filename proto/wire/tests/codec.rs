@@ -133,13 +133,13 @@ fn the_named_watch_lists_all_settings_once_and_may_have_unknown_fields() {
     update.items = [Cleanup::Compact, Cleanup::Delete, Cleanup::Compact]
         .map(segment)
         .into();
-    let bytes = update.encode(Form::Named);
+    let bytes = update.encode();
     let plain = lz4_flex::decompress_size_prepended(&bytes[1..]).expect("one block");
     assert_eq!(occurrences(&plain, "segment_bytes"), 2);
     for first in ["update", "version", "spec", "id"] {
         let grown = with_unknown_field(&plain, first).expect(first);
         let grown = [&bytes[..1], &lz4_flex::compress_prepend_size(&grown)].concat();
-        assert_eq!(MetaUpdate::decode(&grown, &mut []).as_ref(), Ok(&update));
+        assert_eq!(MetaUpdate::decode(&grown).as_ref(), Ok(&update));
     }
 }
 
@@ -181,8 +181,8 @@ fn names_do_not_make_a_snapshot_larger() {
     let (mut part, mut positional, mut named) = (sample::<MetaUpdate>(), 0, 0);
     for ids in Vec::from_iter((0..1_000_000).rev().take(count)).chunks(2048) {
         part.items = Vec::from_iter(ids.iter().rev().map(|id| sealed_segment(*id)));
-        positional += part.encode(Form::Positional).len();
-        named += part.encode(Form::Named).len();
+        positional += codec::encode(&part).len();
+        named += part.encode().len();
     }
     println!("{count} segments take {positional} bytes by position, and {named} with names");
     assert!(named <= positional);

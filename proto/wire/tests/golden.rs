@@ -5,7 +5,7 @@
 use seam_golden::{Golden, frozen, sample, samples};
 use seam_wire::frame::{Frame, Message};
 use seam_wire::message::{Body, Form};
-use seam_wire::meta::{MetaItem, MetaUpdate, TopicView};
+use seam_wire::meta::{MetaItem, MetaUpdate};
 use seam_wire::*;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -64,13 +64,6 @@ fn round_trip<T: Body>(bytes: &[u8]) -> T {
     value
 }
 
-fn round_trip_update(bytes: &[u8]) -> MetaUpdate {
-    let decode = |bytes: &[u8]| MetaUpdate::decode(bytes, &mut []).unwrap();
-    let update = decode(&decode(bytes).encode(Form::Named));
-    assert_eq!(update.encode(Form::Positional), bytes);
-    update
-}
-
 #[test]
 fn golden_messages() {
     let ping = Frame::new(msg::ToSegd::Ping).form(Form::Named);
@@ -82,9 +75,9 @@ fn golden_messages() {
         named: Golden::new("named").bytes("frame", &ping.encode().unwrap().head),
     };
     assert_eq!(all.take("backup"), backup::encode(7, b"state"));
-    all.unchecked.retain(|(label, _)| !is_additions(label));
-    let segment = round_trip_update(&all.take("MetaUpdate MetaItem::Segment"));
-    all.named = all.named.bytes("watch", &segment.encode(Form::Named));
+    let mut segment = sample::<MetaUpdate>();
+    segment.items = vec![MetaItem::Segment(sample())];
+    all.named = all.named.bytes("watch", &segment.encode());
     let all = all
         .family::<msg::ToRouter>("ToRouter")
         .family::<msg::FromRouter>("FromRouter")
@@ -101,47 +94,13 @@ fn golden_messages() {
         .body::<space::SpaceReport>("SpaceReport")
         .body::<identity::Admission>("Admission")
         .body::<identity::HistoryPoint>("HistoryPoint")
-        .decoded("MetaUpdate", round_trip_update)
+        .decoded("MetaUpdate", |bytes| MetaUpdate::decode(bytes).unwrap())
         .decoded("CopyOrder", |order| {
             let list_of_one = [&[order[0], 1], &order[1..]].concat();
             round_trip::<Vec<copies::CopyOrder>>(&list_of_one).remove(0)
         });
     assert_eq!(all.unchecked, []);
     all.named.check();
-}
-
-fn is_additions(label: &str) -> bool {
-    label.ends_with("MetaItem::Additions") || label.contains("Cleanup::")
-}
-
-#[test]
-fn release_0_2_may_end_a_part_of_a_snapshot_between_a_topic_and_its_additions() {
-    let mut parts = frozen("metadata");
-    parts.retain(|label, _| is_additions(label));
-    assert_eq!(parts.len(), 3);
-    for part in parts.into_values() {
-        type Item = (u8, TopicId, u32, topic::Cleanup, bool);
-        let (_, _, items): (u64, bool, Vec<Item>) = codec::decode(&part).unwrap();
-        let (_, id, max_record_bytes, cleanup, has_grown) = items[0];
-        let mut topic = TopicView {
-            id,
-            name: "t".to_owned(),
-            config: Default::default(),
-            ranges: Vec::new(),
-            deleted: false,
-            has_grown: !has_grown,
-        };
-        let mut earlier = [MetaItem::Topic(topic.clone())];
-        assert!(MetaUpdate::decode(&part, &mut []).is_err());
-        let mut update = MetaUpdate::decode(&part, &mut earlier).unwrap();
-        (topic.config.max_record_bytes, topic.config.cleanup) = (max_record_bytes, cleanup);
-        topic.has_grown = has_grown;
-        update.items.extend(earlier);
-        assert_eq!(update.items, [MetaItem::Topic(topic)]);
-        let whole = update.encode(Form::Positional);
-        assert!(whole.ends_with(&codec::encode(&items[0])[1..]));
-        assert_eq!(round_trip_update(&whole), update);
-    }
 }
 
 #[test]

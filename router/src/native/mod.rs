@@ -53,7 +53,7 @@ pub async fn accept_loop(
         if let Some(list) = service.admit_peer(&accepted.principal) {
             let greeter = greeter.clone();
             seam_work::spawn(async move {
-                let heartbeats = peers::serve(&list, greeter.cluster(), &connection);
+                let heartbeats = peers::serve(&list, &connection);
                 greeter.serve_service(&connection, heartbeats).await;
             });
             continue;
@@ -89,16 +89,14 @@ async fn serve_connection(
         }
     };
     let mut streams = quic::IncomingStreams::new(connection.clone(), config.max_bidi_streams);
-    let (greets, intake) = (quic::both_greet(connection), Arc::<Intake>::default());
-    let intake = &intake;
+    let intake = &Arc::<Intake>::default();
     let serve_streams = |client: Levels| async move {
         while let Some((mut send, recv, open)) = streams.accept().await {
             let paid = session.pay_for_call().await;
-            let admitted = if greets {
-                session.keep_open(STREAM_BYTES)
-            } else {
-                // `seam dev` of 0.2.0 probes without a greeting, and takes this code for an answer.
+            let admitted = if client.is_retired() {
                 Err(WireError::refused(ErrorCode::NotAuthorized, CLIENT_TOO_OLD))
+            } else {
+                session.keep_open(STREAM_BYTES)
             };
             match admitted {
                 Ok(held) => {
@@ -187,7 +185,7 @@ async fn serve_stream(
         }) => {
             let name = RangeName::new(topic, topic_id, range_index);
             match session.read(paid, name, from, follow, isolation).await {
-                Ok(tail) => tail::serve(session, form, client.known, tail, &mut writer).await?,
+                Ok(tail) => tail::serve(session, form, tail, &mut writer).await?,
                 Err(error) => Err(error),
             }
         }
@@ -197,12 +195,7 @@ async fn serve_stream(
             range_index,
         }) => {
             let name = RangeName::new(topic, topic_id, range_index);
-            // Release 0.2 cannot decode a stable end.
-            let isolation = match form {
-                Form::Named => Isolation::Committed,
-                Form::Positional => Isolation::Uncommitted,
-            };
-            let found = session.offsets(paid, name, isolation).await;
+            let found = session.offsets(paid, name, Isolation::Committed).await;
             found.map(|it| FromRouter::Offsets {
                 range: it.range,
                 earliest: it.log.start,

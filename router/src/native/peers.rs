@@ -4,10 +4,10 @@
 //! starts is therefore seen at once, and one that stops says so by closing its connections.
 
 use router_service::BrokerList;
-use seam_transport::cluster::KnownCluster;
 use seam_transport::quic::{self, Connection, Dialer, code};
 use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
 use seam_wire::frame::Frame;
+use seam_wire::message::Form;
 use seam_wire::routers::{RouterHeartbeat, RouterView};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ async fn dial(list: Arc<BrokerList>, routers: Dialer, peer: RouterView) {
         match routers.connect(&peer.addr, &peer.name, DIAL_TIMEOUT).await {
             Ok((connection, _guard)) => {
                 has_warned = false;
-                serve(&list, &routers.cluster, &connection).await;
+                serve(&list, &connection).await;
                 sleep(HEARTBEAT_INTERVAL).await;
             }
             Err(error) => {
@@ -71,13 +71,13 @@ async fn dial(list: Arc<BrokerList>, routers: Dialer, peer: RouterView) {
 
 /// Counts the peer as live from its first heartbeat on. Closes the connection when the peer falls
 /// silent or this router stops.
-pub(super) async fn serve(list: &BrokerList, cluster: &KnownCluster, connection: &Connection) {
+pub(super) async fn serve(list: &BrokerList, connection: &Connection) {
     let silent_rounds = AtomicU32::new(0);
     let ended = tokio::select! {
         biased;
         () = list.stop().cancelled() => Ok(()),
         ended = receive(list, connection, &silent_rounds) => ended,
-        ended = send(list, cluster, connection, &silent_rounds) => ended,
+        ended = send(list, connection, &silent_rounds) => ended,
     };
     let addr = connection.remote_address();
     tracing::debug!(%addr, ?ended, "the heartbeats with another router have ended");
@@ -86,7 +86,6 @@ pub(super) async fn serve(list: &BrokerList, cluster: &KnownCluster, connection:
 
 async fn send(
     list: &BrokerList,
-    cluster: &KnownCluster,
     connection: &Connection,
     silent_rounds: &AtomicU32,
 ) -> Result<(), StreamError> {
@@ -96,24 +95,13 @@ async fn send(
     while silent_rounds.fetch_add(1, Ordering::Relaxed) < SILENT_ROUNDS {
         let mut round = std::pin::pin!(sleep(HEARTBEAT_INTERVAL));
         loop {
-            let (name, form) = (list.own_name().to_owned(), cluster.form());
-            let version = if form == seam_wire::message::Form::Named {
-                list.versions.own()
-            } else {
-                0
-            };
-            let (contacts, zone) = (list.contacts(), list.own_zone());
-            writer
-                .write(
-                    &Frame::new(RouterHeartbeat::Serving {
-                        name,
-                        version,
-                        contacts,
-                        zone,
-                    })
-                    .form(form),
-                )
-                .await?;
+            let heartbeat = Frame::new(RouterHeartbeat::Serving {
+                name: list.own_name().to_owned(),
+                version: list.versions.own(),
+                contacts: list.contacts(),
+                zone: Some(list.own_zone().to_owned()),
+            });
+            writer.write(&heartbeat.form(Form::Named)).await?;
             tokio::select! {
                 biased;
                 () = &mut round => break,

@@ -4,11 +4,10 @@ use super::throttled;
 use router_service::{FeedItem, Notice, Records, Session, Tail};
 use seam_transport::stream::FrameWriter;
 use seam_transport::telemetry::OpenSpan;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::frame::Frame;
 use seam_wire::message::Form;
 use seam_wire::msg::FromRouter;
-use seam_wire::{ErrorCode, RangeId, WireError, batch};
+use seam_wire::{RangeId, WireError};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -23,11 +22,10 @@ const NOTICE_BYTES: usize = 256;
 const SIGN_OF_LIFE: Duration = Duration::from_millis(500);
 
 /// Writes `TailOpened` and the records to `client`. Returns the `TailEnd` or the error for the
-/// caller to send, or `None` if the client has left. `known_level` is that of its greeting.
+/// caller to send, or `None` if the client has left.
 pub async fn serve(
     session: &Session,
     form: Form,
-    known_level: u32,
     mut tail: Tail<'_>,
     client: &mut FrameWriter,
 ) -> Option<Result<FromRouter, WireError>> {
@@ -39,9 +37,7 @@ pub async fn serve(
     let mut noticed = pin!(meter.notice_after(Notice::default()));
     loop {
         let item = {
-            // The SDK of release 0.2 takes no empty message.
-            let is_cold = known_level >= LEVEL_OF_0_3 && tail.is_cold();
-            let offset = tail.offset();
+            let (is_cold, offset) = (tail.is_cold(), tail.offset());
             // The call outlasts the notices, or it would lose its turn.
             let mut next = pin!(tail.next());
             loop {
@@ -69,12 +65,6 @@ pub async fn serve(
             FeedItem::Records(records) => records,
             FeedItem::End(end) => return Some(end.map(|end| FromRouter::TailEnd { end })),
         };
-        if known_level < LEVEL_OF_0_3
-            && let Some(what) = unknown_to_0_2(&records)
-        {
-            let detail = format!("these records {what}: update this client to 0.3.0 or later");
-            return Some(Err(WireError::refused(ErrorCode::InvalidArgument, detail)));
-        }
         let is_written = tokio::select! {
             biased;
             is_written = write(range, &records, client) => is_written,
@@ -86,20 +76,6 @@ pub async fn serve(
             return None;
         }
     }
-}
-
-/// Says why the SDK of release 0.2 cannot read `records`, if it cannot.
-fn unknown_to_0_2(records: &Records) -> Option<&'static str> {
-    batch::headers(&records.payload)
-        .flatten()
-        .find_map(|header| {
-            let of_transaction = header.is_transactional || header.marker().is_some();
-            let compacted = header.is_compacted().then_some("are compacted");
-            let newer = of_transaction
-                .then_some("are in transactions")
-                .or(compacted);
-            newer.or(header.has_append_time.then_some("have append times"))
-        })
 }
 
 /// Returns false if the client has left.

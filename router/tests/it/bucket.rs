@@ -5,7 +5,6 @@ use crate::quotas::set_rates;
 use crate::segd::Trouble;
 use crate::world::World;
 use seam_wire::bucket::Object;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::meta::{MetaItem, SegmentState};
 use seam_wire::msg::{FromRouter, TailFrom};
 use seam_wire::{ErrorCode, NodeId, Offset, SegmentId};
@@ -29,7 +28,6 @@ pub async fn upload(world: &World, id: u64, is_offloaded: bool) {
 /// Starts a router whose segments 1 to 3 are sealed, with two records each.
 pub async fn sealed_world() -> World {
     let world = World::start(|_| {}).await;
-    world.cluster.note_level(LEVEL_OF_0_3);
     for id in 1..=3 {
         world.node.store(id, batch(2, 10, None));
         let end = world.node.switch(id, id + 1);

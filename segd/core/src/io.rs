@@ -115,8 +115,7 @@ pub enum Input {
     WrongDigest { segment: SegmentId, found: Digest },
     /// metad has answered a report. If `done` is false, the node repeats the report soon.
     ReportAnswered { id: ReportId, done: bool },
-    /// Idle replicas may journal [`Write::IDLE_MARK`]. The shell sends this several times a second,
-    /// from format level 4 on: release 0.2 would not keep the mark's promise.
+    /// Idle replicas may journal [`Write::IDLE_MARK`]. The shell sends this several times a second.
     CheckIdle,
     /// The time returned by `next_deadline` has come.
     Tick,

@@ -11,6 +11,7 @@ use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_transport::{bulk, quic};
 use seam_wire::fetch::{Fetch, Fetched};
 use seam_wire::frame::Frame;
+use seam_wire::message::Form;
 use seam_wire::meta::NodeView;
 use seam_wire::{Incarnation, NodeId};
 use std::collections::BTreeMap;
@@ -85,7 +86,7 @@ impl SourceLinks {
         node: &NodeView,
         request: Frame<Fetch>,
     ) -> anyhow::Result<Frame<Fetched>> {
-        let request = request.form(self.dialers.quic.cluster.form());
+        let request = request.form(Form::Named);
         let connection = self.bulk_connection(node).await;
         let is_bulk = connection.is_some();
         let answer = async {

@@ -20,8 +20,8 @@ enum RoutersCommand {
     /// Show the zone, the load and the addresses of each router. This is the default.
     #[command(after_help = "\
 The list has the running routers, and those that have served Kafka clients. A connection is busy if
-it carries about 8 KiB/s or more. The load is a dash if a router does not run, does not reach metad,
-or waits for `seam cluster finish-upgrade`.
+it carries about 8 KiB/s or more. The load is a dash if a router does not run or does not reach
+metad.
 
 Examples:
   seam routers list")]
@@ -123,7 +123,7 @@ fn print(routers: &[Row<'_>], out: &mut Out) -> Result<()> {
         return out.json(&Vec::from_iter(routers.iter().map(Row::json)));
     }
     if routers.is_empty() {
-        return out.line("metad knows no router: start one, or run `seam cluster finish-upgrade`");
+        return out.line("metad knows no router: start one");
     }
     let headings = [
         "NAME",

@@ -65,12 +65,14 @@ fn a_lax_mode_and_missing_or_different_admins_get_a_warning() {
         });
         String::from_iter(findings(members.iter()).iter().map(Finding::sentence))
     };
-    assert_eq!(said(3, [("enforce", "a"); 2]), "");
+    assert_eq!(said(OLDEST_LEVEL, [("enforce", "a"); 2]), "");
     assert_eq!(said(2, [("off", "a"); 2]), "");
-    assert!(said(3, [("warn", "a"); 2]).contains("refuse nobody"));
+    assert!(said(OLDEST_LEVEL, [("warn", "a"); 2]).contains("refuse nobody"));
     assert!(said(2, [("off", ""); 2]).contains("no admin"));
-    assert!(said(3, [("enforce", "a"), ("enforce", "a b")]).contains("different admins"));
-    assert!(said(3, [("off", "a"); 2]).contains("finish-upgrade"));
+    assert!(
+        said(OLDEST_LEVEL, [("enforce", "a"), ("enforce", "a b")]).contains("different admins")
+    );
+    assert!(said(OLDEST_LEVEL, [("off", "a"); 2]).contains("finish-upgrade"));
 }
 
 #[cfg(test)]

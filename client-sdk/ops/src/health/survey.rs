@@ -205,16 +205,6 @@ impl Survey {
         let all = self.findings.iter().flat_map(Finding::with_consequences);
         let mut found = Vec::from_iter(all.filter_map(|finding| finding.trouble.clone()));
         found.dedup();
-        // metad 0.2 gives its waits no codes, so no finding names a refused node.
-        for node in self.nodes.iter().flatten().filter(|node| node.refused) {
-            let refused = (
-                HealthState::NeedsOperator,
-                format!("{} (refused)", node.name),
-            );
-            if !found.contains(&refused) {
-                found.push(refused);
-            }
-        }
         if let stuck @ 1.. = self.ranges.iter().flat_map(|range| &range.stuck).count() {
             found.push((
                 HealthState::NeedsOperator,

@@ -7,13 +7,12 @@ use super::rolls::roll_request;
 use super::{Answer, Context, Planner, ReplyId};
 use crate::{Command, Departure, Meta, Refusal};
 use seam_wire::admin::AdminChange;
-use seam_wire::codec::{LEVEL_OF_0_3, OLDEST_LEVEL};
+use seam_wire::codec::OLDEST_LEVEL;
 use seam_wire::error::WireError;
 use seam_wire::health::{CheckAnswer, CheckFor};
 use seam_wire::meta::{NodeState, RollReason, TopicView};
 use seam_wire::topic::{
-    AlterTopic, MAX_RANGES_OF_0_2, TopicConfig, is_group_log, is_internal, kafka, validate_name,
-    validate_user_name,
+    AlterTopic, TopicConfig, is_group_log, is_internal, kafka, validate_name, validate_user_name,
 };
 use seam_wire::traps::{self, Trap};
 use seam_wire::{ErrorCode, NodeId, Offset, RangeId, TopicId};
@@ -313,18 +312,16 @@ impl Planner {
 fn check_config(meta: &Meta, config: &TopicConfig) -> Result<(), WireError> {
     config.validate().map_err(invalid)?;
     let level = meta.format_level().number.max(OLDEST_LEVEL);
-    let (what, needed) = if let Some(setting) = config.setting_above(level) {
-        (setting.flag, setting.level)
-    } else if level < LEVEL_OF_0_3 && config.ranges > MAX_RANGES_OF_0_2 {
-        ("a topic with more than 256 ranges", LEVEL_OF_0_3)
-    } else if level < LEVEL_OF_0_3 && !config.kafka.is_empty() {
-        ("a topic that stores Kafka's keys", LEVEL_OF_0_3)
-    } else {
-        return Ok(());
-    };
-    Err(invalid(format!(
-        "{what} needs format level {needed}: run `seam cluster finish-upgrade` first"
-    )))
+    match config.setting_above(level) {
+        Some(setting) => Err(needs_upgrade(setting.flag, setting.level)),
+        None => Ok(()),
+    }
+}
+
+fn needs_upgrade(what: &str, level: u32) -> WireError {
+    invalid(format!(
+        "{what} needs format level {level}: run `seam cluster finish-upgrade` first"
+    ))
 }
 
 /// Returns the command that raises the log starts of the ranges with these indices.
@@ -354,24 +351,22 @@ fn delete_records(
 fn compaction_request(meta: &Meta, name: &str) -> Result<Command, WireError> {
     validate_user_name(name).map_err(invalid)?;
     let config = find_topic(meta, name)?.config;
-    let remedy = if meta.format_level().number < LEVEL_OF_0_3 {
-        "seam cluster finish-upgrade".to_owned()
-    } else if !config.cleanup.needs_keys() {
+    if !config.cleanup.needs_keys() {
         return Err(invalid(format!(
             "topic {name:?} is not compacted: `seam topic alter {name} --cleanup compact` removes \
              the older records of each key, and a lower --max-compaction-lag only erases deleted \
              records sooner"
         )));
-    } else if !config.is_compacted() {
-        format!("seam topic alter {name} --min-compaction-lag 0")
-    } else {
-        let heads = find_heads(meta, name, None)?.into_iter();
-        let heads = heads.map(|id| (meta.record(id).range, id));
-        return Ok(Command::RequestCompaction(heads.collect()));
-    };
-    Err(invalid(format!(
-        "compaction is off for topic {name:?}: `{remedy}` switches it on"
-    )))
+    }
+    if !config.is_compacted() {
+        return Err(invalid(format!(
+            "compaction is off for topic {name:?}: \
+             `seam topic alter {name} --min-compaction-lag 0` switches it on"
+        )));
+    }
+    let heads = find_heads(meta, name, None)?.into_iter();
+    let heads = heads.map(|id| (meta.record(id).range, id));
+    Ok(Command::RequestCompaction(heads.collect()))
 }
 
 /// Returns the topic's settings with `patch` applied. An ack quorum that was a majority stays one,

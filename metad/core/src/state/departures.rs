@@ -41,7 +41,7 @@ pub enum Departure {
     Leave,
     /// Forgets a leaving node. Refused while a segment needs it (invariant H10).
     Forget,
-    /// Lets a forgotten node register again with its old disk. Needs format level 3.
+    /// Lets a forgotten node register again with its old disk.
     Admit,
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct Departures {
     /// The nodes whose removal an operator has ordered, until they are forgotten or it is canceled.
     pub leaving: BTreeSet<NodeId>,
     /// The last incarnation of each forgotten node. Until `Admit`, that process may not register
-    /// again, and from format level 3 on neither may a later one on its disk.
+    /// again, and neither may a later one on its disk.
     pub removed: BTreeMap<NodeId, Incarnation>,
 }
 

@@ -44,7 +44,7 @@ pub enum CopyStep {
         good_holders: Vec<(NodeId, Incarnation)>,
     },
     /// Gives the segment its first object, or replaces a bad one. Skipped unless the topic uploads,
-    /// and all older segments have objects. This step and the next two need format level 4.
+    /// and all older segments have objects.
     SetObject(Object),
     /// Records whether the segment's object is missing or damaged.
     MarkObject { is_bad: bool },

@@ -51,7 +51,7 @@ pub(crate) struct TopicRecord {
     pub ranges: Vec<RangeId>,
     /// A deleted topic keeps its record, so that its id is never reused.
     pub deleted: bool,
-    /// The principal whose quota the topic counts against. It needs format level 3.
+    /// The principal whose quota the topic counts against.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
 }

@@ -4,7 +4,6 @@ use crate::common::*;
 use crate::rig::Rig;
 use metad_core::{Answer, Command, FormatLevel, Refusal};
 use seam_wire::admin::AdminChange;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::topic::kafka::KafkaEdits;
 use seam_wire::topic::{AlterTopic, Cleanup, TopicConfig};
 use seam_wire::{Offset, RangeId, TopicId};
@@ -72,39 +71,9 @@ fn set_key(key: &str, value: &str) -> AdminChange {
     AdminChange::AlterKafkaSettings { name, edits }
 }
 
-fn finish_upgrade(rig: &mut Rig) {
-    let (number, release) = (LEVEL_OF_0_3, "0.3.0".into());
-    rig.commit(None, Command::RaiseLevel(FormatLevel { number, release }));
-}
-
-#[test]
-fn stored_keys_and_many_ranges_wait_for_the_upgrade() {
-    let config = config_with(|it| it.ranges = 257);
-    let changes = [
-        set_key("flush.ms", "1"),
-        AdminChange::AddRanges {
-            name: "t".into(),
-            total: 257,
-        },
-        AdminChange::CreateTopic {
-            name: "u".into(),
-            config,
-        },
-    ];
-    let mut rig = Rig::with_topic(3);
-    for change in changes.clone() {
-        assert!(format!("{:?}", rig.call(change)).contains("finish-upgrade"));
-    }
-    finish_upgrade(&mut rig);
-    for change in changes {
-        assert!(matches!(rig.call(change), Answer::Topic(_)));
-    }
-}
-
 #[test]
 fn a_stored_key_stays_until_a_setting_contradicts_it() {
     let mut rig = Rig::with_topic(5);
-    finish_upgrade(&mut rig);
     rig.call(set_key("min.insync.replicas", "3"));
     rig.call(set_key("cleanup.policy", "delete,compact"));
     for (replicas, quorum) in [(1, 1), (3, 3), (2, 2), (5, 3)] {

@@ -42,7 +42,7 @@ impl Confirmed {
         request.metadata_mut().insert(KEY, value);
     }
 
-    /// Reads the header. Release 0.2 sends none.
+    /// Reads the header.
     pub fn named_in<T>(request: &Request<T>) -> Option<Confirmed> {
         let mut words = request.metadata().get(KEY)?.to_str().ok()?.split(' ');
         let mut next = || words.next()?.parse().ok();

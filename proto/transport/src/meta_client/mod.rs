@@ -39,7 +39,7 @@ use seam_wire::access::Principal;
 use seam_wire::admin::request::{self, CreateTopic, DescribeTopic};
 use seam_wire::admin::{AdminRequest, TopicInfo};
 use seam_wire::identity::Admission;
-use seam_wire::message::Body;
+use seam_wire::message::{Body, Form};
 use seam_wire::report::Report;
 use seam_wire::topic::TopicConfig;
 use seam_wire::{Incarnation, NodeId, RangeId, TraceContext};
@@ -222,7 +222,7 @@ impl MetaClient {
         trace: Option<TraceContext>,
     ) -> Result<rpc::ReportResponse, MetaError> {
         let _turn = self.report_turns.acquire().await;
-        let body = report.encode(self.cluster().form());
+        let body = report.encode(Form::Named);
         let request = rpc::ReportRequest {
             node_id: node.0,
             incarnation: incarnation.0,

@@ -6,7 +6,7 @@
 use super::MetaClient;
 use crate::cluster::KnownCluster;
 use seam_wire::identity::HistoryPoint;
-use seam_wire::message::Body;
+use seam_wire::message::{Body, Form};
 use tokio::sync::watch;
 use tonic::Request;
 use tonic::metadata::MetadataValue;
@@ -54,7 +54,7 @@ impl Seen {
     pub fn attach<T>(&self, mut request: Request<T>) -> Request<T> {
         self.cluster.name_in(request.metadata_mut());
         if let Some(point) = *self.point.borrow() {
-            let value = MetadataValue::from_bytes(&point.encode(self.cluster.form()));
+            let value = MetadataValue::from_bytes(&point.encode(Form::Named));
             request.metadata_mut().insert_bin(HISTORY_POINT_KEY, value);
         }
         request

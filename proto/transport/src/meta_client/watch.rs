@@ -247,7 +247,7 @@ impl WatchLoop {
             };
             *tries = 0;
             self.members.learn(&message.members);
-            let update = match MetaUpdate::decode(&message.update, &mut source.parts) {
+            let update = match MetaUpdate::decode(&message.update) {
                 Ok(update) => assemble(&mut source.parts, update),
                 Err(why) => return format!("an update does not parse: {why}"),
             };

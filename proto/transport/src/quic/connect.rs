@@ -222,7 +222,7 @@ fn dial<'a>(
                 source: Box::new(why),
             })?;
             let Some(cluster) = cluster else {
-                return Ok((connection, guard, Levels::OF_0_2));
+                return Ok((connection, guard, Levels::UNNAMED));
             };
             let greeted = greet(&connection, cluster).await;
             match greeted {

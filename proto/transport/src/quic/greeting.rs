@@ -2,8 +2,8 @@
 //!
 //! The dialer sends a [`Hello`] on its first unidirectional stream. The listener answers in the
 //! same way, or closes the connection. The TLS handshake shows whether both ends greet: only
-//! endpoints from `TlsMaterial::with_greetings` do. Release 0.1.0 has none, and gets past the
-//! handshake only to read why it is refused.
+//! endpoints from `TlsMaterial::with_greetings` do. Release 0.1.0 has none, and 0.2.0 names no
+//! format levels. Both get past the handshake only to read why they are refused.
 
 use super::{Acceptor, Connection, close, code};
 use crate::cluster::{KnownCluster, OtherCluster};
@@ -23,10 +23,10 @@ pub enum GreetingError {
     #[error(transparent)]
     OtherCluster(#[from] OtherCluster),
     #[error(
-        "one end of the connection runs seamlog 0.1.0, which cannot work with {RELEASE}: upgrade \
-         it to 0.2.0 first"
+        "one end of the connection runs a release that cannot work with seamlog {RELEASE}: upgrade \
+         it to 0.3.0 first"
     )]
-    Unnamed,
+    Retired,
     #[error("the greeting did not finish")]
     Unfinished,
     #[error(transparent)]
@@ -35,13 +35,13 @@ pub enum GreetingError {
 
 /// Returns true, because all simulated processes greet.
 #[cfg(feature = "sim")]
-pub fn both_greet(_: &Connection) -> bool {
+fn both_greet(_: &Connection) -> bool {
     true
 }
 
 /// Returns whether both ends of the connection greet. A peer that does not runs release 0.1.0.
 #[cfg(not(feature = "sim"))]
-pub fn both_greet(connection: &Connection) -> bool {
+fn both_greet(connection: &Connection) -> bool {
     super::guard::speaks(connection, crate::tls::ALPN_QUIC_GREETING)
 }
 
@@ -81,7 +81,7 @@ pub(crate) async fn read(
     let levels = match next(&mut reader).await? {
         Some(Hello::Levels(levels)) => levels,
         Some(Hello::Cluster(_)) => return Err(GreetingError::Unfinished),
-        None => Levels::OF_0_2,
+        None => Levels::UNNAMED,
     };
     let theirs = theirs.filter(|_| !traps::active(Trap::StrangerServed));
     Ok((theirs, levels))
@@ -101,10 +101,13 @@ pub(super) async fn greet(
     cluster: &KnownCluster,
 ) -> Result<Levels, GreetingError> {
     if !both_greet(connection) {
-        return Err(GreetingError::Unnamed);
+        return Err(GreetingError::Retired);
     }
     send(connection, cluster).await?;
     let (theirs, levels) = receive(connection).await?;
+    if levels.is_retired() {
+        return Err(GreetingError::Retired);
+    }
     cluster.learn(theirs)?;
     Ok(levels)
 }
@@ -129,21 +132,17 @@ impl Greeter {
         }
     }
 
-    pub fn cluster(&self) -> &KnownCluster {
-        &self.cluster
-    }
-
     /// Runs `serving` unless the client names another cluster. If this process learns its own
     /// cluster only later, it closes the connection then, so that the client greets again.
     ///
-    /// `serving` gets the client's levels. Unless [`both_greet`], it must refuse each request.
+    /// `serving` gets the client's levels. If they are retired, it must refuse each request.
     pub async fn serve_client<F: Future<Output = ()>>(
         &self,
         connection: &Connection,
         serving: impl FnOnce(Levels) -> F,
     ) {
         if !both_greet(connection) {
-            return serving(Levels::OF_0_2).await;
+            return serving(Levels::UNNAMED).await;
         }
         let is_early = self.cluster.id().is_none();
         let levels = match self.answer(connection).await {
@@ -160,14 +159,17 @@ impl Greeter {
     }
 
     /// Runs `serving` if the router or node belongs to this cluster, and first waits until this
-    /// process knows its own. Refuses a peer that does not greet.
+    /// process knows its own. Refuses a peer of a retired release.
     pub async fn serve_service(&self, connection: &Connection, serving: impl Future<Output = ()>) {
-        if !both_greet(connection) {
-            return self.refuse(connection, &GreetingError::Unnamed);
-        }
+        let serving = |peer: Levels| async move {
+            if peer.is_retired() {
+                return self.refuse(connection, &GreetingError::Retired);
+            }
+            serving.await;
+        };
         tokio::select! {
             biased;
-            _ = self.cluster.learned() => self.serve_client(connection, |_| serving).await,
+            _ = self.cluster.learned() => self.serve_client(connection, serving).await,
             _ = connection.closed() => {}
         }
     }
@@ -186,7 +188,7 @@ impl Greeter {
     fn refuse(&self, connection: &Connection, why: &GreetingError) {
         let code = match why {
             GreetingError::Stream(StreamError::Connection(_)) => return, // The dialer has left.
-            GreetingError::OtherCluster(_) | GreetingError::Unnamed => code::OTHER_CLUSTER,
+            GreetingError::OtherCluster(_) | GreetingError::Retired => code::OTHER_CLUSTER,
             GreetingError::Unfinished | GreetingError::Stream(_) => code::BAD_FRAME,
         };
         self.failures

@@ -30,7 +30,7 @@ pub use config::{QuicConfig, QuicConfigError};
 pub use connect::{ConnectError, Dialer, connect, connect_from_new_sockets, connect_in};
 #[cfg(not(feature = "sim"))]
 pub use endpoint::{EndpointError, client_endpoint, endpoint};
-pub use greeting::{Greeter, GreetingError, both_greet};
+pub use greeting::{Greeter, GreetingError};
 pub use guard::Guard;
 pub use incoming::IncomingStreams;
 #[cfg(not(feature = "sim"))]

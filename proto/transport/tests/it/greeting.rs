@@ -109,7 +109,7 @@ async fn a_service_of_the_first_release_is_refused_in_both_directions_with_the_r
         Err(error) => error.to_string(),
     };
     for why in [to_old.to_string(), from_old] {
-        assert!(why.contains("upgrade it to 0.2.0"), "{why}");
+        assert!(why.contains("upgrade it to 0.3.0"), "{why}");
     }
 }
 
@@ -148,7 +148,10 @@ async fn both_ends_name_their_levels_and_release_0_2_names_none() {
         .await
         .unwrap();
     writer.finish().unwrap();
-    assert_eq!(soon("a greeting", heard.recv()).await, Some(Levels::OF_0_2));
+    assert_eq!(
+        soon("a greeting", heard.recv()).await,
+        Some(Levels::UNNAMED)
+    );
 
     let (none, known) = (KnownCluster::default(), seam_wire::codec::NEWEST_LEVEL);
     let new = quic::connect_from_new_sockets(&none, &tls, &config, &addr, name, PATIENCE);

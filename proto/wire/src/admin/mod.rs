@@ -60,7 +60,7 @@ pub enum AdminRequest {
     CheckIn(crate::routers::CheckIn),
     /// Asks whether all nodes of the host with this name may be stopped at once.
     CheckHost(String),
-    /// A node asks which objects in the bucket are garbage. It needs format level 4.
+    /// A node asks which objects in the bucket are garbage.
     FindGarbage(crate::bucket::GarbageQuestion),
 }
 
@@ -71,8 +71,7 @@ pub enum AdminChange {
     CreateTopic { name: String, config: TopicConfig },
     /// Changes the topic's settings. The answer shows the new ones.
     AlterTopic { name: String, patch: AlterTopic },
-    /// Deletes the topic with all its records. With an `id` it spares a later topic of that name;
-    /// release 0.2 ignores this field.
+    /// Deletes the topic with all its records. With an `id` it spares a later topic of that name.
     DeleteTopic {
         name: String,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -128,13 +127,13 @@ pub enum AdminChange {
         id: TopicId,
         starts: Vec<(u32, Offset)>,
     },
-    /// Like `AlterTopic`, by Kafka's keys, which the topic stores. It needs format level 4.
+    /// Like `AlterTopic`, by Kafka's keys, which the topic stores.
     AlterKafkaSettings {
         name: String,
         edits: crate::topic::kafka::KafkaEdits,
     },
     /// Has passes compact each range up to its present end. metad answers as soon as the request is
-    /// recorded. It needs format level 4.
+    /// recorded.
     CompactTopic { name: String },
     /// Lets a cluster that was founded again write to its bucket. Without `force` it is refused if
     /// the old cluster has written a backup since, or if the bucket lacks the cluster's backups.

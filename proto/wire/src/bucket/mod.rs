@@ -1,5 +1,5 @@
 //! What the tiers say about the bucket: the object store that keeps sealed segments and backups of
-//! metad (ADR 103). All of it needs format level 4.
+//! metad (ADR 103).
 //!
 //! An **object** is a closed copy of a segment, byte for byte. A segment is **offloaded** when it
 //! has an object and no holders. Only nodes talk to the bucket, on the leader's orders.

@@ -1,12 +1,12 @@
 //! Encodes the messages between processes in their two forms (ADR 81).
 //!
-//! A reader accepts both forms, and a writer chooses by the format level. The impls of [`Body`] are
-//! not generic, so the compiler builds each codec once, in this crate.
+//! A reader accepts both forms. A writer names the fields of all messages that may grow. The impls
+//! of [`Body`] are not generic, so the compiler builds each codec once, in this crate.
 
 mod layout_0_2;
 pub(crate) mod watch;
 
-use crate::codec::{self, CodecError, LEVEL_OF_0_3, MESSAGE_VERSION};
+use crate::codec::{self, CodecError, MESSAGE_VERSION};
 use crate::{backup, copies, fetch, identity, msg, report, routers, space};
 use layout_0_2::Layout;
 
@@ -24,15 +24,6 @@ pub enum Form {
 }
 
 impl Form {
-    /// Returns the form of the messages that may grow, in a cluster at this format level.
-    pub fn at_level(level: u32) -> Form {
-        if level >= LEVEL_OF_0_3 {
-            Form::Named
-        } else {
-            Form::Positional
-        }
-    }
-
     /// Returns the form that the first byte of a message inside gRPC names, and the other bytes.
     fn split(bytes: &[u8]) -> Result<(Form, &[u8]), CodecError> {
         match bytes {
@@ -46,8 +37,7 @@ impl Form {
 pub trait Body: Sized {
     /// Appends the value to `out` in `form`, and returns the form that it has used.
     ///
-    /// A value with a field or variant that release 0.2 lacks is always named. A writer that hears
-    /// late of a new format level therefore loses no field.
+    /// A value with a field or variant that release 0.2 lacks is always named.
     fn write(&self, form: Form, out: &mut Vec<u8>) -> Form;
 
     /// Decodes what [`Self::write`] appended. Refuses trailing bytes.

@@ -1,11 +1,11 @@
 //! Encodes the updates of metad's watch.
 //!
-//! Names cost bytes, and a snapshot may list a million segments. The named form therefore lists
+//! Names cost bytes, and a snapshot may list a million segments. An update therefore lists
 //! equal settings once, and is compressed. It refers to no earlier message, so metad can send the
 //! same bytes to all watchers.
 
-use super::{Form, NAMED, layout_0_2};
-use crate::codec::{self, CodecError, MESSAGE_VERSION};
+use super::NAMED;
+use crate::codec::{self, CodecError};
 use crate::meta::{BeginRight, MetaItem, MetaUpdate, SegmentSpec};
 use crate::topic::TopicConfig;
 use crate::{NodeId, RangeId, SegmentId, TopicId};
@@ -39,12 +39,8 @@ pub(crate) struct SpecWithoutSettings {
 }
 
 impl MetaUpdate {
-    /// Encodes the update as [`super::Body::encode`] does for other messages.
-    pub fn encode(&self, form: Form) -> Vec<u8> {
-        let mut bytes = vec![MESSAGE_VERSION];
-        if form == Form::Positional && layout_0_2::put_update(self, &mut bytes).is_some() {
-            return bytes;
-        }
+    /// Encodes the update for gRPC, behind the byte of the named form.
+    pub fn encode(&self) -> Vec<u8> {
         let (mut settings, mut indices, mut listed) = (Vec::new(), Vec::new(), HashMap::new());
         for item in &self.items {
             if let MetaItem::Segment(view) = item {
@@ -62,14 +58,9 @@ impl MetaUpdate {
         [&[NAMED][..], &codec::store_compressed(&named)].concat()
     }
 
-    /// Decodes either form. `earlier` holds the items of a snapshot's earlier parts: release 0.2
-    /// may send some settings of their last topic in this part.
-    pub fn decode(bytes: &[u8], earlier: &mut [MetaItem]) -> Result<MetaUpdate, CodecError> {
-        let (form, body) = Form::split(bytes)?;
-        if form == Form::Positional {
-            return layout_0_2::read_all(body, |from| layout_0_2::take_update(from, earlier));
-        }
-        let named: NamedUpdate<'_> = codec::load_compressed(body)?;
+    /// Decodes what [`Self::encode`] wrote.
+    pub fn decode(bytes: &[u8]) -> Result<MetaUpdate, CodecError> {
+        let named: NamedUpdate<'_> = codec::load_compressed(codec::body(bytes, NAMED)?)?;
         let (mut update, mut indices) = (named.update.into_owned(), named.indices.into_iter());
         for item in &mut update.items {
             if let MetaItem::Segment(view) = item {

@@ -69,8 +69,6 @@ pub enum InvalidPolicy {
     ModeOff,
     #[error("only metad sets the key for salts")]
     SaltKey,
-    #[error("this change needs `seam cluster finish-upgrade` first")]
-    NeedsUpgrade,
     #[error("a request holds at most {} changes; send them in parts", MAX_CHANGES)]
     TooManyChanges,
     #[error("a cluster holds at most {most} {what}; remove some first")]
@@ -97,13 +95,13 @@ pub enum PolicyChange {
     /// metad makes this change itself, with the first mode.
     SetSaltKey(SaltKey),
     /// Sets or removes the user's verifier for one mechanism. That ends a password from `SetUser`
-    /// for both. A user exists while it has a verifier. It needs format level 4.
+    /// for both. A user exists while it has a verifier.
     SetVerifier {
         name: String,
         hash: ScramHash,
         verifier: Option<Box<Verifier>>,
     },
-    /// Sets or removes one limit of a quota, and keeps the others. It needs format level 4.
+    /// Sets or removes one limit of a quota, and keeps the others.
     SetByteRate {
         principal: String,
         rate: ByteRate,
@@ -112,17 +110,6 @@ pub enum PolicyChange {
 }
 
 impl PolicyChange {
-    /// Refuses a change that a cluster at this format level cannot store.
-    pub fn check_level(&self, level: u32) -> Result<(), InvalidPolicy> {
-        let is_partial = matches!(self, Self::SetVerifier { .. } | Self::SetByteRate { .. });
-        let is_new =
-            matches!(self, Self::AddRule(it) | Self::RemoveRule(it) if !it.is_known_at(level));
-        if is_new || (is_partial && level < crate::codec::LEVEL_OF_0_3) {
-            return Err(InvalidPolicy::NeedsUpgrade);
-        }
-        Ok(())
-    }
-
     /// Refuses a change that no client may ask for, whatever the policy holds. A client may remove
     /// what an earlier release has stored for a principal that never matches.
     pub fn check(&self) -> Result<(), InvalidPolicy> {

@@ -3,7 +3,6 @@
 use super::InvalidPolicy;
 use super::user::check_principal;
 use crate::choice::{Choice, UnknownWord};
-use crate::codec::LEVEL_OF_0_3;
 use crate::topic::is_internal;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -65,7 +64,7 @@ pub enum ResourceType {
     Group,
     /// The cluster as a whole.
     Cluster,
-    /// The name under which a producer runs transactions. It needs format level 4.
+    /// The name under which a producer runs transactions.
     TransactionalId,
 }
 
@@ -206,11 +205,6 @@ impl Rule {
             | ResourceType::Cluster
             | ResourceType::TransactionalId => Ok(()),
         }
-    }
-
-    /// Returns whether a process that knows the format level `level` can decode this rule.
-    pub fn is_known_at(&self, level: u32) -> bool {
-        self.resource_type != ResourceType::TransactionalId || level >= LEVEL_OF_0_3
     }
 
     /// Returns whether the rule's pattern matches `name`.

@@ -239,7 +239,7 @@ fn a_verifier_keeps_the_other_unless_both_had_one_password() {
             hash,
             verifier,
         };
-        assert!(change.check_level(3).is_err() && !policy.holds(&change));
+        assert!(!policy.holds(&change));
         assert!(policy.apply(&change) && policy.holds(&change) && !policy.apply(&change));
         let both = |user: &User| [Sha256, Sha512].map(|it| Some(user.verifier(it)?.iterations));
         assert_eq!(policy.user("ann").map(both), expected);

@@ -67,7 +67,7 @@ impl fmt::Debug for SaltKey {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct User {
     pub name: String,
-    /// A user has at least one verifier, and both below format level 4.
+    /// A user has at least one verifier.
     pub sha256: Option<Verifier>,
     pub sha512: Option<Verifier>,
     /// Kafka's tools have set each verifier by itself. Otherwise both stem from one password.

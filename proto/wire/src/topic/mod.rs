@@ -24,7 +24,7 @@ use thiserror::Error;
 
 /// The most ranges of one topic.
 pub const MAX_RANGES: u32 = 1024;
-/// Release 0.2 allows no more ranges than this, so more need format level 4.
+/// Release 0.2 allowed no more ranges than this. A group's entry with more has a later format.
 pub const MAX_RANGES_OF_0_2: u32 = 256;
 /// The most characters in a topic's name.
 pub const MAX_NAME_LEN: usize = 249;
@@ -148,7 +148,7 @@ pub enum Timestamps {
     /// A record keeps the timestamp of its producer.
     #[default]
     CreateTime,
-    /// The router sets the time of the append. The SDK of 0.2.0 cannot read such records.
+    /// The router sets the time of the append.
     AppendTime,
 }
 
@@ -289,7 +289,7 @@ impl TopicConfig {
         self.uploads() && self.local_age_ms < FOREVER_MS
     }
 
-    /// Returns whether passes of compaction run for the topic, from format level 4 on.
+    /// Returns whether passes of compaction run for the topic.
     pub fn is_compacted(&self) -> bool {
         self.cleanup.needs_keys() && self.min_compaction_lag_ms < FOREVER_MS
     }
@@ -300,19 +300,6 @@ impl TopicConfig {
     pub fn half_compaction_lag_ms(&self) -> Option<u64> {
         let applies = self.is_compacted() && self.max_compaction_lag_ms > 0;
         applies.then(|| (self.max_compaction_lag_ms / 2).max(MIN_ROLL_AGE_MS))
-    }
-
-    /// Returns a copy in which the four settings of compaction have their defaults.
-    #[doc(hidden)]
-    pub fn with_default_compaction(&self) -> TopicConfig {
-        let default = TopicConfig::default();
-        TopicConfig {
-            min_dirty_percent: default.min_dirty_percent,
-            min_compaction_lag_ms: default.min_compaction_lag_ms,
-            max_compaction_lag_ms: default.max_compaction_lag_ms,
-            tombstone_retention_ms: default.tombstone_retention_ms,
-            ..self.clone()
-        }
     }
 
     /// Checks the bounds of every setting, and that the ack quorum is at most the replica count
@@ -332,20 +319,6 @@ impl TopicConfig {
             return Err(TopicConfigError::CannotExpire);
         }
         Ok(())
-    }
-}
-
-impl AlterTopic {
-    /// Returns a copy that changes none of the four settings of compaction.
-    #[doc(hidden)]
-    pub fn without_compaction(self) -> AlterTopic {
-        AlterTopic {
-            min_dirty_percent: None,
-            min_compaction_lag_ms: None,
-            max_compaction_lag_ms: None,
-            tombstone_retention_ms: None,
-            ..self
-        }
     }
 }
 

@@ -88,15 +88,6 @@ impl TopicSetting {
 }
 
 impl TopicConfig {
-    /// Returns a copy with only the settings that have an effect.
-    #[doc(hidden)]
-    pub fn without_kafka(&self) -> TopicConfig {
-        TopicConfig {
-            kafka: Default::default(),
-            ..*self
-        }
-    }
-
     /// Returns a setting whose value needs a higher format level than `level`, if there is one.
     #[doc(hidden)]
     pub fn setting_above(&self, level: u32) -> Option<&'static TopicSetting> {
@@ -125,8 +116,7 @@ macro_rules! topic_settings {
         #[serde(deny_unknown_fields, default)]
         pub struct TopicConfig {
             $($(#[doc = $doc])+ pub $name: $type,)*
-            /// What Kafka's clients have set, in their words. It has no effect of its own, and
-            /// needs format level 4.
+            /// What Kafka's clients have set, in their words. It has no effect of its own.
             pub kafka: kafka::KafkaSettings,
         }
 

@@ -24,7 +24,7 @@ pub struct ProducerSeq {
     pub base_sequence: i32,
 }
 
-/// What the forwarder does about a batch's sequence. All but `Strict` need format level 4.
+/// What the forwarder does about a batch's sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sequencing {
     /// The primary judges the batch as it came.

@@ -4,7 +4,7 @@
 //! - It sends appends only to the head, in the order of their arrival, and answers each once.
 //! - On `Moved` it resends the batches that the old primary did not accept, before any newer ones.
 //! - When an upstream breaks, it resends the unanswered batches in their original order. It numbers
-//!   those without a producer id for that. Below format level 4 they fail as indeterminate instead.
+//!   those without a producer id for that.
 //! - It sends nothing to a head that is known to lack its quorum.
 //! - If metad announces a new head before the old primary sends `Moved`, it holds newer appends
 //!   back for a bounded time. They would otherwise overtake older ones.

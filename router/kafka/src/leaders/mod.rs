@@ -38,7 +38,7 @@ pub struct Brokers {
     own: RouterView,
     /// Ordered by id.
     live: Vec<RouterView>,
-    /// By id. A router tells its zone from format level 4 on.
+    /// By id.
     zones: BTreeMap<u32, String>,
     withdrawals: Arc<Withdrawals>,
     has_withdrawn: bool,

@@ -14,7 +14,6 @@ use bytes::Bytes;
 use router_core::forwarder::{ClientAppend, ClientStream, Input, ProducerSeq, Sequencing};
 use seam_group::state::admit_batch;
 use seam_wire::batch::{BatchError, BatchHeader};
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::policy::Operation;
 use seam_wire::producer_id::is_router;
 use seam_wire::traps::{self, Trap};
@@ -116,7 +115,6 @@ impl Appender {
     fn authorize(&self, batch: &VerifiedBatch, id: Option<&str>) -> Result<(), WireError> {
         self.grant.check()?;
         if batch.is_transactional {
-            self.range.cluster.check_transactions()?;
             self.grant.check_transactional_id(id)?;
         }
         match batch.producer {
@@ -195,19 +193,6 @@ impl Appender {
         error
     }
 
-    fn sequencing(&self, batch: &VerifiedBatch, may_resume: bool) -> Sequencing {
-        let has_level = || self.range.cluster.identity.level() >= LEVEL_OF_0_3;
-        match batch.producer {
-            Some(_) if may_resume && has_level() => Sequencing::MayResume,
-            None if has_level() && !traps::active(Trap::PlainUnnumbered) => {
-                let header = BatchHeader::parse(&batch.payload).expect("the batch is verified");
-                let records = header.record_count;
-                Sequencing::ByRouter { records }
-            }
-            Some(_) | None => Sequencing::Strict,
-        }
-    }
-
     /// Waits for room in the range, and forwards `batch`. The sink gets the answer under `seq`,
     /// which must rise with each call. `timeout_ms` may shorten `limits.append_deadline_ms`. A
     /// cancelled call appends nothing. `may_resume` vouches that the batch's producer owes no
@@ -220,7 +205,7 @@ impl Appender {
         timeout_ms: Option<u64>,
         trace: Option<TraceContext>,
     ) -> Option<SegmentId> {
-        let sequencing = self.sequencing(&batch, may_resume);
+        let sequencing = sequencing(&batch, may_resume);
         let (range, process) = (&self.range, &self.range.cluster.process);
         let VerifiedBatch {
             payload,
@@ -269,5 +254,17 @@ impl Appender {
 impl Drop for Appender {
     fn drop(&mut self) {
         self.range.cluster.process.metrics.produce_streams.dec();
+    }
+}
+
+fn sequencing(batch: &VerifiedBatch, may_resume: bool) -> Sequencing {
+    match batch.producer {
+        Some(_) if may_resume => Sequencing::MayResume,
+        None if !traps::active(Trap::PlainUnnumbered) => {
+            let header = BatchHeader::parse(&batch.payload).expect("the batch is verified");
+            let records = header.record_count;
+            Sequencing::ByRouter { records }
+        }
+        Some(_) | None => Sequencing::Strict,
     }
 }

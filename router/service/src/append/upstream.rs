@@ -9,6 +9,7 @@ use seam_transport::stream::{
     FrameSender, StreamError, TrySendError, WriterLimits, spawn_writer_with,
 };
 use seam_wire::frame::Frame;
+use seam_wire::message::Form;
 use seam_wire::msg::{FromSegd, ToSegd};
 use seam_wire::{TraceContext, WireError};
 use std::sync::Arc;
@@ -117,7 +118,7 @@ async fn read_answers(
     let bytes = limits.range_bytes(0).max(limits.max_batch_bytes);
     let bytes = u32::try_from(bytes + frames * FRAME_OVERHEAD_BYTES).unwrap_or(u32::MAX);
     let sender = spawn_writer_with(send, WriterLimits { frames, bytes });
-    let request = primary.frame(ToSegd::AppendOpen).form(cluster.nodes.form());
+    let request = primary.frame(ToSegd::AppendOpen).form(Form::Named);
     sender.send(request).await.map_err(unavailable)?;
     range.with_upstream(up, |upstream| upstream.attach(sender.clone()));
     let mut stopped = std::pin::pin!(async {

@@ -10,11 +10,9 @@ use kafka_core::leaders::Brokers;
 use parking_lot::{Mutex, RwLock};
 use router_core::withdrawals::Withdrawals;
 use seam_transport::clock::Clock;
-use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::RangeId;
 use seam_wire::admin::request::RegisterRouter;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::routers::{Contacts, RelayedRouter, RouterRegistration, RouterView};
 use seam_wire::traps::{self, Trap};
 use std::collections::BTreeMap;
@@ -35,7 +33,6 @@ pub struct BrokerList {
     pub versions: super::versions::Versions,
     own: RouterRegistration,
     zone: String,
-    cluster: KnownCluster,
     clock: Clock,
     /// metad's registry, or `None` before the first update.
     registry: watch::Sender<Option<Vec<RouterView>>>,
@@ -53,7 +50,7 @@ pub struct BrokerList {
 struct Known {
     /// By name.
     peers: BTreeMap<String, Peer>,
-    /// This router's own. `None` below format level 4.
+    /// This router's own. `None` before its first round.
     contacts: Option<Contacts>,
     withdrawals: Arc<Withdrawals>,
     /// The highest id of a range so far.
@@ -97,7 +94,6 @@ impl BrokerList {
     pub(crate) fn new(
         own: RouterRegistration,
         zone: String,
-        cluster: KnownCluster,
         clock: Clock,
         stop: CancellationToken,
     ) -> Self {
@@ -108,7 +104,6 @@ impl BrokerList {
             live: watch::Sender::new(alone),
             own,
             zone,
-            cluster,
             clock,
             registry: watch::Sender::new(None),
             known: Mutex::default(),
@@ -121,9 +116,8 @@ impl BrokerList {
         &self.own.name
     }
 
-    /// Returns `None` below format level 4, at which routers cannot tell each other their zones.
-    pub fn own_zone(&self) -> Option<String> {
-        (self.cluster.level() >= LEVEL_OF_0_3).then(|| self.zone.clone())
+    pub fn own_zone(&self) -> &str {
+        &self.zone
     }
 
     pub(crate) fn history(&self) -> Arc<BrokerHistory> {
@@ -176,7 +170,7 @@ impl BrokerList {
         Link { list: self, name }
     }
 
-    /// Returns what this router does not reach, or `None` below format level 4.
+    /// Returns what this router does not reach, or `None` before its first round.
     pub fn contacts(&self) -> Option<Contacts> {
         self.known.lock().contacts.clone()
     }
@@ -229,7 +223,7 @@ impl BrokerList {
             });
             let zone_of = |router: &RouterView| {
                 if router.name == self.own.name {
-                    return self.own_zone();
+                    return Some(self.zone.clone());
                 }
                 known.peers.get(&router.name)?.zone.clone()
             };
@@ -321,7 +315,6 @@ mod tests {
         let list = BrokerList::new(
             router(1),
             "a".to_owned(),
-            KnownCluster::default(),
             Clock::new(),
             CancellationToken::new(),
         );
@@ -342,17 +335,6 @@ mod tests {
         assert_eq!(live_ids(&list), [1, 2]);
         drop(accepted);
         assert_eq!(live_ids(&list), [1]);
-    }
-
-    #[test]
-    fn routers_have_zones_once_all_can_tell_theirs() {
-        let list = first_of_three();
-        let zones = || [1, 2].map(|id| list.live.borrow().zone(id).map(str::to_owned));
-        let link = list.link(router(2).name, None);
-        assert_eq!(zones(), [None, None]);
-        list.cluster.note_level(LEVEL_OF_0_3);
-        link.note_heartbeat(None, Some("b".to_owned()));
-        assert_eq!(zones(), ["a", "b"].map(|zone| Some(zone.to_owned())));
     }
 
     #[test]

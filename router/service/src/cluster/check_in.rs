@@ -12,7 +12,6 @@ use router_core::contacts::{Losses, ROUND_MS, SILENT_ROUNDS};
 use router_core::withdrawals::Withdrawals;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::admin::request::CheckInRouter;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::routers::{CheckIn, Contacts, CutFrom, RouterCut, RouterView, Upstream};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,15 +42,11 @@ struct Rounds {
 /// Never returns.
 pub async fn run(cluster: Arc<Cluster>, metad: MetaClient) {
     let (mut rounds, mut pings, mut call) = (Rounds::default(), JoinSet::new(), JoinSet::new());
-    let level = metad.format_level();
     loop {
         let began = Instant::now();
         sleep(ROUND).await;
         ping_quiet_nodes(&cluster, &mut pings);
         cluster.loads.measure(&cluster.process);
-        if *level.borrow() < LEVEL_OF_0_3 {
-            continue;
-        }
         if let Some(Ok(true)) = call.try_join_next() {
             rounds.without_metad = 0;
         } else if began.elapsed() < 2 * ROUND {

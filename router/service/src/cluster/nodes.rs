@@ -121,7 +121,7 @@ impl NodeConnections {
     ) -> Result<(FrameWriter, FrameReader), WireError> {
         let (send, reader) = self.open(node).await?;
         let mut writer = FrameWriter::new(send);
-        let frame = frame.form(self.form());
+        let frame = frame.form(Form::Named);
         writer.write(&frame).await.map_err(unavailable)?;
         Ok((writer, reader))
     }
@@ -136,7 +136,7 @@ impl NodeConnections {
         let open = open.ok_or_else(|| unavailable(format!("{node} is not known yet")))?;
         let (mut writer, reader) = open.await?;
         writer
-            .write(&frame.form(self.form()))
+            .write(&frame.form(Form::Named))
             .await
             .map_err(unavailable)?;
         Ok((writer, reader))
@@ -154,11 +154,6 @@ impl NodeConnections {
 
     fn with_bulk<T>(&self, node: NodeId, access: impl FnOnce(&BulkLink) -> T) -> Option<T> {
         self.links.lock().get(&node)?.bulk.as_ref().map(access)
-    }
-
-    /// Returns the form for the first frame of a stream.
-    pub fn form(&self) -> Form {
-        self.dialer.cluster.form()
     }
 
     /// Returns whether a connection to `node` is established now.

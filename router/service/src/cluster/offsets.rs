@@ -44,7 +44,7 @@ pub async fn readable_for(
     Ok((start..end.max(start), limit.max(start)))
 }
 
-/// Asks the head for the range's producers. It needs format level 4.
+/// Asks the head for the range's producers.
 pub async fn producers(cluster: &Cluster, range: RangeId) -> Result<Vec<ProducerState>, WireError> {
     let asking = async {
         loop {

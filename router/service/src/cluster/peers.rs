@@ -14,9 +14,8 @@ const RELAY_VALID_FOR: Duration = Duration::from_secs(4);
 pub struct Peer {
     /// Two routers usually have two links, because both dial.
     pub links: usize,
-    /// `None` below format level 4.
     pub contacts: Option<Contacts>,
-    /// The zone in the last heartbeat. `None` below format level 4.
+    /// The zone in the last heartbeat.
     pub zone: Option<String>,
     heartbeat_at: Option<Instant>,
     /// When the peer has last checked in, if that was while its heartbeats were overdue.

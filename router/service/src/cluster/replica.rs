@@ -5,7 +5,7 @@ use super::state::Cluster;
 use crate::process::error::unavailable;
 use seam_transport::stream::FrameReader;
 use seam_wire::frame::Frame;
-use seam_wire::gauges::{GaugeUnit, HeadGauge};
+use seam_wire::gauges::HeadGauge;
 use seam_wire::msg::{Decision, FromSegd, TimeHint, ToSegd};
 use seam_wire::txn::ProducerState;
 use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, WireError};
@@ -86,14 +86,11 @@ impl ReplicaAddress {
         }
     }
 
-    /// Asks the primary for the size of its segment. Below format level 4, it tells that only if
-    /// the size is the segment's nearest limit. The caller must bound the wait.
+    /// Asks the primary for the size of its segment. The caller must bound the wait.
     pub async fn bytes(&self, nodes: &NodeConnections) -> Result<Option<u64>, WireError> {
         let request = self.frame(ToSegd::Gauge);
         match next_answer(&mut nodes.request(self.node, request).await?).await? {
-            FromSegd::Gauge { gauge, bytes } => Ok(bytes.or(gauge
-                .filter(|it| it.unit == GaugeUnit::Bytes)
-                .map(|it| it.used))),
+            FromSegd::Gauge { bytes, .. } => Ok(bytes),
             other => Err(self.unexpected(&other)),
         }
     }

@@ -11,7 +11,6 @@ use crate::process::error::unavailable;
 use crate::process::state::Process;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::meta::MetaUpdate;
 use seam_wire::topic::{is_group_log, is_internal};
 use seam_wire::{ErrorCode, RangeId, WireError};
@@ -50,18 +49,6 @@ impl Cluster {
             .read()
             .topic_name(range)
             .is_some_and(is_internal)
-    }
-
-    /// Fails until the cluster has the format level of transactions.
-    pub fn check_transactions(&self) -> Result<(), WireError> {
-        match self.identity.level() {
-            LEVEL_OF_0_3.. => Ok(()),
-            0 => Err(unavailable("this router has not heard from metad yet")),
-            _ => {
-                let detail = "transactions need `seam cluster finish-upgrade` first";
-                Err(WireError::refused(ErrorCode::NotAuthorized, detail))
-            }
-        }
     }
 
     /// Applies an update from metad, dials new nodes, and wakes the tasks that it concerns.

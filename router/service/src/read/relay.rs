@@ -13,7 +13,6 @@ use seam_transport::pool::{Held, Share};
 use seam_transport::runner::Runner;
 use seam_transport::stream::{FrameReader, FrameWriter};
 use seam_wire::frame::Frame;
-use seam_wire::message::Form;
 use seam_wire::msg::{FromSegd, TailMode, ToSegd};
 use seam_wire::{NodeId, Offset, RangeId, TraceContext, WireError, batch};
 use std::collections::BTreeMap;
@@ -47,9 +46,8 @@ struct Source {
     node: NodeId,
     reader: FrameReader,
     writer: FrameWriter,
-    /// The bytes that the node may send beyond those that the relay has read. `None` below format
-    /// level 4, where only QUIC's window limits them.
-    credit: Option<u64>,
+    /// The bytes that the node may send beyond those that the relay has read.
+    credit: u64,
 }
 
 /// A new stream from segd and its first frame, or `None` if it ended without one.
@@ -243,11 +241,7 @@ impl RelayLoop {
 
     /// Counts a message of `bytes` from `stream`, and lets its node send more if that is due.
     async fn renew_credit(&mut self, stream: TailStream, bytes: usize) {
-        if let Some(Source {
-            writer,
-            credit: Some(credit),
-            ..
-        }) = self.sources.get_mut(&stream)
+        if let Some(Source { writer, credit, .. }) = self.sources.get_mut(&stream)
             && let now = self.cluster.process.clock.now()
             && let Some(bytes) = self.window.take(now, credit, bytes as u64)
         {
@@ -376,19 +370,17 @@ async fn open(
     replica: ReplicaAddress,
     from: Option<Offset>,
     mode: TailMode,
-    credit_bytes: u64,
+    credit: u64,
 ) -> OpenResult {
     let trace = cluster.metadata.read().roll_trace(replica.segment);
     let since = Instant::now();
     let nodes = &cluster.tail_nodes;
-    let is_named = nodes.form() == Form::Named;
-    let credit = is_named.then_some(credit_bytes);
     // Clients wait while a coordinator loads its log, so that is no background work.
-    let may_change = is_named && !cluster.is_internal(replica.range);
+    let may_change = !cluster.is_internal(replica.range);
     let request = replica.frame(ToSegd::TailOpen {
         from,
         until: None,
-        credit_bytes: credit,
+        credit_bytes: Some(credit),
         mode: may_change.then_some(mode),
     });
     let (writer, mut reader) = match mode {

@@ -104,7 +104,6 @@ impl Session {
     ) -> BoxFuture<'_, Result<Vec<ProducerState>, WireError>> {
         Box::pin(async move {
             let range = self.resolve(Operation::Read, name)?;
-            self.cluster.check_transactions()?;
             offsets::producers(&self.cluster, range).await
         })
     }

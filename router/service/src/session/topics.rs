@@ -12,8 +12,8 @@ use seam_wire::admin::TopicInfo;
 use seam_wire::admin::request::{self, Request};
 use seam_wire::meta::TopicView;
 use seam_wire::policy::Operation;
+use seam_wire::topic::TopicConfig;
 use seam_wire::topic::kafka::KafkaEdits;
-use seam_wire::topic::{AlterTopic, TopicConfig};
 use seam_wire::{ErrorCode, Offset, RangeId, TopicId, WireError};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -36,14 +36,6 @@ impl Session {
     /// Returns the number of segd nodes, which bounds the replicas of a topic.
     pub fn node_count(&self) -> usize {
         self.cluster.metadata.read().node_count()
-    }
-
-    /// Returns the cluster's format level, or 0 until metad has told it.
-    pub fn format_level(&self) -> u32 {
-        self.cluster
-            .metad
-            .get()
-            .map_or(0, |metad| *metad.format_level().borrow())
     }
 
     /// Creates a topic, and waits until each range has a segment.
@@ -81,21 +73,7 @@ impl Session {
         })
     }
 
-    /// Changes the settings of a topic.
-    pub fn alter_topic<'a>(
-        &'a self,
-        name: &'a str,
-        patch: AlterTopic,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<(), WireError>> {
-        Box::pin(async move {
-            let (name, by) = (name.to_owned(), Instant::now() + limit);
-            let new = self.call_metad(request::AlterTopic { name, patch }, limit);
-            self.until_altered(new.await?, by).await
-        })
-    }
-
-    /// Changes the settings of a topic by Kafka's keys. It needs format level 4.
+    /// Changes the settings of a topic by Kafka's keys.
     pub fn alter_kafka_settings<'a>(
         &'a self,
         name: &'a str,

@@ -35,7 +35,6 @@ pub async fn exists(own: &Session) -> Result<bool, WireError> {
 
 /// Like [`find`], but first creates a missing log.
 pub async fn ensure(own: &Session, index: u32) -> Result<RangeId, WireError> {
-    own.cluster.check_transactions()?;
     if let Ok(range) = find(own, index) {
         return Ok(range);
     }

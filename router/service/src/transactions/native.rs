@@ -97,7 +97,6 @@ impl TxnCoordinator {
         name: RangeName,
     ) -> Result<TxnAnswer, WireError> {
         let range = client.resolve(Operation::Describe, name)?;
-        self.own.cluster.check_transactions()?;
         let mut found = match self.open_slots(range).await?.first() {
             Some(oldest) => Vec::from_iter(self.closer_of(oldest.clone()).await?),
             None => Vec::new(),

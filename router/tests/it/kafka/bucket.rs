@@ -153,22 +153,3 @@ async fn a_cursor_and_a_search_in_the_bucket_each_cost_a_block() {
         assert_eq!(fetch(&mut client, &[], 0).await.throttle_time_ms, 10_000);
     }
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bucket_needs_the_finished_upgrade() {
-    let world = World::start(|_| {}).await;
-    world.cluster.note_level(3);
-    let edit = AlterableConfig::default()
-        .with_name("remote.storage.enable".into())
-        .with_value(Some("true".into()));
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(2)
-        .with_resource_name("t".into())
-        .with_configs(vec![edit]);
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    let answer = world.kafka().await.call(1, &request).await;
-    let refusal = &answer.responses[0];
-    assert_eq!(refusal.error_code, InvalidConfig.code());
-    let why = refusal.error_message.as_deref().unwrap();
-    assert!(why.contains("finish-upgrade"), "{why}");
-}

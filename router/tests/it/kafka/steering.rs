@@ -12,7 +12,6 @@ use kafka_protocol::protocol::StrBytes;
 use seam_transport::stream::FrameWriter;
 use seam_transport::{Role, quic};
 use seam_wire::RangeId;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::frame::Frame;
 use seam_wire::identity::ClusterId;
 use seam_wire::message::Form;
@@ -43,7 +42,6 @@ async fn start() -> (World, u32, u32) {
     let (winner, loser) = (winner.unwrap(), loser.unwrap());
     // A router answers the greeting of another only once it knows its cluster.
     world.cluster.learn(Some(ClusterId(1))).unwrap();
-    world.cluster.note_level(LEVEL_OF_0_3);
     let routers = [1, winner, loser].map(router).to_vec();
     world.publish(MetaItem::Routers(routers)).await;
     (world, winner, loser)

@@ -5,7 +5,6 @@ use crate::client::batch;
 use crate::world::{World, wait_for};
 use kafka_protocol::messages::ProduceRequest;
 use seam_wire::batch::stamp_producer;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::meta::{MetaItem, NodeState, NodeView};
 use seam_wire::producer_id::router_stamp;
 use seam_wire::{Certainty, Incarnation, NodeId};
@@ -18,7 +17,6 @@ async fn batches_without_idempotence_outlast_a_full_range_and_a_broken_link() {
         (limits.range_inflight_batches, limits.room_wait_ms) = (4, 0);
     })
     .await;
-    world.cluster.note_level(LEVEL_OF_0_3);
     let (mut native, mut client) = (world.producer().await, world.kafka().await);
     world.node.withhold_acks(true);
     native.append(0, batch(1, 9, None)).await;
@@ -42,16 +40,13 @@ async fn batches_without_idempotence_outlast_a_full_range_and_a_broken_link() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_forgotten_producer_goes_on_once_the_cluster_has_level_4() {
+async fn a_forgotten_producer_goes_on() {
     let world = World::start(|_| {}).await;
     world.node.forget_producers();
-    for (level, errors) in [(3, [19, 59, 19]), (LEVEL_OF_0_3, [19, 0, 0])] {
-        world.cluster.note_level(level);
-        let mut client = world.kafka().await;
-        for (sequence, error) in [7, 7, 8].into_iter().zip(errors) {
-            let produce = request(-1, batch(1, 9, Some(sequence)));
-            assert_eq!(only(client.call(VERSION, &produce).await).error_code, error);
-        }
+    let mut client = world.kafka().await;
+    for (sequence, error) in [(7, 19), (7, 0), (8, 0)] {
+        let produce = request(-1, batch(1, 9, Some(sequence)));
+        assert_eq!(only(client.call(VERSION, &produce).await).error_code, error);
     }
     assert_eq!(world.metric("resumed_producers").await, 2);
 }
@@ -59,7 +54,6 @@ async fn a_forgotten_producer_goes_on_once_the_cluster_has_level_4() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_range_without_its_quorum_refuses_the_batches_of_both_protocols() {
     let world = World::start(|_| {}).await;
-    world.cluster.note_level(LEVEL_OF_0_3);
     let dead = NodeView {
         id: NodeId(9),
         name: "segd-9".to_owned(),

@@ -1,15 +1,11 @@
 //! A compacted topic keeps the last value of each key at its old offset, for `seam`, the SDK and a
 //! Kafka client, and the older values leave the nodes' segment files.
 
-use crate::oldest_level::replace_member;
 use crate::rig::{
     Cluster, SMALL, TOPIC, Topic, assert_contains, eventually, short_or_full, soon, text, until,
 };
-use metad::Metad;
 use rskafka::client::ClientBuilder;
 use rskafka::client::partition::UnknownTopicHandling;
-use seam_grpc::Release;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seamlog::{Cleanup, Offset, ReadFrom, Record, TopicConfig};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -174,50 +170,4 @@ async fn a_killed_builder_costs_only_its_pass_and_an_idle_topic_is_compacted_by_
     assert_eq!(read(&topic, ReadFrom::Earliest).await, expected);
     await_no_other_files(&cluster, &topic).await;
     cluster.audit().await;
-}
-
-/// Returns a cluster at the format level of 0.2.0, in which a marked topic has two values of a key.
-async fn before_the_upgrade() -> (Cluster, Metad) {
-    let cluster = Cluster::up("--metad 1 --segd 1 --router 1");
-    cluster.kill("router-1");
-    cluster.kill("segd-1");
-    std::fs::remove_dir_all(cluster.lab.data_dir("segd-1")).expect("removed");
-    let config = replace_member(&cluster);
-    let earlier = Release {
-        newest_level: LEVEL_OF_0_3 - 1,
-        ..Release::this()
-    };
-    let founder = Metad::start_as(config.clone(), earlier).await;
-    let founder = founder.expect("started");
-    until("a leader", || founder.leads());
-    cluster.restart("segd-1").await;
-    founder.stop().await;
-    let member = Metad::start_as(config, Release::this()).await;
-    let member = member.expect("started");
-    cluster.restart("router-1").await;
-    cluster.await_all_live().await;
-    cluster.seam("topic create events --ranges 1 --replicas 1 --cleanup compact");
-    cluster.feed("produce events --key k", "old\nnew\n");
-    (cluster, member)
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_upgrade_starts_compaction_only_if_the_operator_says_so() {
-    for keeps_history in [true, false] {
-        let (cluster, member) = before_the_upgrade().await;
-        let finish = "cluster finish-upgrade --yes";
-        cluster.refuses(finish, &["events", "--compact", "--keep-history"]);
-        cluster.refuses("topic compact events", &["finish-upgrade"]);
-        if keeps_history {
-            cluster.seam(&format!("{finish} --keep-history"));
-            cluster.refuses("topic compact events", &["--min-compaction-lag 0"]);
-            assert_eq!(cluster.seam("consume events"), "old\nnew\n");
-            cluster.seam("topic alter events --min-compaction-lag 0 --yes");
-        } else {
-            cluster.seam(&format!("{finish} --compact"));
-        }
-        cluster.seam("topic compact events");
-        assert_eq!(cluster.seam("consume events"), "new\n");
-        member.stop().await;
-    }
 }

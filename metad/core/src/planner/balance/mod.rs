@@ -11,7 +11,6 @@ pub(super) use choice::Move;
 use super::{Context, Nodes, Outbox, Rolls};
 use choice::Chooser;
 use credits::Credits;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::{RangeId, Tick};
 
 /// The time between two rounds. Sweeps start the rounds, and may come a little early.
@@ -57,8 +56,7 @@ impl Balance {
         out: &Outbox,
         movable: &[RangeId],
     ) -> Vec<Move> {
-        // Release 0.2 does not know the reason `Load`.
-        if !cx.timing.balance || cx.meta.format_level().number < LEVEL_OF_0_3 {
+        if !cx.timing.balance {
             return Vec::new();
         }
         self.credits.update(cx, nodes);

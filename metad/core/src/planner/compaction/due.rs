@@ -7,7 +7,6 @@
 use super::erasure::due_erasure;
 use crate::planner::Context;
 use crate::state::records::SegmentRecord;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::meta::RollReason;
 use seam_wire::topic::{TopicConfig, is_internal};
 use seam_wire::{Offset, RangeId, SegmentId};
@@ -117,9 +116,7 @@ fn age_ms(cx: Context<'_>, segment: &SegmentRecord) -> u64 {
 /// Returns the settings of the range's topic, if passes may run for it.
 pub(super) fn config(cx: Context<'_>, range: RangeId) -> Option<&TopicConfig> {
     let config = cx.meta.live_config(range).ok()?;
-    let applies =
-        cx.meta.format_level().number >= LEVEL_OF_0_3 && !is_internal(cx.meta.topic_name_of(range));
-    applies.then_some(config)
+    (!is_internal(cx.meta.topic_name_of(range))).then_some(config)
 }
 
 /// Returns the settings of the range's topic, if passes compact it.

@@ -39,11 +39,9 @@ pub(super) struct NodeInventory {
     pub began_at: Tick,
     /// The segments from this id on were created during the session.
     pub first_new_segment: SegmentId,
-    /// The cluster's format level when the first page arrived.
-    pub first_level: u32,
-    /// The node's latest heartbeat has told whether it has a bucket. A node sends its bucket and
-    /// builder reports only once it has marked its data folder with format level 4.
-    pub has_level_4: bool,
+    /// The node's latest heartbeat has told whether it has a bucket. A node of release 0.3 tells
+    /// that only once it has learned the format level.
+    pub has_reported_bucket: bool,
     /// The node has listed all its copies.
     pub complete: bool,
     /// The ledger has taken the complete list into account.
@@ -86,7 +84,7 @@ impl Copies {
         }
         let known = self.inventory_mut(node);
         known.complete |= inventory.complete;
-        known.has_level_4 = inventory.builder.is_some();
+        known.has_reported_bucket = inventory.builder.is_some();
         known.repair_bytes_per_s = inventory.repair_bytes_per_s;
         known.disk_bytes = inventory.disk_bytes;
         known.verifying = inventory.verifying;
@@ -134,7 +132,6 @@ impl Copies {
                 next_page: 1,
                 began_at: cx.now,
                 first_new_segment: cx.meta.next_segment(),
-                first_level: cx.meta.format_level().number,
                 ..NodeInventory::default()
             };
             if let Some(old) = known.filter(|_| traps::active(Trap::OldInventoryCounts)) {

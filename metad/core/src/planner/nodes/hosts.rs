@@ -30,8 +30,7 @@ impl Hosts {
 }
 
 impl Nodes {
-    /// Records the host of the node's registered process, and ignores any other process. A node of
-    /// release 0.2 gives an empty `name`.
+    /// Records the host of the node's registered process, and ignores any other process.
     pub fn on_host(&mut self, cx: Context<'_>, node: NodeId, process: Incarnation, name: String) {
         let Some(view) = cx.meta.node(node).filter(|it| it.incarnation == process) else {
             return;

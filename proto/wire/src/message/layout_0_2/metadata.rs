@@ -4,6 +4,7 @@ use super::{Layout, enums, structs};
 use crate::copies::{CopyOrder, CopyState, Digest, FailedFill, Fill, Inventory};
 use crate::identity::{Admission, HistoryPoint, Lineage, Verdict};
 use crate::ids::{Incarnation, TraceContext};
+use crate::meta::RollReason;
 use crate::report::Report;
 use crate::roll::{AgentStats, Announcement, GateStats, MarkBasis, RollCause, RollStats};
 use crate::space::{DiskSpace, SpaceLevel, SpaceReport};
@@ -48,6 +49,9 @@ enums! {
         10 Shortened { segment, committed },
     }
     RollCause { 0 Bytes, 1 Records, 2 Age, 3 Asked(it) }
+    RollReason {
+        0 Operator, 1 Drain, 2 ReplicaLost, 3 ReplicaCount, 4 Retention, 5 Expiry, 6 DiskSpace
+    }
     MarkBasis { 0 Lead, 1 Floor, 2 Unmeasured, 3 AtOpen, 4 Off }
     CopyState { 0 Open, 1 Closed(it), 2 Damaged, 3 Absent }
     CopyOrder {

@@ -7,13 +7,11 @@
 //!   It is read as its default, and any other value has no layout.
 //! - A new variant needs no row, and has no layout.
 //!
-//! When release 0.2 retires, only the rows of the frames that stay positional remain.
+//! Release 0.3 sends all of these until metad has told it the format level. When it retires, only
+//! the rows of the frames that go with each batch remain.
 
 mod frames;
 mod metadata;
-mod watch;
-
-pub(super) use watch::{put_update, take_update};
 
 use crate::codec::{self, CodecError};
 

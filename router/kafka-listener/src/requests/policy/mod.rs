@@ -39,11 +39,6 @@ async fn commit(
     if changes.is_empty() {
         return Ok(());
     }
-    // A member of release 0.2 could not even decode a newer change.
-    let known = changes
-        .iter()
-        .try_for_each(|it| it.check_level(session.format_level()));
-    known.map_err(|why| Refusal::new(InvalidRequest, why.to_string()))?;
     let changed = session.call_metad(ChangePolicy { changes }, limit).await;
     let routers = changed.map_err(refusal_of)?.lagging_routers;
     if !routers.is_empty() {

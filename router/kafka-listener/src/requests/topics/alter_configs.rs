@@ -3,7 +3,7 @@
 
 use super::{
     BROKER_RESOURCE, DEFAULT_TIMEOUT_MS, Deadline, Named, Refusal, TOPIC_RESOURCE, TOPICS_AT_ONCE,
-    check_bucket, distinct, find, require, status,
+    distinct, find, require, status,
 };
 use crate::requests::context::Context;
 use futures::future::join_all;
@@ -19,7 +19,6 @@ use kafka_protocol::messages::{
 };
 use router_service::Session;
 use seam_wire::access::Resource;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::policy::Operation;
 use std::collections::BTreeMap;
 use tokio::task::coop::consume_budget;
@@ -103,21 +102,12 @@ async fn alter(
     let topic = find(session, Operation::AlterConfigs, &resource.resource_name)?;
     let invalid = |why: String| Refusal::new(InvalidConfig, why);
     let edits = configs::resolve(&topic.config, &edits, replaces).map_err(invalid)?;
-    check_bucket(session, &edits.applied_to(&topic.config).map_err(invalid)?)?;
+    edits.applied_to(&topic.config).map_err(invalid)?;
     if only_checks || edits.0.is_empty() {
         return Ok(());
     }
-    let altered = if session.format_level() < LEVEL_OF_0_3 {
-        let patch = edits.patch(topic.config.replicas).map_err(invalid)?;
-        let mut patch = patch.without_compaction();
-        (patch.bucket, patch.local_age_ms) = (None, None);
-        session.alter_topic(&topic.name, patch, by.left()).await
-    } else {
-        session
-            .alter_kafka_settings(&topic.name, edits, by.left())
-            .await
-    };
-    altered.map_err(|error| Refusal::of(error, InvalidConfig))
+    let altered = session.alter_kafka_settings(&topic.name, edits, by.left());
+    altered.await.map_err(|it| Refusal::of(it, InvalidConfig))
 }
 
 fn edits(entries: &[AlterableConfig]) -> Result<Vec<(&str, Edit<'_>)>, Refusal> {

@@ -1,6 +1,6 @@
 //! Answers `CreateTopics`. metad places the replicas, so an assignment gives only their number.
 
-use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, check_bucket, distinct, require, status};
+use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, require, status};
 use crate::config::default_topic;
 use crate::requests::context::Context;
 use futures::future::join_all;
@@ -15,7 +15,6 @@ use kafka_protocol::messages::create_topics_response::{
 };
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use seam_wire::access::Resource;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::policy::Operation;
 use seam_wire::topic::kafka::with_replicas;
 use seam_wire::topic::{MAX_NAME_LEN, MAX_RANGES, TopicConfig, validate_user_name};
@@ -66,13 +65,7 @@ async fn create(
             format!("topic {name:?} exists already"),
         ));
     }
-    let mut config = config?;
-    check_bucket(session, &config)?;
-    if session.format_level() < LEVEL_OF_0_3 {
-        // Release 0.2 drops the keys of compaction too. The topic then keeps its history.
-        config = config.without_kafka().with_default_compaction();
-        config.local_age_ms = TopicConfig::default().local_age_ms;
-    }
+    let config = config?;
     if only_checks {
         return Ok((Uuid::nil(), config));
     }

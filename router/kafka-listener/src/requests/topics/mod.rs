@@ -14,10 +14,9 @@ pub mod reassign;
 use crate::refusal::{Refusal, require, status};
 use kafka_protocol::ResponseError;
 use router_service::Session;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::meta::TopicView;
 use seam_wire::policy::Operation;
-use seam_wire::topic::{TopicConfig, validate_user_name};
+use seam_wire::topic::validate_user_name;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -95,13 +94,4 @@ fn find(session: &Session, operation: Operation, name: &str) -> Result<TopicView
     require_visible(name)?;
     let found = session.topic_view(operation, name);
     found.map_err(|error| Refusal::of(error, ResponseError::InvalidRequest))
-}
-
-/// Refuses a bucket below format level 4, because metad of release 0.2 would drop that setting.
-fn check_bucket(session: &Session, config: &TopicConfig) -> Result<(), Refusal> {
-    if config.uploads() && session.format_level() < LEVEL_OF_0_3 {
-        let why = "remote.storage.enable needs `seam cluster finish-upgrade` first";
-        return Err(Refusal::new(ResponseError::InvalidConfig, why));
-    }
-    Ok(())
 }

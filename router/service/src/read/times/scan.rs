@@ -17,9 +17,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// The most that one scan reads. No stretch of a time index is as large.
-const SCAN_BYTES: usize = 1 << 30;
-
 /// A record that a search has found.
 #[derive(Clone, Copy, Debug)]
 pub struct TimedOffset {
@@ -106,12 +103,8 @@ impl Scanner<'_> {
         Ok(best)
     }
 
-    /// Returns the offset at which `time_of` the batches reaches the target of `seek`.
-    pub async fn bisect(
-        &self,
-        mut seek: Seek,
-        time_of: fn(&BatchHeader, &[u8]) -> i64,
-    ) -> Result<Offset, WireError> {
+    /// Returns the offset at which the batches' arrival reaches the target of `seek`.
+    pub async fn bisect(&self, mut seek: Seek) -> Result<Offset, WireError> {
         loop {
             let at = match seek.step() {
                 SeekStep::Read(at) => at,
@@ -123,7 +116,7 @@ impl Scanner<'_> {
             while let Some((header, batch)) = scan.next().await? {
                 read = read.start.min(header.base_offset)..header.next_offset();
                 if has_records(&header) {
-                    time_ms = time_of(&header, &batch);
+                    time_ms = batch::arrived_by_ms(&batch);
                     break;
                 }
             }
@@ -176,8 +169,6 @@ struct Scan<'a> {
     feed: Option<FeedReader>,
     /// The batches that the feed has delivered and the scan has not returned.
     unread: Bytes,
-    /// The size of all batches that the scan has returned.
-    bytes: usize,
 }
 
 impl<'a> Scan<'a> {
@@ -189,7 +180,6 @@ impl<'a> Scan<'a> {
             position: Position { range, next, until },
             feed: None,
             unread: Bytes::new(),
-            bytes: 0,
         }
     }
 
@@ -204,10 +194,6 @@ impl<'a> Scan<'a> {
     }
 
     async fn next(&mut self) -> Result<Option<(BatchHeader, Bytes)>, WireError> {
-        if self.bytes >= SCAN_BYTES {
-            let detail = "this search needs the time index: run `seam cluster finish-upgrade`";
-            return Err(WireError::refused(ErrorCode::InvalidArgument, detail));
-        }
         let (search, share) = (self.search, &self.search.client.shares().feeds);
         while self.unread.is_empty() {
             // Even an empty slice may keep its message's part.
@@ -236,7 +222,6 @@ impl<'a> Scan<'a> {
         }
         let header = BatchHeader::parse(&self.unread).expect("the relay has parsed each header");
         search.meter.throttle.charge(header.length.into());
-        self.bytes += header.length as usize;
         Ok(Some((header, self.unread.split_to(header.length as usize))))
     }
 }

@@ -1,7 +1,6 @@
 //! The three searches by time: for an arrival, for a timestamp, and for the largest timestamp.
 //!
-//! An index only rules offsets out, and the records decide. Below format level 4 a router may not
-//! ask for an index, and reads the batches instead.
+//! An index only rules offsets out, and the records decide.
 
 use super::index::{Span, TimeIndexes, moved};
 use super::scan::{Scanner, TimedOffset};
@@ -11,8 +10,6 @@ use crate::read::feeds::Feeds;
 use crate::tenants::client::Client;
 use router_core::seek::Seek;
 use seam_transport::pool::Held;
-use seam_wire::batch::arrived_by_ms;
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::msg::TimeHint;
 use seam_wire::policy::Operation;
 use seam_wire::{ErrorCode, Offset, WireError};
@@ -59,23 +56,12 @@ impl<'a> Search<'a> {
 
     /// Returns the offset of the first batch that may have arrived since `target_ms`, or the end.
     pub async fn first_arrival(&self, target_ms: i64) -> Result<Offset, WireError> {
-        self.scanner
-            .bisect(self.seek(target_ms), |_, batch| arrived_by_ms(batch))
-            .await
+        let offsets = self.log.clone();
+        self.scanner.bisect(Seek { target_ms, offsets }).await
     }
 
     /// Returns the first record whose timestamp is at least `target_ms`.
     pub async fn first_since(&self, target_ms: i64) -> Found {
-        if !self.has_index() {
-            // Like release 0.2.0, this can pass a record that is stamped later than it arrived.
-            let start = self.scanner.bisect(self.seek(target_ms), |header, batch| {
-                arrived_by_ms(batch).max(header.max_timestamp_ms)
-            });
-            return self
-                .scanner
-                .first_since(start.await?..self.log.end, target_ms)
-                .await;
-        }
         let (spans, _held) = self.spans().await?;
         for mut span in spans {
             while span.largest_ms >= target_ms
@@ -94,9 +80,6 @@ impl<'a> Search<'a> {
     /// Returns the first record with the largest timestamp. It narrows the most promising span down
     /// until none can beat the best record.
     pub async fn largest(&self) -> Found {
-        if !self.has_index() {
-            return self.scanner.largest(self.log.clone()).await;
-        }
         let ranked = |span: Span| ((span.largest_ms, Reverse(span.offsets.start)), span);
         let (spans, _held) = self.spans().await?;
         let mut spans = BTreeMap::from_iter(spans.into_iter().map(ranked));
@@ -133,15 +116,6 @@ impl<'a> Search<'a> {
             return moved(range);
         }
         error
-    }
-
-    fn has_index(&self) -> bool {
-        self.scanner.feeds.cluster.identity.level() >= LEVEL_OF_0_3
-    }
-
-    fn seek(&self, target_ms: i64) -> Seek {
-        let offsets = self.log.clone();
-        Seek { target_ms, offsets }
     }
 
     async fn spans(&self) -> Result<(Vec<Span>, Held), WireError> {

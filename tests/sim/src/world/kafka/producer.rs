@@ -185,9 +185,8 @@ impl Producer {
     /// Panics unless an accepted loss explains `error`. The loss can leave a hole in the producer's
     /// sequence. It also drops the producer table, but a forgotten producer must go on.
     fn check_fatal(&self, error: ResponseError) {
-        let may_be_unknown = self.has_first_failed || plan().upgrade_at_us.is_some();
         let fits_a_loss = error == ResponseError::OutOfOrderSequenceNumber
-            || (error == ResponseError::UnknownProducerId && may_be_unknown);
+            || (error == ResponseError::UnknownProducerId && self.has_first_failed);
         let has_loss = world(|world| world.oracle.readers.has_loss(self.partition));
         assert!(
             self.id.is_some() && has_loss && fits_a_loss,
@@ -209,8 +208,7 @@ impl Producer {
             }
             Resend::Unanswered => false,
         };
-        // Routers number no batch below format level 4.
-        if needs_deadline && self.id.is_none() && plan().upgrade_at_us.is_none() {
+        if needs_deadline && self.id.is_none() {
             let waited_us = host::now_us() - sent_at;
             assert!(
                 slowest_us(waited_us) >= plan().load.append_patience_us,

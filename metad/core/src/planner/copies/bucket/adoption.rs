@@ -88,7 +88,7 @@ impl Copies {
             Ok(())
         } else if self.awaits_inventory()
             || cx.meta.nodes.is_empty()
-            || self.awaits_bucket_reports(cx)
+            || self.awaits_bucket_reports()
         {
             Err(unavailable(
                 "the leader has not heard from all nodes yet; try again",

@@ -7,7 +7,6 @@ use crate::planner::copies::Copies;
 use crate::state::bucket::ReadOnly;
 use seam_wire::NodeId;
 use seam_wire::bucket::{BucketHealth, BucketNode};
-use seam_wire::codec::LEVEL_OF_0_3;
 use seam_wire::finding::FindingCode::{self, *};
 use seam_wire::topic::is_internal;
 use seam_wire::units::count;
@@ -62,25 +61,23 @@ impl Copies {
     }
 
     /// Returns whether a node that is present has yet to say whether it has a bucket.
-    fn awaits_bucket_report(&self, cx: Context<'_>, node: NodeId) -> bool {
+    fn awaits_bucket_report(&self, node: NodeId) -> bool {
         let inventory = self.present_inventory(node);
-        cx.meta.format_level().number >= LEVEL_OF_0_3 && inventory.is_some_and(|it| !it.has_level_4)
+        inventory.is_some_and(|it| !it.has_reported_bucket)
     }
 
-    pub(super) fn awaits_bucket_reports(&self, cx: Context<'_>) -> bool {
+    pub(super) fn awaits_bucket_reports(&self) -> bool {
         let mut nodes = self.inventories.keys();
-        nodes.any(|id| self.awaits_bucket_report(cx, *id))
+        nodes.any(|id| self.awaits_bucket_report(*id))
     }
 
     /// Returns whether the nodes have just started, and the leader cannot tell yet whether they
-    /// have a bucket. The end of an upgrade does not count, so that the cluster stays healthy then.
+    /// have a bucket.
     pub fn awaits_first_bucket_report(&self, cx: Context<'_>) -> bool {
         let (mut sessions, wait_ms) = (self.inventories.iter(), cx.timing.repair.inventory_wait_ms);
         self.bucket.workers.is_empty()
             && sessions.any(|(id, session)| {
-                session.first_level >= LEVEL_OF_0_3
-                    && cx.now < session.began_at.after_ms(wait_ms)
-                    && self.awaits_bucket_report(cx, *id)
+                cx.now < session.began_at.after_ms(wait_ms) && self.awaits_bucket_report(*id)
             })
     }
 
@@ -91,7 +88,7 @@ impl Copies {
     /// Returns the nodes that are present, and have said whether they have a bucket.
     fn present_nodes(&self, cx: Context<'_>) -> impl Iterator<Item = (NodeId, String)> {
         let present = cx.meta.nodes().filter(move |it| {
-            self.standing(it.id).is_present() && !self.awaits_bucket_report(cx, it.id)
+            self.standing(it.id).is_present() && !self.awaits_bucket_report(it.id)
         });
         present.map(|node| (node.id, node.name.clone()))
     }
@@ -192,7 +189,7 @@ impl Copies {
             ))
         } else if cx.meta.bucket.read_only.is_none()
             && self.bucket_obstacle(cx).is_some()
-            && !self.awaits_bucket_reports(cx)
+            && !self.awaits_bucket_reports()
         {
             let why = "uploads wait for a second node to read them back: start one, or remove the \
                        dead ones with `seam nodes remove`";
