@@ -9,7 +9,7 @@
 //! It reads the client file that `SEAM_CONFIG` names, or else `.seam/client.toml`.
 
 use futures::StreamExt;
-use seamlog::{Client, ClientConfig, ErrorCode, ReadFrom, Record, TopicConfig};
+use seamlog::{Client, ClientConfig, ErrorCode, ReadFrom, Record, TopicOptions};
 use std::collections::BTreeMap;
 
 const INPUT: &str = "example-orders";
@@ -24,7 +24,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let client = Client::connect(ClientConfig::load(file)?)?;
     match client
         .admin()
-        .create_topic(OUTPUT, TopicConfig::default())
+        .create_topic(OUTPUT, TopicOptions::default())
         .await
     {
         Err(error) if error.code() != Some(ErrorCode::AlreadyExists) => return Err(error.into()),

@@ -7,7 +7,7 @@
 //!
 //! It reads the client file that `SEAM_CONFIG` names, or else `.seam/client.toml`.
 
-use seamlog::{Ack, Client, ClientConfig, Record, TopicConfig};
+use seamlog::{Ack, Client, ClientConfig, Record, TopicOptions};
 
 const TOPIC: &str = "example-orders";
 
@@ -15,13 +15,13 @@ const TOPIC: &str = "example-orders";
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let file = std::env::var_os("SEAM_CONFIG").unwrap_or_else(|| ".seam/client.toml".into());
     let client = Client::connect(ClientConfig::load(file)?)?;
-    let config = TopicConfig {
-        ranges: 2,
-        ..TopicConfig::default()
+    let options = TopicOptions {
+        ranges: Some(2),
+        ..TopicOptions::default()
     };
     client
         .admin()
-        .create_topic_if_missing(TOPIC, config)
+        .create_topic_if_missing(TOPIC, options)
         .await?;
     let producer = client.producer(TOPIC).build().await?;
 

@@ -48,7 +48,7 @@ pub(crate) struct ClientShared {
 /// use seamlog::{Client, ClientConfig, Offset, Offsets, Record};
 /// let client = Client::connect(ClientConfig::load(path)?)?;
 /// client.connect_router().await?;
-/// client.admin().create_topic_if_missing(topic, Default::default()).await?;
+/// client.admin().create_topic_if_missing(topic, seamlog::TopicOptions::default()).await?;
 /// let producer = client.producer(topic).build().await?;
 /// producer.submit(Record::new("d")).await?;
 ///

@@ -103,7 +103,8 @@ pub use seam_wire::routers::{CutFrom, RouterCut, RouterLoad, RouterView};
 pub use seam_wire::space::{DiskSpace, SpaceLevel, TopicBytes};
 pub use seam_wire::topic::kafka::KafkaSettings;
 pub use seam_wire::topic::{
-    AckMode, Anticipation, BucketMode, Cleanup, Placement, Timestamps, TopicConfig, is_internal,
+    AckMode, AlterDefaults, Anticipation, BucketMode, Cleanup, NewTopic, Placement, Timestamps,
+    TopicConfig, TopicOptions, is_internal,
 };
 pub use seam_wire::txn::{Instance, Isolation, Status as TransactionStatus, TransactionInfo};
 pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};

@@ -127,6 +127,9 @@ impl AdminService {
             (AddRanges { .. }, Answer::Topic(id)) => {
                 answer_to::<request::AddRanges>(&caller.readable(self.describe(id)?))
             }
+            (AlterTopicDefaults(_), Answer::Recorded) => answer_to::<request::AlterTopicDefaults>(
+                &self.engine.lock().meta().topic_defaults(),
+            ),
             (DeleteRecords { .. }, Answer::Recorded) => answer_to::<request::DeleteRecords>(&()),
             (CompactTopic { .. }, Answer::Recorded) => answer_to::<request::CompactTopic>(&()),
             (DeleteTopic { .. }, Answer::Recorded) => answer_to::<request::DeleteTopic>(&()),
@@ -205,6 +208,10 @@ impl AdminService {
                 let guard = self.lock_for(caller).await?;
                 let topic = topic_info(&guard, find_topic(&guard, &name)?, 0);
                 answer_to::<request::DescribeHeads>(&caller.readable(topic))
+            }
+            AdminRequest::TopicDefaults => {
+                let defaults = self.lock_for(caller).await?.meta().topic_defaults();
+                answer_to::<request::TopicDefaults>(&defaults)
             }
             AdminRequest::ListNodes => {
                 let guard = self.lock_for(caller).await?;

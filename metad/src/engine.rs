@@ -22,8 +22,10 @@ use seam_transport::clock::{Clock, unix_ms};
 use seam_transport::cluster::KnownCluster;
 use seam_transport::runner::Runner;
 use seam_wire::Tick;
+use seam_wire::codec::LEVEL_OF_0_4;
 use seam_wire::meta::RollReason;
 use seam_wire::policy::Mode;
+use seam_wire::topic::{AlterDefaults, TopicOptions};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -172,8 +174,9 @@ impl Engine {
     }
 
     /// Commits the random tag of a new term, and waits until the state contains it and all earlier
-    /// commands. A new cluster first gets the newest format level, and the mode `enforce`.
-    /// Without an admin for it, or at too low a level, the member stops and this never returns.
+    /// commands. A new cluster first gets the newest format level, its defaults for topics, and the
+    /// mode `enforce`. Without an admin for it, or at too low a level, the member stops and this
+    /// never returns.
     pub async fn begin_term(&self) -> Result<(), ProposeError> {
         self.log().barrier().await?;
         if self.check_level().is_err() {
@@ -188,6 +191,11 @@ impl Engine {
         let newest = self.releases.newest_level();
         if is_new && newest.number > self.releases.level.borrow().number {
             self.commit(Command::RaiseLevel(newest)).await?;
+        }
+        if is_new && self.releases.level.borrow().number >= LEVEL_OF_0_4 {
+            let (set, reset) = (TopicOptions::of_new_cluster(), Default::default());
+            let change = Command::AlterTopicDefaults(AlterDefaults { set, reset });
+            self.commit(change).await?;
         }
         if is_new && has_admin {
             self.start_policy(Mode::Enforce).await?;

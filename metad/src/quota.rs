@@ -121,8 +121,9 @@ impl AdminService {
 /// Returns the number of ranges in which `change` opens a segment, if that can be more than one.
 fn opened_ranges(meta: &Meta, change: &AdminChange) -> u32 {
     let present = |name: &str| meta.topic_named(name).map_or(0, |it| it.config.ranges);
-    let asked = if let AdminChange::CreateTopic { name, config } = change {
-        config.ranges.saturating_sub(present(name))
+    let asked = if let Some((name, new)) = change.new_topic() {
+        let ranges = new.resolve(meta.topic_defaults()).ranges;
+        ranges.saturating_sub(present(name))
     } else if let AdminChange::AddRanges { name, total } = change {
         total.saturating_sub(present(name))
     } else if let AdminChange::RollTopic {

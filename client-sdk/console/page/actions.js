@@ -1,6 +1,6 @@
 // The buttons that change the cluster, each with its dialog. A read-only console shows none.
 
-import { request, session } from './api.js';
+import { request, session, useReading } from './api.js';
 import { capital, go } from './format.js';
 import { html, useState } from './libraries.js';
 import { Choice, Dialog, Notice, closeDialog, rangeOptions } from './parts.js';
@@ -78,20 +78,34 @@ export function PositionFields({ label, from, at }) {
 export const positionOf = ({ from, at }) =>
   ({ from, at: at && Number(isTime(from) ? new Date(at) : at) });
 
-function settingField({ flag, help, words, default: usual }) {
-  const placeholder = flag === 'ack-quorum' ? 'a majority' : usual.replace(/^0\D*$/, 'no limit');
+// An empty field leaves its setting to the cluster's default, which it shows.
+function settingField({ flag, help, words, default: builtIn }, defaults) {
+  const usual = defaults[flag] ?? (flag === 'ack-quorum' ? 'a majority' : builtIn);
+  const shown = flag === 'bucket' && usual === 'on'
+    ? 'on, if there is one' : usual.replace(/^0\D*$/, 'no limit');
   return html`
     <label title=${help}><span>${capital(flag.replaceAll('-', ' '))}</span>
       ${words ? html`
         <select name=${flag}>
-          ${words.map((word) => html`<option defaultSelected=${word === usual}>${word}</option>`)}
-        </select>` : html`<input name=${flag} placeholder=${placeholder} />`}
+          <option value="">default: ${shown}</option>
+          ${words.map((word) => html`<option>${word}</option>`)}
+        </select>` : html`<input name=${flag} placeholder=${shown} />`}
     </label>`;
 }
 
+function SettingFields() {
+  const defaults = useReading('topic-defaults', {}, 5000).value ?? {};
+  const fields = (usual) => session.settings
+    .filter((it) => USUAL_SETTINGS.includes(it.flag) === usual)
+    .map((it) => settingField(it, defaults));
+  return html`
+    <div class="settings">${fields(true)}</div>
+    <details>
+      <summary>More settings</summary><div class="settings">${fields(false)}</div>
+    </details>`;
+}
+
 export function CreateTopic() {
-  const fields = (usual) =>
-    session.settings.filter((it) => USUAL_SETTINGS.includes(it.flag) === usual).map(settingField);
   const build = ({ topic, ...texts }) => {
     const settings = Object.fromEntries(Object.entries(texts).filter(([, text]) => text));
     return { action: 'create-topic', topic, settings };
@@ -100,10 +114,7 @@ export function CreateTopic() {
     <${Action} label="Create a topic" title="A new topic" build=${build}
       then=${({ topic }) => go('topic', { topic })}>
       <label><span>Name</span><input name="topic" required /></label>
-      <div class="settings">${fields(true)}</div>
-      <details>
-        <summary>More settings</summary><div class="settings">${fields(false)}</div>
-      </details>
+      <${SettingFields} />
     <//>`;
 }
 

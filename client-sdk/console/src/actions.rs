@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use seam_wire::batch::MAX_BATCH_BYTES;
 use seam_wire::topic::SettingUnit;
 use seam_wire::units;
-use seamlog::{Client, Record, ResetTo, TopicConfig};
+use seamlog::{Client, Record, ResetTo, TopicConfig, TopicOptions};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -78,7 +78,7 @@ async fn carry_out(client: &Client, action: Action) -> Result<String, Failure> {
     let (admin, groups) = (client.admin(), client.groups());
     Ok(match action {
         Action::CreateTopic { topic, settings } => {
-            admin.create_topic(&topic, config_of(&settings)?).await?;
+            admin.create_topic(&topic, options_of(&settings)?).await?;
             format!("Created the topic {topic}.")
         }
         Action::Write {
@@ -143,8 +143,8 @@ fn require_name(name: &str, typed: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Parses the settings of a new topic. The ack quorum defaults to a majority.
-fn config_of(texts: &BTreeMap<String, String>) -> Result<TopicConfig, Failure> {
+/// Parses the settings of a new topic.
+fn options_of(texts: &BTreeMap<String, String>) -> Result<TopicOptions, Failure> {
     let mut fields = Map::new();
     for (flag, text) in texts {
         let refuse = |why: &str| Failure::invalid(format!("{flag}: {why}"));
@@ -164,11 +164,7 @@ fn config_of(texts: &BTreeMap<String, String>) -> Result<TopicConfig, Failure> {
         }
         fields.insert(setting.name.to_owned(), value);
     }
-    let mut config = TopicConfig::deserialize(&fields).map_err(Failure::invalid)?;
-    if !fields.contains_key("ack_quorum") {
-        config.ack_quorum = config.replicas / 2 + 1;
-    }
-    Ok(config)
+    TopicOptions::deserialize(&fields).map_err(Failure::invalid)
 }
 
 fn parse(unit: SettingUnit, text: &str) -> Result<Value, Box<dyn std::error::Error>> {
@@ -185,12 +181,12 @@ fn parse(unit: SettingUnit, text: &str) -> Result<Value, Box<dyn std::error::Err
 
 #[test]
 fn the_form_takes_what_the_flags_take() {
-    let with = |flag: &str, text: &str| config_of(&[(flag.to_owned(), text.to_owned())].into());
+    let with = |flag: &str, text: &str| options_of(&[(flag.to_owned(), text.to_owned())].into());
     assert_eq!(
         with("segment-bytes", "4MiB").expect("a size").segment_bytes,
-        4 << 20
+        Some(4 << 20)
     );
-    assert_eq!(with("replicas", "5").expect("a count").ack_quorum, 3);
+    assert_eq!(with("replicas", "5").expect("a count").replicas, Some(5));
     let refusal = with("ranges", "abc").expect_err("no count").text;
     assert_eq!(refusal, "ranges: 'abc' is no whole number");
     let refusal = with("ranges", "0").expect_err("too few").text;

@@ -100,6 +100,7 @@ fn routes(console: Console, guard: Arc<Guard>) -> Router {
         .route("/api/session", get(cluster::session))
         .route("/api/cluster", get(cluster::survey))
         .route("/api/topics", get(topics::list))
+        .route("/api/topic-defaults", get(topics::defaults))
         .route("/api/topic", get(topics::chains))
         .route("/api/heads", get(topics::heads))
         .route("/api/acks", get(topics::acks))

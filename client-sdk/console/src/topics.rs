@@ -12,7 +12,7 @@ use seam_ops::roll::why;
 use seam_wire::admin::{RecentSegments, TracedRoll};
 use seam_wire::gauges::{RangeSpan, sum_by_second};
 use seam_wire::topic::kafka::remark;
-use seamlog::{Admin, Client, RollRecord, TopicInfo};
+use seamlog::{Admin, Client, RollRecord, TopicConfig, TopicInfo};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -29,6 +29,23 @@ async fn find_topics(admin: Admin) -> Result<Found, Failure> {
         value: json!(topics),
         rest_ms,
     })
+}
+
+/// Returns the cluster's defaults for new topics, by flag.
+pub async fn defaults(console: Shared) -> Json<Shown> {
+    let admin = console.queries.admin();
+    let query = Box::pin(async move {
+        let defaults = admin.topic_defaults().await?;
+        let config = defaults.applied_to(&TopicConfig::default());
+        let all = TopicConfig::SETTINGS.iter();
+        let set = all.filter(|setting| defaults.names().any(|it| it == setting.name));
+        let texts = set.map(|it| (it.flag, it.unit.format((it.value)(&config))));
+        Ok(Found {
+            value: Value::from_iter(texts),
+            rest_ms: 1_500,
+        })
+    });
+    console.readings.get("defaults".to_owned(), query).await
 }
 
 /// Returns the newest segments of some ranges, and when these ranges have rolled.

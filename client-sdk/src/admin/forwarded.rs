@@ -13,7 +13,7 @@ use seam_grpc::AdminMessage;
 use seam_wire::admin::{AdminRequest, request};
 use seam_wire::frame::Frame;
 use seam_wire::msg::{FromRouter, ToRouter};
-use seam_wire::topic::TopicConfig;
+use seam_wire::topic::NewTopic;
 use seam_wire::{Certainty, ErrorCode, WireError};
 use serde::de::DeserializeOwned;
 use std::time::Duration;
@@ -47,16 +47,16 @@ pub async fn change<A: DeserializeOwned>(
     decode(what, call(client, Some(change)).await)
 }
 
-/// Creates a topic. Also succeeds if an answer was lost and the topic now exists with `config`.
+/// Creates a topic. Also succeeds if an answer was lost and the topic now exists as `new` says.
 pub async fn create_topic(
     client: &Client,
     what: &str,
     name: &str,
-    config: TopicConfig,
+    new: NewTopic,
 ) -> Result<TopicInfo, Error> {
     let create = request::CreateTopic {
         name: name.into(),
-        config: config.clone(),
+        topic: new.clone(),
     };
     let created = call(client, Some(create.into())).await;
     if let Err(error) = &created
@@ -64,7 +64,10 @@ pub async fn create_topic(
     {
         let describe = request::DescribeTopic { name: name.into() };
         let found = read::<TopicInfo>(client, what, describe.into()).await;
-        if found.as_ref().is_ok_and(|topic| topic.config == config) {
+        if found
+            .as_ref()
+            .is_ok_and(|topic| new.is_met_by(&topic.config))
+        {
             return found;
         }
     }

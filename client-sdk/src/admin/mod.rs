@@ -27,7 +27,9 @@ use seam_wire::admin::TracedRoll;
 use seam_wire::admin::request::{self, Request};
 use seam_wire::codec::OLDEST_LEVEL;
 use seam_wire::loss::{LossConsent, SealedLoss};
-use seam_wire::topic::{TopicConfig, is_internal, validate_user_name};
+use seam_wire::topic::{
+    AlterDefaults, NewTopic, TopicConfig, TopicOptions, is_internal, validate_user_name,
+};
 use seam_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
 
 /// A handle for administering a cluster. It is cheap to clone. Each call ends within the client's
@@ -39,12 +41,12 @@ use seam_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
 ///
 /// ```
 /// # seamlog::example::run(async |client, _| {
-/// use seamlog::{AckMode, AlterTopic, Anticipation, Placement, TopicConfig, is_internal};
+/// use seamlog::{AckMode, AlterTopic, Anticipation, Placement, TopicOptions, is_internal};
 /// let admin = client.admin();
-/// let config = TopicConfig { ranges: 2, ack: AckMode::Replicated, ..Default::default() };
-/// config.validate()?;
-/// let created = admin.create_topic("clicks", config).await?;
-/// let found = admin.create_topic_if_missing("clicks", TopicConfig::default()).await?;
+/// let (ranges, ack) = (Some(2), Some(AckMode::Replicated));
+/// let options = TopicOptions { ranges, ack, ..Default::default() };
+/// let created = admin.create_topic("clicks", options).await?;
+/// let found = admin.create_topic_if_missing("clicks", TopicOptions::default()).await?;
 /// assert_eq!((found.id, found.config.ranges), (created.id, 2));
 ///
 /// let (placement, anticipation) = (Some(Placement::Sticky), Some(Anticipation::AtOpen));
@@ -95,7 +97,15 @@ impl Admin {
     /// Creates a topic and returns it. Fails if a setting is out of bounds, if the name is invalid,
     /// begins with `seam.` or is taken (`AlreadyExists`), or if there are fewer nodes than replicas
     /// (`Unavailable`).
-    pub async fn create_topic(&self, name: &str, config: TopicConfig) -> Result<TopicInfo, Error> {
+    ///
+    /// With [`TopicOptions`], the topic gets [the cluster's defaults](Self::topic_defaults) for the
+    /// settings that they leave open. With a [`TopicConfig`] it gets exactly those settings.
+    pub async fn create_topic(
+        &self,
+        name: &str,
+        settings: impl Into<NewTopic>,
+    ) -> Result<TopicInfo, Error> {
+        let config = settings.into();
         validate_user_name(name)?;
         config.validate()?;
         let what = format!("create topic {name:?}");
@@ -106,13 +116,14 @@ impl Admin {
         answer.map_err(|error| change_error(&what, error))
     }
 
-    /// Returns the topic, after creating it with `config` if it does not exist. Many programs may
+    /// Returns the topic, after creating it with `settings` if it does not exist. Many programs may
     /// call this at once. An existing topic keeps its own settings, which the answer shows.
     pub async fn create_topic_if_missing(
         &self,
         name: &str,
-        config: TopicConfig,
+        settings: impl Into<NewTopic>,
     ) -> Result<TopicInfo, Error> {
+        let config = settings.into();
         validate_user_name(name)?;
         config.validate()?;
         let found = match self.describe_topic(name).await {
@@ -127,6 +138,30 @@ impl Admin {
             }
             found => found,
         }
+    }
+
+    /// Returns the cluster's defaults for new topics. That of `bucket` applies only while the
+    /// cluster has a bucket.
+    pub async fn topic_defaults(&self) -> Result<TopicOptions, Error> {
+        self.read("read the defaults for topics", request::TopicDefaults)
+            .await
+    }
+
+    /// Changes the cluster's defaults for new topics, and returns all of them. It changes no topic.
+    /// Fails if a value is out of bounds, or until the upgrade from 0.3.0 is finished.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, _| {
+    /// let (admin, mut change) = (client.admin(), seamlog::AlterDefaults::default());
+    /// change.set.segment_bytes = Some(512 << 20);
+    /// admin.alter_topic_defaults(change).await?;
+    /// assert_eq!(admin.topic_defaults().await?.segment_bytes, Some(512 << 20));
+    /// # Ok(()) });
+    /// ```
+    pub async fn alter_topic_defaults(&self, change: AlterDefaults) -> Result<TopicOptions, Error> {
+        change.validate()?;
+        let request = request::AlterTopicDefaults { change };
+        self.change("change the defaults for topics", request).await
     }
 
     /// Changes the settings that are `Some` in `patch`, and returns the changed topic. Fails if a

@@ -271,6 +271,8 @@ pub enum Command {
     RequestCompaction(Vec<(RangeId, SegmentId)>),
     /// Records a backup in the bucket, or changes the cluster's use of it.
     Bucket(crate::BucketStep),
+    /// Changes the defaults for new topics. It needs format level 5.
+    AlterTopicDefaults(seam_wire::topic::AlterDefaults),
 }
 
 impl Command {
@@ -285,7 +287,7 @@ impl Command {
             | RecordShortened { .. }
             | AcknowledgeLosses => None,
             RegisterRouter(_) | RemoveRouter { .. } | ChangePolicy(_) => None,
-            RegisterNode(_) | SetNodeState { .. } => None,
+            RegisterNode(_) | SetNodeState { .. } | AlterTopicDefaults(_) => None,
             CreateTopic { .. } | AlterTopic { .. } | DeleteTopic { .. } => None,
             AddRanges { .. } | DeleteRecords(_) | RequestCompaction(_) => None,
             ChangeCopies(_) | AcceptHoles(_) | Depart { .. } | Bucket(_) => None,

@@ -54,7 +54,7 @@ pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
         | AdminRequest::FinishUpgrade => Need::Operate,
         // The answer lists only what the caller may describe.
         AdminRequest::ListTopics | AdminRequest::SummarizeTopics => Need::Rules(Vec::new()),
-        AdminRequest::ClusterTime => Need::Rules(Vec::new()),
+        AdminRequest::ClusterTime | AdminRequest::TopicDefaults => Need::Rules(Vec::new()),
         AdminRequest::Members(MembersRequest::List)
         | AdminRequest::ListNodes
         | AdminRequest::ListRouters
@@ -96,6 +96,7 @@ fn needed_for_change(change: &AdminChange) -> Need<'_> {
         AdminChange::DeleteTopic { name, .. } | AdminChange::DeleteRecords { name, .. } => {
             Need::rule(Delete, Topic(name))
         }
+        AdminChange::AlterTopicDefaults(_) => Need::rule(AlterConfigs, Cluster),
         AdminChange::CheckNode { reserve: false, .. } => Need::rule(Describe, Cluster),
         AdminChange::RegisterRouter(router) => {
             Need::Role(Action::ActAsRouter, ProcessName(&router.name))

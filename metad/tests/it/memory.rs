@@ -16,7 +16,10 @@ async fn a_leader_short_of_memory_refuses_new_topics_and_names_the_remedy() {
     cluster.start_all().await;
     cluster.leader().await;
     let (name, config) = ("t".to_owned(), Default::default());
-    let create = request::CreateTopic { name, config };
+    let create = request::CreateTopic {
+        name,
+        topic: config.into(),
+    };
     let client = cluster.client("client", Role::Client);
     let error = format!("{:?}", client.admin(create).await.unwrap_err());
     assert!(error.contains("raise its limits.memory_bytes"), "{error}");

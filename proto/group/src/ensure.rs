@@ -49,7 +49,7 @@ pub fn change_for(
         let config = config_like(&model, needs.expire_ms.unwrap_or(default_expire_ms));
         return Ok(needs
             .may_create
-            .then_some(AdminChange::CreateTopic { name, config }));
+            .then_some(AdminChange::create_topic(name, config)));
     };
     let is_too_short = (1..needs.session_ms).contains(&old.expire_ms);
     let patch = AlterTopic {

@@ -348,6 +348,9 @@ pub enum MetaItem {
     },
     /// Only routers get it. A full snapshot lists the changes that build the whole policy.
     Policy(crate::policy::PolicyChange),
+    /// The defaults for new topics. A full snapshot omits them if there are none. They need format
+    /// level 5.
+    TopicDefaults(crate::topic::TopicOptions),
 }
 
 /// One message of the watch stream.

@@ -2,8 +2,10 @@
 //!
 //! [`seam_wire::topic::kafka`] says what each key means.
 
-use seam_wire::topic::TopicConfig;
-use seam_wire::topic::kafka::{KafkaEdits, ValueType, defaults_of, keys, rows, words};
+use seam_wire::topic::kafka::{
+    KafkaEdits, ValueType, broker_rows, defaults_of, has_default, keys, rows, words,
+};
+use seam_wire::topic::{TopicConfig, TopicOptions};
 use std::collections::BTreeSet;
 
 /// The release of Kafka whose requests come closest to those that a router offers. Consoles choose
@@ -15,7 +17,9 @@ const KAFKA_RELEASE: &str = "3.9-IV0";
 pub enum Source {
     /// A Kafka client has set the value, or it differs from the default.
     Topic = 1,
-    /// The router has the value from its start, and no client can change it.
+    /// The value is the cluster's default for new topics.
+    Cluster = 3,
+    /// The router has the value from its start.
     Broker = 4,
     Default = 5,
 }
@@ -39,13 +43,16 @@ pub enum Edit<'a> {
     Subtract(&'a str),
 }
 
-/// Returns the settings of a topic, sorted by key.
-pub fn of_topic(config: &TopicConfig) -> Vec<Entry> {
-    let (shown, defaults) = (rows(config), rows(&defaults_of(config)));
+/// Returns the settings of a topic, sorted by key. `cluster` has the defaults for new topics.
+pub fn of_topic(config: &TopicConfig, cluster: TopicOptions) -> Vec<Entry> {
+    let (shown, defaults) = (rows(config), rows(&defaults_of(config, cluster)));
     Vec::from_iter(keys().into_iter().filter_map(|(key, value_type)| {
         let (value, source) = match (config.kafka.get(key), shown.iter().find(|row| row.0 == key)) {
             (Some(stored), _) => (stored.to_owned(), Source::Topic),
-            (None, Some(row)) if defaults.contains(row) => (row.3.clone(), Source::Default),
+            (None, Some(row)) if defaults.contains(row) => match has_default(cluster, row.1) {
+                true => (row.3.clone(), Source::Cluster),
+                false => (row.3.clone(), Source::Default),
+            },
             (None, row) => (row?.3.clone(), Source::Topic),
         };
         Some(Entry {
@@ -57,48 +64,56 @@ pub fn of_topic(config: &TopicConfig) -> Vec<Entry> {
     }))
 }
 
-/// Returns the settings of the broker `id`. `listener` has the form `PLAINTEXT://host:port`, and
-/// `new_topic` is what a topic gets if its creator chooses nothing.
-pub fn of_broker(
-    id: u32,
-    listener: String,
-    auto_create: bool,
-    new_topic: &TopicConfig,
-) -> Vec<Entry> {
+/// Returns the keys of a broker that describe a `new_topic`, whose creator chooses nothing.
+pub fn of_cluster(new_topic: &TopicConfig, cluster: TopicOptions) -> Vec<Entry> {
+    let entry = |(key, value_type, value)| Entry {
+        key,
+        value,
+        value_type,
+        source: match has_default(cluster, key) {
+            true => Source::Cluster,
+            false => Source::Broker,
+        },
+    };
+    broker_rows(new_topic).into_iter().map(entry).collect()
+}
+
+/// Returns the own settings of the broker `id`. `listener` has the form `PLAINTEXT://host:port`.
+pub fn of_broker(id: u32, listener: String, auto_create: bool) -> Vec<Entry> {
     use ValueType::{Boolean, Int, List, Text};
-    let (replicas, creates) = (new_topic.replicas, auto_create.to_string());
     let own = [
         ("advertised.listeners", List, listener),
-        ("auto.create.topics.enable", Boolean, creates),
+        (
+            "auto.create.topics.enable",
+            Boolean,
+            auto_create.to_string(),
+        ),
         ("broker.id", Int, id.to_string()),
-        ("default.replication.factor", Int, replicas.to_string()),
         ("delete.topic.enable", Boolean, true.to_string()),
         ("inter.broker.protocol.version", Text, KAFKA_RELEASE.into()),
         ("node.id", Int, id.to_string()),
-        ("num.partitions", Int, new_topic.ranges.to_string()),
     ];
-    let defaults = rows(new_topic).map(|(_, key, value_type, value)| (key, value_type, value));
     let entry = |(key, value_type, value)| Entry {
         key,
         value,
         value_type,
         source: Source::Broker,
     };
-    let defaults = defaults.into_iter().filter(|row| !row.0.is_empty());
-    own.into_iter().chain(defaults).map(entry).collect()
+    own.map(entry).into()
 }
 
-/// Returns the values that `edits` give to the keys of a topic with `config`. If the client
-/// `replaces` the settings, all other keys get their defaults.
+/// Returns the values that `edits` give to the keys of a topic, or of the cluster, with the entries
+/// `now`. If the client `replaces` the settings, all other keys get their defaults.
 ///
 /// # Errors
-/// Names a key that is no list. [`KafkaEdits::applied_to`] checks the rest.
+/// Names a key that is no list. [`KafkaEdits`] checks the rest.
 pub fn resolve(
-    config: &TopicConfig,
+    now: &[Entry],
     edits: &[(&str, Edit<'_>)],
     replaces: bool,
 ) -> Result<KafkaEdits, String> {
-    let (known, now, mut new) = (keys(), of_topic(config), KafkaEdits::default());
+    let (mut known, mut new) = (keys(), KafkaEdits::default());
+    known.extend(now.iter().map(|it| (it.key, it.value_type)));
     if replaces {
         new.0
             .extend(known.keys().map(|key| (key.to_string(), None)));
@@ -137,11 +152,39 @@ mod tests {
     use super::*;
 
     fn edited(config: &TopicConfig, key: &str, edit: Edit<'_>) -> Result<TopicConfig, String> {
-        resolve(config, &[(key, edit)], false)?.applied_to(config)
+        edit_all(config, &[(key, edit)], false, TopicOptions::default())
+    }
+
+    fn edit_all(
+        config: &TopicConfig,
+        edits: &[(&str, Edit<'_>)],
+        replaces: bool,
+        cluster: TopicOptions,
+    ) -> Result<TopicConfig, String> {
+        resolve(&of_topic(config, cluster), edits, replaces)?.applied_to(config, cluster)
+    }
+
+    fn replaced(config: &TopicConfig, edits: &[(&str, Edit<'_>)]) -> TopicConfig {
+        edit_all(config, edits, true, TopicOptions::default()).unwrap()
+    }
+
+    #[test]
+    fn a_topic_shows_the_clusters_default_only_if_it_has_that_value() {
+        let (mut cluster, key) = (TopicOptions::of_new_cluster(), "retention.ms");
+        cluster.retention_ms = Some(7);
+        let shown = |config: &TopicConfig| {
+            let all = of_topic(config, cluster).into_iter();
+            let set = all.filter(|it| it.source != Source::Default);
+            Vec::from_iter(set.map(|it| (it.key, it.value, it.source)))
+        };
+        let older = TopicConfig::default();
+        assert_eq!(shown(&older), [(key, "-1".into(), Source::Topic)]);
+        let reset = edit_all(&older, &[(key, Reset)], false, cluster).unwrap();
+        assert_eq!(shown(&reset), [(key, "7".into(), Source::Cluster)]);
     }
 
     fn own(config: &TopicConfig) -> Vec<String> {
-        let own = of_topic(config)
+        let own = of_topic(config, TopicOptions::default())
             .into_iter()
             .filter(|it| it.source == Source::Topic);
         own.map(|it| format!("{}={}", it.key, it.value)).collect()
@@ -150,13 +193,13 @@ mod tests {
     #[test]
     fn a_value_comes_back_as_it_was_set_until_it_is_reset() {
         let default = TopicConfig::default();
-        let defaults = of_topic(&default);
+        let defaults = of_topic(&default, TopicOptions::default());
         let others = [
             ("cleanup.policy", "delete,compact"),
             ("compression.type", "lz4"),
             ("local.retention.ms", "-2"),
             ("local.retention.ms", "5"),
-            ("max.message.bytes", "10485760"),
+            ("max.message.bytes", "8388608"),
             ("message.timestamp.after.max.ms", "3600000"),
             ("message.timestamp.type", "LogAppendTime"),
             ("min.insync.replicas", "1"),
@@ -179,8 +222,7 @@ mod tests {
         let mut old = edited(&TopicConfig::default(), "flush.ms", Set("1")).unwrap();
         (old.retention_ms, old.segment_records) = (5, 6);
         assert_eq!(own(&old), ["flush.ms=1", "retention.ms=5"]);
-        let edits = resolve(&old, &[("segment.ms", Set("7"))], true).unwrap();
-        let new = edits.applied_to(&old).unwrap();
+        let new = replaced(&old, &[("segment.ms", Set("7"))]);
         assert_eq!(own(&new), ["segment.ms=7"]);
         assert_eq!(
             (new.retention_ms, new.segment_records, new.max_age_ms),
@@ -194,8 +236,7 @@ mod tests {
         let mut kept = edited(&TopicConfig::default(), "cleanup.policy", Set("compact")).unwrap();
         kept.min_compaction_lag_ms = seam_wire::units::FOREVER_MS;
         assert_eq!(own(&kept), ["cleanup.policy=compact"]);
-        let replacement = resolve(&kept, &[("cleanup.policy", Set("compact"))], true).unwrap();
-        assert_eq!(replacement.applied_to(&kept).as_ref(), Ok(&kept));
+        assert_eq!(replaced(&kept, &[("cleanup.policy", Set("compact"))]), kept);
         assert_eq!(edited(&kept, key, Reset).as_ref(), Ok(&kept));
         assert!(edited(&kept, key, Set("0")).unwrap().is_compacted());
         let stored = edited(&kept, key, Set("9223372036854775807")).unwrap();
@@ -210,8 +251,7 @@ mod tests {
             ..TopicConfig::default()
         };
         assert_eq!(own(&old), [""; 0]);
-        let replacement = resolve(&old, &[], true).unwrap();
-        assert_eq!(replacement.applied_to(&old), Ok(old));
+        assert_eq!(replaced(&old, &[]), old);
     }
 
     #[test]

@@ -4,15 +4,20 @@
 use seam_wire::admin::{AdminChange, AdminRequest};
 use seam_wire::codec;
 use seam_wire::policy::{AccessRequest, Policy};
-use seam_wire::topic::{TopicConfig, validate_name};
+use seam_wire::topic::{NewTopic, TopicConfig, validate_name};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     match codec::load(input).or_else(|_| codec::load_compressed(input)) {
-        Ok(AdminRequest::Change(AdminChange::CreateTopic { name, config })) => {
-            let _ = (validate_name(&name), config.validate());
+        Ok(AdminRequest::Change(AdminChange::CreateTopic { name, config, options })) => {
+            let options = options.map(|it| *it);
+            let _ = (validate_name(&name), NewTopic { config, options }.validate());
+        }
+        Ok(AdminRequest::Change(AdminChange::AlterTopicDefaults(change))) => {
+            let _ = change.validate();
         }
         Ok(AdminRequest::Change(AdminChange::AlterKafkaSettings { edits, .. })) => {
-            let _ = edits.applied_to(&Default::default());
+            let _ = edits.applied_to(&Default::default(), Default::default());
+            let _ = edits.as_defaults();
         }
         Ok(AdminRequest::Change(AdminChange::AlterTopic { patch, .. })) => {
             let _ = patch.applied_to(&TopicConfig::default()).validate();

@@ -29,5 +29,6 @@ mod stdout_pipe;
 pub mod topic;
 mod topic_args;
 mod topic_compact;
+mod topic_defaults;
 mod topic_view;
 pub mod txn;

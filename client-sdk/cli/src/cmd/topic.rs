@@ -1,7 +1,8 @@
-//! `seam topic`: create, list, describe, alter, add-ranges, compact, delete-records, delete.
+//! `seam topic`: create, list, describe, alter, defaults, add-ranges, compact,
+//! delete-records, delete.
 
 use super::topic_args::{AlterFlags, CreateFlags};
-use super::{topic_compact, topic_view};
+use super::{topic_compact, topic_defaults, topic_view};
 use crate::consent::Consent;
 use crate::global::Global;
 use crate::output::Out;
@@ -17,7 +18,7 @@ const STAYS_IN_BUCKET: &str =
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum TopicCommand {
-    /// Create a topic.
+    /// Create a topic. It gets the cluster's defaults for the settings that you leave out.
     #[command(after_help = "\
 Examples:
   seam topic create events
@@ -60,6 +61,14 @@ Examples:
         #[command(flatten)]
         consent: Consent,
     },
+    /// Show or change the cluster's defaults for new topics. That changes no existing topic.
+    #[command(after_help = "\
+Examples:
+  seam topic defaults
+  seam topic defaults --retention-age 7d --ranges 4
+  seam topic defaults --reset retention-age      back to the built-in value
+Kafka's tools see them as the defaults of all brokers. See docs/guides/topics.md.")]
+    Defaults(topic_defaults::Defaults),
     /// Add ranges to a topic. Most keys then belong to another range, and it cannot be undone.
     #[command(after_help = "Example:\n  seam topic add-ranges events --total 8 --yes")]
     AddRanges {
@@ -117,16 +126,17 @@ impl TopicCommand {
         let admin = || session::admin(global);
         match self {
             TopicCommand::Create { topic, settings } => {
-                let config = settings.config()?;
+                let config = settings.new_topic()?;
                 seam_wire::topic::validate_user_name(&topic)?;
                 let admin = admin().await?;
                 activity::set("waiting for metad's leader, and for nodes to open the ranges");
                 let info = admin.create_topic(&topic, config).await?;
-                if info.config.local_age_ms != TopicConfig::default().local_age_ms {
+                if settings.options()?.local_age_ms.is_some() {
                     warn_of_unused_local_age(&info.config);
                 }
                 topic_view::settings(&info, out)
             }
+            TopicCommand::Defaults(defaults) => defaults.run(global, out).await,
             TopicCommand::List { all } => {
                 let mut topics = admin().await?.list_topics().await?;
                 topics.retain(|topic| all || !seamlog::is_internal(&topic.name));

@@ -1,4 +1,4 @@
-//! Generates the flags of `seam topic create` and `alter` from [`TopicConfig::SETTINGS`].
+//! Generates the flags of `seam topic create`, `alter` and `defaults` from [`TopicConfig::SETTINGS`].
 
 use crate::units;
 use anyhow::{Result, ensure};
@@ -6,7 +6,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use seam_wire::topic::{SettingUnit, TopicSetting};
 use seam_wire::units::{FOREVER, FOREVER_MS};
-use seamlog::{AlterTopic, TopicConfig};
+use seamlog::{AlterTopic, NewTopic, TopicConfig, TopicOptions};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -15,20 +15,21 @@ use serde_json::{Map, Value, json};
 #[derive(Clone, Debug)]
 pub struct SettingFlags<const NEW: bool>(Map<String, Value>);
 
-/// The flags of `seam topic create`.
+/// The flags of `seam topic create` and `defaults`.
 pub type CreateFlags = SettingFlags<true>;
 /// The flags of `seam topic alter`.
 pub type AlterFlags = SettingFlags<false>;
 
 impl CreateFlags {
-    /// Returns the validated settings of a new topic. The ack quorum defaults to a majority.
-    pub fn config(&self) -> Result<TopicConfig> {
-        let mut config = TopicConfig::deserialize(&self.0)?;
-        if !self.0.contains_key("ack_quorum") {
-            config.ack_quorum = config.replicas / 2 + 1;
-        }
-        config.validate()?;
-        Ok(config)
+    pub fn options(&self) -> Result<TopicOptions> {
+        Ok(TopicOptions::deserialize(&self.0)?)
+    }
+
+    /// Returns the validated settings of a new topic.
+    pub fn new_topic(&self) -> Result<NewTopic> {
+        let new = NewTopic::from(self.options()?);
+        new.validate()?;
+        Ok(new)
     }
 }
 
@@ -43,11 +44,7 @@ impl AlterFlags {
 
 /// Builds the flag of `setting`. The flag parses its text into the setting's JSON value.
 fn flag(setting: &'static TopicSetting) -> Arg {
-    let help = format!(
-        "{} [new topics: {}]",
-        setting.help(),
-        setting.default_text()
-    );
+    let help = format!("{} [built in: {}]", setting.help(), setting.default_text());
     let arg = Arg::new(setting.name).long(setting.flag).help(help);
     let (placeholder, parse): (_, fn(&str) -> Result<u64>) = match setting.unit {
         SettingUnit::Count => ("N", |text| Ok(text.parse()?)),
@@ -115,8 +112,9 @@ mod tests {
 
     fn create(flags: &str) -> TopicConfig {
         parse(flags)
-            .and_then(|flags: CreateFlags| flags.config())
+            .and_then(|flags: CreateFlags| flags.new_topic())
             .expect(flags)
+            .config
     }
 
     #[test]
@@ -130,14 +128,17 @@ mod tests {
     fn invalid_settings_are_rejected_with_the_reason() {
         for (flags, reason) in [
             ("--ack-quorum 1", "ack quorum 1 of 3 replicas"),
-            ("--ack-quorum 4", "larger than the number of replicas"),
+            (
+                "--replicas 3 --ack-quorum 4",
+                "larger than the number of replicas",
+            ),
             ("--ranges 0", "ranges must be 1 to 1024, not 0"),
             ("--segment-bytes 1KiB", "must be 16KiB to 64GiB, not 1KiB"),
             ("--retention-age -1", "write 0 for no limit"),
             ("--replicas 300", "'300' for '--replicas"),
             ("--placement random", "balanced, round-robin, sticky"),
         ] {
-            let config = parse(flags).and_then(|flags: CreateFlags| flags.config());
+            let config = parse(flags).and_then(|flags: CreateFlags| flags.new_topic());
             let error = config.expect_err(flags).to_string();
             assert!(error.contains(reason), "{error}");
         }

@@ -72,7 +72,7 @@ impl Admin for MetadDouble {
     ) -> Result<Response<rpc::AdminMessage>, Status> {
         self.fail_as_planned().await?;
         Ok(Response::new(match request.get_ref().unpack()? {
-            AdminRequest::Change(AdminChange::CreateTopic { name, config }) => {
+            AdminRequest::Change(AdminChange::CreateTopic { name, config, .. }) => {
                 if name == TOPIC {
                     return Err(Status::already_exists(format!("topic {name:?} exists")));
                 }

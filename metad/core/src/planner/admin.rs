@@ -7,12 +7,13 @@ use super::rolls::roll_request;
 use super::{Answer, Context, Planner, ReplyId};
 use crate::{Command, Departure, Meta, Refusal};
 use seam_wire::admin::AdminChange;
-use seam_wire::codec::OLDEST_LEVEL;
+use seam_wire::codec::{LEVEL_OF_0_4, OLDEST_LEVEL};
 use seam_wire::error::WireError;
 use seam_wire::health::{CheckAnswer, CheckFor};
 use seam_wire::meta::{NodeState, RollReason, TopicView};
 use seam_wire::topic::{
-    AlterTopic, TopicConfig, is_group_log, is_internal, kafka, validate_name, validate_user_name,
+    AlterTopic, BucketMode, NewTopic, TopicConfig, is_group_log, is_internal, kafka, validate_name,
+    validate_user_name,
 };
 use seam_wire::traps::{self, Trap};
 use seam_wire::{ErrorCode, NodeId, Offset, RangeId, TopicId};
@@ -62,9 +63,15 @@ impl Planner {
         reply: ReplyId,
     ) -> Result<(), WireError> {
         let command = match request {
-            AdminChange::CreateTopic { name, config } => {
+            AdminChange::CreateTopic {
+                name,
+                config,
+                options,
+            } => {
                 validate_name(&name).map_err(invalid)?;
-                check_config(cx.meta, &config)?;
+                let options = options.map(|it| *it).filter(|_| !is_internal(&name));
+                let config = self.with_defaults(cx, &NewTopic { config, options })?;
+                check_config(cx.meta, &TopicConfig::default(), &config)?;
                 let mut config = kafka::reconcile(config).map_err(invalid)?;
                 if cx.meta.topic_named(&name).is_some() {
                     return Err(WireError::from(&Refusal::TopicExists { name }));
@@ -98,9 +105,17 @@ impl Planner {
             AdminChange::AlterKafkaSettings { name, edits } => {
                 validate_user_name(&name).map_err(invalid)?;
                 let topic = find_topic(cx.meta, &name)?;
-                let config = edits.applied_to(&topic.config).map_err(invalid)?;
-                check_config(cx.meta, &config)?;
+                let config = edits.applied_to(&topic.config, cx.meta.topic_defaults());
+                let config = config.map_err(invalid)?;
+                check_config(cx.meta, &topic.config, &config)?;
                 self.alter_topic(cx, topic, config)?
+            }
+            AdminChange::AlterTopicDefaults(change) => {
+                if cx.meta.format_level().number < LEVEL_OF_0_4 {
+                    return Err(needs_upgrade("a default for new topics", LEVEL_OF_0_4));
+                }
+                change.validate().map_err(invalid)?;
+                Command::AlterTopicDefaults(change)
             }
             AdminChange::AddRanges { name, total } => self.add_ranges(cx, &name, total)?,
             AdminChange::DeleteRecords { name, id, starts } => {
@@ -214,6 +229,16 @@ impl Planner {
         Ok(())
     }
 
+    /// Returns the settings of a new topic. The default of `bucket` applies only if there is one.
+    fn with_defaults(&self, cx: Context<'_>, new: &NewTopic) -> Result<TopicConfig, WireError> {
+        let mut defaults = cx.meta.topic_defaults();
+        let is_open = new.options.is_some_and(|it| it.bucket.is_none());
+        if is_open && defaults.bucket == Some(BucketMode::On) && !self.copies.has_bucket(cx)? {
+            defaults.bucket = None;
+        }
+        Ok(new.resolve(defaults))
+    }
+
     /// Returns the command that gives `topic` the settings `config`, if its bucket allows them.
     fn alter_topic(
         &self,
@@ -244,7 +269,7 @@ impl Planner {
             ranges,
             ..topic.config.clone()
         };
-        check_config(cx.meta, &with_ranges(total))?;
+        check_config(cx.meta, &topic.config, &with_ranges(total))?;
         let Some(added) = total.checked_sub(expected).map(with_ranges) else {
             let why = format!("topic {name:?} has {expected} ranges, and cannot lose any");
             return Err(invalid(why));
@@ -309,8 +334,8 @@ impl Planner {
 }
 
 /// Checks the bounds of the settings, and that the cluster's format level allows them.
-fn check_config(meta: &Meta, config: &TopicConfig) -> Result<(), WireError> {
-    config.validate().map_err(invalid)?;
+fn check_config(meta: &Meta, old: &TopicConfig, config: &TopicConfig) -> Result<(), WireError> {
+    config.validate_change(old).map_err(invalid)?;
     let level = meta.format_level().number.max(OLDEST_LEVEL);
     match config.setting_above(level) {
         Some(setting) => Err(needs_upgrade(setting.flag, setting.level)),
@@ -385,7 +410,7 @@ fn altered_config(
     if let (None, Some(least)) = (patch.ack_quorum, kafka::least_quorum(&new)) {
         new.ack_quorum = new.ack_quorum.clamp(least, new.replicas);
     }
-    check_config(meta, &new)?;
+    check_config(meta, old, &new)?;
     let retention =
         |config: &TopicConfig| (config.retention_bytes, config.retention_ms, config.cleanup);
     if is_internal(&topic.name) && retention(&new) != retention(old) {

@@ -48,6 +48,7 @@ use departures::Departures;
 use holdings::Holdings;
 use records::{NodeRecord, RangeRecord, SegmentRecord, TopicRecord};
 use seam_wire::meta::{MetaItem, NodeView, SegmentView};
+use seam_wire::topic::TopicOptions;
 use seam_wire::{NodeId, RangeId, SegmentId, TopicId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -114,6 +115,8 @@ pub struct Meta {
     pub(crate) compaction: compaction::Compaction,
     #[serde(default, skip_serializing_if = "bucket::BucketRecord::is_unused")]
     pub(crate) bucket: bucket::BucketRecord,
+    #[serde(default, skip_serializing_if = "seam_wire::codec::is_default")]
+    topic_defaults: TopicOptions,
     /// The views that the current command has changed. Empty except during [`Meta::apply`].
     #[serde(skip)]
     changed: ChangedViews,
@@ -145,6 +148,7 @@ struct ChangedViews {
     /// A term has begun.
     term: bool,
     routers: bool,
+    topic_defaults: bool,
     policy: Vec<seam_wire::policy::PolicyChange>,
     node: Option<NodeId>,
     /// The final view of a node that was removed.
@@ -192,6 +196,7 @@ impl Meta {
             policy: Default::default(),
             compaction: Default::default(),
             bucket: Default::default(),
+            topic_defaults: TopicOptions::default(),
             changed: ChangedViews::default(),
         }
     }
@@ -229,6 +234,9 @@ impl Meta {
         if changed.routers {
             items.push(MetaItem::Routers(self.routers().to_vec()));
         }
+        if changed.topic_defaults {
+            items.push(MetaItem::TopicDefaults(self.topic_defaults));
+        }
         items.extend(changed.policy.into_iter().map(MetaItem::Policy));
         let outcome = result.unwrap_or_else(|why| Outcome::Refused { why });
         Applied { outcome, items }
@@ -240,6 +248,7 @@ impl Meta {
             BeginTerm { tag } => self.begin_term(*tag),
             RaiseLevel(level) => self.raise_level(level),
             ChangePolicy(changes) => self.change_policy(changes),
+            AlterTopicDefaults(change) => self.alter_topic_defaults(change),
             RecordJournals { ends } => self.record_journals(ends),
             KeepOrphan { segment, node } => self.keep_orphan(*segment, *node),
             RecordShortened {

@@ -274,6 +274,9 @@ impl Meta {
         if !self.routers().is_empty() {
             first.push(MetaItem::Routers(self.routers().to_vec()));
         }
+        if self.topic_defaults != Default::default() {
+            first.push(MetaItem::TopicDefaults(self.topic_defaults));
+        }
         let mut from = SegmentId(0);
         let segments = std::iter::from_fn(move || {
             let (&id, record) = self.segments.range(from..).next()?;

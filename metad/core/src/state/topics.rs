@@ -4,7 +4,7 @@ use super::records::{SegmentRecord, TopicRecord};
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
 use seam_wire::meta::BeginRight;
-use seam_wire::topic::{TopicConfig, validate_name};
+use seam_wire::topic::{AlterDefaults, TopicConfig, TopicOptions, validate_name};
 use seam_wire::{NodeId, RangeId, TopicId};
 use std::collections::BTreeSet;
 
@@ -12,6 +12,17 @@ use std::collections::BTreeSet;
 const MAX_TOPIC_GAP: u64 = 1 << 20;
 
 impl Meta {
+    /// Returns the cluster's defaults for new topics.
+    pub fn topic_defaults(&self) -> TopicOptions {
+        self.topic_defaults
+    }
+
+    pub(super) fn alter_topic_defaults(&mut self, change: &AlterDefaults) -> CommandResult {
+        self.topic_defaults = change.applied_to(self.topic_defaults);
+        self.changed.topic_defaults = true;
+        Ok(Outcome::Done)
+    }
+
     /// Returns the current settings of the range's topic. Refuses if the range is unknown or the
     /// topic is deleted.
     pub(crate) fn live_config(&self, id: RangeId) -> Result<&TopicConfig, Refusal> {

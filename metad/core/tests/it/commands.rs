@@ -589,6 +589,7 @@ fn all_items_holds_nodes_topics_segments_and_the_ids_given_out() {
         MetaItem::Ids { .. }
         | MetaItem::History(_)
         | MetaItem::Routers(_)
+        | MetaItem::TopicDefaults(_)
         | MetaItem::Policy(_) => 3,
     });
     assert_eq!(kinds.collect::<Vec<_>>(), [0, 0, 0, 0, 0, 1, 2, 3]);

@@ -25,7 +25,7 @@ fn limited() -> Rig {
 
 fn create(rig: &mut Rig, tenant: &str, name: &str, ranges: u32) -> ReplyId {
     let (name, config) = (name.to_owned(), config_with(|it| it.ranges = ranges));
-    rig.admin_as(Some(tenant), AdminChange::CreateTopic { name, config })
+    rig.admin_as(Some(tenant), AdminChange::create_topic(name, config))
 }
 
 fn is_over_quota(answer: Answer) -> bool {

@@ -263,7 +263,10 @@ impl Watcher {
                 MetaItem::Topic(t) => (1, t.id.0),
                 MetaItem::Floor { range, .. } => (5, range.0),
                 MetaItem::Segment(s) => (2, s.spec.id.0),
-                MetaItem::History(_) | MetaItem::Routers(_) | MetaItem::Policy(_) => continue,
+                MetaItem::History(_)
+                | MetaItem::Routers(_)
+                | MetaItem::Policy(_)
+                | MetaItem::TopicDefaults(_) => continue,
                 MetaItem::Ids { .. } => unreachable!("only in a snapshot"),
             };
             match &item {

@@ -152,7 +152,7 @@ impl Rig {
     /// Requests a topic, commits all proposals, and returns the answer. Does not wait for heads.
     pub fn create(&mut self, name: &str, config: TopicConfig) -> Answer {
         let name = name.to_owned();
-        self.call(AdminChange::CreateTopic { name, config })
+        self.call(AdminChange::create_topic(name, config))
     }
 
     /// Sends an admin request, commits all proposals, and returns the answer.

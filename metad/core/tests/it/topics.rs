@@ -24,7 +24,7 @@ pub fn delete_before(offset: u64) -> AdminChange {
 
 #[test]
 fn the_planner_accepts_each_kind_of_change() {
-    let create = |name, config| AdminChange::CreateTopic { name, config };
+    let create = |name: String, config: TopicConfig| AdminChange::create_topic(name, config);
     let changes = [
         create("n".repeat(249), TopicConfig::default()),
         create("u".into(), config_with(|it| it.max_record_bytes = 9)),

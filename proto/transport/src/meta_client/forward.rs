@@ -6,7 +6,7 @@
 use super::{MetaClient, MetaError, traced};
 use seam_grpc::AdminMessage;
 use seam_wire::access::{Principal, Role};
-use seam_wire::admin::{AdminChange, AdminRequest};
+use seam_wire::admin::AdminRequest;
 use seam_wire::codec;
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,8 +56,10 @@ impl MetaClient {
 
     /// Like [`Self::admin`] and [`Self::create_topic`], but returns the answer encoded.
     pub async fn admin_encoded(&self, request: AdminRequest) -> Result<AdminMessage, MetaError> {
-        if let AdminRequest::Change(AdminChange::CreateTopic { name, config }) = &request {
-            let topic = self.create_topic(name, config.clone()).await?;
+        if let AdminRequest::Change(change) = &request
+            && let Some((name, new)) = change.new_topic()
+        {
+            let topic = self.create_topic(name, new).await?;
             return Ok(AdminMessage::pack(&topic));
         }
         self.send_admin(request, &mut false).await

@@ -41,7 +41,7 @@ use seam_wire::admin::{AdminRequest, TopicInfo};
 use seam_wire::identity::Admission;
 use seam_wire::message::{Body, Form};
 use seam_wire::report::Report;
-use seam_wire::topic::TopicConfig;
+use seam_wire::topic::NewTopic;
 use seam_wire::{Incarnation, NodeId, RangeId, TraceContext};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -255,21 +255,21 @@ impl MetaClient {
     }
 
     /// Creates a topic. Also succeeds if the answer to an attempt was lost and the topic now exists
-    /// with this `config`.
+    /// with these settings.
     pub async fn create_topic(
         &self,
         name: &str,
-        config: TopicConfig,
+        settings: impl Into<NewTopic>,
     ) -> Result<TopicInfo, MetaError> {
-        let mut unsure = false;
+        let (new, mut unsure) = (settings.into(), false);
         let create = CreateTopic {
             name: name.to_owned(),
-            config: config.clone(),
+            topic: new.clone(),
         };
         match self.send_admin(create.into(), &mut unsure).await {
             Err(MetaError::Refused(status)) if unsure && status.code() == Code::AlreadyExists => {
                 let topic = self.admin(DescribeTopic { name: name.into() }).await?;
-                let same = (topic.config == config).then_some(topic);
+                let same = new.is_met_by(&topic.config).then_some(topic);
                 same.ok_or(MetaError::Refused(status))
             }
             answer => decode_answer::<CreateTopic>(answer),

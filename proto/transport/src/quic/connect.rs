@@ -64,7 +64,7 @@ impl ConnectError {
         if let ConnectError::Greeting { source, .. } = self {
             return matches!(
                 source,
-                GreetingError::OtherCluster(_) | GreetingError::Unnamed
+                GreetingError::OtherCluster(_) | GreetingError::Retired
             );
         }
         matches!(self, ConnectError::Handshake { source, .. } if refuses_our_cluster(source))

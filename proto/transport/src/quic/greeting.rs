@@ -132,6 +132,10 @@ impl Greeter {
         }
     }
 
+    pub fn cluster(&self) -> &KnownCluster {
+        &self.cluster
+    }
+
     /// Runs `serving` unless the client names another cluster. If this process learns its own
     /// cluster only later, it closes the connection then, so that the client greets again.
     ///

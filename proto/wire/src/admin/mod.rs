@@ -11,7 +11,7 @@ pub use status::{NodeStatus, SegmentStatus};
 
 use crate::health::{CheckFor, CopyHealth, NodeCopies, SegmentCopies};
 use crate::roll::RollRecord;
-use crate::topic::{AlterTopic, TopicConfig};
+use crate::topic::{AlterTopic, NewTopic, TopicConfig};
 use crate::{NodeId, Offset, SegmentId, TopicId, TraceContext};
 use serde::{Deserialize, Serialize};
 
@@ -62,13 +62,21 @@ pub enum AdminRequest {
     CheckHost(String),
     /// A node asks which objects in the bucket are garbage.
     FindGarbage(crate::bucket::GarbageQuestion),
+    /// Asks for the cluster's defaults for new topics. It needs no rule.
+    TopicDefaults,
 }
 
 /// An operator's request that changes the cluster's state. `name` is the name of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AdminChange {
-    /// Creates the topic. Refused if the name is taken.
-    CreateTopic { name: String, config: TopicConfig },
+    /// Creates the topic. Refused if the name is taken. The other fields are those of
+    /// [`NewTopic`]; release 0.3 has no defaults, and ignores `options`.
+    CreateTopic {
+        name: String,
+        config: TopicConfig,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        options: Option<Box<crate::topic::TopicOptions>>,
+    },
     /// Changes the topic's settings. The answer shows the new ones.
     AlterTopic { name: String, patch: AlterTopic },
     /// Deletes the topic with all its records. With an `id` it spares a later topic of that name.
@@ -138,6 +146,34 @@ pub enum AdminChange {
     /// Lets a cluster that was founded again write to its bucket. Without `force` it is refused if
     /// the old cluster has written a backup since, or if the bucket lacks the cluster's backups.
     AdoptBucket { force: bool },
+    /// Changes the defaults for new topics. It needs format level 5.
+    AlterTopicDefaults(crate::topic::AlterDefaults),
+}
+
+impl AdminChange {
+    /// Returns the request that creates the topic `name`.
+    pub fn create_topic(name: impl Into<String>, topic: impl Into<NewTopic>) -> Self {
+        let NewTopic { config, options } = topic.into();
+        AdminChange::CreateTopic {
+            name: name.into(),
+            config,
+            options: options.map(Box::new),
+        }
+    }
+
+    /// Returns the name and the settings of the topic that this request creates, if it does.
+    pub fn new_topic(&self) -> Option<(&str, NewTopic)> {
+        let AdminChange::CreateTopic {
+            name,
+            config,
+            options,
+        } = self
+        else {
+            return None;
+        };
+        let (config, options) = (config.clone(), options.as_deref().copied());
+        Some((name, NewTopic { config, options }))
+    }
 }
 
 impl From<AdminChange> for AdminRequest {

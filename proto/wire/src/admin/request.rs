@@ -16,7 +16,7 @@ use crate::policy::{
     AccessInfo, AccessRequest, PolicyChange, PolicyChanged, Quota, RouterReport, Rule, RuleFilter,
 };
 use crate::routers::{CheckIn, CheckedIn, RouterRegistration, RouterView};
-use crate::topic::{self, TopicConfig};
+use crate::topic;
 use crate::{NodeId, Offset, SegmentId, TopicId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -60,8 +60,11 @@ requests! {
     DescribeHeads { name: String } -> TopicInfo = Self::DescribeHeads(name);
     SummarizeTopics -> Vec<TopicSummary> = Self::SummarizeTopics;
     DescribeRecent { span: RangeSpan } -> RecentSegments = Self::DescribeRecent(span);
-    CreateTopic { name: String, config: TopicConfig } -> TopicInfo
-        = Self::Change(AdminChange::CreateTopic { name, config });
+    CreateTopic { name: String, topic: topic::NewTopic } -> TopicInfo
+        = Self::Change(AdminChange::create_topic(name, topic));
+    TopicDefaults -> topic::TopicOptions = Self::TopicDefaults;
+    AlterTopicDefaults { change: topic::AlterDefaults } -> topic::TopicOptions
+        = Self::Change(AdminChange::AlterTopicDefaults(change));
     AlterTopic { name: String, patch: topic::AlterTopic } -> TopicInfo
         = Self::Change(AdminChange::AlterTopic { name, patch });
     AlterKafkaSettings { name: String, edits: topic::kafka::KafkaEdits } -> TopicInfo

@@ -5,14 +5,16 @@
 //! the newest format level. Stored settings that lack the row get its default, so the default must
 //! mean what such topics did before. `docs/internals/formats.md` lists the other steps.
 
+mod defaults;
 pub mod kafka;
 mod setting;
 
 pub use crate::choice::UnknownWord;
+pub use defaults::{AlterDefaults, NewTopic};
 pub use setting::{ANY, SettingUnit, TopicSetting};
 
 use crate::Quorum;
-use crate::batch::MAX_RECORD_BYTES;
+use crate::batch::{MAX_BATCH_BYTES, MAX_RECORD_BYTES};
 use crate::choice::Choice;
 use crate::codec::{LEVEL_OF_0_2, LEVEL_OF_0_3};
 use crate::units::FOREVER_MS;
@@ -77,7 +79,7 @@ topic_settings! {
         /// tenth of that time, plus some seconds. Only time during which metad has a leader counts.
         retention_ms: u64 = 0, "retention-age", Millis, ANY;
         /// The largest record that routers accept, with its key and headers. For a Kafka client
-        /// it limits the whole batch, after compression. A router's limits for batches apply too.
+        /// it limits the whole batch, after compression. A new value may be at most 8MiB.
         max_record_bytes: u32 = MAX_RECORD_BYTES as u32,
             "max-record-bytes", Bytes, 1..=i32::MAX as u64, LEVEL_OF_0_2;
         /// Whether retention or compaction removes old records, or both.
@@ -256,6 +258,10 @@ pub enum TopicConfigError {
     QuorumOfOne(u8),
     #[error("expire-after needs a topic with one range and no retention-age; leave it out")]
     CannotExpire,
+    #[error("{0:.100} can have no default; give it when you create a topic")]
+    NoDefault(String),
+    #[error("routers refuse a batch above 8 MiB, so a topic's limit for records cannot be higher")]
+    RecordTooLarge,
 }
 
 impl TopicConfig {
@@ -319,6 +325,17 @@ impl TopicConfig {
             return Err(TopicConfigError::CannotExpire);
         }
         Ok(())
+    }
+
+    /// Like [`Self::validate`], and also refuses a limit that routers would not keep, unless `old`
+    /// has it too. Earlier releases have stored such limits.
+    #[doc(hidden)]
+    pub fn validate_change(&self, old: &TopicConfig) -> Result<(), TopicConfigError> {
+        let limit = self.max_record_bytes;
+        if limit != old.max_record_bytes && limit as usize > MAX_BATCH_BYTES {
+            return Err(TopicConfigError::RecordTooLarge);
+        }
+        self.validate()
     }
 }
 

@@ -88,6 +88,15 @@ impl TopicSetting {
 }
 
 impl TopicConfig {
+    /// Returns a copy with only the settings that have an effect.
+    #[doc(hidden)]
+    pub fn without_kafka(&self) -> TopicConfig {
+        TopicConfig {
+            kafka: Default::default(),
+            ..*self
+        }
+    }
+
     /// Returns a setting whose value needs a higher format level than `level`, if there is one.
     #[doc(hidden)]
     pub fn setting_above(&self, level: u32) -> Option<&'static TopicSetting> {
@@ -96,12 +105,13 @@ impl TopicConfig {
     }
 }
 
-/// Declares [`TopicConfig`], [`super::AlterTopic`] and their `SETTINGS` from one table. A row is a
-/// doc comment followed by `name: type = default, flag, unit, bounds;`. The row of an added setting
-/// ends with its format level.
+/// Declares [`TopicConfig`], [`super::TopicOptions`], [`super::AlterTopic`] and their `SETTINGS`
+/// from one table. A row is a doc comment followed by `name: type = default, flag, unit, bounds;`.
+/// The row of an added setting ends with its format level.
 macro_rules! topic_settings {
     (fixed { $($fixed:tt)* } alterable { $($alterable:tt)* }) => {
         topic_settings!(@config $($fixed)* $($alterable)*);
+        topic_settings!(@options $($fixed)* $($alterable)*);
         topic_settings!(@alter $($alterable)*);
     };
     (@level) => { 0 };
@@ -111,7 +121,7 @@ macro_rules! topic_settings {
         $name:ident: $type:ty = $default:expr, $flag:literal, $unit:expr, $bounds:expr
         $(, $level:expr)?;
     )*) => {
-        /// The settings of a topic. `Default` is what `seam topic create` gives without flags.
+        /// All settings of a topic. `Default` has the built-in values, and not the cluster's.
         #[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize)]
         #[serde(deny_unknown_fields, default)]
         pub struct TopicConfig {
@@ -173,6 +183,44 @@ macro_rules! topic_settings {
             }
         }
     };
+    (@options $($(#[$doc:meta])+ $name:ident: $type:ty = $($rest:expr),+;)*) => {
+        /// Some settings for a new topic. `None` leaves a setting to the cluster's default, and
+        /// without one to the built-in value.
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[serde(default)]
+        pub struct TopicOptions {
+            $(
+                $(#[$doc])+
+                #[serde(skip_serializing_if = "Option::is_none")]
+                pub $name: Option<$type>,
+            )*
+        }
+
+        impl TopicOptions {
+            /// Returns the names of the fields that are `Some`.
+            #[doc(hidden)]
+            pub fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
+                [$(self.$name.and(Some(stringify!($name)))),*].into_iter().flatten()
+            }
+
+            /// Returns `config` with these settings, without validating it.
+            #[doc(hidden)]
+            pub fn applied_to(&self, config: &TopicConfig) -> TopicConfig {
+                TopicConfig { $($name: self.$name.unwrap_or(config.$name),)* ..config.clone() }
+            }
+
+            /// Fills each `None` from `other`, except for the fields that `is_skipped` by name.
+            pub(super) fn or(self, other: Self, is_skipped: impl Fn(&str) -> bool) -> Self {
+                $(let $name = other.$name.filter(|_| !is_skipped(stringify!($name)));)*
+                Self { $($name: self.$name.or($name)),* }
+            }
+
+            /// Returns options that name each setting of `config`.
+            pub(super) fn all_of(config: &TopicConfig) -> Self {
+                Self { $($name: Some(config.$name)),* }
+            }
+        }
+    };
     (@alter $($(#[$doc:meta])+ $name:ident: $type:ty = $($rest:expr),+;)*) => {
         /// Changes to a topic's settings; `None` keeps the value. Retention, compaction, the
         /// record size and the replica count apply at once, the others from the next prepared
@@ -180,6 +228,12 @@ macro_rules! topic_settings {
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
         pub struct AlterTopic {
             $($(#[$doc])+ pub $name: Option<$type>,)*
+        }
+
+        impl From<AlterTopic> for TopicOptions {
+            fn from(changes: AlterTopic) -> Self {
+                Self { $($name: changes.$name,)* ..Self::default() }
+            }
         }
 
         impl AlterTopic {

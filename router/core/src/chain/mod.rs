@@ -48,6 +48,8 @@ pub struct Chains {
     next_page: Option<RangeId>,
     /// metad's leader heard no node when it wrote the latest page.
     hears_no_node: bool,
+    /// The cluster's defaults for new topics.
+    pub topic_defaults: seam_wire::topic::TopicOptions,
     /// All topics, deleted ones included.
     topics: BTreeMap<TopicId, TopicView>,
     /// The ids of the topics that are not deleted.
@@ -107,6 +109,7 @@ impl Chains {
                 MetaItem::History(_) => {}
                 MetaItem::Routers(routers) => changes.routers = Some(routers),
                 MetaItem::Policy(_) => {}
+                MetaItem::TopicDefaults(defaults) => self.topic_defaults = defaults,
                 MetaItem::Ids { next_segment } => {
                     self.next_segment = self.next_segment.max(next_segment)
                 }

@@ -6,7 +6,7 @@
 use super::context::Context;
 use super::offsets_topic::OFFSETS_TOPIC;
 use super::rights::authorized_operations;
-use crate::config::default_topic;
+use super::topics::new_topic;
 use crate::refusal::require;
 use futures::future::join_all;
 use kafka_core::leaders::Brokers;
@@ -169,7 +169,7 @@ async fn find(
 async fn create(cx: &Context, name: &str, by: Instant) -> Result<TopicView, ResponseError> {
     let session = &cx.session;
     require(session, Operation::Create, Resource::Topic(name)).map_err(|refusal| refusal.0)?;
-    let mut config = default_topic(&cx.config);
+    let mut config = new_topic(cx);
     if name == OFFSETS_TOPIC {
         config.ranges = 1;
     }

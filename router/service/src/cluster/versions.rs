@@ -116,7 +116,10 @@ fn changes_topic(item: &MetaItem) -> bool {
     if let MetaItem::Segment(view) = item {
         return view.spec.prior.is_none() && matches!(view.state, SegmentState::Open { .. });
     }
-    matches!(item, MetaItem::Topic(_) | MetaItem::Floor { .. })
+    matches!(
+        item,
+        MetaItem::Topic(_) | MetaItem::TopicDefaults(_) | MetaItem::Floor { .. }
+    )
 }
 
 #[cfg(test)]

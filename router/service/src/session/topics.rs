@@ -12,8 +12,8 @@ use seam_wire::admin::TopicInfo;
 use seam_wire::admin::request::{self, Request};
 use seam_wire::meta::TopicView;
 use seam_wire::policy::Operation;
-use seam_wire::topic::TopicConfig;
 use seam_wire::topic::kafka::KafkaEdits;
+use seam_wire::topic::{AlterDefaults, NewTopic, TopicConfig, TopicOptions};
 use seam_wire::{ErrorCode, Offset, RangeId, TopicId, WireError};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -38,7 +38,27 @@ impl Session {
         self.cluster.metadata.read().node_count()
     }
 
-    /// Creates a topic, and waits until each range has a segment.
+    /// Returns the cluster's defaults for new topics.
+    pub fn topic_defaults(&self) -> TopicOptions {
+        self.cluster.metadata.read().topic_defaults
+    }
+
+    /// Changes the cluster's defaults for new topics.
+    pub fn alter_topic_defaults(
+        &self,
+        change: AlterDefaults,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<(), WireError>> {
+        Box::pin(async move {
+            let (by, own) = (Instant::now() + limit, change.clone());
+            let request = request::AlterTopicDefaults { change };
+            self.call_metad(request, limit).await?;
+            let is_shown = |it: &Chains| own.applied_to(it.topic_defaults) == it.topic_defaults;
+            self.until_shown_by_all(by, is_shown).await
+        })
+    }
+
+    /// Creates a topic for a Kafka client, and waits until each range has a segment.
     pub fn create_topic<'a>(
         &'a self,
         name: &'a str,
@@ -47,8 +67,9 @@ impl Session {
     ) -> BoxFuture<'a, Result<TopicId, WireError>> {
         Box::pin(async move {
             let (name, by) = (name.to_owned(), Instant::now() + limit);
+            let topic = NewTopic::of_kafka(config);
             let topic = self
-                .call_metad(request::CreateTopic { name, config }, limit)
+                .call_metad(request::CreateTopic { name, topic }, limit)
                 .await?;
             self.until_shown_by_all(by, |chains| is_open(chains, &topic))
                 .await?;

@@ -51,7 +51,13 @@ pub async fn ensure(own: &Session, index: u32) -> Result<RangeId, WireError> {
     };
     let name = LOG_TOPIC.to_owned();
     if let Err(error) = own
-        .call_metad(CreateTopic { name, config }, STEP_LIMIT)
+        .call_metad(
+            CreateTopic {
+                name,
+                topic: config.into(),
+            },
+            STEP_LIMIT,
+        )
         .await
         && error.code != ErrorCode::AlreadyExists
     {

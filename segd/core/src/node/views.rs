@@ -31,7 +31,7 @@ impl Node {
                     metadata.deleted_topics.insert(topic.id);
                 }
                 MetaItem::Topic(_) | MetaItem::History(_) | MetaItem::Routers(_) => {}
-                MetaItem::Floor { .. } | MetaItem::Policy(_) => {}
+                MetaItem::Floor { .. } | MetaItem::Policy(_) | MetaItem::TopicDefaults(_) => {}
                 MetaItem::Node(node) => {
                     let was_stale = !metadata.is_current(self.id, self.incarnation);
                     metadata.incarnations.insert(node.id, node.incarnation);

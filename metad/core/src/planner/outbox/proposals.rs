@@ -51,6 +51,7 @@ pub(in crate::planner) enum Subject {
     AdvanceUptime,
     RaiseLevel,
     ChangePolicy,
+    TopicDefaults,
     /// The confirmation that this node has deleted its replica of this segment.
     ConfirmReclaimed(SegmentId, NodeId),
     RequestRoll(SegmentId),
@@ -91,6 +92,7 @@ impl Subject {
             AcceptHoles(_) => Subject::AcceptHoles,
             Depart { node, .. } => Subject::Depart(*node),
             AdvanceUptime { .. } => Subject::AdvanceUptime,
+            AlterTopicDefaults(_) => Subject::TopicDefaults,
             RaiseLevel(_) => Subject::RaiseLevel,
             ChangePolicy(_) => Subject::ChangePolicy,
             ConfirmReclaimed { segment, node } => Subject::ConfirmReclaimed(*segment, *node),
@@ -320,6 +322,7 @@ fn success_answer(cx: Context<'_>, command: &Command, outcome: &Outcome) -> Answ
         }
         (
             Command::DeleteTopic { .. }
+            | Command::AlterTopicDefaults(_)
             | Command::AcknowledgeLosses
             | Command::AcceptHoles(_)
             | Command::RegisterRouter(_)

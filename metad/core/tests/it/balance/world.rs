@@ -146,6 +146,7 @@ impl World {
         self.numbers += 1;
         let name = format!("t{}", self.numbers);
         self.admin(AdminChange::CreateTopic {
+            options: None,
             name: name.clone(),
             config,
         });

@@ -7,6 +7,7 @@ use crate::fetch::{Fetch, Fetched, Wanted};
 use crate::gauges::{AckReport, AckSecond, GaugeUnit, HeadGauge, RangeSpan};
 use crate::identity::{ClusterId, Hello};
 use crate::ids::{Epoch, NodeId, Offset, ProducerId, RangeId, SegmentId, TopicId};
+use crate::meta::BeginRight;
 use crate::msg::{
     Decision, FromRouter, FromSegd, Peer, ReplicaTail, RollPace, SealEntry, TailFrom, ToRouter,
     ToSegd,
@@ -112,6 +113,7 @@ enums! {
         19 RecoveryData { epoch, base, next, table, start },
         20 Testified { epoch, tail },
     }
+    BeginRight { 0 Root, 1 Primary, 2 Recovery(it), 3 Loss(it) }
     TailFrom { 0 Earliest, 1 Latest, 2 Offset(it) }
     ErrorCode {
         0 UnknownTopic, 1 UnknownRange, 2 TopicDeleted, 3 UnknownSegment, 4 NotPrimary,

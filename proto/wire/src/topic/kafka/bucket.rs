@@ -78,3 +78,8 @@ pub fn check(edits: &KafkaEdits, old: &TopicConfig, new: &TopicConfig) -> Result
     }
     Ok(())
 }
+
+/// Returns whether a Kafka client has said if the topic uses the bucket.
+pub fn decides_bucket(config: &TopicConfig) -> bool {
+    config.kafka.get(ENABLE).is_some() || config.kafka.get(NO_COPIES).is_some_and(is_true)
+}

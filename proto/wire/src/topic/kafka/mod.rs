@@ -4,14 +4,17 @@
 //! the topic's own settings have an effect, and a stored value goes once they contradict it.
 
 mod bucket;
+mod defaults;
 mod stored;
 mod unused;
 mod value;
 
+pub(super) use bucket::decides_bucket;
+pub use defaults::{broker_rows, has_default, new_topic};
 pub use stored::{KafkaEdits, KafkaSettings};
 pub use value::{ValueType, words};
 
-use super::{AlterTopic, TopicConfig};
+use super::{AlterTopic, TopicConfig, TopicOptions};
 use crate::batch::MAX_BATCH_BYTES;
 use crate::units::FOREVER_MS;
 use unused::{COMPRESSION, UNUSED};
@@ -34,15 +37,6 @@ const TOMBSTONES: &str = "delete.retention.ms";
 const UNLIMITED: &str = "9223372036854775807";
 /// The most bytes in all values that one topic stores.
 const MAX_VALUE_BYTES: usize = 4 << 10;
-
-/// Returns the default settings with this many replicas, and a majority as the ack quorum.
-pub fn with_replicas(replicas: u8) -> TopicConfig {
-    TopicConfig {
-        replicas,
-        ack_quorum: replicas / 2 + 1,
-        ..TopicConfig::default()
-    }
-}
 
 /// Returns the keys that every topic shows. Each has the broker's key for its default, which is
 /// empty if Kafka has none, its type, and the value in effect.
@@ -114,9 +108,10 @@ fn keeps_history(config: &TopicConfig) -> bool {
     config.min_compaction_lag_ms == FOREVER_MS && config.kafka.get(MIN_LAG).is_none()
 }
 
-/// Returns the settings that the topic would have if a Kafka client reset all keys.
-pub fn defaults_of(config: &TopicConfig) -> TopicConfig {
-    let mut defaults = with_replicas(config.replicas);
+/// Returns the settings that the topic would have if a Kafka client reset all keys. `cluster` has
+/// the cluster's defaults.
+pub fn defaults_of(config: &TopicConfig, cluster: TopicOptions) -> TopicConfig {
+    let mut defaults = new_topic(cluster, config.replicas);
     if keeps_history(config) {
         defaults.min_compaction_lag_ms = FOREVER_MS;
     }
@@ -129,8 +124,8 @@ impl KafkaEdits {
     ///
     /// # Errors
     /// Says which key or value is wrong. An unknown key may be reset, as in Kafka.
-    pub fn patch(&self, replicas: u8) -> Result<AlterTopic, String> {
-        let (mut patch, defaults) = (AlterTopic::default(), rows(&with_replicas(replicas)));
+    fn patch(&self, replicas: u8, cluster: TopicOptions) -> Result<AlterTopic, String> {
+        let (mut patch, defaults) = (AlterTopic::default(), rows(&new_topic(cluster, replicas)));
         for (key, value) in &self.0 {
             let default = defaults.iter().find(|row| row.0 == key).map(|row| &row.3);
             if let Some(value) = value.as_ref().or(default) {
@@ -141,12 +136,16 @@ impl KafkaEdits {
         Ok(patch)
     }
 
-    /// Returns `config` with these edits in effect and stored.
+    /// Returns `config` with these edits in effect and stored. A reset takes the `cluster`'s default.
     ///
     /// # Errors
     /// Says which key or value is wrong, or which bound the result breaks.
-    pub fn applied_to(&self, config: &TopicConfig) -> Result<TopicConfig, String> {
-        let mut new = self.patch(config.replicas)?.applied_to(config);
+    pub fn applied_to(
+        &self,
+        config: &TopicConfig,
+        cluster: TopicOptions,
+    ) -> Result<TopicConfig, String> {
+        let mut new = self.patch(config.replicas, cluster)?.applied_to(config);
         if self.0.get(MIN_LAG) == Some(&None) && keeps_history(config) {
             new.min_compaction_lag_ms = FOREVER_MS;
         }
@@ -159,7 +158,8 @@ impl KafkaEdits {
             };
         }
         new.kafka = KafkaSettings::new(values);
-        new.validate().map_err(|why| why.to_string())?;
+        new.validate_change(config).map_err(|why| why.to_string())?;
+        unused::refuse_limits(config, &new)?;
         bucket::check(self, config, &new)?;
         reconcile(new)
     }

@@ -7,11 +7,12 @@ use crate::topic::BucketMode;
 
 fn edited(config: &TopicConfig, edits: &[(&str, Option<&str>)]) -> Result<TopicConfig, String> {
     let edits = edits.iter().map(|it| (it.0.into(), it.1.map(Into::into)));
-    KafkaEdits(edits.collect()).applied_to(config)
+    KafkaEdits(edits.collect()).applied_to(config, Default::default())
 }
 
 fn with(key: &str, value: &str) -> Result<TopicConfig, String> {
-    KafkaEdits([(key.into(), Some(value.into()))].into()).applied_to(&TopicConfig::default())
+    KafkaEdits([(key.into(), Some(value.into()))].into())
+        .applied_to(&TopicConfig::default(), Default::default())
 }
 
 #[test]
@@ -67,7 +68,7 @@ fn a_reset_alone_never_switches_the_bucket_off() {
     };
     let reset = edited(&of_operator, &[(ENABLE, None), (LOCAL_AGE, None)]);
     assert_eq!(reset.as_ref(), Ok(&of_operator));
-    assert_eq!(defaults_of(&of_operator), of_operator);
+    assert_eq!(defaults_of(&of_operator, Default::default()), of_operator);
 
     let on = with(ENABLE, "true").expect("valid");
     let why = edited(&on, &[(ENABLE, None)]).expect_err("refused");
@@ -128,4 +129,20 @@ fn the_decoder_takes_all_keys_and_refuses_a_flood() {
         codec::load::<KafkaEdits>(&codec::store(&edits)).is_ok()
     };
     assert!(decodes(keys().len()) && !decodes(129));
+}
+
+#[test]
+fn a_limit_that_nobody_would_keep_is_refused_unless_the_topic_has_it_already() {
+    for (key, value, remedy) in [
+        ("max.message.bytes", "20971520", "8 MiB"),
+        ("local.retention.bytes", "1000", "local.retention.ms"),
+        ("max.decompressed.message.bytes", "1000", "routers"),
+    ] {
+        let edits = KafkaEdits([(key.into(), Some(value.into()))].into());
+        let (mut old, none) = (TopicConfig::default(), TopicOptions::default());
+        assert!(edits.applied_to(&old, none).expect_err(key).contains(remedy));
+        old = edits.patch(3, none).expect(key).applied_to(&old);
+        old.kafka = KafkaSettings::new([(key.into(), value.into())].into());
+        assert_eq!(edits.applied_to(&old, none).as_ref(), Ok(&old));
+    }
 }

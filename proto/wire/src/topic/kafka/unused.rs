@@ -2,6 +2,7 @@
 
 use super::bucket::{MAY_DISABLE, NO_COPIES};
 use super::value::ValueType::{self, Boolean, Int, List, Long, Text};
+use crate::topic::TopicConfig;
 
 pub const COMPRESSION: &str = "compression.type";
 
@@ -45,6 +46,33 @@ pub const UNUSED: &[(&str, ValueType, &str)] = &[
     ("segment.jitter.ms", Long, BROKERS),
     ("unclean.leader.election.enable", Boolean, NO_LOSS),
 ];
+
+/// The listed keys that limit a size, with the remedy and the values that set no limit.
+const LIMITS: [(&str, &str, &[&str]); 2] = [
+    (
+        "local.retention.bytes",
+        "set local.retention.ms",
+        &["-1", "-2"],
+    ),
+    (
+        "max.decompressed.message.bytes",
+        "set limits.max_uncompressed_bytes of the routers",
+        &["2147483639", "2147483647"],
+    ),
+];
+
+/// Refuses a limit that `new` has and `old` lacks, because its client would rely on it.
+pub fn refuse_limits(old: &TopicConfig, new: &TopicConfig) -> Result<(), String> {
+    for (key, remedy, unlimited) in LIMITS {
+        let limit = new.kafka.get(key).filter(|it| !unlimited.contains(it));
+        if limit.is_some() && limit != old.kafka.get(key) {
+            return Err(format!(
+                "{key} would have no effect: leave it out, and {remedy}"
+            ));
+        }
+    }
+    Ok(())
+}
 
 /// Returns the type of `key` and why it has no effect, if it is listed.
 pub fn find(key: &str) -> Option<(ValueType, &'static str)> {

@@ -1,9 +1,10 @@
 //! Answers `IncrementalAlterConfigs`, and `AlterConfigs`, which also resets each key that it does
-//! not name. All edits of one topic apply together, or none does.
+//! not name. All edits of one resource apply together, or none does. The broker without a name
+//! stands for the cluster's defaults for new topics.
 
 use super::{
     BROKER_RESOURCE, DEFAULT_TIMEOUT_MS, Deadline, Named, Refusal, TOPIC_RESOURCE, TOPICS_AT_ONCE,
-    distinct, find, require, status,
+    distinct, find, new_topic, require, status,
 };
 use crate::requests::context::Context;
 use futures::future::join_all;
@@ -17,7 +18,6 @@ use kafka_protocol::messages::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse, alter_configs_response,
 };
-use router_service::Session;
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;
 use std::collections::BTreeMap;
@@ -68,7 +68,7 @@ async fn alter_all(
         consume_budget().await;
         let calls = Vec::from_iter(
             some.iter()
-                .map(|it| alter(&cx.session, it, only_checks, replaces, by)),
+                .map(|it| alter(cx, it, only_checks, replaces, by)),
         );
         let outcomes = join_all(calls).await;
         for (Named { item, .. }, outcome) in some.iter().zip(outcomes) {
@@ -83,26 +83,39 @@ async fn alter_all(
 }
 
 async fn alter(
-    session: &Session,
+    cx: &Context,
     resource: &Named<AlterConfigsResource>,
     only_checks: bool,
     replaces: bool,
     by: Deadline,
 ) -> Result<(), Refusal> {
-    let resource = resource.once()?;
-    let edits = edits(&resource.configs)?;
-    // No client has set a broker's key. Kafka's tool for reassignments resets some all the same.
+    let (session, resource) = (&cx.session, resource.once()?);
+    let (edits, cluster) = (edits(&resource.configs)?, session.topic_defaults());
+    let invalid = |why: String| Refusal::new(InvalidConfig, why);
+    if resource.resource_type == BROKER_RESOURCE && resource.resource_name.is_empty() {
+        require(session, Operation::AlterConfigs, Resource::Cluster)?;
+        let now = configs::of_cluster(&new_topic(cx), cluster);
+        let edits = configs::resolve(&now, &edits, replaces).map_err(invalid)?;
+        let change = edits.as_defaults().map_err(invalid)?;
+        if only_checks || change == Default::default() {
+            return Ok(());
+        }
+        let altered = session.alter_topic_defaults(change, by.left()).await;
+        return altered.map_err(|it| Refusal::of(it, InvalidConfig));
+    }
+    // No client has set one broker's key. Kafka's tool for reassignments resets some all the same.
     if resource.resource_type == BROKER_RESOURCE && edits.iter().all(|it| it.1 == Edit::Reset) {
         return require(session, Operation::AlterConfigs, Resource::Cluster);
     }
     if resource.resource_type != TOPIC_RESOURCE {
-        let why = "clients can change only topics; a broker's settings are in router.toml";
+        let why = "clients can change only topics, and with --entity-default the defaults for new \
+                   ones; a broker's own settings are in router.toml";
         return Err(Refusal::new(InvalidRequest, why));
     }
     let topic = find(session, Operation::AlterConfigs, &resource.resource_name)?;
-    let invalid = |why: String| Refusal::new(InvalidConfig, why);
-    let edits = configs::resolve(&topic.config, &edits, replaces).map_err(invalid)?;
-    edits.applied_to(&topic.config).map_err(invalid)?;
+    let now = configs::of_topic(&topic.config, cluster);
+    let edits = configs::resolve(&now, &edits, replaces).map_err(invalid)?;
+    edits.applied_to(&topic.config, cluster).map_err(invalid)?;
     if only_checks || edits.0.is_empty() {
         return Ok(());
     }

@@ -1,7 +1,6 @@
 //! Answers `CreateTopics`. metad places the replicas, so an assignment gives only their number.
 
-use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, require, status};
-use crate::config::default_topic;
+use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, new_topic, require, status};
 use crate::requests::context::Context;
 use futures::future::join_all;
 use kafka_core::configs::{self, Edit};
@@ -16,8 +15,9 @@ use kafka_protocol::messages::create_topics_response::{
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use seam_wire::access::Resource;
 use seam_wire::policy::Operation;
-use seam_wire::topic::kafka::with_replicas;
-use seam_wire::topic::{MAX_NAME_LEN, MAX_RANGES, TopicConfig, validate_user_name};
+use seam_wire::topic::{
+    MAX_NAME_LEN, MAX_RANGES, TopicConfig, TopicOptions, kafka, validate_user_name,
+};
 use tokio::task::coop::consume_budget;
 use uuid::Uuid;
 
@@ -37,7 +37,8 @@ pub async fn serve(cx: &Context, request: CreateTopicsRequest) -> CreateTopicsRe
     let why = "the request has too many topics; create this one in another";
     outcomes.extend(rest.iter().map(|_| Err(Refusal::new(InvalidRequest, why))));
     let results = topics.into_iter().zip(outcomes);
-    let results = results.map(|(topic, outcome)| describe(outcome).with_name(topic.item.name));
+    let cluster = cx.session.topic_defaults();
+    let results = results.map(|(topic, it)| describe(it, cluster).with_name(topic.item.name));
     CreateTopicsResponse::default().with_topics(results.collect())
 }
 
@@ -57,7 +58,12 @@ async fn create(
         return Err(Refusal::new(InvalidTopicException, why));
     }
     require(session, Operation::Create, Resource::Topic(name))?;
-    let config = settings(topic, &default_topic(&cx.config), session.node_count());
+    let config = settings(
+        topic,
+        &new_topic(cx),
+        session.topic_defaults(),
+        session.node_count(),
+    );
     // Programs that create their topics at each start expect this answer before any other.
     if (only_checks || config.is_err()) && session.topic_view(Operation::Create, name).is_ok() {
         return Err(Refusal::new(
@@ -78,6 +84,7 @@ async fn create(
 fn settings(
     topic: &CreatableTopic,
     default: &TopicConfig,
+    cluster: TopicOptions,
     nodes: usize,
 ) -> Result<TopicConfig, Refusal> {
     let (partitions, factor) = shape(topic)?;
@@ -101,7 +108,7 @@ fn settings(
     };
     let config = TopicConfig {
         ranges,
-        ..with_replicas(replicas)
+        ..kafka::new_topic(cluster, replicas)
     };
     let checked = config.validate();
     checked.map_err(|why| Refusal::new(InvalidReplicationFactor, why.to_string()))?;
@@ -111,7 +118,8 @@ fn settings(
         let missing = || Refusal::new(InvalidConfig, format!("{key:.100} needs a value"));
         edits.push((key, Edit::Set(entry.value.as_deref().ok_or_else(missing)?)));
     }
-    let edited = configs::resolve(&config, &edits, false).and_then(|it| it.applied_to(&config));
+    let edited = configs::resolve(&configs::of_topic(&config, cluster), &edits, false);
+    let edited = edited.and_then(|it| it.applied_to(&config, cluster));
     edited.map_err(|why| Refusal::new(InvalidConfig, why))
 }
 
@@ -136,7 +144,10 @@ fn shape(topic: &CreatableTopic) -> Result<(i32, i32), Refusal> {
     Ok((count, replicas as i32))
 }
 
-fn describe(outcome: Result<(Uuid, TopicConfig), Refusal>) -> CreatableTopicResult {
+fn describe(
+    outcome: Result<(Uuid, TopicConfig), Refusal>,
+    cluster: TopicOptions,
+) -> CreatableTopicResult {
     let (code, message) = status(&outcome);
     let result = CreatableTopicResult::default()
         .with_error_code(code)
@@ -144,12 +155,14 @@ fn describe(outcome: Result<(Uuid, TopicConfig), Refusal>) -> CreatableTopicResu
     let Ok((id, config)) = outcome else {
         return result;
     };
-    let entries = configs::of_topic(&config).into_iter().map(|entry| {
-        CreatableTopicConfigs::default()
-            .with_name(entry.key.into())
-            .with_value(Some(entry.value.into()))
-            .with_config_source(entry.source as i8)
-    });
+    let entries = configs::of_topic(&config, cluster)
+        .into_iter()
+        .map(|entry| {
+            CreatableTopicConfigs::default()
+                .with_name(entry.key.into())
+                .with_value(Some(entry.value.into()))
+                .with_config_source(entry.source as i8)
+        });
     result
         .with_topic_id(id)
         .with_num_partitions(config.ranges as i32)
@@ -167,7 +180,7 @@ mod tests {
             let topic = CreatableTopic::default()
                 .with_num_partitions(partitions)
                 .with_replication_factor(replicas);
-            let config = settings(&topic, &TopicConfig::default(), 5);
+            let config = settings(&topic, &TopicConfig::default(), TopicOptions::default(), 5);
             config
                 .map(|it| (it.ranges, it.replicas, it.ack_quorum))
                 .map_err(|refusal| refusal.0)

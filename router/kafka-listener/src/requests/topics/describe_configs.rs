@@ -1,7 +1,6 @@
 //! Answers `DescribeConfigs` for topics and for this broker, from the router's own metadata.
 
-use super::{BROKER_RESOURCE, Refusal, TOPIC_RESOURCE, distinct, find, require, status};
-use crate::config::default_topic;
+use super::{BROKER_RESOURCE, Refusal, TOPIC_RESOURCE, distinct, find, new_topic, require, status};
 use crate::requests::context::Context;
 use kafka_core::configs::{self, Entry, Source};
 use kafka_protocol::ResponseError::InvalidRequest;
@@ -45,16 +44,21 @@ pub async fn serve(cx: &Context, request: DescribeConfigsRequest) -> DescribeCon
 fn entries(cx: &Context, kind: i8, name: &str) -> Result<Vec<Entry>, Refusal> {
     let (session, kafka) = (&cx.session, &cx.config);
     let brokers = session.brokers();
-    let own = brokers.own();
+    let (own, cluster) = (brokers.own(), session.topic_defaults());
     if kind == BROKER_RESOURCE {
         require(session, Operation::DescribeConfigs, Resource::Cluster)?;
     }
     match kind {
         TOPIC_RESOURCE => Ok(configs::of_topic(
             &find(session, Operation::DescribeConfigs, name)?.config,
+            cluster,
         )),
         // The empty name asks for what clients have set for all brokers.
-        BROKER_RESOURCE if name.is_empty() => Ok(Vec::new()),
+        BROKER_RESOURCE if name.is_empty() => {
+            let mut all = configs::of_cluster(&new_topic(cx), cluster);
+            all.retain(|it| it.source == Source::Cluster);
+            Ok(all)
+        }
         BROKER_RESOURCE if name == own.id.to_string() => {
             let protocol = if session.principal().password_user().is_some() {
                 "SASL_SSL"
@@ -64,13 +68,9 @@ fn entries(cx: &Context, kind: i8, name: &str) -> Result<Vec<Entry>, Refusal> {
                 "PLAINTEXT"
             };
             let listener = format!("{protocol}://{}", own.kafka_addr());
-            let topic = default_topic(kafka);
-            Ok(configs::of_broker(
-                own.id,
-                listener,
-                kafka.auto_create,
-                &topic,
-            ))
+            let mut all = configs::of_broker(own.id, listener, kafka.auto_create);
+            all.extend(configs::of_cluster(&new_topic(cx), cluster));
+            Ok(all)
         }
         _ => {
             let why = "a broker describes only topics and itself";

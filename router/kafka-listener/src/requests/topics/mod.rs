@@ -11,12 +11,14 @@ pub mod describe_configs;
 pub mod log_dirs;
 pub mod reassign;
 
+use super::context::Context;
+use crate::config::default_topic;
 use crate::refusal::{Refusal, require, status};
 use kafka_protocol::ResponseError;
 use router_service::Session;
 use seam_wire::meta::TopicView;
 use seam_wire::policy::Operation;
-use seam_wire::topic::validate_user_name;
+use seam_wire::topic::{TopicConfig, kafka, validate_user_name};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -94,4 +96,13 @@ fn find(session: &Session, operation: Operation, name: &str) -> Result<TopicView
     require_visible(name)?;
     let found = session.topic_view(operation, name);
     found.map_err(|error| Refusal::of(error, ResponseError::InvalidRequest))
+}
+
+/// Returns the settings of a new topic whose creator chooses nothing.
+pub fn new_topic(cx: &Context) -> TopicConfig {
+    let (cluster, own) = (cx.session.topic_defaults(), default_topic(&cx.config));
+    TopicConfig {
+        ranges: cluster.ranges.unwrap_or(own.ranges),
+        ..kafka::new_topic(cluster, cluster.replicas.unwrap_or(own.replicas))
+    }
 }

@@ -83,6 +83,21 @@ impl Copies {
         Err(invalid(format!("nothing was changed, because {why}")))
     }
 
+    /// Returns whether the cluster has a bucket, working or not. Asks for a retry while no node has
+    /// told this leader.
+    pub fn has_bucket(&self, cx: Context<'_>) -> Result<bool, WireError> {
+        if self.uses_bucket(cx) {
+            return Ok(true);
+        }
+        let mut sessions = self.inventories.values();
+        if sessions.any(|it| it.has_reported_bucket) || cx.meta.nodes.is_empty() {
+            return Ok(false);
+        }
+        Err(unavailable(
+            "the leader has not heard from a node yet; try again",
+        ))
+    }
+
     fn require_workers(&self, cx: Context<'_>) -> Result<(), WireError> {
         if !self.bucket.workers.is_empty() {
             Ok(())

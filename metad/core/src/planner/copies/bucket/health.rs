@@ -81,7 +81,7 @@ impl Copies {
             })
     }
 
-    fn uses_bucket(&self, cx: Context<'_>) -> bool {
+    pub(super) fn uses_bucket(&self, cx: Context<'_>) -> bool {
         !self.bucket.workers.is_empty() || cx.meta.needs_bucket()
     }
 
