@@ -1,4 +1,4 @@
-# Runs 3 metad, 3 segd and 2 routers with mutual TLS: `docker compose up --wait`.
+# Runs 3 metad, 3 segd and 3 routers with mutual TLS: `docker compose up --wait`.
 # docs/install/compose.md says how to use the cluster.
 name: seamlog
 
@@ -55,7 +55,7 @@ services:
     build: { context: ., dockerfile: deploy/Containerfile }
     command: >-
       seam cluster init --dir /data --metad metad-1,metad-2,metad-3
-      --segd segd-1,segd-2,segd-3 --router router-1,router-2
+      --segd segd-1,segd-2,segd-3 --router router-1,router-2,router-3
       --first-rule "allow User:ANONYMOUS all topic:*"
       --first-rule "allow User:ANONYMOUS all group:*"
       --first-rule "allow User:ANONYMOUS all transactional-id:*"
@@ -121,6 +121,12 @@ services:
       router --config /cluster/router-2.toml --set advertise=router-2 --set kafka.auth=none
       --set kafka.listen=0.0.0.0:9093 --set kafka.advertise=${SEAMLOG_KAFKA_2:-127.0.0.1}:9093
     ports: ["${SEAMLOG_ADDRESS:-127.0.0.1}:7010:7000/udp", "127.0.0.1:9093:9093"]
+  router-3:
+    <<: *router
+    command: >-
+      router --config /cluster/router-3.toml --set advertise=router-3 --set kafka.auth=none
+      --set kafka.listen=0.0.0.0:9094 --set kafka.advertise=${SEAMLOG_KAFKA_3:-127.0.0.1}:9094
+    ports: ["${SEAMLOG_ADDRESS:-127.0.0.1}:7020:7000/udp", "127.0.0.1:9094:9094"]
 
   # It acts as the admin. `docker compose logs console` prints its address, with the token.
   console:

@@ -37,7 +37,8 @@ segd:
   podTemplate: {}
 
 router:
-  replicas: 2
+  # Kafka's clients see the routers as a partition's replicas, so run as many as topics have.
+  replicas: 3
   # Clients outside Kubernetes need the type LoadBalancer or NodePort. The protocol is UDP.
   service: { type: ClusterIP, annotations: {} }
   resources:

@@ -12,7 +12,7 @@ scrape_configs:
       - targets: ["segd-1:7201", "segd-2:7201", "segd-3:7201"]
   - job_name: seamlog-router
     static_configs:
-      - targets: ["router-1:7200", "router-2:7200"]
+      - targets: ["router-1:7200", "router-2:7200", "router-3:7200"]
   - job_name: seamlog-seam
     static_configs:
       - targets: ["seam:7203"]

@@ -10,7 +10,7 @@ use clap::{Parser, Subcommand};
 
 const EXAMPLES: &str = "\
 Try it on this machine:
-  seam dev up                                        a local cluster: 3 metad, 5 segd, 2 routers
+  seam dev up                                        a local cluster: 3 metad, 5 segd, 3 routers
   seam topic create events --segment-bytes 4MiB      use small segments, so that rolls happen soon
   seq 1000000 | seam produce events                  write one record per line
   seam consume events --from earliest --count 3      read the first three records

@@ -32,7 +32,8 @@ pub(crate) const CA_KEY: &str = "ca.key";
 pub const ADMIN_SETTINGS: &str = "admin.toml";
 
 /// Writes a new cluster into `dir`, which must be missing or empty. If it already holds the same
-/// hosts, the call keeps all keys, completes what is missing, and returns false.
+/// hosts, the call keeps all keys, completes what is missing, and returns false. It may then add
+/// hosts that run only a router.
 pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
     written(dir, fs::create_dir_all(dir))?;
     let _lock = files::lock(dir)?;
@@ -45,9 +46,12 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
         )?;
         save(dir, wanted)?;
     }
-    let plan = load(dir)?;
+    let mut plan = load(dir)?;
+    // Compose repeats its `init` at each start, and its file of 0.3.0 had one router less.
+    let added = wanted.hosts.strip_prefix(&plan.hosts[..]);
+    let has_only_routers = |host: &Host| host.runs.keys().eq(&[Tier::Router]);
     require(
-        plan.hosts == wanted.hosts,
+        added.is_some_and(|all| all.iter().all(has_only_routers)),
         format!(
             "{shown} holds a cluster with other hosts; use `seam cluster add-host`, or name \
              another folder with --dir"
@@ -88,7 +92,13 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
         files::replace(&dir.join(CA_KEY), own.key.as_bytes(), SECRET)?;
         files::replace(&dir.join(CA), own.cert.as_bytes(), PUBLIC)?;
     }
-    write(dir, &plan, &derive(dir, &plan, |_| false)?)?;
+    let has_grown = plan.hosts != wanted.hosts;
+    plan.hosts.clone_from(&wanted.hosts);
+    let derived = derive(dir, &plan, |_| false)?;
+    if has_grown {
+        save(dir, &plan)?;
+    }
+    write(dir, &plan, &derived)?;
     Ok(is_new)
 }
 

@@ -43,7 +43,8 @@ fn assert_fails<T: std::fmt::Debug>(result: Result<T>, message: &str) {
 #[test]
 fn a_name_a_role_or_all_select_processes() -> Result<()> {
     let (_dir, lab, _) = written("")?;
-    let all = "metad-1 metad-2 metad-3 segd-1 segd-2 segd-3 segd-4 segd-5 router-1 router-2";
+    let all =
+        "metad-1 metad-2 metad-3 segd-1 segd-2 segd-3 segd-4 segd-5 router-1 router-2 router-3";
     assert_eq!(names(lab.processes()?), format!("relay {all}"));
     assert_eq!(names(lab.select("all")?), all);
     assert_eq!(names(lab.select("metad")?), "metad-1 metad-2 metad-3");

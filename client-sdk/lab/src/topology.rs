@@ -78,7 +78,7 @@ pub struct ClusterOptions {
     /// Number of segd nodes [default: 5].
     #[arg(long, value_name = "N")]
     pub segd: Option<u32>,
-    /// Number of routers [default: 2].
+    /// Number of routers [default: 3].
     #[arg(long, value_name = "N")]
     pub router: Option<u32>,
     /// Number of failure domains that nodes and routers are spread over [default: 3].
@@ -187,7 +187,7 @@ impl Topology {
         };
         topology.grow(lab, LabRole::Metad, members)?;
         topology.grow(lab, LabRole::Segd, count("segd", options.segd, 5)?)?;
-        topology.grow(lab, LabRole::Router, count("router", options.router, 2)?)?;
+        topology.grow(lab, LabRole::Router, count("router", options.router, 3)?)?;
         topology.add_kafka_addrs(lab, !options.any_kafka_port)?;
         Ok(topology)
     }

@@ -1,6 +1,6 @@
 //! Remembers the lists of routers that clients may still go by (ADR 93).
 
-use crate::leaders::Brokers;
+use crate::leaders::{Brokers, Partition};
 use seam_wire::{RangeId, Tick};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -64,6 +64,13 @@ impl BrokerHistory {
         last.map_or(Tick(0), |it| it.ended.after_ms(SETTLE_MS))
     }
 
+    /// Returns whether the list has changed within the last `ms`.
+    pub fn changed_within(&self, now: Tick, ms: u64) -> bool {
+        self.earlier
+            .back()
+            .is_some_and(|it| now < it.ended.after_ms(ms))
+    }
+
     /// Returns whether the current list has replaced another, and settled within the last `ms`.
     pub fn settled_within(&self, now: Tick, ms: u64) -> bool {
         let settles_at = self.settles_at();
@@ -71,9 +78,15 @@ impl BrokerHistory {
     }
 
     /// Returns when this router has taken `range` over for the clients of `zone`, if some of them
-    /// may still write to the earlier leader.
-    pub fn gained_at(&self, now: Tick, range: RangeId, zone: Option<&str>) -> Option<Tick> {
-        let leads = |list: &Brokers| list.leader(range, zone) == self.current.own().id;
+    /// may still write to the earlier leader. It calls `partition` only after a recent change.
+    pub fn gained_at(
+        &self,
+        now: Tick,
+        range: RangeId,
+        partition: impl Fn() -> Partition,
+        zone: Option<&str>,
+    ) -> Option<Tick> {
+        let leads = |list: &Brokers| list.leader(partition(), zone) == self.current.own().id;
         let recent = self.earlier.iter().rev();
         let mut recent = recent.take_while(|it| now < it.ended.after_ms(MEMORY_MS));
         let other = recent.find(|it| range <= it.newest_range && !leads(&it.brokers))?;

@@ -74,7 +74,13 @@ impl Router {
         let identity = setup.dialer.cluster.clone();
         let list = |own| {
             let (zone, stop) = (process.zone.clone(), process.stop.clone());
-            Arc::new(BrokerList::new(own, zone, process.clock, stop))
+            Arc::new(BrokerList::new(
+                own,
+                zone,
+                identity.clone(),
+                process.clock,
+                stop,
+            ))
         };
         let connections = |dialer, bulk| NodeConnections::new(dialer, bulk, setup.open_timeout);
         let cluster = Arc::new(Cluster {

@@ -162,7 +162,7 @@ def test_ca_is_replaced_in_steps():
 
 
 def test_a_change_restarts_only_its_tier():
-    more = "metad.replicas=5,segd.replicas=5,router.replicas=3"
+    more = "metad.replicas=5,segd.replicas=5,router.replicas=4"
     assert not restarted(render(), render(more))
     for value in [ISSUER, "tls.existingSecret=mine"]:
         assert not restarted(render(value, online=False), render(value, more, online=False))
@@ -255,7 +255,7 @@ def test_etcd_gets_its_secrets_and_cannot_move():
 def test_kafka_gets_a_service_for_each_router():
     plain, served = render(), render("kafka.auth=mtls")
     assert restarted(plain, served) == ["router"]
-    assert set(served) - set(plain) == {"service/kafka", "service/router-1", "service/router-2"}
+    assert set(served) - set(plain) == {"service/kafka", *(f"service/router-{n}" for n in "123")}
     outside = render(ISSUER, "kafka.auth=mtls,kafka.domain=log.example", online=False)
     assert "--set=kafka.advertise=$(POD).log.example:9092" in command(outside, "router")
     assert "router-2.log.example" in outside["certificate/router-2"]["spec"]["dnsNames"]
@@ -404,7 +404,7 @@ def test_the_console_only_reads():
         assert files == {"ca.crt", "monitor.crt", "monitor.key", "token"}, files
         assert not restarted(render(*signer, online=not signer), objects)
     hosts = [it["addr"].split(".")[0] for it in settings(objects, "console")["routers"]]
-    assert len(hosts) == 2 and all(f"service/{host}" in objects for host in hosts)
+    assert len(hosts) == 3 and all(f"service/{host}" in objects for host in hosts)
     refused("traceUrl", "console.traceUrl=https://no.id")
 
 

@@ -22,6 +22,8 @@ class Cluster:
 
     def __init__(self, flags="", programs=PROGRAMS, settings=()):
         self.flags, self.first_programs = [*flags.split(), "--any-kafka-port"], programs
+        # Two routers show all that three do, and a benchmark's earlier build starts as many.
+        self.flags += [] if "--router" in flags else ["--router", "2"]
         self.flags += [f"--set={it}" for it in [*settings, *self.overrides]]
 
     def __enter__(self):

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
-  seam dev up                               3 metad, 5 segd and 2 routers in ./.seam
+  seam dev up                               3 metad, 5 segd and 3 routers in ./.seam
   seam dev up --metad-rtt 20ms              each metad member is 20 ms away from all its peers
   seam dev up --metad 1 --segd 3 --router 1 --dir small
   seam dev up --netns --disks               links and disks can be broken too; needs root

@@ -29,7 +29,7 @@ impl Steer {
 
     /// Fails if an idempotent producer should resend its batch to the new leader of `range`.
     pub fn check_leader(&mut self, session: &Session, range: RangeId) -> Result<(), Failure> {
-        if self.steering.refuses(range, || session.range_facts(range)) {
+        if self.steering.refuses(|| session.range_facts(range)) {
             self.metrics.refused.inc();
             let message = "another router now leads this partition";
             return Err(Failure::new(ResponseError::NotLeaderOrFollower, message));
@@ -38,8 +38,8 @@ impl Steer {
     }
 
     /// Waits if a batch without idempotence could overtake those at the earlier leader of `range`.
-    pub async fn await_earlier_leader(&mut self, range: RangeId) {
-        if self.steering.holds(range) {
+    pub async fn await_earlier_leader(&mut self, session: &Session, range: RangeId) {
+        if self.steering.holds(range, || session.range_facts(range)) {
             self.metrics.held.inc();
             tokio::time::sleep(Duration::from_millis(HOLD_MS)).await;
         }

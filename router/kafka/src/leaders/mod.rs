@@ -4,15 +4,20 @@
 //! see the same live routers therefore agree, and one that leaves moves only its own share. Two
 //! releases run together during an upgrade, so the hash must not change. A router that has
 //! withdrawn from a range or a group comes after all others there (ADR 86). A client that names
-//! a zone gets its leaders from the routers there (ADR 93).
+//! a zone gets its leaders from the routers there (ADR 93). From format level 5 on, the leaders of a
+//! small topic are [evened out](balance).
 
+mod balance;
 #[cfg(test)]
 pub(crate) mod tests;
+
+pub use balance::Partition;
 
 use router_core::chain::RangeCopies;
 use router_core::withdrawals::Withdrawals;
 use seam_group::log::topic_of;
 use seam_wire::RangeId;
+use seam_wire::codec::LEVEL_OF_0_4;
 use seam_wire::mix::{Fnv, SplitMix64};
 use seam_wire::routers::RouterView;
 use std::cmp::Reverse;
@@ -42,6 +47,7 @@ pub struct Brokers {
     zones: BTreeMap<u32, String>,
     withdrawals: Arc<Withdrawals>,
     has_withdrawn: bool,
+    balances: bool,
 }
 
 impl Brokers {
@@ -56,6 +62,7 @@ impl Brokers {
             zones: BTreeMap::new(),
             withdrawals: Arc::default(),
             has_withdrawn: false,
+            balances: false,
         }
     }
 
@@ -64,6 +71,13 @@ impl Brokers {
     pub fn in_zones(mut self, zone_of: impl Fn(&RouterView) -> Option<String>) -> Self {
         let known = |router: &RouterView| Some((router.id, zone_of(router)?));
         self.zones = self.live.iter().filter_map(known).collect();
+        self
+    }
+
+    /// Evens the leaders of small topics out, if all routers of a cluster at this level do.
+    #[must_use]
+    pub fn at_level(mut self, level: u32) -> Self {
+        self.balances = level >= LEVEL_OF_0_4;
         self
     }
 
@@ -132,31 +146,67 @@ impl Brokers {
         self.live.iter().find(is_current).unwrap_or(&self.live[0])
     }
 
-    /// Returns the router that leads `range` for the clients that name `zone`.
-    pub fn leader(&self, range: RangeId, zone: Option<&str>) -> u32 {
-        let ids = self.live.iter().map(|router| router.id);
-        let highest = ids.max_by_key(|id| self.rank_for(range, zone, *id));
+    /// Returns the router that leads `partition` for the clients that name `zone`.
+    pub fn leader(&self, partition: impl Into<Partition>, zone: Option<&str>) -> u32 {
+        let rank = self.ranking(partition.into(), zone);
+        let highest = self.live.iter().map(|it| it.id).max_by_key(rank);
         highest.expect("at least one router is live")
     }
 
-    /// Like [`Self::leader`], but returns `None` if no router in `zone` serves `range`.
-    pub fn leader_within(&self, range: RangeId, zone: &str) -> Option<u32> {
-        let leader = (!zone.is_empty()).then(|| self.leader(range, Some(zone)))?;
+    /// Like [`Self::leader`], but returns `None` if no router in `zone` serves `partition`.
+    pub fn leader_within(&self, partition: impl Into<Partition>, zone: &str) -> Option<u32> {
+        let leader = (!zone.is_empty()).then(|| self.leader(partition, Some(zone)))?;
         (self.zone(leader) == Some(zone)).then_some(leader)
     }
 
-    fn rank_for(&self, range: RangeId, zone: Option<&str>, id: u32) -> (bool, bool, u64) {
-        let (serves, weight) = rank(range.0, id, self.withdrawals.of_range(range));
-        (serves, zone.is_some() && self.zone(id) == zone, weight)
+    /// Returns a function that ranks a router's id as the leader of `partition`.
+    fn ranking(&self, partition: Partition, zone: Option<&str>) -> impl Fn(&u32) -> [u64; 4] {
+        let is_near = move |id: &u32| zone.is_some() && self.zone(*id) == zone;
+        let ids = self.live.iter().map(|it| it.id);
+        let has_near = ids.clone().any(|id| is_near(&id));
+        let candidates = ids.filter(|id| !has_near || is_near(id));
+        let chosen = self
+            .balances
+            .then(|| partition.even_leader(candidates))
+            .flatten();
+        let (range, withdrawn) = (partition.range, self.withdrawals.of_range(partition.range));
+        move |id| {
+            let (serves, weight) = rank(range.0, *id, withdrawn);
+            [
+                serves.into(),
+                is_near(id).into(),
+                (chosen == Some(*id)).into(),
+                weight,
+            ]
+        }
     }
 
-    /// Returns the `count` ids that the clients of `zone` see as the replicas of `range`, and at
-    /// least one. The leader is first, and the leaders for the other zones follow, so that a
+    /// Returns the `count` ids that the clients of `zone` see as the replicas of `partition`, and
+    /// at least one. The leader is first, and the leaders for the other zones follow, so that a
     /// consumer finds its preferred replica there. Placeholders come last.
-    pub fn replicas(&self, range: RangeId, count: u8, zone: Option<&str>) -> Vec<u32> {
-        let withdrawn = self.withdrawals.of_range(range);
+    pub fn replicas(
+        &self,
+        partition: impl Into<Partition>,
+        count: u8,
+        zone: Option<&str>,
+    ) -> Vec<u32> {
+        let partition = partition.into();
+        let (withdrawn, rank) = (
+            self.withdrawals.of_range(partition.range),
+            self.ranking(partition, zone),
+        );
         let mut ids = Vec::from_iter(self.live.iter().map(|router| router.id));
-        ids.sort_by_key(|id| Reverse(self.rank_for(range, zone, *id)));
+        ids.sort_by_key(|id| Reverse(rank(id)));
+        // A zone with several routers has its own balance, which may choose another of them.
+        let shares_zone = |id: &u32| {
+            self.zones
+                .values()
+                .filter(|it| Some(it.as_str()) == self.zone(*id))
+                .count()
+                > 1
+        };
+        let yields = |id: &u32| shares_zone(id) && self.leader(partition, self.zone(*id)) != *id;
+        ids[1..].sort_by_cached_key(yields);
         let mut seen = BTreeSet::new();
         let repeats_zone = |id: &u32| self.zone(*id).is_some_and(|zone| !seen.insert(zone));
         let repeats = Vec::from_iter(ids.iter().copied().filter(repeats_zone));
@@ -169,12 +219,12 @@ impl Brokers {
     /// Describes a partition whose topic has `count` replicas. As in Kafka, a leader is in sync.
     pub fn partition(
         &self,
-        range: RangeId,
+        partition: impl Into<Partition>,
         count: u8,
         copies: RangeCopies,
         zone: Option<&str>,
     ) -> PartitionView {
-        let replicas = self.replicas(range, count, zone);
+        let replicas = self.replicas(partition, count, zone);
         let without = |some: u8| replicas.len().saturating_sub(some.into());
         let in_sync = if copies.is_dead {
             0

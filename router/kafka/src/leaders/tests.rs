@@ -133,3 +133,63 @@ fn a_router_that_has_withdrawn_does_not_lead_for_its_zone() {
     assert_eq!(view.replicas(RangeId(1), 2, Some("a")), [2, 1]);
     assert_eq!(view.leader_within(RangeId(1), "a"), None);
 }
+
+/// Returns the partitions of each of 200 topics that have this many.
+fn topics(count: u64) -> impl Iterator<Item = Vec<Partition>> {
+    (0..200).map(move |topic| {
+        let ranges = Vec::from_iter((0..count).map(|index| RangeId(topic * count + index)));
+        Vec::from_iter(ranges.iter().map(|it| Partition::among(&ranges, *it)))
+    })
+}
+
+fn balancing(routers: &[u32]) -> Brokers {
+    seen_by(routers[0], &routers[1..]).at_level(LEVEL_OF_0_4)
+}
+
+#[test]
+fn the_routers_lead_equal_shares_of_a_small_topic_once_all_of_them_can() {
+    for (routers, count) in [(2, 2), (3, 3), (3, 4), (5, 2), (4, 32)] {
+        let ids = Vec::from_iter(1..=routers);
+        let is_even = |view: &Brokers, topic: &[Partition]| {
+            let share = |id: &u32| {
+                topic
+                    .iter()
+                    .filter(|it| view.leader(**it, None) == *id)
+                    .count()
+            };
+            ids.iter().map(share).max() <= ids.iter().map(|id| share(id) + 1).min()
+        };
+        let (new, old) = (balancing(&ids), balancing(&ids).at_level(LEVEL_OF_0_4 - 1));
+        assert!(topics(count).all(|topic| is_even(&new, &topic)));
+        assert!(!topics(count).all(|topic| is_even(&old, &topic)));
+    }
+}
+
+#[test]
+fn a_change_of_the_routers_moves_few_leaders_of_small_topics() {
+    for (with, without) in [
+        (&[1, 2, 3][..], &[1, 3][..]),
+        (&[1, 2, 3, 4, 5], &[1, 2, 3, 4]),
+    ] {
+        for count in [2, 4, 12, 32] {
+            let (before, after) = (balancing(with), balancing(without));
+            let has_moved = |it: &Partition| before.leader(*it, None) != after.leader(*it, None);
+            let moved = topics(count).flatten().filter(has_moved).count() as u64;
+            let least = 200 * count / with.len() as u64;
+            assert!(moved <= least * 3 / 2, "{moved} for {least} of {count}");
+        }
+    }
+}
+
+#[test]
+fn the_replicas_of_a_small_topic_include_the_leader_for_each_zone() {
+    let view = in_zones(&["a", "a", "b", "b", "c", "c"]).at_level(LEVEL_OF_0_4);
+    for partition in topics(4).flatten() {
+        let mut leaders = ["a", "b", "c"].map(|zone| view.leader(partition, Some(zone)));
+        let mut replicas = view.replicas(partition, 3, Some("b"));
+        assert_eq!(replicas[0], leaders[1]);
+        leaders.sort_unstable();
+        replicas.sort_unstable();
+        assert_eq!(replicas, leaders);
+    }
+}

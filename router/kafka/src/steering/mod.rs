@@ -7,6 +7,7 @@
 mod tests;
 
 use crate::history::BrokerHistory;
+use crate::leaders::Partition;
 use router_core::chain::RangeCopies;
 use seam_wire::{RangeId, Tick, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +32,7 @@ pub fn zone_in(client_id: &str) -> Option<&str> {
 #[derive(Clone, Copy, Debug)]
 pub struct RangeFacts {
     pub topic: TopicId,
+    pub partition: Partition,
     /// The topic's number of replicas.
     pub replicas: u8,
     pub copies: RangeCopies,
@@ -88,22 +90,25 @@ impl Steering {
     }
 
     /// Returns whether to refuse a fetch or an idempotent batch, because another router now leads
-    /// `range`. A connection from after the change is never refused: a client that reconnects
+    /// its range. A connection from after the change is never refused: a client that reconnects
     /// after each error could otherwise be refused for as long as two routers disagree.
-    pub fn refuses(&mut self, range: RangeId, facts: impl FnOnce() -> Option<RangeFacts>) -> bool {
+    pub fn refuses(&mut self, facts: impl FnOnce() -> Option<RangeFacts>) -> bool {
         let (brokers, settles_at) = (self.history.current(), self.history.settles_at());
         self.opened < settles_at
             && settles_at <= self.now
-            && brokers.leader(range, self.zone.as_deref()) != brokers.own().id
-            && facts().is_some_and(|it| self.refused.insert(it.topic))
+            && facts().is_some_and(|it| {
+                brokers.leader(it.partition, self.zone.as_deref()) != brokers.own().id
+                    && self.refused.insert(it.topic)
+            })
     }
 
     /// Returns whether a batch without idempotence must wait [`HOLD_MS`], because its producer may
     /// just have come from the earlier leader. One wait covers all partitions that moved with it.
-    pub fn holds(&mut self, range: RangeId) -> bool {
+    pub fn holds(&mut self, range: RangeId, facts: impl Fn() -> Option<RangeFacts>) -> bool {
+        let partition = || facts().map_or(range.into(), |it| it.partition);
         let gained_at = self
             .history
-            .gained_at(self.now, range, self.zone.as_deref());
+            .gained_at(self.now, range, partition, self.zone.as_deref());
         let holds = gained_at > self.held_at;
         if holds {
             self.held_at = Some(self.now);
@@ -119,22 +124,23 @@ impl Steering {
         facts: impl Fn() -> Option<RangeFacts>,
     ) -> Option<Elsewhere> {
         let brokers = self.history.current();
-        if let Some(near) = brokers.leader_within(range, rack) {
+        if !rack.is_empty()
+            && let Some(known) = facts()
+            && let Some(near) = brokers.leader_within(known.partition, rack)
+        {
             let sent_at = self.redirected.get(&range);
             let is_back = sent_at.is_some_and(|at| self.now >= at.after_ms(REDIRECT_REPEAT_MS));
             if near == brokers.own().id || self.now < self.history.settles_at() || is_back {
                 return None;
             }
             // The Java client reads only from a replica that Metadata shows as online.
-            let RangeFacts {
-                replicas, copies, ..
-            } = facts()?;
-            let view = brokers.partition(range, replicas, copies, self.zone.as_deref());
+            let zone = self.zone.as_deref();
+            let view = brokers.partition(known.partition, known.replicas, known.copies, zone);
             if view.replicas.contains(&near) && !view.offline.contains(&near) {
                 self.redirected.entry(range).or_insert(self.now);
                 return Some(Elsewhere::PreferredReplica(near));
             }
         }
-        self.refuses(range, facts).then_some(Elsewhere::NotLeader)
+        self.refuses(facts).then_some(Elsewhere::NotLeader)
     }
 }

@@ -26,7 +26,7 @@ fn connection(opened: u64, now: u64, history: &Arc<BrokerHistory>) -> Steering {
     steering
 }
 
-fn facts(topic: u64, replicas: u8, offline: u8) -> impl Fn() -> Option<RangeFacts> {
+fn facts(range: RangeId, topic: u64, replicas: u8, offline: u8) -> impl Fn() -> Option<RangeFacts> {
     move || {
         let copies = RangeCopies {
             lacking: offline,
@@ -35,6 +35,7 @@ fn facts(topic: u64, replicas: u8, offline: u8) -> impl Fn() -> Option<RangeFact
         };
         Some(RangeFacts {
             topic: TopicId(topic),
+            partition: range.into(),
             replicas,
             copies,
         })
@@ -78,17 +79,17 @@ fn each_topic_is_refused_once_when_a_change_has_settled() {
     let (kept, moved) = (first_led_by(&two, 1), first_led_by(&two, 2));
     let grown = history(&[(0, &one), (10, &two)]);
     let mut steering = connection(5, 12, &grown);
-    assert!(!steering.refuses(moved, facts(1, 3, 0)));
+    assert!(!steering.refuses(facts(moved, 1, 3, 0)));
     steering.begin(at(13), grown.clone(), "app");
-    assert!(!steering.refuses(kept, facts(1, 3, 0)));
-    let refusals = [1, 1, 2, 2].map(|topic| steering.refuses(moved, facts(topic, 3, 0)));
+    assert!(!steering.refuses(facts(kept, 1, 3, 0)));
+    let refusals = [1, 1, 2, 2].map(|topic| steering.refuses(facts(moved, topic, 3, 0)));
     assert_eq!(refusals, [true, false, true, false]);
     steering.begin(at(100), grown, "app");
-    assert!(!steering.refuses(moved, facts(1, 3, 0)));
+    assert!(!steering.refuses(facts(moved, 1, 3, 0)));
 
     let again = history(&[(0, &one), (10, &two), (101, &three)]);
     steering.begin(at(104), again, "app");
-    let answers = [(); 2].map(|()| steering.place_fetch(moved, "", facts(1, 3, 0)));
+    let answers = [(); 2].map(|()| steering.place_fetch(moved, "", facts(moved, 1, 3, 0)));
     assert_eq!(answers, [Some(Elsewhere::NotLeader), None]);
 }
 
@@ -97,7 +98,7 @@ fn a_client_that_reconnects_after_a_refusal_is_served() {
     let two = seen_by(1, &[2]);
     let grown = history(&[(0, &seen_by(1, &[])), (10, &two)]);
     let refuses =
-        |opened| connection(opened, 14, &grown).refuses(first_led_by(&two, 2), facts(1, 3, 0));
+        |opened| connection(opened, 14, &grown).refuses(facts(first_led_by(&two, 2), 1, 3, 0));
     assert_eq!([12, 13].map(refuses), [true, false]);
 }
 
@@ -109,7 +110,7 @@ fn a_client_with_a_zone_is_refused_by_its_own_leaders() {
         let mut steering = connection(5, 13, &grown);
         steering.begin(at(13), grown.clone(), id);
         let range = first_led_by(&two, leader);
-        assert_eq!(steering.refuses(range, facts(1, 3, 0)), is_refused);
+        assert_eq!(steering.refuses(facts(range, 1, 3, 0)), is_refused);
     }
 }
 
@@ -120,13 +121,13 @@ fn one_batch_waits_for_all_partitions_that_a_router_has_gained() {
     let gained = Vec::from_iter(led_by(&two, 1).filter(is_gained).take(2));
     let shrunk = history(&[(0, &three), (10, &two)]);
     let mut steering = connection(5, 300, &shrunk);
-    assert!(!steering.holds(first_led_by(&three, 1)));
-    assert!(!steering.holds(first_led_by(&two, 2)));
+    assert!(!steering.holds(first_led_by(&three, 1), || None));
+    assert!(!steering.holds(first_led_by(&two, 2), || None));
     let newer = led_by(&two, 1).find(|it| *it > NEWEST && is_gained(it));
-    assert!(!steering.holds(newer.unwrap()));
-    let waits = [gained[0], gained[0], gained[1]].map(|range| steering.holds(range));
+    assert!(!steering.holds(newer.unwrap(), || None));
+    let waits = [gained[0], gained[0], gained[1]].map(|range| steering.holds(range, || None));
     assert_eq!(waits, [true, false, false]);
-    assert!(!connection(5, 400, &shrunk).holds(gained[0]));
+    assert!(!connection(5, 400, &shrunk).holds(gained[0], || None));
 }
 
 #[test]
@@ -137,8 +138,8 @@ fn a_router_that_has_started_has_gained_all_its_partitions() {
     let later = seen_by(1, &[2]);
     starts.push((60, &later));
     let range = first_led_by(&lists[39], 1);
-    assert!(connection(70, 70, &history(&starts)).holds(range));
-    assert!(!connection(70, 70, &history(&starts[..2])).holds(range));
+    assert!(connection(70, 70, &history(&starts)).holds(range, || None));
+    assert!(!connection(70, 70, &history(&starts[..2])).holds(range, || None));
 }
 
 #[test]
@@ -149,14 +150,17 @@ fn a_fetch_goes_to_an_online_replica_in_its_rack_unless_it_has_come_back() {
     let (rack, redirect) = (list.zone(last).unwrap(), Elsewhere::PreferredReplica(last));
     let mut steering = connection(5, 5, &steady);
     for (rack, replicas, offline) in [("a", 3, 0), ("x", 3, 0), (rack, 2, 0), (rack, 3, 1)] {
-        let facts = facts(1, replicas, offline);
+        let facts = facts(range, 1, replicas, offline);
         assert_eq!(steering.place_fetch(range, rack, facts), None);
     }
     // librdkafka may fetch once more before it leaves.
     let sent = Some(redirect);
     for (second, answer) in [(5, sent), (5, sent), (6, None), (14, None), (15, sent)] {
         steering.begin(at(second), steady.clone(), "app");
-        assert_eq!(steering.place_fetch(range, rack, facts(1, 3, 0)), answer);
+        assert_eq!(
+            steering.place_fetch(range, rack, facts(range, 1, 3, 0)),
+            answer
+        );
     }
 }
 

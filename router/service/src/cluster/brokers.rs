@@ -10,6 +10,7 @@ use kafka_core::leaders::Brokers;
 use parking_lot::{Mutex, RwLock};
 use router_core::withdrawals::Withdrawals;
 use seam_transport::clock::Clock;
+use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
 use seam_wire::RangeId;
 use seam_wire::admin::request::RegisterRouter;
@@ -33,6 +34,7 @@ pub struct BrokerList {
     pub versions: super::versions::Versions,
     own: RouterRegistration,
     zone: String,
+    cluster: KnownCluster,
     clock: Clock,
     /// metad's registry, or `None` before the first update.
     registry: watch::Sender<Option<Vec<RouterView>>>,
@@ -94,6 +96,7 @@ impl BrokerList {
     pub(crate) fn new(
         own: RouterRegistration,
         zone: String,
+        cluster: KnownCluster,
         clock: Clock,
         stop: CancellationToken,
     ) -> Self {
@@ -104,6 +107,7 @@ impl BrokerList {
             live: watch::Sender::new(alone),
             own,
             zone,
+            cluster,
             clock,
             registry: watch::Sender::new(None),
             known: Mutex::default(),
@@ -229,6 +233,7 @@ impl BrokerList {
             };
             Brokers::new(self.own.with_id(id), others)
                 .in_zones(zone_of)
+                .at_level(self.cluster.level())
                 .with(known.withdrawals.clone())
         };
         if new.all() != old.all() {
@@ -315,6 +320,7 @@ mod tests {
         let list = BrokerList::new(
             router(1),
             "a".to_owned(),
+            KnownCluster::default(),
             Clock::new(),
             CancellationToken::new(),
         );

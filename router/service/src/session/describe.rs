@@ -7,7 +7,7 @@ use super::service::Service;
 use crate::cluster::brokers::BrokerList;
 use crate::cluster::state::Cluster;
 use kafka_core::history::BrokerHistory;
-use kafka_core::leaders::{Brokers, PartitionView};
+use kafka_core::leaders::{Brokers, Partition, PartitionView};
 use kafka_core::steering::RangeFacts;
 use seam_wire::access::{Action, Principal, Resource, permit};
 use seam_wire::identity::ClusterId;
@@ -66,6 +66,7 @@ impl Session {
         let chains = self.cluster.metadata.read();
         chains.topic_of(range).map(|topic| RangeFacts {
             topic: topic.id,
+            partition: Partition::of(topic, range),
             replicas: topic.config.replicas,
             copies: chains.copies_of(range),
         })
@@ -80,7 +81,12 @@ impl Session {
         zone: Option<&str>,
     ) -> PartitionView {
         let copies = self.cluster.metadata.read().copies_of(range);
-        brokers.partition(range, topic.config.replicas, copies, zone)
+        brokers.partition(
+            Partition::of(topic, range),
+            topic.config.replicas,
+            copies,
+            zone,
+        )
     }
 
     /// Counts the copies that `range` still lacks after its topic has gained replicas.

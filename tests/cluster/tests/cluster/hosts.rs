@@ -91,6 +91,20 @@ fn each_client_gets_its_own_key_and_the_operator_adds_to_the_first_rules() {
 }
 
 #[test]
+fn a_repeated_init_adds_a_router_and_keeps_all_keys() {
+    run(r#"
+        init() { seam cluster init --dir grown --metad m1 --segd s1 --router "$1"; }
+        init r1,r2
+        cp -r grown before
+        init r1,r2,r3
+        for key in before/tls/*.key; do cmp "$key" "grown/${key#before/}"; done
+        test -s grown/tls/router-3.key
+        grep -q router-3 grown/client.toml
+        refused 'other hosts' init r1,r2
+    "#);
+}
+
+#[test]
 fn a_refused_command_changes_no_file() {
     run(r#"
         refused 'other hosts' seam cluster init m1 m2 m3

@@ -140,7 +140,12 @@ fn a_limit_that_nobody_would_keep_is_refused_unless_the_topic_has_it_already() {
     ] {
         let edits = KafkaEdits([(key.into(), Some(value.into()))].into());
         let (mut old, none) = (TopicConfig::default(), TopicOptions::default());
-        assert!(edits.applied_to(&old, none).expect_err(key).contains(remedy));
+        assert!(
+            edits
+                .applied_to(&old, none)
+                .expect_err(key)
+                .contains(remedy)
+        );
         old = edits.patch(3, none).expect(key).applied_to(&old);
         old.kafka = KafkaSettings::new([(key.into(), value.into())].into());
         assert_eq!(edits.applied_to(&old, none).as_ref(), Ok(&old));

@@ -135,7 +135,7 @@ impl Producing {
                     match (producer, acks) {
                         (Some(_), Acks::Quorum { .. }) => steer.check_leader(session, range)?,
                         (Some(_), Acks::None) => {}
-                        (None, _) => steer.await_earlier_leader(range).await,
+                        (None, _) => steer.await_earlier_leader(session, range).await,
                     }
                     partition
                         .send(batch, producer, acks, transactional_id)

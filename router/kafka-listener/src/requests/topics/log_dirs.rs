@@ -4,6 +4,7 @@
 use super::{DEFAULT_TIMEOUT_MS, Deadline, Refusal, TOPICS_AT_ONCE, require};
 use crate::requests::context::Context;
 use futures::future::join_all;
+use kafka_core::leaders::Partition;
 use kafka_protocol::ResponseError::{self, InvalidRequest, RequestTimedOut};
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_log_dirs_response::{
@@ -55,7 +56,7 @@ fn select(session: &Session, asked: Option<Vec<DescribableLogDirTopic>>) -> Want
         let own = topic.ranges.iter().zip(0..).filter(|(range, index)| {
             only.is_none_or(|only| only.contains(index))
                 && brokers
-                    .replicas(**range, topic.config.replicas, None)
+                    .replicas(Partition::of(&topic, **range), topic.config.replicas, None)
                     .contains(&brokers.own().id)
         });
         let own = BTreeSet::from_iter(own.map(|(_, index)| index as u32));

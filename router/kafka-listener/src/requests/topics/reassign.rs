@@ -6,6 +6,7 @@
 use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, find, require, status};
 use crate::requests::context::Context;
 use futures::future::join_all;
+use kafka_core::leaders::Partition;
 use kafka_core::reassign;
 use kafka_protocol::ResponseError::{InvalidReplicaAssignment, InvalidReplicationFactor};
 use kafka_protocol::messages::alter_partition_reassignments_request::ReassignableTopic;
@@ -132,7 +133,7 @@ fn in_progress(
         let adding = usize::from(session.copies_to_add(*range));
         if adding > 0 {
             let ids = brokers
-                .replicas(*range, topic.config.replicas, None)
+                .replicas(Partition::of(topic, *range), topic.config.replicas, None)
                 .into_iter();
             let replicas = Vec::from_iter(ids.map(|id| BrokerId(id as i32)));
             let partition = OngoingPartitionReassignment::default()
