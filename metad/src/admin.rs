@@ -185,7 +185,7 @@ impl AdminService {
     async fn serve(&self, caller: &Caller, request: AdminRequest) -> Result<AdminMessage, Status> {
         Ok(match request {
             AdminRequest::Change(change) => self.change(caller, change).await?,
-            AdminRequest::Access(request) => self.serve_access(caller, request).await?,
+            AdminRequest::Access(request) => self.serve_access(request).await?,
             AdminRequest::Members(request) => self.serve_members(request).await?,
             AdminRequest::EnsureGroup(needs) => {
                 self.ensure_group(caller, needs).await?;

@@ -49,7 +49,7 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
     let mut plan = load(dir)?;
     // Compose repeats its `init` at each start, and its file of 0.3.0 had one router less.
     let added = wanted.hosts.strip_prefix(&plan.hosts[..]);
-    let has_only_routers = |host: &Host| host.runs.keys().eq(&[Tier::Router]);
+    let has_only_routers = |host: &crate::host::Host| host.runs.keys().eq(&[Tier::Router]);
     require(
         added.is_some_and(|all| all.iter().all(has_only_routers)),
         format!(

@@ -25,7 +25,6 @@ use seam_wire::error::{ErrorCode, WireError};
 use seam_wire::frame::Frame;
 use seam_wire::message::Form;
 use seam_wire::msg::{FromRouter, ToRouter};
-use seam_wire::txn::Isolation;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};

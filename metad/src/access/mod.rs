@@ -18,7 +18,6 @@ use seam_wire::access::{Action, Principal, Resource, Role, permit};
 use seam_wire::admin::TopicInfo;
 use seam_wire::codec::{CLIENT_TOO_OLD, OLDEST_LEVEL};
 use seam_wire::policy::{Mode, Operation, Policy};
-use seam_wire::roll::RollRecord;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::{Mutex, Notify};

@@ -15,11 +15,11 @@ async fn a_leader_short_of_memory_refuses_new_topics_and_names_the_remedy() {
     cluster.limits.memory_bytes = 64 << 20;
     cluster.start_all().await;
     cluster.leader().await;
-    let (name, config) = ("t".to_owned(), Default::default());
-    let create = request::CreateTopic {
-        name,
-        topic: config.into(),
-    };
+    let (name, topic) = (
+        "t".to_owned(),
+        seam_wire::topic::TopicConfig::default().into(),
+    );
+    let create = request::CreateTopic { name, topic };
     let client = cluster.client("client", Role::Client);
     let error = format!("{:?}", client.admin(create).await.unwrap_err());
     assert!(error.contains("raise its limits.memory_bytes"), "{error}");

@@ -100,7 +100,9 @@ impl FakeNodes {
 
     /// Creates the cluster's first topic, `clicks`, and returns its head once that is open.
     pub async fn create_topic(&self) -> SegmentView {
-        let topic = self.admin.create_topic("clicks", Default::default());
+        let topic = self
+            .admin
+            .create_topic("clicks", seam_wire::topic::TopicConfig::default());
         let topic = topic.await.unwrap();
         assert_eq!((topic.name.as_str(), topic.ranges.len()), ("clicks", 1));
         self.await_segment(|view| view.start().is_some()).await

@@ -66,7 +66,7 @@ async fn a_client_has_its_rules_and_no_more() {
     }
 
     admin
-        .create_topic("other", Default::default())
+        .create_topic("other", seam_wire::topic::TopicConfig::default())
         .await
         .unwrap();
     admin

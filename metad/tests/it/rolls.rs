@@ -137,7 +137,9 @@ async fn operators_change_topics_and_nodes() {
         ("clicks", Code::AlreadyExists),
         ("not a name", Code::InvalidArgument),
     ] {
-        let result = admin.create_topic(name, Default::default()).await;
+        let result = admin
+            .create_topic(name, seam_wire::topic::TopicConfig::default())
+            .await;
         assert_eq!(result.unwrap_err().code(), Some(code));
     }
     let delete = |name: &str| admin.admin(request::DeleteTopic { name: name.into() });

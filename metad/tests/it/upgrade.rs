@@ -1,7 +1,7 @@
 //! Tests the format level. All processes run this build, and only claim to know other levels.
 
 use crate::cluster::{Cluster, TIMEOUT, until};
-use crate::nodes::{FakeNodes, registration};
+use crate::nodes::registration;
 use metad::Metad;
 use seam_grpc::Release;
 use seam_transport::Role;
@@ -9,8 +9,6 @@ use seam_transport::meta_client::{MetaClient, MetaClientConfig, MetaWatch};
 use seam_wire::NodeId;
 use seam_wire::admin::request;
 use seam_wire::codec::NEWEST_LEVEL;
-use seam_wire::meta::MetaItem;
-use seam_wire::topic::{Cleanup, TopicConfig};
 use tokio::time::timeout;
 
 const NEXT_LEVEL: u32 = NEWEST_LEVEL + 1;

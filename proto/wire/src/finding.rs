@@ -71,6 +71,7 @@ pub enum FindingCode {
     BucketPublic,
     CompactionOverdue,
     ManySegments,
+    ManyTransactionalIds,
     BulkUnreachable,
     MemberBehind,
     NodeFilling,
@@ -109,7 +110,8 @@ impl FindingCode {
             | CompactionOverdue | MemberBehind | UnderReplicated | DiskLow | ClockWrong
             | RulesNotEnforced | AdminsMisconfigured | ZoneIndispensable | DiskFilling
             | BucketFailing | BucketReadOnly | BucketBehind | ObjectsDamaged | BucketPublic
-            | ManySegments | BulkUnreachable | PrincipalUnmatchable | Waiting => Severity::Warning,
+            | ManySegments | ManyTransactionalIds | BulkUnreachable | PrincipalUnmatchable
+            | Waiting => Severity::Warning,
             NodeFilling | RepairDelayed | Verifying | NodeLeaving | SegmentsCrowded
             | InventoryPending | SingleCopy | MixedReleases | UpgradeUnfinished => Severity::Info,
         }

@@ -134,6 +134,10 @@ pub struct RouterLoad {
     pub busy_connections: u32,
     /// False while the router does not reach all live nodes. No client moves to it then.
     pub takes_clients: bool,
+    /// How full the memory for the commits of finished transactional ids is, in the fullest range
+    /// that the router coordinates. At 100 it forgets commits before their seventh day.
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub commit_memory_percent: u8,
 }
 
 impl RouterLoad {

@@ -27,6 +27,12 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 const MAX_UNANSWERED: usize = 64;
 /// The router closes a connection after this time without a request, as Kafka does by default.
 const IDLE_LIMIT: Duration = Duration::from_secs(600);
+/// librdkafka may wait without end to send its offsets to a coordinator that has left the list of
+/// brokers, until any of its connections changes (its issue 5511). So the router closes one that is
+/// silent for this long after `AddOffsetsToTxn`.
+const OFFSETS_IDLE_LIMIT: Duration = Duration::from_secs(3);
+/// librdkafka keeps a coordinator for 15 minutes, and may learn of its departure 5 minutes late.
+const COORDINATOR_MEMORY_MS: u64 = 20 * 60_000;
 /// How long a router that evicts a client, or sends it away, still tries to ack its batches.
 const LAST_ACKS: Duration = Duration::from_millis(500);
 /// How long a stopping router keeps a consumer's connection, so that the consumer can reach its new
@@ -57,6 +63,7 @@ pub async fn serve(
         session: &session,
         requests: session.requests(),
         unanswered: Unanswered(VecDeque::new()),
+        idle_limit: IDLE_LIMIT,
         reader,
         writer,
         budget,
@@ -86,6 +93,8 @@ struct Connection<'c> {
     session: &'c Session,
     requests: &'c Meter,
     unanswered: Unanswered<'c>,
+    /// How long the client may take for its next request.
+    idle_limit: Duration,
     reader: &'c mut Reader,
     writer: &'c Writer,
     budget: &'c Budget,
@@ -120,6 +129,14 @@ impl Connection<'_> {
         let head = request.head();
         let key = head.api.key;
         self.metrics.count_request(key);
+        let may_hang = key == ApiKey::AddOffsetsToTxn
+            && (session.broker_history())
+                .changed_within(session.clock().now(), COORDINATOR_MEMORY_MS);
+        self.idle_limit = if may_hang {
+            OFFSETS_IDLE_LIMIT
+        } else {
+            IDLE_LIMIT
+        };
         let cost = cost_of(&request);
         if key != ApiKey::Produce {
             self.unanswered.shrink_to(0).await?;
@@ -163,10 +180,10 @@ impl Connection<'_> {
     async fn until_request(&mut self) -> Result<(), End> {
         let (unanswered, stop) = (&mut self.unanswered, &self.stop);
         let (session, drain) = (self.session, &mut *self.drain);
-        let is_consumer = self.handlers.has_fetched();
+        let (is_consumer, idle_limit) = (self.handlers.has_fetched(), self.idle_limit);
         let ending = async move {
             unanswered.shrink_to(0).await?;
-            let stops = timeout(IDLE_LIMIT, stop.cancelled()).await.is_ok();
+            let stops = timeout(idle_limit, stop.cancelled()).await.is_ok();
             if stops && is_consumer && session.brokers().has_others() {
                 *drain = None;
                 sleep(HANDOVER).await;

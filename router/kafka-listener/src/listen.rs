@@ -226,6 +226,7 @@ impl Shared {
         let (session, lease, mut reader, writer) =
             entered.map_err(|why| End::cut("full", why))??;
         let cx = Context {
+            connected: session.clock().now(),
             session,
             config: self.config.clone(),
             groups: self.groups.clone(),

@@ -116,7 +116,7 @@ impl Router {
         registry.on_scrape(move || {
             if let Some(router) = weak.upgrade() {
                 status::refresh_gauges(&router.service.cluster, &router.service.ranges);
-                router.transactions.refresh_gauge();
+                router.transactions.refresh_gauges();
             }
         });
         router

@@ -14,6 +14,7 @@ mod space;
 mod survey;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 pub use clocks::WrongClock;
 pub use finding::Finding;

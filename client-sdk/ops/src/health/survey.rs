@@ -185,6 +185,7 @@ impl Survey {
         found.extend(disk_findings(&self.disks));
         found.extend(self.wrong_clocks.iter().map(WrongClock::finding));
         found.extend(self.releases.finding());
+        found.extend(super::transactions::finding(&self.router_loads));
         self.findings = arrange(found);
         self.state = self.judge();
         self.healthy = self.state == HealthState::Healthy;

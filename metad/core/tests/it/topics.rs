@@ -2,7 +2,7 @@
 
 use crate::common::*;
 use crate::rig::Rig;
-use metad_core::{Answer, Command, FormatLevel, Refusal};
+use metad_core::{Answer, Command, Refusal};
 use seam_wire::admin::AdminChange;
 use seam_wire::topic::kafka::KafkaEdits;
 use seam_wire::topic::{AlterTopic, Cleanup, TopicConfig};

@@ -7,9 +7,11 @@
 //! | --- | --- |
 //! | `state` | what each entry does, and how its request is answered |
 //! | `room` | which transactions fit, and which idle ids are forgotten |
+//! | `commits` | which commits of forgotten ids a client may still repeat |
 //! | `replay` | where a reader of the log starts, and when a snapshot is due |
 //! | `schedule` | when a router fires a timeout, or sends the markers of another router |
 
+mod commits;
 mod entry;
 mod replay;
 mod room;

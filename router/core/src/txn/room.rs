@@ -2,15 +2,16 @@
 //!
 //! An id is *busy* while it has an open or a decided transaction. A principal's busy ids may take
 //! as much as remains free (ADR 69). Idle ids make way: first the oldest of the principal that
-//! holds most.
+//! holds most. The fold then keeps only their [last commits](super::commits).
 
 use super::entry::{Answer, Participants, Request, Verdict};
 use super::state::{IdState, Transactions};
 use seam_wire::ProducerId;
+use seam_wire::txn::Outcome;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-/// The most bytes of all ids. The log's retention holds four snapshots of this size.
+/// The most bytes of all ids. The log's retention holds two snapshots of them and the commits.
 pub(super) const MAX_BYTES: usize = 2 << 20;
 const MAX_BUSY_BYTES: usize = MAX_BYTES / 2;
 /// The fold forgets an id that has been idle for this long, as Kafka does.
@@ -55,7 +56,12 @@ fn added_bytes(added: &Participants, known: Option<&Participants>) -> usize {
 impl Transactions {
     /// Estimates the memory of the state, and the size of its snapshot.
     pub fn memory_bytes(&self) -> usize {
-        self.room.bytes
+        self.room.bytes + self.commits.bytes
+    }
+
+    /// Returns how full the memory for the commits of forgotten ids is. At 100 the oldest go early.
+    pub fn commits_used_percent(&self) -> u8 {
+        self.commits.used_percent()
     }
 
     /// Returns the ids with an open or a decided transaction.
@@ -157,7 +163,12 @@ impl Transactions {
             forgotten.push(oldest.clone());
             holders.push((held - bytes, own));
         }
-        forgotten.iter().for_each(|id| drop(self.remove(id)));
+        let forgotten = Vec::from_iter(forgotten.iter().filter_map(|id| Some(self.remove(id)?.1)));
+        let committed = forgotten
+            .into_iter()
+            .filter(|it| it.last_outcome == Some(Outcome::Commit));
+        self.commits
+            .extend(committed.map(|it| (it.principal, it.instance, it.changed_ms)));
     }
 
     pub(super) fn forget_old(&mut self, now_ms: i64) {
@@ -166,5 +177,7 @@ impl Transactions {
         for id in Vec::from_iter(old.map(|(id, _)| id.clone())) {
             self.remove(&id);
         }
+        self.commits
+            .forget_before(now_ms.saturating_sub(MAX_IDLE_MS));
     }
 }

@@ -14,8 +14,8 @@ const PATIENCE_MS: u64 = 1_000;
 
 #[derive(Debug, Default)]
 pub struct Schedule {
-    /// When each open transaction times out, by number.
-    opened: BTreeMap<u64, Tick>,
+    /// When the router has first seen each open transaction, and when that times out, by number.
+    opened: BTreeMap<u64, (Tick, Tick)>,
     /// When the router must send the markers of each decided transaction, by number.
     decided: BTreeMap<u64, Tick>,
 }
@@ -39,7 +39,7 @@ impl Schedule {
             let open = it.open.as_deref()?;
             let age_ms = u64::try_from(now_ms.saturating_sub(open.started_ms)).unwrap_or(0);
             let left_ms = u64::from(it.timeout_ms).saturating_sub(age_ms);
-            Some((open.number, now.after_ms(left_ms)))
+            Some((open.number, (now, now.after_ms(left_ms))))
         });
         Schedule {
             opened: opened.collect(),
@@ -65,8 +65,8 @@ impl Schedule {
             }
             if let Some(number) = it.open.as_ref().map(|open| open.number) {
                 let known = before.opened.get(&number).copied();
-                let at = known.unwrap_or(now.after_ms(it.timeout_ms.into()));
-                self.opened.insert(number, at);
+                let (seen, at) = known.unwrap_or((now, now.after_ms(it.timeout_ms.into())));
+                self.opened.insert(number, (seen, at));
                 if it.decided.is_none() && is_due(at) {
                     let id = id.to_owned();
                     due.expiries.push(Entry::Expire { id, number });
@@ -76,6 +76,11 @@ impl Schedule {
         due
     }
 
+    /// Returns whether the router has seen the transaction `number` open before `time`.
+    pub fn was_open_before(&self, number: u64, time: Tick) -> bool {
+        self.opened.get(&number).is_some_and(|it| it.0 < time)
+    }
+
     /// Returns whether the transaction `number` is decided, and lacks its `Done`.
     pub fn is_unfinished(&self, number: u64) -> bool {
         self.decided.contains_key(&number)
@@ -83,7 +88,7 @@ impl Schedule {
 
     /// Returns the number of the oldest transaction that is open or decided.
     pub fn oldest(&self) -> Option<u64> {
-        let firsts = [&self.opened, &self.decided].map(|all| all.keys().next().copied());
-        firsts.into_iter().flatten().min()
+        let firsts = [self.opened.keys().next(), self.decided.keys().next()];
+        firsts.into_iter().flatten().min().copied()
     }
 }

@@ -4,6 +4,7 @@
 //! An id has at most one decided and one open transaction, so the markers of one travel while its
 //! producer begins the next.
 
+use super::commits::Commits;
 use super::entry::{Answer, Entry, Participants, Request, Verdict};
 use super::room::Room;
 use seam_wire::traps::{self, Trap};
@@ -21,6 +22,8 @@ const MAX_EPOCH: i16 = i16::MAX - 2;
 pub struct Transactions {
     pub(super) ids: BTreeMap<String, IdState>,
     pub(super) room: Room,
+    #[serde(default, skip_serializing_if = "Commits::is_empty")]
+    pub(super) commits: Commits,
 }
 
 /// What the log says about one transactional id.
@@ -34,7 +37,7 @@ pub struct IdState {
     pub(super) timeout_ms: u32,
     last_request: Option<LastRequest>,
     /// The outcome of the instance's last transaction.
-    last_outcome: Option<Outcome>,
+    pub(super) last_outcome: Option<Outcome>,
     pub decided: Option<Box<Decided>>,
     pub open: Option<Box<Transaction>>,
     pub(super) changed_at: Offset,
@@ -84,10 +87,19 @@ impl Transactions {
     }
 
     /// Returns the entry for a request, which counts if the id stays as this state shows it.
-    pub fn entry_for(&self, id: String, mut request: Request) -> Entry {
+    ///
+    /// `predates` says whether the transaction with this number was open before the request's
+    /// connection began. No `End` on that connection can mean an earlier transaction.
+    pub fn entry_for(
+        &self,
+        id: String,
+        mut request: Request,
+        predates: impl Fn(u64) -> bool,
+    ) -> Entry {
         let known = self.ids.get(&id);
-        if let Some(last) = known.and_then(|it| it.open.as_ref().and(it.last_request)) {
+        if let Some((open, last)) = known.and_then(|it| it.open.as_ref().zip(it.last_request)) {
             match &mut request {
+                Request::End { origin, .. } if predates(open.number) => *origin = last.origin,
                 Request::Add { origin, .. } => *origin = last.origin_for_add(*origin),
                 Request::End {
                     origin, outcome, ..
@@ -144,6 +156,16 @@ impl Transactions {
             let answer = Answer::Initialized(first.instance);
             self.insert(id.to_owned(), first);
             return answer.into();
+        }
+        if let Request::End {
+            by,
+            outcome: Outcome::Commit,
+            ..
+        } = request
+            && !self.ids.contains_key(id)
+            && self.commits.contains(*by)
+        {
+            return Answer::Applied.into();
         }
         let has_room = self.has_room(id, request);
         self.change(id, |it| {

@@ -31,7 +31,7 @@ impl Log {
     }
 
     fn ask(&mut self, id: &str, request: Request) -> Verdict {
-        let entry = self.state().entry_for(id.to_owned(), request);
+        let entry = self.state().entry_for(id.to_owned(), request, |_| false);
         self.push(codec::store(&entry))
     }
 
@@ -273,4 +273,51 @@ fn golden_transactions() {
     seam_golden::Golden::new("transactions")
         .stored::<Entry>("Entry")
         .check();
+}
+
+#[test]
+fn a_connection_that_is_younger_than_its_transaction_ends_it_at_once() {
+    for outcome in [Outcome::Commit, Outcome::Abort] {
+        let log = &mut Log::default();
+        let (by, origin) = (log.start("p", "a"), Origin::Connection(2));
+        log.add("a", by, FIRST, 1);
+        let mut schedule = Schedule::default();
+        schedule.follow(Tick(5), log.state(), &BTreeSet::new());
+        let mut end = |origin, connected| {
+            let request = Request::End {
+                by,
+                origin,
+                outcome,
+            };
+            let predates = |number| schedule.was_open_before(number, Tick(connected));
+            let entry = log.state().entry_for("a".to_owned(), request, predates);
+            log.push(codec::store(&entry)).answer
+        };
+        assert_eq!(end(origin, 5), Answer::AskAgain);
+        assert_eq!(end(Origin::Connection(3), 6), Answer::Applied);
+    }
+}
+
+#[test]
+fn a_commit_can_be_repeated_for_seven_days_after_other_ids_have_taken_the_room() {
+    for outcome in [Outcome::Commit, Outcome::Abort] {
+        let log = &mut Log::default();
+        let by = log.start("p", "a");
+        log.add("a", by, FIRST, 1);
+        log.end(by, FIRST, outcome);
+        let (id, number) = ("a".to_owned(), 1);
+        log.push(codec::store(&Entry::Done { id, number }));
+        for other in 0..8_000 {
+            log.start("p", &format!("other-{other}"));
+        }
+        let snapshot: Transactions = codec::load(&codec::store(log.state())).expect("it loads");
+        assert!(!snapshot.ids().contains_key("a") && snapshot == *log.state());
+        assert_eq!(log.end(by, FIRST, Outcome::Abort), Answer::UnknownProducer);
+        for (days, is_known) in [(7, outcome == Outcome::Commit), (8, false)] {
+            log.now_ms = days * 24 * 3_600_000;
+            log.push(codec::store(&Entry::Probe));
+            let answer = log.end(by, FIRST, Outcome::Commit);
+            assert_eq!(answer == Answer::Applied, is_known, "{answer:?}");
+        }
+    }
 }

@@ -15,6 +15,8 @@ pub struct Context {
     pub transactions: Arc<TxnCoordinator>,
     /// Names the connection in the logs of transactions and groups.
     pub origin: Origin,
+    /// When the connection began, after its handshake.
+    pub connected: seam_wire::Tick,
     pub peer: SocketAddr,
     /// The version of the request and of its answer.
     pub version: i16,

@@ -81,6 +81,7 @@ impl Loads {
             addr: self.addr.clone(),
             write_bytes_per_s,
             read_bytes_per_s,
+            commit_memory_percent: process.metrics.commit_memory_percent.get() as u8,
             busy_connections: process.busy.count(),
             takes_clients: measured.takes_clients && !process.stop.is_cancelled(),
         }

@@ -7,13 +7,12 @@ use super::loads::Loads;
 use super::metadata::MetadataCache;
 use super::nodes::NodeConnections;
 use super::open_ranges::OpenRanges;
-use crate::process::error::unavailable;
 use crate::process::state::Process;
 use seam_transport::cluster::KnownCluster;
 use seam_transport::meta_client::MetaClient;
+use seam_wire::RangeId;
 use seam_wire::meta::MetaUpdate;
 use seam_wire::topic::{is_group_log, is_internal};
-use seam_wire::{ErrorCode, RangeId, WireError};
 use std::sync::{Arc, OnceLock};
 
 pub struct Cluster {

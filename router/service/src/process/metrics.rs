@@ -45,6 +45,8 @@ seam_service::metric_struct! {
         pub inflight_bytes: Gauge,
         /// The age of the oldest open or unfinished transaction that this router follows.
         pub oldest_transaction_seconds: Gauge,
+        /// How full the memory for the commits of finished transactional ids is.
+        pub commit_memory_percent: Gauge,
         /// Committed transactions whose markers this router has sent.
         pub transactions_committed: Counter,
         /// Aborted transactions whose markers this router has sent.

@@ -13,7 +13,7 @@ use seam_wire::admin::request::{self, Request};
 use seam_wire::meta::TopicView;
 use seam_wire::policy::Operation;
 use seam_wire::topic::kafka::KafkaEdits;
-use seam_wire::topic::{AlterDefaults, NewTopic, TopicConfig, TopicOptions};
+use seam_wire::topic::{AlterDefaults, AlterTopic, NewTopic, TopicConfig, TopicOptions};
 use seam_wire::{ErrorCode, Offset, RangeId, TopicId, WireError};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -91,6 +91,20 @@ impl Session {
                 .await?;
             self.until_shown_by_all(by, |chains| is_open(chains, &topic))
                 .await
+        })
+    }
+
+    /// Changes the settings of a topic.
+    pub fn alter_topic<'a>(
+        &'a self,
+        name: &'a str,
+        patch: AlterTopic,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<(), WireError>> {
+        Box::pin(async move {
+            let (name, by) = (name.to_owned(), Instant::now() + limit);
+            let new = self.call_metad(request::AlterTopic { name, patch }, limit);
+            self.until_altered(new.await?, by).await
         })
     }
 

@@ -5,7 +5,7 @@
 //! Kafka listener knows no other routers, and does that for all ranges.
 
 use super::log;
-use super::task::{Ages, Ask, Inspect, Job, Task};
+use super::task::{Ask, Gauges, Inspect, Job, Task};
 use crate::groups::transactions::OpenGroups;
 use crate::process::error::unavailable;
 use crate::session::handle::Session;
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use router_core::txn::{Answer, Entry, LOG_RANGES, Transactions};
 use seam_transport::clock::unix_ms;
 use seam_wire::admin::request::AlterTopic;
-use seam_wire::{ErrorCode, RangeId, WireError};
+use seam_wire::{ErrorCode, RangeId, Tick, WireError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub struct TxnCoordinator {
     pub(super) own: Session,
     inboxes: Mutex<BTreeMap<RangeId, mpsc::Sender<Job>>>,
     pub(super) groups: OpenGroups,
-    ages: Ages,
+    gauges: Gauges,
     warned_at: Mutex<Option<Instant>>,
     raised_at: Mutex<Option<Instant>>,
 }
@@ -54,17 +54,22 @@ impl TxnCoordinator {
             own,
             inboxes: Mutex::default(),
             groups: OpenGroups::default(),
-            ages: Ages::default(),
+            gauges: Gauges::default(),
             warned_at: Mutex::default(),
             raised_at: Mutex::default(),
         })
     }
 
-    pub(crate) fn refresh_gauge(&self) {
-        let oldest_ms = self.ages.lock().values().min().copied();
+    pub(crate) fn refresh_gauges(&self) {
+        let all = self.gauges.lock();
+        let oldest_ms = all.values().filter_map(|it| it.oldest_ms).min();
         let age_ms = oldest_ms.map_or(0, |ms| (unix_ms() as i64).saturating_sub(ms).max(0));
         let metrics = &self.own.cluster.process.metrics;
         metrics.oldest_transaction_seconds.set(age_ms / 1_000);
+        let fullest = all.values().map(|it| it.commits_used_percent).max();
+        metrics
+            .commit_memory_percent
+            .set(fullest.unwrap_or(0).into());
     }
 
     /// Returns the indices of the ranges whose timeouts this router must fire.
@@ -89,6 +94,8 @@ impl TxnCoordinator {
                 let _ = log::find(&self.own, index).and_then(|range| self.send(range, Job::Stay));
             }
             self.groups.close_idle();
+            // The router's check-ins carry one of them.
+            self.refresh_gauges();
             sleep(ADOPT_EVERY).await;
         }
     }
@@ -99,12 +106,14 @@ impl TxnCoordinator {
         self: &Arc<Self>,
         index: u32,
         entry: Entry,
+        connected: Option<Tick>,
         inspect: Option<Inspect>,
     ) -> Result<Answer, WireError> {
         let range = log::ensure(&self.own, index).await?;
         let (reply, answer) = oneshot::channel();
         let ask = Ask {
             entry,
+            connected,
             inspect,
             reply,
         };
@@ -123,7 +132,10 @@ impl TxnCoordinator {
     ) -> Result<T, WireError> {
         let (sender, found) = oneshot::channel();
         let inspect: Inspect = Box::new(|state| drop(sender.send(read(state))));
-        let probe = timeout(STEP_LIMIT, self.submit(index, Entry::Probe, Some(inspect)));
+        let probe = timeout(
+            STEP_LIMIT,
+            self.submit(index, Entry::Probe, None, Some(inspect)),
+        );
         let late = |_| unavailable("the log of transactions is slow; see `seam status`");
         probe.await.map_err(late)??;
         Ok(found.await.expect("the task inspects before it answers"))
@@ -145,9 +157,9 @@ impl TxnCoordinator {
     /// Runs the task of `range`, and restarts it from the log after a failure.
     async fn serve(self: Arc<Self>, range: RangeId, mut inbox: mpsc::Receiver<Job>) {
         loop {
-            let running = Task::run(&self.own, range, &mut inbox, &self.ages);
+            let running = Task::run(&self.own, range, &mut inbox, &self.gauges);
             let end = self.own.stop().run_until_cancelled(running).await;
-            self.ages.lock().remove(&range);
+            self.gauges.lock().remove(&range);
             let is_over = end.is_none() || self.own.cluster.metadata.read().deleted(range);
             if let (Some(Err(error)), false) = (end, is_over) {
                 self.warn("cannot coordinate transactions", &error);

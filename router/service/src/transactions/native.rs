@@ -60,7 +60,7 @@ impl TxnCoordinator {
                     id: id.clone(),
                     number,
                 };
-                native(self.change(client, &id, entry).await?)
+                native(self.change(client, &id, entry, None).await?)
             }
             TxnRequest::Init {
                 id,
@@ -80,7 +80,10 @@ impl TxnCoordinator {
             } => self.add_offsets(client, to, &group, &topic, offsets).await,
             TxnRequest::Commit(TransactionName { id, by, count }) => {
                 let origin = Origin::Counted(count);
-                native(self.end(client, &id, by, origin, Outcome::Commit).await?)
+                native(
+                    self.end(client, &id, by, origin, None, Outcome::Commit)
+                        .await?,
+                )
             }
             TxnRequest::StableOffsets { group, topic } => {
                 client.check(Operation::Describe, Resource::Group(&group))?;

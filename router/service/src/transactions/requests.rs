@@ -17,7 +17,7 @@ use seam_wire::meta::TopicView;
 use seam_wire::policy::Operation;
 use seam_wire::topic::{TopicConfig, is_internal};
 use seam_wire::txn::{Instance, Origin, Outcome, TransactionInfo};
-use seam_wire::{ErrorCode, RangeId, WireError, codec};
+use seam_wire::{ErrorCode, RangeId, Tick, WireError, codec};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -114,7 +114,7 @@ impl TxnCoordinator {
             timeout_ms,
             current,
         };
-        self.request(client, id, request)
+        self.request(client, id, request, None)
     }
 
     pub fn add<'a>(
@@ -134,7 +134,7 @@ impl TxnCoordinator {
             participants,
         };
         Box::pin(async move {
-            let answer = self.request(client, id, request).await?;
+            let answer = self.request(client, id, request, None).await?;
             if let Some(raise) = raise.filter(|_| answer == Answer::Applied) {
                 self.raise_copies(raise);
             }
@@ -142,12 +142,14 @@ impl TxnCoordinator {
         })
     }
 
+    /// `connected` is when the connection of a Kafka client began.
     pub fn end<'a>(
         self: &'a Arc<Self>,
         client: &'a Session,
         id: &'a str,
         by: Instance,
         origin: Origin,
+        connected: Option<Tick>,
         outcome: Outcome,
     ) -> Call<'a, Answer> {
         let request = Request::End {
@@ -155,7 +157,7 @@ impl TxnCoordinator {
             origin,
             outcome,
         };
-        self.request(client, id, request)
+        self.request(client, id, request, connected)
     }
 
     fn request<'a>(
@@ -163,13 +165,14 @@ impl TxnCoordinator {
         client: &'a Session,
         id: &'a str,
         request: Request,
+        connected: Option<Tick>,
     ) -> Call<'a, Answer> {
         let entry = Entry::Request {
             id: id.to_owned(),
             seen: None,
             request,
         };
-        self.change(client, id, entry)
+        self.change(client, id, entry, connected)
     }
 
     /// Appends an entry for `id`, and repeats it while the transaction before is in its way.
@@ -178,6 +181,7 @@ impl TxnCoordinator {
         client: &'a Session,
         id: &'a str,
         entry: Entry,
+        connected: Option<Tick>,
     ) -> Call<'a, Answer> {
         Box::pin(async move {
             self.range_of(client, Operation::Write, id).await?;
@@ -186,7 +190,10 @@ impl TxnCoordinator {
             let asking = async {
                 loop {
                     client.requests().charge(TRANSFERS * bytes);
-                    match self.submit(index_of(id), entry.clone(), None).await? {
+                    match self
+                        .submit(index_of(id), entry.clone(), connected, None)
+                        .await?
+                    {
                         Answer::Busy => {}
                         answer => return Ok(answer),
                     }

@@ -22,11 +22,17 @@ const DONE_WAIT_MS: u64 = 200;
 /// How long the task stays after its last job.
 const LINGER_MS: u64 = 60_000;
 
-/// When the oldest transaction of each followed range began, in milliseconds since 1970.
-pub type Ages = Mutex<BTreeMap<RangeId, i64>>;
+/// What the router's gauges show of each followed range.
+pub type Gauges = Mutex<BTreeMap<RangeId, RangeGauges>>;
 /// The task calls this with the range's state, after it has read the caller's entry back.
 pub type Inspect = Box<dyn FnOnce(&Transactions) + Send>;
 type Reply = oneshot::Sender<Answer>;
+
+pub struct RangeGauges {
+    /// When the oldest transaction began, in milliseconds since 1970.
+    pub oldest_ms: Option<i64>,
+    pub commits_used_percent: u8,
+}
 
 pub enum Job {
     Ask(Box<Ask>),
@@ -37,6 +43,8 @@ pub enum Job {
 pub struct Ask {
     /// The task fills in what a request has seen.
     pub entry: Entry,
+    /// When the Kafka connection of an `End` began.
+    pub connected: Option<Tick>,
     pub inspect: Option<Inspect>,
     pub reply: Reply,
 }
@@ -62,7 +70,7 @@ impl<'a> Task<'a> {
         own: &'a Session,
         range: RangeId,
         inbox: &mut mpsc::Receiver<Job>,
-        ages: &Ages,
+        gauges: &Gauges,
     ) -> Result<(), WireError> {
         let log = StateLog::<Replay>::read(own, range).await?;
         let (state, _) = log.fold.folded().expect("`read` has found it");
@@ -84,7 +92,7 @@ impl<'a> Task<'a> {
             if has_jobs {
                 (idle_at, duty_below) = (clock.now().after_ms(LINGER_MS), task.next_number());
             }
-            task.note_age(ages);
+            task.update(gauges);
             let has_duty = task.schedule.oldest().is_some_and(|it| it < duty_below);
             if !has_duty && idle_at <= clock.now() {
                 return Ok(());
@@ -119,16 +127,16 @@ impl<'a> Task<'a> {
         self.log.fold.folded().map_or(0, |(_, next)| next.0)
     }
 
-    fn note_age(&self, ages: &Ages) {
+    fn update(&self, gauges: &Gauges) {
         let starts = self.state().busy().filter_map(|(_, it)| {
             let decided = it.decided.as_deref().map(|it| &it.transaction);
             Some(decided.or(it.open.as_deref())?.started_ms)
         });
-        let (oldest_ms, mut ages) = (starts.min(), ages.lock());
-        match oldest_ms {
-            Some(ms) => ages.insert(self.log.range(), ms),
-            None => ages.remove(&self.log.range()),
+        let own = RangeGauges {
+            oldest_ms: starts.min(),
+            commits_used_percent: self.state().commits_used_percent(),
         };
+        gauges.lock().insert(self.log.range(), own);
     }
 
     fn on_sent(&mut self, (id, number): (String, u64)) {
@@ -154,8 +162,13 @@ impl<'a> Task<'a> {
                     let reply = std::mem::replace(&mut ask.reply, oneshot::channel().0);
                     let _ = reply.send(Answer::Applied);
                 }
+                let (connected, schedule) = (ask.connected, &self.schedule);
+                let predates =
+                    |open| connected.is_some_and(|at| schedule.was_open_before(open, at));
                 entries.push(match ask.entry {
-                    Entry::Request { id, request, .. } => self.state().entry_for(id, request),
+                    Entry::Request { id, request, .. } => {
+                        self.state().entry_for(id, request, predates)
+                    }
                     other => other,
                 });
                 asks.push((ask.inspect, ask.reply));

@@ -161,7 +161,11 @@ pub async fn txn_offset_commit(
         transaction: Some((by, cx.origin)),
         reply,
     };
-    let outcome = cx.groups.ask(&cx.session, group, ask).await;
+    let mut outcome = cx.groups.ask(&cx.session, group, ask).await;
+    // kafkajs has only these versions, and repeats the request only after this error.
+    if cx.version < 2 && outcome == Err(ResponseError::CoordinatorLoadInProgress) {
+        outcome = Err(ResponseError::UnknownTopicOrPartition);
+    }
     let partitions = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
     for partition in partitions.filter(|it| it.error_code == 0) {
         partition.error_code = code(&outcome);

@@ -199,7 +199,7 @@ pub async fn end(cx: &Context, request: EndTxnRequest) -> EndTxnResponse {
         applied(
             cx,
             cx.transactions
-                .end(&cx.session, id, by, cx.origin, outcome)
+                .end(&cx.session, id, by, cx.origin, Some(cx.connected), outcome)
                 .await,
         )
     };

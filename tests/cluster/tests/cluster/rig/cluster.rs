@@ -59,7 +59,13 @@ impl Cluster {
         let mut cluster = Cluster::not_started();
         let count = threads::of_this_test();
         println!("To run this test with the same threads again, set SEAM_THREADS={count}.");
-        let flags = format!("{} {flags}", threads::flags(count));
+        // Two routers show all that three do, and leave the cores to other tests.
+        let routers = if flags.contains("--router") {
+            ""
+        } else {
+            "--router 2"
+        };
+        let flags = format!("{} {routers} {flags}", threads::flags(count));
         // A child starts the cluster, because this process cannot move into its network.
         let mut up = cluster.command(&format!("dev up --any-kafka-port {flags}"));
         stdout_of(up.envs(environment.to_vec()).output().expect("seam runs"));

@@ -73,18 +73,8 @@ pub enum Step {
 
 #[derive(Clone, Hash, PartialEq, Eq)]
 enum Message {
-    /// A request of the producer for its transaction `turn`.
-    Request {
-        turn: usize,
-        request: Request,
-        /// The next request on its connection, which the router reads once it has answered.
-        behind: Option<Request>,
-    },
-    Entry {
-        turn: usize,
-        entry: Entry,
-        behind: Option<Request>,
-    },
+    Request(Request, Sender),
+    Entry(Entry, Sender),
     Write {
         range: usize,
         written: Written,
@@ -92,6 +82,17 @@ enum Message {
         /// The next batch on its stream, which arrives with it.
         behind: Option<Written>,
     },
+}
+
+/// Where a request comes from.
+#[derive(Clone, Hash, PartialEq, Eq)]
+struct Sender {
+    /// The transaction that the producer means.
+    turn: usize,
+    /// The number of the transaction that was open when the connection began.
+    connected_in: Option<u64>,
+    /// The next request on the connection, which the router reads once it has answered.
+    behind: Option<Request>,
 }
 
 #[derive(Clone, Default, Hash)]
@@ -211,37 +212,16 @@ impl State {
         only_if(index < self.net.len())?;
         let (message, is_awaited) = self.net.remove(index);
         match Message::clone(&message) {
-            Message::Request {
-                turn,
-                request,
-                behind,
-            } => {
-                let entry = self.log.entry_for(ID.to_owned(), request);
-                self.post(
-                    Message::Entry {
-                        turn,
-                        entry,
-                        behind,
-                    },
-                    is_awaited,
-                );
+            Message::Request(request, sender) => {
+                let predates = |number| sender.connected_in == Some(number);
+                let entry = self.log.entry_for(ID.to_owned(), request, predates);
+                self.post(Message::Entry(entry, sender), is_awaited);
             }
-            Message::Entry {
-                turn,
-                entry,
-                behind,
-            } => {
+            Message::Entry(entry, mut sender) => {
+                let turn = sender.turn;
                 let verdict = self.append(&entry, Some(turn));
-                if let Some(request) = behind {
-                    let behind = None;
-                    self.post(
-                        Message::Request {
-                            turn,
-                            request,
-                            behind,
-                        },
-                        false,
-                    );
+                if let Some(request) = sender.behind.take() {
+                    self.post(Message::Request(request, sender), false);
                 }
                 if is_awaited {
                     self.producer.wait = Wait::Verdict(verdict);

@@ -2,7 +2,7 @@
 //! Its faults are what real clients do when a connection stalls.
 
 use super::range::{Ack, Written};
-use super::{ID, Message, RANGES_OF, State, TOPIC};
+use super::{ID, Message, RANGES_OF, Sender, State, TOPIC};
 use crate::small::explore::only_if;
 use router_core::txn::{Answer, Request, TopicRanges, Verdict, draw_producer};
 use seam_wire::txn::{Instance, Origin, Outcome};
@@ -42,11 +42,25 @@ pub struct Producer {
     needs_epoch: bool,
     /// Even connections lead to the first router, and odd ones to the second.
     connection: u64,
+    /// The number of the transaction that was open when that connection began.
+    connected_in: Option<u64>,
 }
 
 impl Producer {
     fn router(&self) -> usize {
         (self.connection % 2) as usize
+    }
+
+    fn message(&self, request: Request, behind: Option<Request>) -> Message {
+        let (turn, connected_in) = (self.turn, self.connected_in);
+        Message::Request(
+            request,
+            Sender {
+                turn,
+                connected_in,
+                behind,
+            },
+        )
     }
 
     fn begin(&mut self, turn: usize, phase: Phase) {
@@ -132,15 +146,7 @@ impl State {
             (Phase::Choose | Phase::Finished, _) => return None,
         };
         self.producer.wait = Wait::Entry;
-        let behind = None;
-        self.post(
-            Message::Request {
-                turn,
-                request,
-                behind,
-            },
-            true,
-        );
+        self.post(self.producer.message(request, None), true);
         Some(())
     }
 
@@ -192,9 +198,14 @@ impl State {
         self.net.sort_by_key(crate::shared::hash_of);
     }
 
-    fn change_router(&mut self) {
+    fn connect(&mut self, step: u64) {
         self.stop_waiting();
-        self.producer.connection += 1;
+        self.producer.connection += step;
+        self.producer.connected_in = self.id().and_then(|it| Some(it.open.as_ref()?.number));
+    }
+
+    fn change_router(&mut self) {
+        self.connect(1);
         self.routers[self.producer.router()].is_up = true;
     }
 
@@ -223,8 +234,7 @@ impl State {
             self.producer.phase,
             Phase::Init | Phase::Finished
         ))?;
-        self.stop_waiting();
-        self.producer.connection += 2;
+        self.connect(2);
         self.producer.start_anew();
         Some(())
     }
@@ -259,15 +269,14 @@ impl State {
         only_if(self.producer.phase == Phase::Choose)?;
         let (turn, by) = (self.producer.turn, self.producer.instance?);
         let (origin, outcome) = (Origin::Connection(self.producer.connection), Outcome::Abort);
-        let message = Message::Request {
-            turn,
-            request: add(by, origin, &RANGES_OF[turn][..1]),
-            behind: Some(Request::End {
-                by,
-                origin,
-                outcome,
-            }),
+        let abort = Request::End {
+            by,
+            origin,
+            outcome,
         };
+        let message = self
+            .producer
+            .message(add(by, origin, &RANGES_OF[turn][..1]), Some(abort));
         self.post(message, false);
         self.change_router();
         self.producer.choose(outcome)
