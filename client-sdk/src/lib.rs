@@ -90,7 +90,8 @@ pub mod telemetry {
 }
 pub use seam_wire::batch::Compression;
 pub use seam_wire::bucket::{
-    BucketHealth, BucketNode, BucketUse, KeptBackup, Object as BucketObject, TopicBucket,
+    BucketHealth, BucketNode, BucketUse, KeptBackup, Object as BucketObject, OrphanObjects,
+    TopicBucket, Verification,
 };
 pub use seam_wire::compaction::CompactionInfo;
 pub use seam_wire::health::{

@@ -70,6 +70,7 @@ impl AdminService {
         // These may be answered without a commit, which a deposed leader must not do.
         if let AdminChange::CheckNode { .. }
         | AdminChange::EndReservation { .. }
+        | AdminChange::VerifyBucket { .. }
         | AdminChange::RemoveRouter(_) = change
         {
             drop(self.lock_current().await?);
@@ -156,6 +157,11 @@ impl AdminService {
                 answer_to::<request::AcceptSealedLoss>(&())
             }
             (AcknowledgeLosses, Answer::Recorded) => answer_to::<request::AcknowledgeLosses>(&()),
+            (VerifyBucket { .. }, Answer::Recorded) => answer_to::<request::VerifyBucket>(&()),
+            (DeleteOrphanObjects, Answer::Recorded) => {
+                tracing::warn!("an operator gave the bucket's orphan objects up");
+                answer_to::<request::DeleteOrphanObjects>(&())
+            }
             (AdoptBucket { .. }, Answer::Recorded) => answer_to::<request::AdoptBucket>(&()),
             (_, answer) => return Err(rejection(&self.engine, answer)),
         })

@@ -1,4 +1,4 @@
-//! Lets a cluster that was founded again write to its bucket.
+//! Adopts and verifies the cluster's bucket, and deletes its orphans.
 
 use super::Admin;
 use crate::error::Error;
@@ -11,7 +11,8 @@ impl Admin {
     ///
     /// Fails with a retryable error until a node has just listed the bucket, and for good if no
     /// node has a bucket. Without `force` it also fails if the old cluster has written a backup
-    /// since the founding, or if the bucket lacks the cluster's backups.
+    /// since the founding, or if the bucket lacks the cluster's backups. It then also asks for a
+    /// retry until the old cluster's next backup is overdue, which takes about two minutes.
     ///
     /// ```
     /// # seamlog::example::run(async |client, topic| {
@@ -38,6 +39,37 @@ impl Admin {
     /// ```
     pub async fn adopt_bucket(&self, force: bool) -> Result<(), Error> {
         self.change("adopt the bucket", request::AdoptBucket { force })
+            .await
+    }
+
+    /// Has the nodes list the bucket and compare it with the metadata, and with `read` also read
+    /// every byte. It returns at once: [`BucketHealth::verification`](crate::BucketHealth) shows the
+    /// progress, until metad's leader changes. Fails if no node has a bucket.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, _| {
+    /// use seamlog::{OrphanObjects, Verification};
+    /// let admin = client.admin();
+    /// if let Some(bucket) = admin.health().await?.bucket {
+    ///     let (last, orphans): (Option<Verification>, OrphanObjects) =
+    ///         (bucket.verification, bucket.orphans);
+    ///     if last.is_some_and(|it| it.is_finished) && orphans.count > 0 {
+    ///         admin.delete_orphan_objects().await?;
+    ///     }
+    ///     admin.verify_bucket(false).await?;
+    /// }
+    /// # Ok(()) });
+    /// ```
+    pub async fn verify_bucket(&self, read: bool) -> Result<(), Error> {
+        self.change("verify the bucket", request::VerifyBucket { read })
+            .await
+    }
+
+    /// Gives up the [`OrphanObjects`](crate::OrphanObjects), which may be the only copy of their
+    /// records. Sweeps delete them after `bucket.keep_ms`. Fails while the cluster only reads the
+    /// bucket. [`Self::verify_bucket`] has an example.
+    pub async fn delete_orphan_objects(&self) -> Result<(), Error> {
+        self.change("delete the orphan objects", request::DeleteOrphanObjects)
             .await
     }
 }

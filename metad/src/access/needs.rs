@@ -109,6 +109,8 @@ fn needed_for_change(change: &AdminChange) -> Need<'_> {
         | AdminChange::AcceptLoss { .. }
         | AdminChange::AcceptSealedLoss { .. }
         | AdminChange::AdoptBucket { .. }
+        | AdminChange::VerifyBucket { .. }
+        | AdminChange::DeleteOrphanObjects
         | AdminChange::AcknowledgeLosses => Need::Operate,
     }
 }

@@ -15,11 +15,7 @@ use std::sync::Arc;
 use tonic::Status;
 
 impl AdminService {
-    pub async fn serve_access(
-        &self,
-        caller: &super::Caller,
-        request: AccessRequest,
-    ) -> Result<AdminMessage, Status> {
+    pub async fn serve_access(&self, request: AccessRequest) -> Result<AdminMessage, Status> {
         let access = &self.engine.access;
         Ok(match request {
             AccessRequest::Change(changes) => {

@@ -5,11 +5,12 @@ use anyhow::{Context, Result, ensure};
 use metad_core::{Meta, Restored};
 use seam_wire::bucket::FetchedBackup;
 use seam_wire::identity::Lineage;
+use seam_wire::topic::GROUP_PREFIX;
 use seam_wire::units::count;
 use seam_wire::{backup, codec};
 use std::path::Path;
 
-/// A line names at most this many topics.
+/// A line names at most this many topics. It names all groups, because each needs a command.
 const MAX_NAMES: usize = 10;
 /// metad dates a seal when it records it, which is after the segment's last append.
 const REWIND_MARGIN_MS: u64 = 60_000;
@@ -73,16 +74,33 @@ fn describe(fetched: &FetchedBackup, restored: &Restored) -> String {
         ),
         "Each range ends with its last upload, and goes on at a much higher offset.".to_owned(),
     ];
-    lines.push(match restored.point.unix_ms {
-        0 => "Some topics were still uploading old records, and may lack records of any age."
-            .to_owned(),
-        ms => format!(
-            "Topics with a bucket have all records from before {}. A group may have committed \
-             later work whose output is lost: `seam group reset GROUP --as-of {}` repeats it.",
-            time(ms),
-            time(ms.saturating_sub(REWIND_MARGIN_MS))
+    let later = restored.later_groups.iter();
+    let later = Vec::from_iter(later.map(|log| log.strip_prefix(GROUP_PREFIX).unwrap_or(log)));
+    let later = format!(
+        "Groups whose commits may be newer than a topic's records: {}.",
+        later.join(", ")
+    );
+    match restored.point.unix_ms {
+        0 => lines.push(
+            "Some topics were still uploading old records, and may lack records of any age."
+                .to_owned(),
         ),
-    });
+        ms => lines.push(format!(
+            "Topics with a bucket have all records from before {}.",
+            time(ms)
+        )),
+    }
+    if !restored.later_groups.is_empty() {
+        lines.push(later);
+        let until_ms = restored.point.unix_ms.checked_sub(REWIND_MARGIN_MS);
+        lines.extend(until_ms.map(|ms| {
+            format!(
+                "The output of their last work may be lost: `seam group reset GROUP --as-of {}` \
+             repeats it.",
+                time(ms)
+            )
+        }));
+    }
     lines.push(
         "Warning: the ranges end at different moments, so a committed transaction may be torn: \
          some of its records may be lost. Open transactions are aborted."

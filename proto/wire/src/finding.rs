@@ -64,11 +64,15 @@ pub enum FindingCode {
     RepairFailing,
     ZoneFull,
     VerificationOverdue,
+    BucketSuperseded,
+    ObjectsRefused,
     BucketFailing,
     BucketReadOnly,
     BucketBehind,
     ObjectsDamaged,
     BucketPublic,
+    ObjectsOrphaned,
+    NodeRemoved,
     CompactionOverdue,
     ManySegments,
     ManyTransactionalIds,
@@ -102,7 +106,8 @@ impl FindingCode {
         use FindingCode::*;
         match self {
             NoLeader | NodeRefused | NoNodes | DiskFull | RecordsLost | RangeStuck
-            | RangeUnserved | SegmentsUnreadable | RecoveryFailing => Severity::Critical,
+            | RangeUnserved | SegmentsUnreadable | RecoveryFailing | BucketSuperseded
+            | ObjectsRefused => Severity::Critical,
             MemberDown | NotAuthorized | NodeDead | DiskFailed | NodeSilent | NodeUnreachable
             | RouterDown | RouterCutOff | LinkDown | RecoveryWaiting | RollFailing
             | NoPlacement | TooFewNodes | DrainBlocksReplica | ReservedNodeNeeded
@@ -110,10 +115,11 @@ impl FindingCode {
             | CompactionOverdue | MemberBehind | UnderReplicated | DiskLow | ClockWrong
             | RulesNotEnforced | AdminsMisconfigured | ZoneIndispensable | DiskFilling
             | BucketFailing | BucketReadOnly | BucketBehind | ObjectsDamaged | BucketPublic
-            | ManySegments | ManyTransactionalIds | BulkUnreachable | PrincipalUnmatchable
-            | Waiting => Severity::Warning,
-            NodeFilling | RepairDelayed | Verifying | NodeLeaving | SegmentsCrowded
-            | InventoryPending | SingleCopy | MixedReleases | UpgradeUnfinished => Severity::Info,
+            | NodeRemoved | ManySegments | ManyTransactionalIds | BulkUnreachable
+            | PrincipalUnmatchable | Waiting => Severity::Warning,
+            ObjectsOrphaned | NodeFilling | RepairDelayed | Verifying | NodeLeaving
+            | SegmentsCrowded | InventoryPending | SingleCopy | MixedReleases
+            | UpgradeUnfinished => Severity::Info,
         }
     }
 }

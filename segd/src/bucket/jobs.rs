@@ -113,6 +113,7 @@ impl Bucket {
                 Err(error) => self.judge(error).await,
             },
             BucketTask::Sweep { oldest_kept } => self.sweep(oldest_kept).await,
+            BucketTask::List => self.list_garbage(&self.seen()?, None).await,
         }
     }
 

@@ -147,7 +147,9 @@ impl Bucket {
             if suspects.is_empty() {
                 tracing::warn!(%segment, "an object may be bad, and metad has it read: {why}");
             }
-            self.remote.metrics.bucket_bad_objects.inc();
+            if !matches!(why, ObjectError::Unreachable(_)) {
+                self.remote.metrics.bucket_bad_objects.inc();
+            }
             suspects.insert(segment, (Instant::now(), false));
         }
     }

@@ -192,10 +192,13 @@ impl ObjectReader {
         self.footer().piece(position).await
     }
 
-    /// Passes on the outcome of a read. If that may be the object's fault, the leader hears of it.
+    /// Passes on the outcome of a read, and tells the leader of a failure. The store may refuse
+    /// just this object, such as an archived one.
     fn noted<T>(&self, outcome: Result<T, ObjectError>) -> Result<T, ObjectError> {
-        if let Err(why @ (ObjectError::NotFound | ObjectError::Damaged(_))) = &outcome {
-            self.bucket.blocks.forget(self.own.name);
+        if let Err(why) = &outcome {
+            if !matches!(why, ObjectError::Unreachable(_)) {
+                self.bucket.blocks.forget(self.own.name);
+            }
             if !self.own.object.is_bad {
                 self.bucket.suspect(self.own.name.segment, why);
             }

@@ -11,6 +11,7 @@ use seam_wire::SegmentId;
 use seam_wire::admin::request::FindGarbage;
 use seam_wire::bucket::{
     DatedName, Folder, GarbageAnswer, GarbageQuestion, JobResult, MAX_QUESTION_NAMES, ObjectName,
+    OrphanObjects,
 };
 use seam_wire::identity::HistoryPoint;
 use seam_wire::{backup, codec};
@@ -46,7 +47,7 @@ impl Bucket {
                 waiting.extend(listed);
             }
         }
-        self.list_garbage(&seen, &waiting).await
+        self.list_garbage(&seen, Some(&waiting)).await
     }
 
     /// Returns nothing for a damaged list. The next listing finds its garbage again.
@@ -92,11 +93,12 @@ impl Bucket {
         Ok(())
     }
 
-    /// Stores a list of the garbage that no `waiting` list has, and reports the missing objects.
-    async fn list_garbage(
+    /// Reports the missing objects and the orphans. Stores a list of the garbage that no `waiting`
+    /// list has, and with `None` stores nothing.
+    pub(super) async fn list_garbage(
         &self,
         seen: &HistoryPoint,
-        waiting: &BTreeSet<ObjectName>,
+        waiting: Option<&BTreeSet<ObjectName>>,
     ) -> Result<JobResult, JobError> {
         let (cluster, listed_at) = (seen.cluster, self.seen()?.version);
         let parse = |it: &segd_bucket::Listed| ObjectName::parse(&it.name, cluster);
@@ -106,15 +108,17 @@ impl Bucket {
             .await?;
         names.sort_unstable();
         let (mut garbage, mut version, mut lacks_objects) = (Vec::new(), 0, false);
+        let mut orphans = OrphanObjects::default();
         for question in questions(&names, listed_at) {
             let answer = self.ask(seen, question).await?;
             garbage.extend(
                 answer
                     .garbage
                     .into_iter()
-                    .filter(|it| !waiting.contains(it)),
+                    .filter(|it| waiting.is_some_and(|all| !all.contains(it))),
             );
             version = answer.at.version.max(version);
+            orphans.add(answer.orphans);
             lacks_objects |= !answer.unlisted.is_empty();
             for segment in answer.unlisted {
                 self.suspect(segment, &ObjectError::NotFound);
@@ -134,7 +138,10 @@ impl Bucket {
                 .put_whole(&name.path(Folder::Garbage), list.into())
                 .await?;
         }
-        Ok(JobResult::Swept { lacks_objects })
+        Ok(JobResult::Swept {
+            lacks_objects,
+            orphans,
+        })
     }
 
     async fn ask(

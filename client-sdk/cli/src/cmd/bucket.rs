@@ -1,10 +1,11 @@
-//! `seam bucket`: status, flush, adopt.
+//! `seam bucket`: status, verify, flush, adopt, delete-orphans.
 
+use crate::consent::Consent;
 use crate::global::Global;
 use crate::output::{Out, or_dash};
 use crate::session;
 use crate::units::{count, span};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Subcommand;
 use seam_ops::bucket::{self, view};
 use seam_ops::{Progress, reach::parse_wait};
@@ -21,6 +22,33 @@ Examples:
   seam bucket status --json | jq .loss_ms      null if the loss has no bound
 See docs/operating/bucket.md.")]
     Status,
+    /// Check that the bucket has every object that the metadata names. It changes nothing there.
+    #[command(after_help = "\
+The nodes do the work, at the pace of their other background work. The command fails if an object
+is missing, damaged or refused. metad has a bad object uploaded again if a node has a copy.
+
+Examples:
+  seam bucket verify             compares one listing with the metadata
+  seam bucket verify --read      also reads every byte, which a cloud store may charge for")]
+    Verify {
+        /// Also read each object, and check its digest.
+        #[arg(long)]
+        read: bool,
+        /// How long to wait, such as 1h or forever. The verification goes on afterwards.
+        #[arg(long, value_name = "TIME", value_parser = parse_wait, default_value = "forever")]
+        timeout: Duration,
+    },
+    /// Delete the objects that the old cluster has uploaded after the restored backup.
+    #[command(after_help = "\
+No reader gets their records, but the objects may be their only copy. `seam status` names them.
+They leave the bucket after a day (metad's bucket.keep_ms).
+
+Example:
+  seam bucket delete-orphans --yes")]
+    DeleteOrphans {
+        #[command(flatten)]
+        consent: Consent,
+    },
     /// Wait until a restore from the bucket would have all that is acknowledged now.
     #[command(after_help = "\
 The command rolls the heads of all topics with --bucket on, and those of the groups' logs. It then
@@ -40,16 +68,17 @@ Example, before you give up all disks:
     /// Let a restored cluster write to the bucket. Never do this in a drill.
     #[command(after_help = "\
 A cluster that was restored or founded again only reads the bucket. After this command it uploads
-and deletes, and an older cluster that still runs stops doing so. The command waits until the bucket
-keeps a backup of this cluster.
+and deletes, and an older cluster that still runs stops doing so. Without --force the command first waits
+until the old cluster's next backup is overdue: about two minutes after its last. It ends when the
+bucket keeps a backup of this cluster.
 
 Examples:
   seam bucket adopt
   seam bucket adopt --force      the old cluster is stopped, or the old bucket is gone for good
 See docs/operating/restore.md.")]
     Adopt {
-        /// Go on although the old cluster has written a backup since the restore, or the bucket
-        /// lacks the cluster's backups.
+        /// Go on at once, also if the old cluster has written a backup since the restore, or the
+        /// bucket lacks the cluster's backups.
         #[arg(long)]
         force: bool,
         /// How long to wait, such as 1h or forever.
@@ -60,9 +89,23 @@ See docs/operating/restore.md.")]
 
 impl BucketCommand {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
+        if let BucketCommand::DeleteOrphans { consent } = &self {
+            consent.ask("delete objects that may be the only copy of their records")?;
+        }
         let (admin, progress) = (session::admin(global).await?, Progress::on_stderr());
         let (bucket, done) = match self {
             BucketCommand::Status => return print(&bucket::status(&admin).await?, out),
+            BucketCommand::Verify { read, timeout } => {
+                let bucket = bucket::verify(&admin, read, timeout, &progress).await?;
+                drop(progress);
+                return judge(&bucket, out);
+            }
+            BucketCommand::DeleteOrphans { .. } => {
+                admin.delete_orphan_objects().await?;
+                let done =
+                    "the orphan objects leave the bucket after a day (metad's bucket.keep_ms)";
+                (bucket::status(&admin).await?, done)
+            }
             BucketCommand::Flush { timeout } => (
                 bucket::flush(&admin, timeout, &progress).await?,
                 "the bucket has all that topics with a bucket acknowledged before this command",
@@ -76,6 +119,36 @@ impl BucketCommand {
         let text = format!("{done}\n{}", view::loss(&bucket));
         out.json_or_line(&to_json(&bucket), text)
     }
+}
+
+/// Prints the outcome of a verification. Fails if the bucket lacks anything.
+fn judge(bucket: &BucketHealth, out: &mut Out) -> Result<()> {
+    let (done, total) = (
+        bucket.verification.clone().unwrap_or_default(),
+        bucket.total,
+    );
+    let how = if done.reads { "read" } else { "looked for" };
+    let mut lines = vec![format!(
+        "the nodes have {how} the objects of {}",
+        view::amount(total.uploaded)
+    )];
+    if bucket.orphans.count > 0 {
+        let orphans = count(bucket.orphans.count, "other object");
+        lines.push(format!(
+            "the bucket also has {orphans} from after the restored backup"
+        ));
+    }
+    let is_sound = total.bad.segments + done.refused == 0;
+    lines.extend(is_sound.then(|| "the bucket agrees with the metadata".to_owned()));
+    out.json_or_line(&to_json(bucket), lines.join("\n"))?;
+    ensure!(
+        is_sound,
+        "the bucket has lost or damaged {}, and refuses {}: `seam status` names a topic and the \
+         remedy",
+        count(total.bad.segments, "object"),
+        count(done.refused, "object")
+    );
+    Ok(())
 }
 
 fn to_json(bucket: &BucketHealth) -> Value {
@@ -96,6 +169,7 @@ fn print(bucket: &BucketHealth, out: &mut Out) -> Result<()> {
         ("offloaded", view::amount(total.offloaded)),
         ("pending", view::amount(total.pending)),
         ("bad objects", view::amount(total.bad)),
+        ("orphans", count(bucket.orphans.count, "object")),
         ("backups", backups(bucket)),
     ] {
         out.line(format!("  {label:<12} {value}"))?;

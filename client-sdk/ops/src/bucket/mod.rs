@@ -1,5 +1,5 @@
-//! What operators do with the cluster's bucket: look at it, adopt it after a restore, and flush the
-//! newest records into it.
+//! What operators do with the cluster's bucket: look at it, verify it, adopt it after a restore,
+//! and flush the newest records into it.
 
 pub mod view;
 mod watch;
@@ -45,14 +45,7 @@ pub async fn adopt(
     progress: &Progress,
 ) -> Result<BucketHealth> {
     let mut watch = Watch::new(admin, timeout, progress);
-    while let Err(error) = admin.adopt_bucket(force).await {
-        if !error.is_retryable() || watch.is_late() {
-            return Err(error.into());
-        }
-        watch
-            .wait("waiting for the nodes to list the bucket")
-            .await?;
-    }
+    watch.retry(|| admin.adopt_bucket(force)).await?;
     loop {
         let bucket = watch.look().await?;
         let newest = bucket.backups.last();
@@ -61,6 +54,36 @@ pub async fn adopt(
         }
         let doing = "the bucket is adopted; waiting for this cluster's first backup";
         watch.wait(doing).await?;
+    }
+}
+
+/// Compares the bucket with the metadata, and has the nodes `read` every byte if asked to. Returns
+/// the bucket's state with the finished verification. Fails with the cause after `timeout`.
+pub async fn verify(
+    admin: &Admin,
+    read: bool,
+    timeout: Duration,
+    progress: &Progress,
+) -> Result<BucketHealth> {
+    let mut watch = Watch::new(admin, timeout, progress);
+    // A new leader knows nothing of the verification, which then starts again.
+    loop {
+        watch.retry(|| admin.verify_bucket(read)).await?;
+        while let bucket = watch.look_at_any().await?
+            && let Some(state) = &bucket.verification
+        {
+            let doing = match state.reads {
+                _ if state.is_finished => return Ok(bucket),
+                _ if !state.is_listed => "listing the bucket".to_owned(),
+                false => "looking for the objects that the listing lacks".to_owned(),
+                true => format!(
+                    "reading {} of {}",
+                    view::amount(state.read),
+                    view::amount(bucket.total.uploaded)
+                ),
+            };
+            watch.wait(&doing).await?;
+        }
     }
 }
 

@@ -28,20 +28,39 @@ impl<'a> Watch<'a> {
         }
     }
 
-    pub fn is_late(&self) -> bool {
+    fn is_late(&self) -> bool {
         self.began.elapsed() >= self.timeout
     }
 
-    /// Returns the state of the bucket, and waits out a change of metad's leader. Fails if the
-    /// cluster has no bucket, or only reads it.
+    /// Repeats a request while metad asks for that, and shows why it does.
+    pub async fn retry<F>(&mut self, request: impl Fn() -> F) -> Result<()>
+    where
+        F: Future<Output = std::result::Result<(), seamlog::Error>>,
+    {
+        while let Err(error) = request().await {
+            if !error.is_retryable() || self.is_late() {
+                return Err(error.into());
+            }
+            self.wait(&format!("waiting: {error}")).await?;
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::look_at_any`], but fails if the cluster only reads the bucket.
     pub async fn look(&mut self) -> Result<BucketHealth> {
+        let mut bucket = self.look_at_any().await?;
+        match bucket.read_only.take() {
+            Some(why) => Err(OpsError::BucketReadOnly(why)),
+            None => Ok(bucket),
+        }
+    }
+
+    /// Returns the state of the bucket, and waits out a change of metad's leader. Fails if the
+    /// cluster has no bucket.
+    pub async fn look_at_any(&mut self) -> Result<BucketHealth> {
         loop {
             match self.admin.health().await {
                 Ok(mut health) => match health.bucket.take() {
-                    Some(BucketHealth {
-                        read_only: Some(why),
-                        ..
-                    }) => return Err(OpsError::BucketReadOnly(why)),
                     Some(bucket) => {
                         let obstacle = bucket_obstacle(health);
                         self.cause = obstacle.as_ref().map(Finding::sentence);

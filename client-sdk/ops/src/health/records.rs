@@ -121,6 +121,10 @@ fn of_wait(wait: &Wait, all_nodes: &[String]) -> Finding {
     let finding = Finding::new(code, summary.to_owned(), remedy).about(wait.nodes.clone());
     if code == NodeRefused {
         finding.making(NeedsOperator, "refused")
+    } else if code == BucketSuperseded {
+        finding.making(NeedsOperator, "another cluster has replaced this one")
+    } else if code == ObjectsRefused {
+        finding.making(NeedsOperator, "the store refuses objects")
     } else if code == NoPlacement {
         finding.needing(all_nodes.to_vec())
     } else if code == BucketFailing {

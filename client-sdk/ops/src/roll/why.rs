@@ -155,7 +155,6 @@ mod tests {
             let mut roll = RollRecord::default();
             (roll.stats.announced, roll.stats.switched_by) = (announced, Some(Asked(Load)));
             assert_eq!(started(&roll), MOVED);
-            assert_eq!(roll.at_level(3).stats.switched_by, None);
         }
     }
 

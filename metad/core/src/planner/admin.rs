@@ -111,9 +111,7 @@ impl Planner {
                 self.alter_topic(cx, topic, config)?
             }
             AdminChange::AlterTopicDefaults(change) => {
-                if cx.meta.format_level().number < LEVEL_OF_0_4 {
-                    return Err(needs_upgrade("a default for new topics", LEVEL_OF_0_4));
-                }
+                require_level(cx.meta, "a default for new topics", LEVEL_OF_0_4)?;
                 change.validate().map_err(invalid)?;
                 Command::AlterTopicDefaults(change)
             }
@@ -203,6 +201,16 @@ impl Planner {
                 .accept_sealed_loss(cx, &self.nodes, &name, range_index, &consent)?,
             AdminChange::AcknowledgeLosses => Command::AcknowledgeLosses,
             AdminChange::AdoptBucket { force } => self.copies.adopt_bucket(cx, force)?,
+            AdminChange::VerifyBucket { read } => {
+                require_level(cx.meta, "a verification of the bucket", LEVEL_OF_0_4)?;
+                self.copies.verify_bucket(cx, read)?;
+                self.out.reply(reply, Answer::Recorded);
+                return Ok(());
+            }
+            AdminChange::DeleteOrphanObjects => {
+                require_level(cx.meta, "the deletion of orphan objects", LEVEL_OF_0_4)?;
+                self.copies.delete_orphan_objects(cx)?
+            }
             AdminChange::RegisterRouter(router) => {
                 // A registration beyond the bounds must not reach the log.
                 cx.meta.check_router(&router).map_err(invalid)?;
@@ -338,15 +346,18 @@ fn check_config(meta: &Meta, old: &TopicConfig, config: &TopicConfig) -> Result<
     config.validate_change(old).map_err(invalid)?;
     let level = meta.format_level().number.max(OLDEST_LEVEL);
     match config.setting_above(level) {
-        Some(setting) => Err(needs_upgrade(setting.flag, setting.level)),
+        Some(setting) => require_level(meta, setting.flag, setting.level),
         None => Ok(()),
     }
 }
 
-fn needs_upgrade(what: &str, level: u32) -> WireError {
-    invalid(format!(
+fn require_level(meta: &Meta, what: &str, level: u32) -> Result<(), WireError> {
+    if meta.format_level().number >= level {
+        return Ok(());
+    }
+    Err(invalid(format!(
         "{what} needs format level {level}: run `seam cluster finish-upgrade` first"
-    ))
+    )))
 }
 
 /// Returns the command that raises the log starts of the ranges with these indices.

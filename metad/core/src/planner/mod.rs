@@ -253,8 +253,12 @@ impl Planner {
             self.forget_finished_segments(cx.meta);
         }
         let group_roll_age_ms = copies::group_roll_age_ms(cx.meta);
+        self.copies.note_disks(cx, &self.nodes);
         for range in &ranges {
             retention::sweep(cx, &mut self.out, *range);
+            if let Some(roll) = self.copies.due_draining_roll(cx, *range) {
+                self.out.propose(cx, roll);
+            }
             self.compaction.sweep(cx, &mut self.out, *range);
             copies::sweep_group(cx, &mut self.out, *range, group_roll_age_ms);
         }

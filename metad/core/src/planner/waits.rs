@@ -79,9 +79,16 @@ impl Planner {
                 .filter_map(|node| self.maintenance_wait(cx, node)),
         );
         waits.extend(meta.nodes().filter_map(|node| self.reading_wait(cx, node)));
-        // The copies on the nodes do not depend on the bucket, so their state ignores these.
+        for name in self.nodes.removed_but_running(cx) {
+            let why = format!(
+                "{name} was removed but still runs, and its disk keeps old records, also deleted \
+                 ones: stop it and wipe its data folder, or admit it with `seam cluster scale`"
+            );
+            waits.push(lasting(NodeRemoved, vec![name.to_owned()], why));
+        }
+        // The copies on the nodes do not depend on the bucket, so their state ignores most of these.
         for (code, nodes, why) in self.copies.bucket_troubles(cx) {
-            let needs_operator = matches!(code, BucketReadOnly | BucketPublic);
+            let needs_operator = !matches!(code, BucketFailing | BucketBehind | ObjectsDamaged);
             waits.push(if needs_operator { lasting } else { passing }(
                 code, nodes, why,
             ));
@@ -102,7 +109,9 @@ impl Planner {
         }
         let ranges = match topic {
             Some(topic) => topic.ranges.clone(),
-            None if !self.nodes.explain_refusals(cx).is_empty() => {
+            None if !self.nodes.explain_refusals(cx).is_empty()
+                || self.copies.bucket_needs_operator(cx) =>
+            {
                 return HealthState::NeedsOperator;
             }
             None => {

@@ -2,10 +2,11 @@
 
 use crate::common::*;
 use crate::rig::Rig;
-use metad_core::{Answer, Command, Refusal};
+use metad_core::{Answer, Command, FormatLevel, Meta, Refusal};
 use seam_wire::admin::AdminChange;
+use seam_wire::meta::MetaItem;
 use seam_wire::topic::kafka::KafkaEdits;
-use seam_wire::topic::{AlterTopic, Cleanup, TopicConfig};
+use seam_wire::topic::{AlterDefaults, AlterTopic, Cleanup, TopicConfig};
 use seam_wire::{Offset, RangeId, TopicId};
 
 pub fn set_cleanup(cleanup: Cleanup) -> AdminChange {
@@ -117,4 +118,26 @@ fn a_late_deletion_spares_a_newer_topic_of_that_name() {
     rig.create("t", old.config);
     rig.call(delete);
     assert!(rig.meta.topic_named("t").is_some());
+}
+
+#[test]
+fn defaults_wait_for_the_upgrade_which_sets_none() {
+    let mut change = AlterDefaults::default();
+    change.set.retention_ms = Some(7);
+    let (mut rig, request) = (
+        Rig::with_topic(3),
+        AdminChange::AlterTopicDefaults(change.clone()),
+    );
+    assert!(format!("{:?}", rig.call(request.clone())).contains("finish-upgrade"));
+    let (number, release) = (seam_wire::codec::LEVEL_OF_0_4, "0.4.0".into());
+    rig.commit(None, Command::RaiseLevel(FormatLevel { number, release }));
+    assert_eq!(rig.meta.topic_defaults(), Default::default());
+    rig.call(request);
+    let restored = Meta::restore(&rig.meta.snapshot()).unwrap();
+    assert!(
+        restored
+            .all_items()
+            .contains(&MetaItem::TopicDefaults(change.set))
+    );
+    assert_eq!(restored.topic_named("t").unwrap().config.retention_ms, 0);
 }

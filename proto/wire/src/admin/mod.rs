@@ -144,10 +144,16 @@ pub enum AdminChange {
     /// recorded.
     CompactTopic { name: String },
     /// Lets a cluster that was founded again write to its bucket. Without `force` it is refused if
-    /// the old cluster has written a backup since, or if the bucket lacks the cluster's backups.
+    /// the old cluster has written a backup since, or if the bucket lacks the cluster's backups,
+    /// and must be repeated until the old cluster's next backup is overdue.
     AdoptBucket { force: bool },
     /// Changes the defaults for new topics. It needs format level 5.
     AlterTopicDefaults(crate::topic::AlterDefaults),
+    /// Starts to compare the bucket with the metadata, and with `read` to read all its objects.
+    /// metad answers at once, and its health shows the progress. It needs format level 5.
+    VerifyBucket { read: bool },
+    /// Lets sweeps delete the bucket's orphan objects. It needs format level 5.
+    DeleteOrphanObjects,
 }
 
 impl AdminChange {

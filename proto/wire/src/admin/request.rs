@@ -119,6 +119,8 @@ requests! {
     AcknowledgeLosses -> () = Self::Change(AdminChange::AcknowledgeLosses);
 
     AdoptBucket { force: bool } -> () = Self::Change(AdminChange::AdoptBucket { force });
+    VerifyBucket { read: bool } -> () = Self::Change(AdminChange::VerifyBucket { read });
+    DeleteOrphanObjects -> () = Self::Change(AdminChange::DeleteOrphanObjects);
     FindGarbage { question: GarbageQuestion } -> GarbageAnswer = Self::FindGarbage(question);
 
     ListMembers -> Vec<MemberInfo> = Self::Members(MembersRequest::List);

@@ -117,6 +117,20 @@ impl Codec {
         Ok(out)
     }
 
+    /// Like [`Self::compress`] with zstd at this `level`, but finds repetitions at any distance.
+    pub(super) fn compress_strongly(
+        records: &[u8],
+        level: i32,
+        mut out: Vec<u8>,
+    ) -> Result<Vec<u8>, BatchError> {
+        let frame = zstd::bulk::Compressor::new(level).and_then(|mut encoder| {
+            encoder.long_distance_matching(true)?;
+            encoder.compress(records)
+        });
+        out.extend(frame.map_err(|cause| Codec::Zstd.error(cause))?);
+        Ok(out)
+    }
+
     pub(super) fn error(self, cause: impl std::fmt::Display) -> BatchError {
         BatchError::Decompress(format!("{self}: {cause}"))
     }

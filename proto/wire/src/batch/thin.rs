@@ -3,10 +3,11 @@
 //! A kept record keeps its offset, timestamp, key, value and headers (invariant C1). Only the
 //! encoding of its offset changes, because a thinned batch begins at its first record.
 
+use super::Codec;
 use super::error::{BatchError, check_limit};
 use super::header::{
-    AT_LAST_OFFSET_DELTA, AT_LENGTH, AT_MAX_TIMESTAMP, AT_RECORD_COUNT, BATCH_HEADER_LEN,
-    BatchHeader, LENGTH_END,
+    AT_ATTRIBUTES, AT_LAST_OFFSET_DELTA, AT_LENGTH, AT_MAX_TIMESTAMP, AT_RECORD_COUNT,
+    BATCH_HEADER_LEN, BatchHeader, LENGTH_END, attributes,
 };
 use super::limits::{BatchLimits, MAX_BATCH_BYTES};
 use super::reader::{RawRecord, unpack, walk};
@@ -78,6 +79,10 @@ pub fn thin(
     build_within(batch, &header, &kept, MAX_BATCH_BYTES.max(batch.len()))
 }
 
+/// The levels of zstd for a record that does not fit in its own compression. The last is slow.
+const STRONG_LEVELS: [i32; 2] = [3, 19];
+const CODEC_BITS: u16 = 0b111;
+
 /// Builds batches of at most `max_bytes` from the records `kept` of `old`.
 fn build_within(
     old: &[u8],
@@ -102,6 +107,15 @@ fn build_within(
     if kept.len() > 1 && batch.len() > max_bytes {
         drop(batch);
         return halve();
+    }
+    // The producer has packed this one record better, by a higher level or a longer window.
+    for level in STRONG_LEVELS {
+        if batch.len() > max_bytes {
+            batch.truncate(BATCH_HEADER_LEN);
+            batch = Codec::compress_strongly(&encode(kept), level, batch)?;
+            let attributes = attributes(old) & !CODEC_BITS | Codec::Zstd as u16;
+            set_field(&mut batch, AT_ATTRIBUTES, attributes.to_be_bytes());
+        }
     }
     check_limit("bytes of a compacted batch", batch.len(), max_bytes)?;
 
@@ -148,7 +162,7 @@ fn encode(kept: &[Kept<'_>]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{self, BatchBuilder, Codec, stamp::finish_header};
+    use crate::batch::{self, BatchBuilder, stamp::finish_header};
 
     /// Returns a batch at offset 100 with 200 records, whose timestamps fall.
     fn stored(codec: Codec) -> Result<Bytes, BatchError> {
@@ -189,6 +203,27 @@ mod tests {
                 assert_eq!(batch::records(&again[0])?, expected[1..]);
             }
         }
+        Ok(())
+    }
+
+    /// Regression: such a record made each pass of its range fail.
+    #[test]
+    fn a_record_that_outgrows_its_batch_in_our_compression_gets_a_stronger_one()
+    -> Result<(), BatchError> {
+        let mut random = crate::mix::SplitMix64(1);
+        let mut part = Vec::from_iter((0..100_000).flat_map(|_| random.next_u64().to_le_bytes()));
+        part.resize(2_300_000, 0);
+        let mut builder = BatchBuilder::default().limits(BatchLimits::of_stored());
+        builder.push(1, Some(b"old"), Some(b"value"), &[])?;
+        builder.push(2, Some(b"large"), Some(&part.repeat(12)), &[])?;
+        let plain = builder.build()?;
+        let (header, section) = plain.split_at(BATCH_HEADER_LEN);
+        let mut old = Codec::compress_strongly(section, 3, header.to_vec())?;
+        finish_header(&mut old, Codec::Zstd as u16, 2);
+        assert!(old.len() < 1 << 20);
+        let old = Bytes::from(old);
+        let new = thin(&old, |record| record.offset == Offset(1))?;
+        assert!(batch::records(&new[0])? == batch::records(&old)?[1..]);
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! What operators see of the bucket.
 
-use super::KeptBackup;
+use super::{KeptBackup, ObjectName};
 use crate::identity::Lineage;
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +28,44 @@ pub struct BucketHealth {
     pub topics_off: u64,
     /// Sums all topics and the groups' logs.
     pub total: TopicBucket,
+    /// What the latest listing has found.
+    #[serde(default)]
+    pub orphans: OrphanObjects,
+    /// The latest verification that this leader was asked for.
+    #[serde(default)]
+    pub verification: Option<Verification>,
+}
+
+/// The objects that the old cluster has uploaded after the backup from which this one was restored.
+/// No reader gets their records, and the objects may be their only copy.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OrphanObjects {
+    pub count: u64,
+    /// The one with the lowest segment id.
+    pub first: Option<ObjectName>,
+}
+
+impl OrphanObjects {
+    /// Adds the objects of a later part of the listing.
+    pub fn add(&mut self, later: OrphanObjects) {
+        self.count = self.count.saturating_add(later.count);
+        self.first = self.first.or(later.first);
+    }
+}
+
+/// How far the leader has compared the bucket with the metadata. An object that it finds missing or
+/// damaged counts in [`TopicBucket::bad`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Verification {
+    /// Whether the nodes also read every byte.
+    pub reads: bool,
+    /// A node has listed the bucket since the request.
+    pub is_listed: bool,
+    /// The objects that the nodes have read or are reading, and their size.
+    pub read: BucketUse,
+    /// The number of objects that the store keeps refusing to send.
+    pub refused: u64,
+    pub is_finished: bool,
 }
 
 impl BucketHealth {

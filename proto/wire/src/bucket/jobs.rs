@@ -42,6 +42,8 @@ pub enum BucketTask {
     CheckBackup { name: DatedName, bytes: u64 },
     /// Delete what was garbage in the oldest kept backup, list the new garbage, and answer `Swept`.
     Sweep { oldest_kept: u64 },
+    /// Like `Sweep`, but neither write nor delete. It needs format level 5.
+    List,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,6 +71,8 @@ pub enum JobResult {
     Swept {
         /// The listing has lacked objects that metad names. The node reports them as suspects.
         lacks_objects: bool,
+        #[serde(default)]
+        orphans: super::OrphanObjects,
     },
     /// The bucket has not answered, or has refused. That says nothing about any object.
     Failed(String),
@@ -119,6 +123,6 @@ pub struct BucketReport {
     pub url: String,
     /// The jobs that have ended, by id. The node lists each once.
     pub results: Vec<(u64, JobResult)>,
-    /// The segments whose objects a read or a sweep has found missing or damaged.
+    /// The segments whose objects a read or a sweep has found missing, damaged or refused.
     pub suspects: Vec<SegmentId>,
 }

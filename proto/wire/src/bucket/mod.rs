@@ -8,7 +8,7 @@ mod health;
 mod jobs;
 mod names;
 
-pub use health::{BucketHealth, BucketNode, BucketUse, TopicBucket};
+pub use health::{BucketHealth, BucketNode, BucketUse, OrphanObjects, TopicBucket, Verification};
 pub use jobs::{BackupListing, BucketJob, BucketReport, BucketTask, JobResult, MAX_SUSPECTS};
 pub use names::{DatedName, Folder, ObjectName};
 
@@ -83,4 +83,7 @@ pub struct GarbageAnswer {
     pub garbage: Vec<ObjectName>,
     /// At most [`MAX_SUSPECTS`] of the covered segments whose objects the listing lacks.
     pub unlisted: Vec<SegmentId>,
+    /// The objects of the page that are no garbage, and belong to no chain.
+    #[serde(default)]
+    pub orphans: OrphanObjects,
 }

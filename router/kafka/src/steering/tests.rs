@@ -169,5 +169,8 @@ fn the_preferred_replica_refuses_no_fetch_of_its_rack() {
     let list = in_zones(&["a", "b"]);
     let grown = history(&[(0, &in_zones(&["a"])), (10, &list)]);
     let (mut steering, range) = (connection(5, 13, &grown), first_led_by(&list, 2));
-    assert_eq!(steering.place_fetch(range, "a", facts(1, 3, 0)), None);
+    assert_eq!(
+        steering.place_fetch(range, "a", facts(range, 1, 3, 0)),
+        None
+    );
 }

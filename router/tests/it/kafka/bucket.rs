@@ -6,16 +6,11 @@ use crate::client::batch;
 use crate::quotas::set_rates;
 use crate::segd::Trouble;
 use crate::world::{World, wait_for};
-use kafka_protocol::ResponseError::{InvalidConfig, KafkaStorageError};
+use kafka_protocol::ResponseError::KafkaStorageError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
-use kafka_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig,
-};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{
-    FetchRequest, FetchResponse, IncrementalAlterConfigsRequest, ListOffsetsRequest, TopicName,
-};
+use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest, TopicName};
 use seam_wire::meta::{MetaItem, SegmentState, TopicView};
 use seam_wire::{NodeId, Offset, RangeId, TopicId};
 

@@ -10,6 +10,10 @@ use seam_wire::copies::CopyState;
 use seam_wire::health::CopyCondition::*;
 use seam_wire::traps::{self, Trap};
 
+/// A disk that lacks room keeps the copy of an offloaded segment only this long, so that the tails
+/// on it can move to the bucket.
+const PRESSED_SPARE_MS: u64 = 5_000;
+
 impl Assessment {
     /// Asks for another assessment at `at`, if that is in the future.
     pub(super) fn review(&mut self, now: Tick, at: Option<Tick>) {
@@ -160,7 +164,11 @@ impl Survey<'_> {
             let has_loss = !self.segment.holes.is_empty() || self.segment.last_records_given_up();
             if spare.condition == Confirmed || !has_loss {
                 let since = self.known.spares[&(self.id, spare.node)];
-                let at = since.after_ms(self.cx.timing.repair.spare_ms);
+                let mut wait_ms = self.cx.timing.repair.spare_ms;
+                if self.wanted == 0 && spare.standing.lacks_room {
+                    wait_ms = wait_ms.min(PRESSED_SPARE_MS);
+                }
+                let at = since.after_ms(wait_ms);
                 found.review(self.cx.now, Some(at));
                 if at <= self.cx.now && self.wanted == 0 {
                     self.plan_freeing(found, Task::DeleteSpare(spare.node));

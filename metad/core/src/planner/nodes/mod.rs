@@ -42,6 +42,8 @@ pub(super) struct Nodes {
     hosts: hosts::Hosts,
     /// The latest refused registration of each node that knows another cluster or history.
     refusals: BTreeMap<NodeId, refusals::RefusedNode>,
+    /// The name of each removed node that has tried to register, and until when that counts.
+    removed_callers: BTreeMap<NodeId, (String, Tick)>,
     /// How far the nodes' journals reach, where the log has not committed that yet.
     journals: journals::Journals,
     /// Where each range counts, and how fast it is written.

@@ -1,9 +1,9 @@
-//! Remembers the nodes that run but cannot register, because they know another cluster or history.
-//! They send no heartbeats, so an operator would otherwise take them for dead.
+//! Remembers the nodes that run but cannot register, because they know another cluster or history,
+//! or were removed. They send no heartbeats, so an operator would take them for dead.
 
 use super::Nodes;
 use crate::planner::Context;
-use crate::{HistoryMismatch, Registration};
+use crate::{HistoryMismatch, Refusal, Registration};
 use seam_wire::{NodeId, Tick};
 
 /// How long a refusal counts. A running node tries again every second.
@@ -32,6 +32,21 @@ impl Nodes {
             self.refusals
                 .insert(node.id, RefusedNode { name, why, until });
         }
+    }
+
+    /// Notes a registration if it comes from the disk of a removed node.
+    pub(super) fn note_if_removed(&mut self, cx: Context<'_>, node: &Registration) {
+        if cx.meta.check_registration(node) == Err(Refusal::NodeRemoved(node.id)) {
+            let caller = (format!("{:.128}", node.name), cx.now.after_ms(REFUSAL_MS));
+            self.removed_callers.insert(node.id, caller);
+        }
+    }
+
+    /// Returns the names of the removed nodes that keep trying to register.
+    pub fn removed_but_running(&self, cx: Context<'_>) -> impl Iterator<Item = &str> {
+        let callers = self.removed_callers.iter();
+        let recent = callers.filter(move |(id, it)| cx.now < it.1 && cx.meta.keeps_out(**id));
+        recent.map(|(_, it)| it.0.as_str())
     }
 
     /// Returns the node's recent refusal, unless another process works under its id.

@@ -25,6 +25,7 @@ impl Nodes {
         mut node: Registration,
         reply: ReplyId,
     ) {
+        self.note_if_removed(cx, &node);
         if let Some(current) = cx
             .meta
             .incarnation(node.id)

@@ -9,8 +9,8 @@ pub use restore::{RestorePoint, Restored, backup_reuse_ms};
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
-use seam_wire::RangeId;
 use seam_wire::bucket::{DatedName, KeptBackup};
+use seam_wire::{RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
 
 /// The bucket keeps about this many backups, evenly spread, and the newest.
@@ -30,6 +30,8 @@ pub enum BucketStep {
     /// Forgets all objects of a range whose topic has `bucket = off`. It changes nothing while one
     /// of the range's segments has no holders.
     ForgetObjects(RangeId),
+    /// Makes garbage of the objects of all present orphans. It needs format level 5.
+    DeleteOrphans,
 }
 
 /// Why the cluster neither writes nor deletes anything in the bucket.
@@ -51,6 +53,9 @@ pub(crate) struct BucketRecord {
     pub is_restored: bool,
     /// The cluster has recorded a backup at some time, so it may have objects.
     pub is_used: bool,
+    /// An operator has given up the objects of the orphans below this id.
+    #[serde(default, skip_serializing_if = "seam_wire::codec::is_default")]
+    pub orphans_deleted_below: SegmentId,
 }
 
 impl BucketRecord {
@@ -106,6 +111,7 @@ impl Meta {
                 self.bucket.read_only = None;
                 self.bucket.backups.retain(|_| !starts_anew);
             }
+            BucketStep::DeleteOrphans => self.bucket.orphans_deleted_below = self.next_segment(),
             BucketStep::ForgetObjects(range) => return self.forget_objects(range),
         }
         Ok(Outcome::Done)

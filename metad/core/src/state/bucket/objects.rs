@@ -10,7 +10,8 @@ use crate::state::records::SegmentRecord;
 use crate::state::{CommandResult, Meta};
 use crate::tally::{Amount, Tally};
 use seam_wire::bucket::{
-    BucketUse, GarbageAnswer, GarbageQuestion, MAX_SUSPECTS, Object, ObjectName, TopicBucket,
+    BucketUse, GarbageAnswer, GarbageQuestion, MAX_SUSPECTS, Object, ObjectName, OrphanObjects,
+    TopicBucket,
 };
 use seam_wire::traps::{self, Trap};
 use seam_wire::{RangeId, SegmentId, TopicId};
@@ -173,10 +174,17 @@ impl Meta {
     }
 
     /// Returns whether neither this state nor any later one names the object. The objects of
-    /// orphans stay, and so do those of segments that this state does not know yet.
+    /// segments that this state does not know yet stay. So do those of orphans, until an operator
+    /// deletes their topic or gives them up.
     pub fn is_garbage(&self, name: &ObjectName) -> bool {
         let Some(segment) = self.segments.get(&name.segment) else {
-            return self.was_removed(name.segment);
+            let topic = self
+                .ranges
+                .get(&name.range)
+                .map(|it| &self.topics[&it.topic]);
+            let is_given_up = topic.is_some_and(|it| it.deleted)
+                || name.segment < self.bucket.orphans_deleted_below;
+            return self.was_removed(name.segment) || (is_given_up && self.is_gone(name.segment));
         };
         let is_outdated =
             segment.holders_version > name.version || traps::active(Trap::SweepTakesUnnamed);
@@ -200,7 +208,13 @@ impl Meta {
             .range(covers.start..covers.end.max(covers.start));
         let unlisted = covered.filter(is_unlisted).take(MAX_SUSPECTS);
         let garbage = question.names.iter().filter(|name| self.is_garbage(name));
+        let is_orphan = |name: &&ObjectName| self.is_gone(name.segment) && !self.is_garbage(name);
+        let mut orphans = question.names.iter().filter(is_orphan);
         GarbageAnswer {
+            orphans: OrphanObjects {
+                count: orphans.clone().count() as u64,
+                first: orphans.next().copied(),
+            },
             at: self.history_point().unwrap_or_default(),
             garbage: garbage.copied().collect(),
             unlisted: unlisted.map(|(id, _)| *id).collect(),

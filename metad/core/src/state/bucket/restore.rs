@@ -43,6 +43,8 @@ pub struct Restored {
     pub empty_topics: Vec<String>,
     /// Number of consumer groups that have objects.
     pub groups: u64,
+    /// The names of the logs of those groups that may have commits from after `point`.
+    pub later_groups: Vec<String>,
     /// Number of groups that are gone, because their objects did not suffice to replay their logs.
     pub lost_groups: u64,
 }
@@ -133,7 +135,12 @@ impl Meta {
                     }
                     self.delete_topic(id)?;
                 }
-                (_, true) => restored.groups += 1,
+                (_, true) => {
+                    restored.groups += 1;
+                    if self.last_record_ms(id) >= restored.point.unix_ms {
+                        restored.later_groups.push(name);
+                    }
+                }
                 (0, false) => restored.empty_topics.push(name),
                 (_, false) => restored.topics.push(name),
             }
@@ -152,6 +159,18 @@ impl Meta {
         self.changed = Default::default();
         self.assert_invariants();
         Ok(restored)
+    }
+
+    /// Returns a Unix time by which the topic's sealed segments had all their records.
+    fn last_record_ms(&self, topic: TopicId) -> u64 {
+        let ids = self.topics[&topic]
+            .ranges
+            .iter()
+            .flat_map(|it| self.chain(*it));
+        let filled = ids
+            .map(|id| self.record(id))
+            .filter(|it| it.has_sealed_records());
+        filled.map(|it| it.sealed_at_ms).max().unwrap_or(0)
     }
 
     /// Returns whether a replay finds a starting point in what the cut has left of a group's log.

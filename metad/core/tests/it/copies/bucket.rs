@@ -6,7 +6,7 @@ use metad_core::*;
 use seam_wire::SegmentId;
 use seam_wire::admin::AdminChange;
 use seam_wire::bucket::{FetchedBackup, GarbageQuestion, ObjectName};
-use seam_wire::codec::LEVEL_OF_0_3;
+use seam_wire::codec::LEVEL_OF_0_4;
 use seam_wire::health::HealthState;
 use seam_wire::identity::Lineage;
 use seam_wire::meta::SegmentState;
@@ -15,13 +15,13 @@ use seam_wire::units::FOREVER_MS;
 
 const LOCAL_AGE_MS: u64 = 30_000;
 /// A backup, a spare's wait and the readings all fit into this time.
-const FREED_MS: u64 = 60_000 + SPARE_MS + 5_000;
+pub const FREED_MS: u64 = 60_000 + SPARE_MS + 5_000;
 
 impl Fleet {
-    /// Starts four nodes at format level 4, and seals five segments.
-    fn upgraded() -> Fleet {
+    /// Starts four nodes at format level 5, and seals five segments.
+    pub fn upgraded() -> Fleet {
         let mut fleet = Fleet::new(4, 3, 5);
-        let (number, release) = (LEVEL_OF_0_3, "0.3.0".to_owned());
+        let (number, release) = (LEVEL_OF_0_4, "0.4.0".to_owned());
         fleet
             .rig
             .commit(None, Command::RaiseLevel(FormatLevel { number, release }));
@@ -30,7 +30,7 @@ impl Fleet {
     }
 
     /// Like [`Fleet::upgraded`], and waits for the first backup in the nodes' bucket.
-    fn with_bucket() -> Fleet {
+    pub fn with_bucket() -> Fleet {
         let mut fleet = Fleet::upgraded();
         fleet.bucket = Some(FakeBucket::default());
         fleet.until(5_000, |it| !it.rig.meta.kept_backups().is_empty());
@@ -38,14 +38,14 @@ impl Fleet {
     }
 
     /// Like [`Fleet::with_bucket`], and waits until the first segment has no holders.
-    fn offloaded() -> Fleet {
+    pub fn offloaded() -> Fleet {
         let mut fleet = Fleet::with_bucket();
         fleet.set_bucket(BucketMode::On, LOCAL_AGE_MS);
         fleet.until(LOCAL_AGE_MS + 5_000, |it| it.rig.view(1).holders.is_empty());
         fleet
     }
 
-    fn set_bucket(&mut self, mode: BucketMode, local_age_ms: u64) -> Answer {
+    pub fn set_bucket(&mut self, mode: BucketMode, local_age_ms: u64) -> Answer {
         let patch = AlterTopic {
             bucket: Some(mode),
             local_age_ms: Some(local_age_ms),
@@ -55,16 +55,16 @@ impl Fleet {
         self.rig.call(AdminChange::AlterTopic { name, patch })
     }
 
-    fn fake(&mut self) -> &mut FakeBucket {
+    pub fn fake(&mut self) -> &mut FakeBucket {
         self.bucket.as_mut().unwrap()
     }
 
-    fn lose_object(&mut self, id: SegmentId) {
+    pub fn lose_object(&mut self, id: SegmentId) {
         self.fake().objects.retain(|name, _| name.segment != id);
     }
 
     /// Returns the text of the wait with this code, or nothing.
-    fn wait(&self, code: &str) -> String {
+    pub fn wait(&self, code: &str) -> String {
         let waits = self.rig.planner.waits(self.rig.now, &self.rig.meta);
         let found = waits.into_iter().find(|wait| wait.code == code);
         found.map(|wait| wait.why).unwrap_or_default()
@@ -82,7 +82,7 @@ impl Fleet {
         panic!("the nodes never list the bucket");
     }
 
-    fn loss_ms(&self) -> Option<u64> {
+    pub fn loss_ms(&self) -> Option<u64> {
         let health = self.rig.planner.bucket_health(self.rig.now, &self.rig.meta);
         health?.loss_ms()
     }
@@ -439,8 +439,9 @@ fn a_restore_keeps_the_uploaded_front_and_the_old_cluster_yields_to_its_backup()
     (rival.lineage, rival.version) = (lineage, meta.version());
     fleet.fake().backups.push((rival, meta));
     fleet.until(61_000, |it| {
-        it.wait("bucket-read-only").contains("lineage 1")
+        it.wait("bucket-superseded").contains("lineage 1")
     });
+    assert_eq!(fleet.health().state, HealthState::NeedsOperator);
     fleet.fake().loses_puts = false;
     fleet.run(1_000);
     let counts = |fleet: &mut Fleet| (fleet.fake().objects.len(), fleet.fake().backups.len());

@@ -3,7 +3,7 @@
 use metad_core::Meta;
 use seam_wire::SegmentId;
 use seam_wire::bucket::{
-    BackupListing, BucketReport, BucketTask, DatedName, JobResult, ObjectName,
+    BackupListing, BucketReport, BucketTask, DatedName, GarbageQuestion, JobResult, ObjectName,
 };
 use std::collections::BTreeMap;
 
@@ -92,9 +92,21 @@ impl FakeBucket {
                 JobResult::BackupPut(Some((name, 100)))
             }
             BucketTask::CheckBackup { .. } => JobResult::BackupSound,
-            BucketTask::Sweep { .. } => JobResult::Swept {
-                lacks_objects: false,
-            },
+            BucketTask::Sweep { .. } | BucketTask::List => {
+                let answer = meta.find_garbage(&GarbageQuestion {
+                    names: self.objects.keys().copied().collect(),
+                    covers: SegmentId(0)..SegmentId(u64::MAX),
+                    listed_at: at.version,
+                });
+                let lacks_objects = task == BucketTask::List && !answer.unlisted.is_empty();
+                self.suspects
+                    .extend(answer.unlisted.into_iter().filter(|_| lacks_objects));
+                let orphans = answer.orphans;
+                JobResult::Swept {
+                    lacks_objects,
+                    orphans,
+                }
+            }
         }
     }
 }

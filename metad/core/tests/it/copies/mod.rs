@@ -1,6 +1,7 @@
 //! Tests of repairs, moves and checks, with fake nodes that keep copies and obey orders.
 
 mod bucket;
+mod bucket_health;
 mod checks;
 mod compaction;
 mod evidence;

@@ -187,8 +187,10 @@ impl Decisions {
                 self.oldest_kept = Some(oldest_kept);
                 JobResult::Swept {
                     lacks_objects: false,
+                    orphans: Default::default(),
                 }
             }
+            BucketTask::List => return None,
         };
         self.writes |= matches!(
             result,

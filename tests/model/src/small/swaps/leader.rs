@@ -126,7 +126,9 @@ impl Decisions {
             },
             // The model takes the backups.
             BucketTask::PutBackup { .. } => JobResult::BackupPut(None),
-            BucketTask::CheckBackup { .. } | BucketTask::Sweep { .. } => return None,
+            BucketTask::CheckBackup { .. } | BucketTask::Sweep { .. } | BucketTask::List => {
+                return None;
+            }
         };
         Some((job.id, result))
     }

@@ -156,7 +156,7 @@ impl World {
                     self.reach_moment(node, Moment::CheckOrdered);
                 }
                 BucketTask::Sweep { .. } => self.reach_moment(node, Moment::SweepOrdered),
-                BucketTask::Probe { .. } => {}
+                BucketTask::Probe { .. } | BucketTask::List => {}
             },
             CopyOrder::Verify(ref segments) => self.note_reading(node, segments),
             CopyOrder::DeleteDiscarded { segment } => {

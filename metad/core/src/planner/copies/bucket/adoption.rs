@@ -7,15 +7,17 @@
 use crate::planner::copies::Copies;
 use crate::planner::requests::{invalid, unavailable};
 use crate::planner::{Context, Nodes};
-use crate::state::bucket::ReadOnly;
+use crate::state::bucket::{ReadOnly, backup_reuse_ms};
 use crate::{BucketStep, Command};
 use seam_wire::bucket::{BackupListing, DatedName, Folder};
 use seam_wire::topic::TopicConfig;
-use seam_wire::units::bytes_rough;
+use seam_wire::units::{bytes_rough, count};
 use seam_wire::{TopicId, WireError};
 
 /// An adoption goes by listings that are at most this old.
 const FRESH_MS: u64 = 2_000;
+/// An upper estimate of what a segment or a range takes in a backup.
+const BACKUP_BYTES_PER_SEGMENT: usize = 128;
 
 /// Returns a backup which shows that this cluster must not write to the bucket. It comes from a
 /// later founding, or has a newer state of this lineage than metad has now.
@@ -23,6 +25,21 @@ pub(super) fn rival(cx: Context<'_>, backups: &BackupListing) -> Option<DatedNam
     let now = cx.meta.history_point()?;
     let ahead = backups.own.filter(|it| it.version > now.version);
     backups.rival(now.lineage).or(ahead)
+}
+
+/// Returns how long an old cluster whose `newest` backup this is may still take for its next one.
+/// Its leader hands a large backup out for longer.
+fn patience_ms(cx: Context<'_>, newest: &DatedName) -> u64 {
+    let is_unadopted = matches!(cx.meta.bucket.read_only, Some(ReadOnly::Unadopted { .. }));
+    let bytes = (cx.meta.segments.len() + cx.meta.ranges.len()) * BACKUP_BYTES_PER_SEGMENT;
+    let period_ms = cx.timing.bucket.backup_ms.saturating_mul(2);
+    let period_ms = period_ms.saturating_add(backup_reuse_ms(bytes) + FRESH_MS);
+    let age_ms = cx.unix_ms().saturating_sub(newest.unix_ms);
+    if is_unadopted {
+        period_ms.saturating_sub(age_ms)
+    } else {
+        0
+    }
 }
 
 /// Says what an operator can do about the backup of a `rival`.
@@ -38,7 +55,7 @@ pub(super) fn explain_rival(rival: &DatedName) -> String {
 
 impl Copies {
     /// Returns the command that lets the cluster write to the bucket. Asks for a retry until a node
-    /// has just listed the backups.
+    /// has just listed the backups, and without `force` until the old cluster's next is overdue.
     pub fn adopt_bucket(&mut self, cx: Context<'_>, force: bool) -> Result<Command, WireError> {
         self.require_workers(cx)?;
         let workers = self.bucket.workers.values();
@@ -77,10 +94,35 @@ impl Copies {
             "the old cluster has written a backup since this one was founded, so it may still run. \
              A drill needs no adoption. To replace the old cluster, stop it and add --force"
                 .to_owned()
+        } else if let Some(ms @ 1..) = newest.map(|it| patience_ms(cx, &it)) {
+            return Err(unavailable(format!(
+                "the old cluster may still run, and would then write a backup within {}; if it is \
+                 stopped, add --force",
+                count(ms.div_ceil(1_000), "second")
+            )));
         } else {
             return Ok(Command::Bucket(BucketStep::Adopt { starts_anew: false }));
         };
         Err(invalid(format!("nothing was changed, because {why}")))
+    }
+
+    /// Starts to compare the bucket with the metadata, and to `read` all its objects.
+    pub fn verify_bucket(&mut self, cx: Context<'_>, read: bool) -> Result<(), WireError> {
+        self.require_workers(cx)?;
+        self.bucket.begin_verification(cx, read);
+        Ok(())
+    }
+
+    /// Returns the command that gives the orphans' objects up. A drill must not.
+    pub fn delete_orphan_objects(&mut self, cx: Context<'_>) -> Result<Command, WireError> {
+        self.require_workers(cx)?;
+        if cx.meta.bucket.read_only.is_some() {
+            return Err(invalid(
+                "this cluster only reads the bucket: see `seam bucket status`",
+            ));
+        }
+        self.bucket.probe_all(cx);
+        Ok(Command::Bucket(BucketStep::DeleteOrphans))
     }
 
     /// Returns whether the cluster has a bucket, working or not. Asks for a retry while no node has

@@ -22,6 +22,8 @@ pub(super) struct Audit {
     accuser: Option<NodeId>,
     /// The nodes contradict the object's mark, so metad must change it.
     is_overturned: bool,
+    /// Only an offload or a repair has asked for it, so no verification waits for it.
+    pub is_routine: bool,
     pub failures: Failures,
 }
 
@@ -50,7 +52,7 @@ impl Copies {
         for id in self.ledger.queue(Task::ReadObject).take(MAX_SUSPECTS) {
             // The ledger still asks for a reading that has just passed, until the next assessment.
             if !self.dirty.contains(&id) {
-                self.bucket.begin_audit(cx, id, MAX_SUSPECTS);
+                self.bucket.add_audit(cx, id, MAX_SUSPECTS);
             }
         }
     }
@@ -85,7 +87,14 @@ impl Copies {
 }
 
 impl BucketWork {
-    fn begin_audit(&mut self, cx: Context<'_>, id: SegmentId, most: usize) {
+    /// Like [`Self::add_audit`], for a suspicion or a verification.
+    pub(super) fn begin_audit(&mut self, cx: Context<'_>, id: SegmentId, most: usize) {
+        self.add_audit(cx, id, most);
+        self.audits.entry(id).and_modify(|it| it.is_routine = false);
+    }
+
+    /// Starts an audit of the segment's object, unless the leader has the `most` audits.
+    fn add_audit(&mut self, cx: Context<'_>, id: SegmentId, most: usize) {
         let object = cx.meta.sealed(id).and_then(|segment| segment.object());
         if let Some(object) = object.filter(|_| self.audits.len() < most) {
             self.audits.entry(id).or_insert(Audit {
@@ -93,6 +102,7 @@ impl BucketWork {
                 job: None,
                 accuser: None,
                 is_overturned: false,
+                is_routine: true,
                 failures: Failures::default(),
             });
         }

@@ -4,9 +4,10 @@
 use super::workers::{Failures, JobKind};
 use super::{BucketWork, JobId, Work};
 use crate::planner::{Context, Outbox, Rolls};
-use crate::state::bucket::KEPT_BACKUPS;
+use crate::state::bucket::{KEPT_BACKUPS, ReadOnly};
 use crate::{BucketStep, Command, RestorePoint};
 use seam_wire::bucket::{BucketTask, DatedName, JobResult, KeptBackup};
+use seam_wire::codec::LEVEL_OF_0_4;
 use seam_wire::copies::CopyOrder;
 use seam_wire::meta::BeginRight;
 use seam_wire::traps::{self, Trap};
@@ -113,7 +114,17 @@ impl BucketWork {
 
     /// Gives `node` the next step of the backup, and the sweep, if they are due.
     pub(super) fn order_backup(&mut self, cx: Context<'_>, node: NodeId, to: &mut Vec<CopyOrder>) {
-        if cx.meta.bucket.read_only.is_some() {
+        let may_sweep = !self.is_running(self.backups.sweep_job)
+            && self.workers[&node].may_try(cx.now, JobKind::Sweep);
+        if let Some(why) = cx.meta.bucket.read_only {
+            // A drill must notice missing objects too. A replaced cluster's objects may rightly go.
+            if matches!(why, ReadOnly::Unadopted { .. })
+                && may_sweep
+                && self.backups.sweep_at.is_none_or(|at| cx.now >= at)
+                && cx.meta.format_level().number >= LEVEL_OF_0_4
+            {
+                self.backups.sweep_job = Some(self.order(node, Work::small(BucketTask::List), to));
+            }
             return;
         }
         if !self.is_running(self.backups.job)
@@ -125,8 +136,7 @@ impl BucketWork {
             self.backups.job = Some(self.order(node, Work::small(task), to));
         }
         if self.backups.sweep_at.is_some_and(|at| cx.now >= at)
-            && !self.is_running(self.backups.sweep_job)
-            && self.workers[&node].may_try(cx.now, JobKind::Sweep)
+            && may_sweep
             && let Some(oldest) = cx.meta.bucket.backups.first()
         {
             let mut oldest_kept = oldest.name.version;
@@ -208,14 +218,24 @@ impl BucketWork {
         }
     }
 
-    /// Schedules the next sweep. It comes soon while sweeps find that objects are missing.
-    pub(super) fn note_sweep(&mut self, cx: Context<'_>, result: &JobResult) {
+    /// Notes what a sweep or a listing has found, and schedules the next sweep. That comes soon
+    /// while objects are missing.
+    pub(super) fn note_sweep(&mut self, cx: Context<'_>, job: JobId, result: &JobResult) {
+        if let JobResult::Swept { orphans, .. } = result {
+            self.orphans = *orphans;
+        }
+        if self.backups.sweep_job != Some(job) {
+            return;
+        }
         let settings = cx.timing.bucket;
         let period_ms = settings.keep_ms / KEPT_BACKUPS;
-        let wait_ms = if *result
-            == (JobResult::Swept {
+        let wait_ms = if matches!(
+            result,
+            JobResult::Swept {
                 lacks_objects: false,
-            }) {
+                ..
+            }
+        ) {
             period_ms
         } else {
             period_ms.min(settings.backup_ms)

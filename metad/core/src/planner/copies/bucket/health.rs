@@ -5,11 +5,11 @@ use super::workers::{JobKind, Worker};
 use crate::planner::Context;
 use crate::planner::copies::Copies;
 use crate::state::bucket::ReadOnly;
-use seam_wire::NodeId;
 use seam_wire::bucket::{BucketHealth, BucketNode};
 use seam_wire::finding::FindingCode::{self, *};
 use seam_wire::topic::is_internal;
 use seam_wire::units::count;
+use seam_wire::{NodeId, SegmentId};
 use std::collections::BTreeMap;
 
 /// An upload or a backup is overdue after this many failures in a row.
@@ -18,6 +18,10 @@ pub(super) const OVERDUE_FAILURES: u32 = 3;
 /// A finding's code, the names of the nodes that it concerns, and its cause with the remedy behind
 /// the last colon.
 pub type Trouble = (FindingCode, Vec<String>, String);
+
+fn is_superseded(cx: Context<'_>) -> bool {
+    matches!(cx.meta.bucket.read_only, Some(ReadOnly::Superseded(_)))
+}
 
 fn explain_read_only(why: &ReadOnly) -> String {
     match why {
@@ -112,13 +116,16 @@ impl Copies {
         let on = topics.clone().filter(|it| it.1.config().uploads()).count() as u64;
         let slowest = point.and_then(|it| it.topic);
         let total = meta.bucket_use(meta.live_topics().map(|it| it.0));
+        let is_whole = total.bad.segments == 0 && self.refused_objects(cx).next().is_none();
         self.uses_bucket(cx).then(|| BucketHealth {
             nodes: self.present_nodes(cx).map(describe).collect(),
             lineage: meta.history_point().unwrap_or_default().lineage,
             read_only: meta.bucket.read_only.as_ref().map(explain_read_only),
             backups: meta.bucket.backups.clone(),
             now_ms: cx.unix_ms(),
-            complete_until_ms: until_ms.filter(|ms| *ms > 0 && total.bad.segments == 0),
+            complete_until_ms: until_ms.filter(|ms| *ms > 0 && is_whole),
+            orphans: self.bucket.orphans,
+            verification: self.bucket.verification().cloned(),
             slowest_topic: slowest.map(|id| meta.topic_name(id).to_owned()),
             topics_on: on,
             topics_off: topics.count() as u64 - on,
@@ -144,15 +151,23 @@ impl Copies {
             (BucketFailing, names, why)
         };
         let mut troubles = Vec::from_iter(by_failure.into_iter().map(failing));
+        let refusal = self.explain_refusal(cx);
+        let is_explained = !troubles.is_empty() || refusal.is_some();
         let others = [
             (
-                BucketReadOnly,
+                if is_superseded(cx) {
+                    BucketSuperseded
+                } else {
+                    BucketReadOnly
+                },
                 cx.meta.bucket.read_only.as_ref().map(explain_read_only),
             ),
+            (ObjectsRefused, refusal),
             (
                 BucketBehind,
-                self.explain_delay(cx).filter(|_| troubles.is_empty()),
+                self.explain_delay(cx).filter(|_| !is_explained),
             ),
+            (ObjectsOrphaned, self.explain_orphans(cx)),
             (ObjectsDamaged, explain_bad_objects(cx)),
             (BucketPublic, self.explain_exposure()),
         ];
@@ -162,6 +177,52 @@ impl Copies {
                 .filter_map(|(code, why)| Some((code, Vec::new(), why?))),
         );
         troubles
+    }
+
+    /// Returns whether the bucket makes the cluster need an operator: readers lack records, or will
+    /// never get those that it acknowledges.
+    pub fn bucket_needs_operator(&self, cx: Context<'_>) -> bool {
+        is_superseded(cx) || self.explain_refusal(cx).is_some()
+    }
+
+    /// Iterates over the objects that a store keeps refusing while it serves others, with why.
+    fn refused_objects(&self, cx: Context<'_>) -> impl Iterator<Item = (SegmentId, &str)> {
+        let works = self
+            .bucket
+            .workers
+            .values()
+            .any(|it| it.reaches_bucket() && !it.fails());
+        let audits = self.bucket.audits.iter();
+        let failing = audits.filter(move |(id, it)| {
+            works && it.failures.count >= OVERDUE_FAILURES && cx.meta.sealed(**id).is_some()
+        });
+        failing.map(|(id, it)| (*id, it.failures.why.as_str()))
+    }
+
+    /// Names a refused object whose records no node has.
+    fn explain_refusal(&self, cx: Context<'_>) -> Option<String> {
+        let is_only_copy = |id| self.survey(cx, id).is_some_and(|it| it.needs_bucket());
+        let (id, why) = self.refused_objects(cx).find(|it| is_only_copy(it.0))?;
+        Some(format!(
+            "readers of topic {} fail, because the store refuses the object of {id} ({why}): \
+             look for a lifecycle rule that archives objects, and check the nodes' permissions \
+             and the store's keys",
+            cx.meta.topic_name(cx.meta.record(id).topic)
+        ))
+    }
+
+    fn explain_orphans(&self, cx: Context<'_>) -> Option<String> {
+        let (orphans, at) = (self.bucket.orphans, cx.meta.history_point()?);
+        let first = orphans.first.filter(|it| !cx.meta.is_garbage(it))?;
+        cx.meta.bucket.read_only.is_none().then(|| {
+            format!(
+                "the bucket has {} from after the restored backup, such as {}, whose records no \
+                 reader gets and which may be their only copy: copy what you need, and run \
+                 `seam bucket delete-orphans`",
+                count(orphans.count, "object"),
+                first.path(at.cluster)
+            )
+        })
     }
 
     /// Says why backups or uploads do not finish although the bucket answers.

@@ -4,7 +4,8 @@
 //! The `workers` are the nodes that have a bucket. They take jobs with their heartbeats: `uploads`
 //! and their read-backs, `audits` of committed objects, `backups` of metad, and sweeps. `offload`
 //! says when a segment loses its holders and its copies, and `groups` has the groups' logs follow
-//! the topics into the bucket. `adoption` lets a new lineage write, and `health` explains it all.
+//! the topics into the bucket. `pressure` drains low disks, `adoption` lets a new lineage write,
+//! `verify` compares the bucket with the metadata, and `health` explains it all.
 
 mod adoption;
 mod audits;
@@ -12,7 +13,9 @@ mod backups;
 mod groups;
 mod health;
 mod offload;
+mod pressure;
 mod uploads;
+mod verify;
 mod workers;
 
 pub use backups::BucketSettings;
@@ -21,7 +24,9 @@ pub(in crate::planner) use groups::{group_roll_age_ms, settings_of_group, sweep_
 use super::Copies;
 use crate::planner::{Context, Outbox, Rolls};
 use crate::{BucketStep, Command, CopyChange};
-use seam_wire::bucket::{BucketJob, BucketReport, BucketTask, JobResult, MAX_SUSPECTS};
+use seam_wire::bucket::{
+    BucketJob, BucketReport, BucketTask, JobResult, MAX_SUSPECTS, OrphanObjects,
+};
 use seam_wire::copies::{CopyOrder, Digest};
 use seam_wire::{NodeId, SegmentId};
 use std::collections::BTreeMap;
@@ -43,6 +48,10 @@ pub(super) struct BucketWork {
     /// The latest reading of each object for which a deletion or a repair waits.
     readings: BTreeMap<SegmentId, audits::ObjectReading>,
     backups: backups::Backups,
+    /// What the latest listing has found.
+    orphans: OrphanObjects,
+    verifying: Option<verify::Verifying>,
+    pressures: BTreeMap<NodeId, pressure::Pressure>,
 }
 
 /// The node and the id of a job.
@@ -118,6 +127,7 @@ impl Copies {
         if self.standing(node).is_present() {
             self.bucket.order_probe(cx, node, &mut orders);
             self.bucket.order_backup(cx, node, &mut orders);
+            self.bucket.order_listing(cx, node, &mut orders);
             // Order one audit before the uploads: nodes delete a copy only after its audit.
             if !self.bucket.runs_audit(node) {
                 self.bucket.order_audits(cx, node, 1, &mut orders);
@@ -157,7 +167,10 @@ impl Copies {
             BucketTask::PutBackup { .. } | BucketTask::CheckBackup { .. } => {
                 self.bucket.note_backup(cx, out, job, result);
             }
-            BucketTask::Sweep { .. } => self.bucket.note_sweep(cx, &result),
+            BucketTask::Sweep { .. } | BucketTask::List => {
+                self.bucket.note_sweep(cx, job, &result);
+                self.bucket.note_listing(job, &result);
+            }
         }
     }
 
@@ -180,6 +193,7 @@ impl Copies {
         self.bucket.sweep_backups(cx, rolls, out);
         self.refresh_uploads(cx, outputs);
         self.refresh_audits(cx);
+        self.bucket.advance_verification(cx);
         for range in self.ranges_at_home(cx) {
             out.propose(cx, Command::Bucket(BucketStep::ForgetObjects(range)));
         }

@@ -46,7 +46,7 @@ impl JobKind {
             BucketTask::Probe { .. } => JobKind::List,
             BucketTask::Put { .. } | BucketTask::PutBackup { .. } => JobKind::Write,
             BucketTask::Check { .. } | BucketTask::CheckBackup { .. } => JobKind::Read,
-            BucketTask::Sweep { .. } => JobKind::Sweep,
+            BucketTask::Sweep { .. } | BucketTask::List => JobKind::Sweep,
         }
     }
 }
