@@ -64,7 +64,7 @@ fn new_nodes_get_the_lowest_free_ids_alternating_zones_and_unused_ports() -> Res
     let racks = [1, 3, 1, 2, 2, 3].map(|rack| Some(format!("rack-{rack}")));
     assert!(nodes().map(|node| node.zone.clone()).eq(racks));
     let distinct = BTreeSet::from_iter(topology.addresses());
-    assert_eq!(distinct.len(), 3 * 3 + 6 * 2 + 2 * 3);
+    assert_eq!(distinct.len(), 3 * 3 + 6 * 2 + 3 * 3);
     Ok(())
 }
 
@@ -146,7 +146,7 @@ fn the_files_hold_what_the_services_ask_for() -> Result<()> {
     let client = seamlog::ClientConfig::load(lab.client_file())?;
     assert_eq!(client, lab.client_config()?);
     seam_transport::TlsMaterial::load(&client.tls)?;
-    assert_eq!(client.routers.len(), 2);
+    assert_eq!(client.routers.len(), 3);
     let rtt_file = client.dev.and_then(|dev| dev.metad_rtt_file);
     assert_eq!(rtt_file, Some(lab.rtt_file()));
     Ok(())

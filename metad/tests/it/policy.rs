@@ -57,6 +57,7 @@ async fn a_client_has_its_rules_and_no_more() {
                 AdminRequest::ListTopics
                     | AdminRequest::SummarizeTopics
                     | AdminRequest::ClusterTime
+                    | AdminRequest::TopicDefaults
             ) {
                 denied(client.admin_encoded(request).await);
             }

@@ -176,16 +176,14 @@ fn sealed_segment(id: u64) -> MetaItem {
 
 /// With `SEAM_FULL` the snapshot has a million segments.
 #[test]
-fn names_do_not_make_a_snapshot_larger() {
+fn a_snapshot_takes_at_most_80_bytes_for_a_segment() {
     let count = std::env::var_os("SEAM_FULL").map_or(4096, |_| 1_000_000);
-    let (mut part, mut positional, mut named) = (sample::<MetaUpdate>(), 0, 0);
+    let (mut part, mut named) = (sample::<MetaUpdate>(), 0);
     for ids in Vec::from_iter((0..1_000_000).rev().take(count)).chunks(2048) {
         part.items = Vec::from_iter(ids.iter().rev().map(|id| sealed_segment(*id)));
-        positional += codec::encode(&part).len();
         named += part.encode().len();
     }
-    println!("{count} segments take {positional} bytes by position, and {named} with names");
-    assert!(named <= positional);
+    assert!(named <= 80 * count, "{count} segments take {named} bytes");
 }
 
 /// Has each shape that serde knows.

@@ -57,7 +57,7 @@ async fn producers_and_tails_go_over_many_boundaries() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_broken_node_costs_idempotent_producers_nothing() {
+async fn a_broken_node_costs_producers_nothing() {
     let world = World::start(|_| {}).await;
     world.node.withhold_acks(true);
     let (mut with_id, mut without_id) = (world.producer().await, world.producer().await);
@@ -67,8 +67,7 @@ async fn a_broken_node_costs_idempotent_producers_nothing() {
     world.node.cut();
     world.node.withhold_acks(false);
     assert!(matches!(with_id.expect_ack().await, (0, 0 | 1)));
-    let error = without_id.expect_append_error(0).await;
-    assert_eq!(error.certainty, Certainty::Indeterminate);
+    assert!(matches!(without_id.expect_ack().await, (0, 0 | 1)));
     assert_eq!(world.node.end(1), 2, "a batch was written twice");
     assert!(world.metric("resends").await >= 1);
     assert!(world.metric("upstream_breaks").await >= 1);

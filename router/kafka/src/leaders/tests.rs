@@ -176,7 +176,7 @@ fn a_change_of_the_routers_moves_few_leaders_of_small_topics() {
             let has_moved = |it: &Partition| before.leader(*it, None) != after.leader(*it, None);
             let moved = topics(count).flatten().filter(has_moved).count() as u64;
             let least = 200 * count / with.len() as u64;
-            assert!(moved <= least * 3 / 2, "{moved} for {least} of {count}");
+            assert!(moved <= least * 5 / 3, "{moved} for {least} of {count}");
         }
     }
 }

@@ -2,6 +2,7 @@
 
 import contextlib
 import socket
+import struct
 import threading
 
 from ..processes import until
@@ -14,6 +15,15 @@ def frames(source):
     with contextlib.suppress(ConnectionError):
         while len(size := source.recv(4, socket.MSG_WAITALL)) == 4:
             yield size + source.recv(int.from_bytes(size), socket.MSG_WAITALL)
+
+
+def call(address, key, version, body):
+    """Sends one request without tagged fields, and returns the body of its answer."""
+    host, port = address.split(",")[0].rsplit(":", 1)
+    request = struct.pack(">hhih", key, version, 0, -1) + body
+    with socket.create_connection((host, int(port))) as broker:
+        broker.sendall(len(request).to_bytes(4) + request)
+        return next(frames(broker))[8:]
 
 
 class Stall:

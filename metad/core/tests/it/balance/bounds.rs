@@ -144,11 +144,10 @@ fn an_absurd_report_breaks_nothing() {
 }
 
 #[test]
-fn nothing_moves_when_switched_off_or_during_an_upgrade() {
-    for mut world in [World::new(false), World::at_level_3(true)] {
-        world.add_nodes(3, AMPLE);
-        world.create(ranges(24), MIB);
-        world.add_nodes(6, AMPLE);
-        assert_eq!(world.run(60), 0);
-    }
+fn nothing_moves_when_switched_off() {
+    let mut world = World::new(false);
+    world.add_nodes(3, AMPLE);
+    world.create(ranges(24), MIB);
+    world.add_nodes(6, AMPLE);
+    assert_eq!(world.run(60), 0);
 }

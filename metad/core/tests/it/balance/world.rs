@@ -70,15 +70,6 @@ pub struct World {
 impl World {
     /// Starts a leader without nodes. Nodes send one heartbeat a second.
     pub fn new(balance: bool) -> World {
-        let mut world = World::at_level_3(balance);
-        world.meta.apply(&Command::RaiseLevel(FormatLevel {
-            number: LEVEL_OF_0_3,
-            release: "0.3.0".to_owned(),
-        }));
-        world
-    }
-
-    pub fn at_level_3(balance: bool) -> World {
         let timing = PlannerTiming {
             balance,
             node_heartbeat_ms: 1000,
@@ -90,8 +81,8 @@ impl World {
             ..World::default()
         };
         world.meta.apply(&Command::RaiseLevel(FormatLevel {
-            number: 3,
-            release: "0.2.0".to_owned(),
+            number: LEVEL_OF_0_3,
+            release: "0.3.0".to_owned(),
         }));
         world.new_leader();
         world

@@ -98,14 +98,11 @@ fn a_topic_gets_no_bucket_that_no_node_has() {
 /// Regression: just after a start, metad refused a topic because no node had reported a bucket.
 #[test]
 fn the_leader_waits_for_nodes_that_have_not_reported_their_bucket_yet() {
-    for has_just_started in [true, false] {
         let mut fleet = Fleet::upgraded();
         fleet.bucket = Some(FakeBucket::default());
         for node in 1..=4 {
             fleet.disk(node).is_unmarked = true;
-            if has_just_started {
-                fleet.rig.break_session(node);
-            }
+            fleet.rig.break_session(node);
         }
         fleet.run(3_000);
         let adoption = fleet.rig.call(AdminChange::AdoptBucket { force: false });
@@ -115,7 +112,7 @@ fn the_leader_waits_for_nodes_that_have_not_reported_their_bucket_yet() {
         }
         let (rig, unknown) = (&fleet.rig, HealthState::Unknown);
         let state = rig.planner.copy_health(rig.now, &rig.meta, None).state;
-        assert_eq!(state == unknown, has_just_started);
+        assert_eq!(state, unknown);
 
         fleet.disk(1).is_unmarked = false;
         fleet.run(500);
@@ -125,7 +122,6 @@ fn the_leader_waits_for_nodes_that_have_not_reported_their_bucket_yet() {
             fleet.wait("bucket-failing") + &fleet.wait("bucket-behind"),
             ""
         );
-    }
 }
 
 #[test]

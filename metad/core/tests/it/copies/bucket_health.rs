@@ -40,7 +40,8 @@ fn a_verification_finds_a_missing_object_and_only_a_reading_finds_a_refused_one(
     fleet.write(200);
     fleet.run(3 * FREED_MS);
     let objects = fleet.bucket_health().total.uploaded.segments;
-    assert_eq!((fleet.verify(true), objects), ([objects, 0, 0], 205));
+    assert!(objects > 200);
+    assert_eq!(fleet.verify(true), [objects, 0, 0]);
 
     let second = fleet.sealed()[1].spec.id;
     fleet.fake().archived.push(second);

@@ -279,7 +279,9 @@ fn a_deletion_or_a_new_founding_drops_the_pass() {
 #[test]
 fn a_topic_from_before_the_upgrade_keeps_its_history_until_its_lag_is_lowered() {
     let mut fleet = Fleet::new(3, 3, 5);
-    alter(&mut fleet, |it| it.cleanup = Some(Cleanup::Compact));
+    alter(&mut fleet, |it| {
+        (it.cleanup, it.min_compaction_lag_ms) = (Some(Cleanup::Compact), Some(1_000_000));
+    });
     raise_level(&mut fleet);
     let config = fleet.rig.meta.topic_named("t").unwrap().config;
     assert_eq!(config.min_compaction_lag_ms, FOREVER_MS);

@@ -20,7 +20,6 @@ fn a_remark_says_where_the_effect_differs() {
     let said = |key, value| remark(&with(key, value).expect(key), key).unwrap_or_default();
     assert_eq!(said(MIN_IN_SYNC, "1"), "stricter: an ack needs 2 replicas");
     assert!(said(MIN_IN_SYNC, "4").starts_with("no effect above 3"));
-    assert!(said(MAX_MESSAGE, "10000000").starts_with("stricter"));
     assert!(said(COMPRESSION, "lz4").starts_with("no effect"));
     for (key, value) in [
         (MIN_IN_SYNC, "2"),
@@ -149,5 +148,6 @@ fn a_limit_that_nobody_would_keep_is_refused_unless_the_topic_has_it_already() {
         old = edits.patch(3, none).expect(key).applied_to(&old);
         old.kafka = KafkaSettings::new([(key.into(), value.into())].into());
         assert_eq!(edits.applied_to(&old, none).as_ref(), Ok(&old));
+        assert!(remark(&old, key).is_some());
     }
 }
