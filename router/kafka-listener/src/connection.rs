@@ -12,6 +12,7 @@ use super::metrics::KafkaMetrics;
 use super::requests::{Context, Handlers, Produced, Reply};
 use futures::future::{BoxFuture, FutureExt};
 use kafka_core::guard::Head;
+use kafka_core::idle::IdleLimit;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
 use router_service::{Meter, Session};
@@ -25,14 +26,6 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 /// The most Produce requests of one connection that wait for their acks.
 const MAX_UNANSWERED: usize = 64;
-/// The router closes a connection after this time without a request, as Kafka does by default.
-const IDLE_LIMIT: Duration = Duration::from_secs(600);
-/// librdkafka may wait without end to send its offsets to a coordinator that has left the list of
-/// brokers, until any of its connections changes (its issue 5511). So the router closes one that is
-/// silent for this long after `AddOffsetsToTxn`.
-const OFFSETS_IDLE_LIMIT: Duration = Duration::from_secs(3);
-/// librdkafka keeps a coordinator for 15 minutes, and may learn of its departure 5 minutes late.
-const COORDINATOR_MEMORY_MS: u64 = 20 * 60_000;
 /// How long a router that evicts a client, or sends it away, still tries to ack its batches.
 const LAST_ACKS: Duration = Duration::from_millis(500);
 /// How long a stopping router keeps a consumer's connection, so that the consumer can reach its new
@@ -44,6 +37,7 @@ pub const HANDOVER: Duration = Duration::from_millis(1_500);
 pub async fn serve(
     cx: Context,
     lease: Option<Lease>,
+    idle_limit: IdleLimit,
     reader: &mut Reader,
     writer: &Writer,
     metrics: &KafkaMetrics,
@@ -63,7 +57,7 @@ pub async fn serve(
         session: &session,
         requests: session.requests(),
         unanswered: Unanswered(VecDeque::new()),
-        idle_limit: IDLE_LIMIT,
+        idle_limit,
         reader,
         writer,
         budget,
@@ -93,8 +87,7 @@ struct Connection<'c> {
     session: &'c Session,
     requests: &'c Meter,
     unanswered: Unanswered<'c>,
-    /// How long the client may take for its next request.
-    idle_limit: Duration,
+    idle_limit: IdleLimit,
     reader: &'c mut Reader,
     writer: &'c Writer,
     budget: &'c Budget,
@@ -129,14 +122,6 @@ impl Connection<'_> {
         let head = request.head();
         let key = head.api.key;
         self.metrics.count_request(key);
-        let may_hang = key == ApiKey::AddOffsetsToTxn
-            && (session.broker_history())
-                .changed_within(session.clock().now(), COORDINATOR_MEMORY_MS);
-        self.idle_limit = if may_hang {
-            OFFSETS_IDLE_LIMIT
-        } else {
-            IDLE_LIMIT
-        };
         let cost = cost_of(&request);
         if key != ApiKey::Produce {
             self.unanswered.shrink_to(0).await?;
@@ -148,6 +133,7 @@ impl Connection<'_> {
             part.release();
         }
         let (header, request) = request.decode()?;
+        self.idle_limit.note(&request);
         self.handlers.begin(head.version, header);
         let reply = tokio::select! {
             biased;
@@ -183,6 +169,9 @@ impl Connection<'_> {
         let (is_consumer, idle_limit) = (self.handlers.has_fetched(), self.idle_limit);
         let ending = async move {
             unanswered.shrink_to(0).await?;
+            let changed_within =
+                |ms| (session.broker_history()).changed_within(session.clock().now(), ms);
+            let idle_limit = Duration::from_millis(idle_limit.ms(changed_within));
             let stops = timeout(idle_limit, stop.cancelled()).await.is_ok();
             if stops && is_consumer && session.brokers().has_others() {
                 *drain = None;

@@ -12,6 +12,7 @@ use super::requests::Context;
 use super::{auth, connection, login};
 use anyhow::Context as _;
 use futures::future::BoxFuture;
+use kafka_core::idle::IdleLimit;
 use router_service::TxnCoordinator;
 use router_service::kafka_groups::Groups;
 use router_service::{Service, Session};
@@ -190,13 +191,16 @@ impl Shared {
         tcp: ByteStream,
         peer: SocketAddr,
         queue: &Queue,
+        idle_limit: &mut IdleLimit,
     ) -> Result<(Session, Option<Lease>, Reader, Writer), End> {
         let (lease, (mut reader, writer)) =
             auth::open(&self.tls, self.acceptor.as_ref(), tcp).await?;
         let session = match auth::identify(&self.config, lease.as_ref()) {
             // The service counts and logs a refusal.
             Some(principal) => self.service.admit(principal, peer).map_err(|_| End::Quiet),
-            None => login::log_in(&self.service, peer, queue, &mut reader, &writer).await,
+            None => {
+                login::log_in(&self.service, peer, queue, &mut reader, &writer, idle_limit).await
+            }
         };
         match session {
             Ok(session) => Ok((session, lease, reader, writer)),
@@ -216,7 +220,8 @@ impl Shared {
         mut drain: Option<TaskTrackerToken>,
     ) -> Result<(), End> {
         let queue = slot.queue.clone();
-        let entering = slot.hold(Box::pin(self.enter(tcp, peer, &queue)));
+        let mut idle_limit = IdleLimit::default();
+        let entering = slot.hold(Box::pin(self.enter(tcp, peer, &queue, &mut idle_limit)));
         let entered = self
             .own
             .stop()
@@ -236,8 +241,16 @@ impl Shared {
             version: 0,
             client_id: String::new(),
         };
-        let end =
-            connection::serve(cx, lease, &mut reader, &writer, &self.metrics, &mut drain).await;
+        let end = connection::serve(
+            cx,
+            lease,
+            idle_limit,
+            &mut reader,
+            &writer,
+            &self.metrics,
+            &mut drain,
+        )
+        .await;
         self.metrics.note_end(peer.ip(), end);
         // A closing connection has left its principal's share, so a slot bounds it.
         let slot = self.slots.enter(peer.ip());

@@ -8,6 +8,7 @@ use super::frames::{Reader, Writer};
 use bytes::Bytes;
 use kafka_core::apis::{self, Request};
 use kafka_core::guard::{Guarded, Head};
+use kafka_core::idle::IdleLimit;
 use kafka_core::sasl::{ClientFinal, ClientFirst, LoginError, Plain, server_final};
 use kafka_protocol::ResponseError::{SaslAuthenticationFailed, UnsupportedSaslMechanism};
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
@@ -46,12 +47,14 @@ pub async fn log_in(
     queue: &Queue,
     reader: &mut Reader,
     writer: &Writer,
+    idle_limit: &mut IdleLimit,
 ) -> Result<Session, End> {
     let login = Login {
         service,
         queue,
         reader,
         writer,
+        idle_limit,
         wrapper: None,
         name: String::new(),
     };
@@ -81,6 +84,7 @@ struct Login<'c> {
     queue: &'c Queue,
     reader: &'c mut Reader,
     writer: &'c Writer,
+    idle_limit: &'c mut IdleLimit,
     /// The client's last request. `None` after SaslHandshake 0, whose messages travel bare.
     wrapper: Option<Head>,
     /// The name that the client claims, for the audit. Empty unless a user could have it.
@@ -116,6 +120,7 @@ impl Login<'_> {
             let versions = if let Request::SaslHandshake(asked) = &request {
                 return self.choose(head, asked.mechanism.as_str()).await;
             } else if matches!(request, Request::ApiVersions(_)) {
+                self.idle_limit.note(&request);
                 apis::offered()
             } else if matches!(request, Request::UnknownApiVersions) {
                 apis::ask_again()

@@ -7,6 +7,7 @@
 //! | `acls` | which rules Kafka's ACLs stand for |
 //! | `leaders` | which router leads a partition or coordinates a group |
 //! | `history`, `steering` | when a client is sent to another router |
+//! | `idle` | how long a connection may be silent |
 //! | `produce` | which error a failed batch gets |
 //! | `resume` | where a forgotten producer may go on |
 //! | `fetch` | what a fetch reads, and how long it waits |
@@ -25,6 +26,7 @@ pub mod fetch;
 pub mod group;
 pub mod guard;
 pub mod history;
+pub mod idle;
 pub mod leaders;
 pub mod produce;
 pub mod quotas;

@@ -2,7 +2,6 @@
 
 use crate::client::batch;
 use crate::world::{World, wait_for};
-use seam_wire::Certainty;
 
 const ROLLS: u64 = 5;
 

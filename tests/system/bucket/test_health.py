@@ -69,10 +69,10 @@ def test_a_drill_notices_a_missing_object_and_a_reading_finds_a_damaged_one(clus
 
 @pytest.mark.parametrize("cluster", [["metad.bucket.backup_ms=20000"]], indirect=True)
 def test_only_force_takes_a_running_clusters_bucket_and_that_is_then_not_healthy(cluster):
+    """Regression: the drill went by its own period of backups, which is shorter here."""
     write_parts(cluster, "first")
     try:
-        cluster.seam(f"dev up --dir drill --any-kafka-port {SMALL} --restore",
-                     "--set=metad.bucket.backup_ms=20000")
+        cluster.seam(f"dev up --dir drill --any-kafka-port {SMALL} --restore")
         assert "may still run" in refusal("--config drill/client.toml bucket adopt")
         cluster.seam("status --check")
         cluster.seam("--config drill/client.toml bucket adopt --force")

@@ -43,6 +43,7 @@ pub(in crate::planner) enum Subject {
     ChangeCopies,
     /// The kept backups, or the right to write to the bucket.
     Bucket,
+    BackupPeriod,
     ForgetObjects(RangeId),
     AcceptHoles,
     Depart(NodeId),
@@ -88,6 +89,7 @@ impl Subject {
             RequestCompaction(heads) => Subject::RequestCompaction(heads.clone()),
             ChangeCopies(_) => Subject::ChangeCopies,
             Bucket(BucketStep::ForgetObjects(range)) => Subject::ForgetObjects(*range),
+            Bucket(BucketStep::RecordBackupPeriod { .. }) => Subject::BackupPeriod,
             Bucket(_) => Subject::Bucket,
             AcceptHoles(_) => Subject::AcceptHoles,
             Depart { node, .. } => Subject::Depart(*node),

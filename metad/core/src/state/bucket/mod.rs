@@ -32,6 +32,9 @@ pub enum BucketStep {
     ForgetObjects(RangeId),
     /// Makes garbage of the objects of all present orphans. It needs format level 5.
     DeleteOrphans,
+    /// Records the leader's `bucket.backup_ms`, so that each backup says when the next one is due.
+    /// It needs format level 5.
+    RecordBackupPeriod { ms: u64 },
 }
 
 /// Why the cluster neither writes nor deletes anything in the bucket.
@@ -56,6 +59,9 @@ pub(crate) struct BucketRecord {
     /// An operator has given up the objects of the orphans below this id.
     #[serde(default, skip_serializing_if = "seam_wire::codec::is_default")]
     pub orphans_deleted_below: SegmentId,
+    /// The `bucket.backup_ms` of the last leader that wrote backups. `None` means the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_ms: Option<u64>,
 }
 
 impl BucketRecord {
@@ -112,6 +118,7 @@ impl Meta {
                 self.bucket.backups.retain(|_| !starts_anew);
             }
             BucketStep::DeleteOrphans => self.bucket.orphans_deleted_below = self.next_segment(),
+            BucketStep::RecordBackupPeriod { ms } => self.bucket.backup_ms = Some(ms),
             BucketStep::ForgetObjects(range) => return self.forget_objects(range),
         }
         Ok(Outcome::Done)

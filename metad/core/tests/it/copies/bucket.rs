@@ -98,30 +98,30 @@ fn a_topic_gets_no_bucket_that_no_node_has() {
 /// Regression: just after a start, metad refused a topic because no node had reported a bucket.
 #[test]
 fn the_leader_waits_for_nodes_that_have_not_reported_their_bucket_yet() {
-        let mut fleet = Fleet::upgraded();
-        fleet.bucket = Some(FakeBucket::default());
-        for node in 1..=4 {
-            fleet.disk(node).is_unmarked = true;
-            fleet.rig.break_session(node);
-        }
-        fleet.run(3_000);
-        let adoption = fleet.rig.call(AdminChange::AdoptBucket { force: false });
-        for answer in [fleet.set_bucket(BucketMode::On, 0), adoption] {
-            let asks_for_retry = matches!(&answer, Answer::Failed(error) if error.retryable);
-            assert!(asks_for_retry, "{answer:?}");
-        }
-        let (rig, unknown) = (&fleet.rig, HealthState::Unknown);
-        let state = rig.planner.copy_health(rig.now, &rig.meta, None).state;
-        assert_eq!(state, unknown);
+    let mut fleet = Fleet::upgraded();
+    fleet.bucket = Some(FakeBucket::default());
+    for node in 1..=4 {
+        fleet.disk(node).is_unmarked = true;
+        fleet.rig.break_session(node);
+    }
+    fleet.run(3_000);
+    let adoption = fleet.rig.call(AdminChange::AdoptBucket { force: false });
+    for answer in [fleet.set_bucket(BucketMode::On, 0), adoption] {
+        let asks_for_retry = matches!(&answer, Answer::Failed(error) if error.retryable);
+        assert!(asks_for_retry, "{answer:?}");
+    }
+    let (rig, unknown) = (&fleet.rig, HealthState::Unknown);
+    let state = rig.planner.copy_health(rig.now, &rig.meta, None).state;
+    assert_eq!(state, unknown);
 
-        fleet.disk(1).is_unmarked = false;
-        fleet.run(500);
-        let answer = fleet.set_bucket(BucketMode::On, 0);
-        assert!(!matches!(answer, Answer::Failed(_)), "{answer:?}");
-        assert_eq!(
-            fleet.wait("bucket-failing") + &fleet.wait("bucket-behind"),
-            ""
-        );
+    fleet.disk(1).is_unmarked = false;
+    fleet.run(500);
+    let answer = fleet.set_bucket(BucketMode::On, 0);
+    assert!(!matches!(answer, Answer::Failed(_)), "{answer:?}");
+    assert_eq!(
+        fleet.wait("bucket-failing") + &fleet.wait("bucket-behind"),
+        ""
+    );
 }
 
 #[test]

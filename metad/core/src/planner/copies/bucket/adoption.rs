@@ -4,6 +4,7 @@
 //! once an operator adopts the bucket. The old cluster stops writing when it lists the first backup
 //! of the new lineage.
 
+use super::backups::recorded_period_ms;
 use crate::planner::copies::Copies;
 use crate::planner::requests::{invalid, unavailable};
 use crate::planner::{Context, Nodes};
@@ -32,7 +33,9 @@ pub(super) fn rival(cx: Context<'_>, backups: &BackupListing) -> Option<DatedNam
 fn patience_ms(cx: Context<'_>, newest: &DatedName) -> u64 {
     let is_unadopted = matches!(cx.meta.bucket.read_only, Some(ReadOnly::Unadopted { .. }));
     let bytes = (cx.meta.segments.len() + cx.meta.ranges.len()) * BACKUP_BYTES_PER_SEGMENT;
-    let period_ms = cx.timing.bucket.backup_ms.saturating_mul(2);
+    // Below level 5 a backup does not have its cluster's setting.
+    let period_ms = recorded_period_ms(cx).max(cx.timing.bucket.backup_ms);
+    let period_ms = period_ms.saturating_mul(2);
     let period_ms = period_ms.saturating_add(backup_reuse_ms(bytes) + FRESH_MS);
     let age_ms = cx.unix_ms().saturating_sub(newest.unix_ms);
     if is_unadopted {

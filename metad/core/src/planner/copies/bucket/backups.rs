@@ -41,6 +41,12 @@ impl Default for BucketSettings {
     }
 }
 
+/// Returns the time between two backups. After a restore, that is the old cluster's.
+pub(super) fn recorded_period_ms(cx: Context<'_>) -> u64 {
+    let default_ms = BucketSettings::default().backup_ms;
+    cx.meta.bucket.backup_ms.unwrap_or(default_ms)
+}
+
 #[derive(Clone, Copy, Debug, Default)]
 enum Stage {
     #[default]
@@ -94,6 +100,13 @@ impl BucketWork {
         points.push_back((cx.meta.version(), point));
         points.drain(..points.len().saturating_sub(MAX_POINTS));
         self.propose_backup(cx, out);
+        let ms = cx.timing.bucket.backup_ms;
+        if ms != recorded_period_ms(cx)
+            && cx.meta.bucket.read_only.is_none()
+            && cx.meta.format_level().number >= LEVEL_OF_0_4
+        {
+            out.propose(cx, Command::Bucket(BucketStep::RecordBackupPeriod { ms }));
+        }
     }
 
     fn propose_backup(&mut self, cx: Context<'_>, out: &mut Outbox) {
