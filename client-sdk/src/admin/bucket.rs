@@ -43,8 +43,8 @@ impl Admin {
     }
 
     /// Has the nodes list the bucket and compare it with the metadata, and with `read` also read
-    /// every byte. It returns at once: [`BucketHealth::verification`](crate::BucketHealth) shows the
-    /// progress, until metad's leader changes. Fails if no node has a bucket.
+    /// every byte. It returns at once: [`BucketHealth::verification`](crate::BucketHealth) shows
+    /// the progress, until metad's leader changes. Fails if no node has a bucket.
     ///
     /// ```
     /// # seamlog::example::run(async |client, _| {

@@ -301,7 +301,7 @@ pub struct StatusResponse {
     /// `off`, `warn` or `enforce`.
     #[prost(string, tag = "51")]
     pub access_mode: ::prost::alloc::string::String,
-    /// Up to eight principals that have a rule or a quota, and as which nobody can log in.
+    /// Up to eight principals that have a rule or a quota, but that no client can have.
     #[prost(string, repeated, tag = "52")]
     pub unmatchable_principals: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }

@@ -29,7 +29,7 @@ def test_a_change_of_the_routers_hangs_no_producer_that_sends_offsets(start, cha
         until("all producers", lambda: all(new >= old + 2 for new, old in zip(commits(), before)))
 
     all_commit_twice_more()
-    for line in ["dev restart router"] * 3 if change == "restart" else ["dev scale router=1 --yes"]:
+    for line in ["dev restart router"] * 3 if change == "restart" else ["dev scale router=1"]:
         cluster.seam(line)
         all_commit_twice_more()
 

@@ -68,9 +68,9 @@ Example, before you give up all disks:
     /// Let a restored cluster write to the bucket. Never do this in a drill.
     #[command(after_help = "\
 A cluster that was restored or founded again only reads the bucket. After this command it uploads
-and deletes, and an older cluster that still runs stops doing so. Without --force the command first waits
-until the old cluster's next backup is overdue: about two minutes after its last. It ends when the
-bucket keeps a backup of this cluster.
+and deletes, and an older cluster that still runs stops doing so. Without --force the command first
+waits until the old cluster's next backup is overdue: about two minutes after its last. It ends when
+the bucket keeps a backup of this cluster.
 
 Examples:
   seam bucket adopt

@@ -1,4 +1,4 @@
-//! Generates the flags of `seam topic create`, `alter` and `defaults` from [`TopicConfig::SETTINGS`].
+//! Generates the flags of the `seam topic` commands from [`TopicConfig::SETTINGS`].
 
 use crate::units;
 use anyhow::{Result, ensure};

@@ -86,7 +86,7 @@ impl Planner {
             );
             waits.push(lasting(NodeRemoved, vec![name.to_owned()], why));
         }
-        // The copies on the nodes do not depend on the bucket, so their state ignores most of these.
+        // The nodes' copies do not depend on the bucket, so their state ignores most of these.
         for (code, nodes, why) in self.copies.bucket_troubles(cx) {
             let needs_operator = !matches!(code, BucketFailing | BucketBehind | ObjectsDamaged);
             waits.push(if needs_operator { lasting } else { passing }(

@@ -18,7 +18,7 @@ pub(super) struct RuleIndex {
     /// No table is empty, so equal rules give equal indexes.
     tables: BTreeMap<(ResourceType, Pattern), Table>,
     pub(super) count: usize,
-    /// The number of rules of each principal as which nobody can log in.
+    /// The number of rules of each principal that no client can have.
     pub(super) unmatchable: BTreeMap<String, usize>,
 }
 

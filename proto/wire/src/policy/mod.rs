@@ -180,7 +180,7 @@ impl Policy {
         self.rules.count
     }
 
-    /// Returns up to `most` principals that have a rule or a quota, and as which nobody can log in.
+    /// Returns up to `most` principals that have a rule or a quota, but that no client can have.
     pub fn unmatchable_principals(&self, most: usize) -> Vec<String> {
         let with_quota = self
             .quotas

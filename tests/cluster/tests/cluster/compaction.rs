@@ -2,7 +2,7 @@
 //! Kafka client, and the older values leave the nodes' segment files.
 
 use crate::rig::{
-    Cluster, SMALL, TOPIC, Topic, assert_contains, eventually, short_or_full, soon, text, until,
+    Cluster, SMALL, TOPIC, Topic, assert_contains, eventually, short_or_full, soon, text,
 };
 use rskafka::client::ClientBuilder;
 use rskafka::client::partition::UnknownTopicHandling;

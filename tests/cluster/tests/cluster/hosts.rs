@@ -93,7 +93,7 @@ fn each_client_gets_its_own_key_and_the_operator_adds_to_the_first_rules() {
 #[test]
 fn a_repeated_init_adds_a_router_and_keeps_all_keys() {
     run(r#"
-        init() { seam cluster init --dir grown --metad m1 --segd s1 --router "$1"; }
+        init() { seam cluster init --dir grown --metad m1 --segd s1,s2,s3 --router "$1"; }
         init r1,r2
         cp -r grown before
         init r1,r2,r3

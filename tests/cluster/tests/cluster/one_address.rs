@@ -1,7 +1,7 @@
 //! A client that knows only one router does all that an application does (ADR 51).
 
 use crate::rig::{Cluster, SMALL, array, assert_contains};
-use seamlog::{Client, ErrorCode};
+use seamlog::{Client, ErrorCode, TopicOptions};
 use std::fs;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -24,7 +24,7 @@ async fn a_client_needs_only_a_router() {
     assert_eq!(array(&status["nodes"]).len(), 3);
 
     let admin = cluster.client().admin();
-    let again = admin.create_topic("events", Default::default()).await;
+    let again = admin.create_topic("events", TopicOptions::default()).await;
     assert_eq!(
         again.expect_err("it exists").code(),
         Some(ErrorCode::AlreadyExists)

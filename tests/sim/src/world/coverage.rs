@@ -171,6 +171,7 @@ situations! {
     TransactionsChecked WithTransactions "transactions run under faults",
     TransactionsCompacted WithTransactions "a pass removes markers and aborted records",
     AskedTwice WithTransactions "a Kafka producer must repeat a request on its connection",
+    ReusedSequenceRefused WithTransactions "a primary refuses a sequence that was used before",
     CommitUnanswered Never "a producer never learns the outcome of its commit",
     GroupLogRecovered WithFaults "the Kafka group's log is recovered",
     GroupLogLost Never "an operator accepts a loss in the Kafka group's log",

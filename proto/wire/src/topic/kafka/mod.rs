@@ -136,7 +136,7 @@ impl KafkaEdits {
         Ok(patch)
     }
 
-    /// Returns `config` with these edits in effect and stored. A reset takes the `cluster`'s default.
+    /// Returns `config` with these edits applied and stored. A reset takes the value of `cluster`.
     ///
     /// # Errors
     /// Says which key or value is wrong, or which bound the result breaks.

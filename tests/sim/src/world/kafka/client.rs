@@ -52,6 +52,26 @@ struct Connection {
     answered: i32,
 }
 
+/// A connection that its client has given up, with the requests that are stuck on it.
+pub struct Stalled {
+    connection: Connection,
+    stuck: Vec<u8>,
+}
+
+impl Stalled {
+    pub fn push<R: Request>(&mut self, version: i16, request: &R) {
+        self.connection.sent += 1;
+        let frame = encode(self.connection.sent, version, request);
+        self.stuck.extend_from_slice(&frame);
+    }
+
+    /// Lets the stuck requests go on to the router, unless the connection has broken.
+    pub async fn release(&mut self) {
+        let stuck = std::mem::take(&mut self.stuck);
+        let _ = in_time(self.connection.stream.write_all(&stuck)).await;
+    }
+}
+
 impl KafkaClient {
     pub fn new(who: Proc) -> Self {
         KafkaClient::for_topic(who, TOPIC)
@@ -100,6 +120,12 @@ impl KafkaClient {
         });
         let sent = sent.await;
         self.close_if_failed(router, sent)
+    }
+
+    /// Gives the connection to `router` up, if there is one. The next request opens another.
+    pub fn stall(&mut self, router: Proc) -> Option<Stalled> {
+        let (connection, stuck) = (self.connections.remove(&router)?, Vec::new());
+        Some(Stalled { connection, stuck })
     }
 
     /// Reads the answer to the oldest unanswered request.

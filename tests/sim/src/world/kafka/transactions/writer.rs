@@ -1,10 +1,13 @@
 //! A transactional Kafka producer. It repeats each request until it has a final answer, on a new
 //! connection if it has had none. After any refusal it starts a new instance.
+//!
+//! Like librdkafka, it may abort while a connection stalls. The requests on that connection arrive
+//! during a later transaction, or never.
 
 use super::{NAME, PATIENCE};
 use crate::host;
 use crate::world::coverage::Situation;
-use crate::world::kafka::client::{KafkaClient, back_off};
+use crate::world::kafka::client::{KafkaClient, Stalled, back_off};
 use crate::world::kafka::drills::OPERATOR;
 use crate::world::process::Proc;
 use crate::world::servers::draw;
@@ -37,6 +40,16 @@ enum To {
     Leader(u32),
 }
 
+/// What gets stuck on an instance's connections. A late `Add` and a late batch of one instance
+/// together can tear a transaction (ADR 110).
+#[derive(Clone, Copy)]
+enum Stall {
+    /// A batch, whose sequence the producer then uses again.
+    Batch,
+    /// An `Add`, and an abort that does not wait for its answer.
+    AbortBehindAdd,
+}
+
 /// A final error.
 struct Refused {
     /// An earlier try of the request may have applied.
@@ -53,6 +66,8 @@ struct Writer<'a> {
     id: ProducerId,
     epoch: i16,
     sequences: [i32; RANGES as usize],
+    stall: Stall,
+    stalled: Option<Stalled>,
 }
 
 /// Runs transactions until one that began after `is_ending` has committed.
@@ -69,6 +84,8 @@ pub async fn run(
         id: ProducerId(-1),
         epoch: -1,
         sequences: [0; RANGES as usize],
+        stall: Stall::Batch,
+        stalled: None,
     };
     let (mut is_started, mut deadline_us) = (false, None);
     for number in 1.. {
@@ -100,8 +117,11 @@ impl Writer<'_> {
     where
         R: Request<Response: Debug> + Debug,
     {
-        use ResponseError::{ConcurrentTransactions, CoordinatorLoadInProgress};
+        use ResponseError::{ConcurrentTransactions, CoordinatorLoadInProgress, UnknownProducerId};
         let mut is_unsure = false;
+        if draw(OPERATOR, |rng| rng.percent(25)) {
+            self.release().await;
+        }
         loop {
             let answer = match self.find(to).await {
                 Some(router) => self.client.call(router, version, &request).await,
@@ -111,6 +131,10 @@ impl Writer<'_> {
                 Some((None, answer)) => return Ok(answer),
                 Some((Some(CoordinatorLoadInProgress), _)) => {
                     world(|world| world.reached(Situation::AskedTwice, true));
+                }
+                Some((Some(UnknownProducerId), _)) => {
+                    world(|world| world.reached(Situation::ReusedSequenceRefused, true));
+                    return Err(Refused { is_unsure });
                 }
                 Some((Some(error), _))
                     if error != ConcurrentTransactions && !error.is_retriable() =>
@@ -124,6 +148,31 @@ impl Writer<'_> {
             }
             back_off().await;
         }
+    }
+
+    async fn release(&mut self) {
+        if let Some(stalled) = &mut self.stalled {
+            stalled.release().await;
+        }
+    }
+
+    /// Leaves requests about `partition`, which the transaction has added, on a stalled connection.
+    async fn stall(&mut self, partition: u32, record: seamlog::Record) -> Option<()> {
+        let to = match self.stall {
+            Stall::Batch => To::Leader(partition),
+            Stall::AbortBehindAdd => To::Coordinator,
+        };
+        let router = self.find(to).await?;
+        let mut stalled = self.client.stall(router)?;
+        match self.stall {
+            Stall::Batch => stalled.push(9, &self.produce_request(partition, record)),
+            Stall::AbortBehindAdd => {
+                stalled.push(3, &self.add_request(partition));
+                stalled.push(3, &self.end_request(false));
+            }
+        }
+        self.stalled = Some(stalled);
+        Some(())
     }
 
     async fn find(&mut self, to: To) -> Option<Proc> {
@@ -150,6 +199,9 @@ impl Writer<'_> {
         let answer = answer.ok().expect("protocol: a new instance is refused");
         (self.id, self.epoch) = (answer.producer_id, answer.producer_epoch);
         self.sequences = [0; RANGES as usize];
+        self.stall = draw(OPERATOR, |rng| {
+            rng.pick(&[Stall::Batch, Stall::AbortBehindAdd])
+        });
     }
 
     async fn attempt(&mut self, id: AttemptId) -> Result<Fate, Refused> {
@@ -165,14 +217,14 @@ impl Writer<'_> {
             if index < RANGES {
                 self.add_partition(partition).await?;
             }
-            self.produce(partition, record).await?;
+            if !commits && index + 1 == parts && draw(OPERATOR, |rng| rng.percent(70)) {
+                self.stall(partition, record).await;
+            } else {
+                self.produce(partition, record).await?;
+            }
         }
         self.commit_offset(id.1).await?;
-        let request = EndTxnRequest::default()
-            .with_transactional_id(TransactionalId(self.name.clone()))
-            .with_producer_id(self.id)
-            .with_producer_epoch(self.epoch)
-            .with_committed(commits);
+        let request = self.end_request(commits);
         let ended = self
             .ask((To::Coordinator, 3), request, |it| it.error_code)
             .await;
@@ -189,25 +241,36 @@ impl Writer<'_> {
         Ok(fate)
     }
 
-    async fn add_partition(&mut self, partition: u32) -> Result<(), Refused> {
+    fn end_request(&self, commits: bool) -> EndTxnRequest {
+        EndTxnRequest::default()
+            .with_transactional_id(TransactionalId(self.name.clone()))
+            .with_producer_id(self.id)
+            .with_producer_epoch(self.epoch)
+            .with_committed(commits)
+    }
+
+    fn add_request(&self, partition: u32) -> AddPartitionsToTxnRequest {
         let topic = AddPartitionsToTxnTopic::default()
             .with_name(self.client.topic.clone())
             .with_partitions(vec![partition as i32]);
-        let request = AddPartitionsToTxnRequest::default()
+        AddPartitionsToTxnRequest::default()
             .with_v3_and_below_transactional_id(TransactionalId(self.name.clone()))
             .with_v3_and_below_producer_id(self.id)
             .with_v3_and_below_producer_epoch(self.epoch)
-            .with_v3_and_below_topics(vec![topic]);
+            .with_v3_and_below_topics(vec![topic])
+    }
+
+    async fn add_partition(&mut self, partition: u32) -> Result<(), Refused> {
+        let request = self.add_request(partition);
         let added = self.ask((To::Coordinator, 3), request, |it| {
             it.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
         });
         added.await.map(drop)
     }
 
-    async fn produce(&mut self, partition: u32, record: seamlog::Record) -> Result<(), Refused> {
-        let (id, sequence) = (self.id.0 as u64, &mut self.sequences[partition as usize]);
-        let stamp = (seam_wire::ProducerId(id), self.epoch, *sequence);
-        *sequence += 1;
+    fn produce_request(&self, partition: u32, record: seamlog::Record) -> ProduceRequest {
+        let (id, sequence) = (self.id.0 as u64, self.sequences[partition as usize]);
+        let stamp = (seam_wire::ProducerId(id), self.epoch, sequence);
         let mut builder = BatchBuilder::new(Compression::None, Some(stamp));
         let pushed = builder.push(0, record.key.as_deref(), record.value.as_deref(), &[]);
         let batch = pushed.and_then(|_| builder.build()).expect("it is small");
@@ -215,10 +278,15 @@ impl Writer<'_> {
             .with_index(partition as i32)
             .with_records(Some(in_transaction(batch)));
         let topic = TopicProduceData::default().with_name(self.client.topic.clone());
-        let request = ProduceRequest::default()
+        ProduceRequest::default()
             .with_transactional_id(Some(TransactionalId(self.name.clone())))
             .with_acks(-1)
-            .with_topic_data(vec![topic.with_partition_data(vec![data])]);
+            .with_topic_data(vec![topic.with_partition_data(vec![data])])
+    }
+
+    async fn produce(&mut self, partition: u32, record: seamlog::Record) -> Result<(), Refused> {
+        let request = self.produce_request(partition, record);
+        self.sequences[partition as usize] += 1;
         let written = self.ask((To::Leader(partition), 9), request, |it| {
             it.responses[0].partition_responses[0].error_code
         });
