@@ -85,18 +85,19 @@ def test_only_force_takes_a_running_clusters_bucket_and_that_is_then_not_healthy
 @pytest.mark.parametrize("cluster", [["metad.bucket.keep_ms=5000"]], indirect=True)
 @pytest.mark.parametrize("line", ["topic delete orders --yes", "bucket delete-orphans --yes"])
 def test_objects_from_after_the_backup_are_named_and_go_on_request(cluster, line):
+    """Regression: a sweep deleted the object of the segment that was the head in the backup."""
     write_parts(cluster, "early")
-    cluster.seam("dev down")
+    cluster.seam("dev pause segd")
     shutil.copytree("vault/backups", "early-backups")
-    cluster.seam("dev up")
-    write_parts(cluster, "late", "late")
+    cluster.seam("dev resume segd")
+    write_parts(cluster, "late")
     cluster.seam("dev down")
     shutil.rmtree("vault/backups")
     shutil.move("early-backups", "vault/backups")
     restore(cluster)
     cluster.seam("bucket adopt")
     until("the finding", lambda: "objects-orphaned" in codes(cluster))
-    assert len(objects_with("late-order")) == 2
+    assert len(objects_with("late-order")) == 1
     cluster.seam(line)
     until("the sweeps", lambda: not objects_with("late-order"))
     assert "topic" in line or objects_with("early-order")

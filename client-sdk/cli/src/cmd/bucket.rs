@@ -144,7 +144,7 @@ fn judge(bucket: &BucketHealth, out: &mut Out) -> Result<()> {
     ensure!(
         is_sound,
         "the bucket has lost or damaged {}, and refuses {}: `seam status` names a topic and the \
-         remedy",
+         remedy. If you have put objects back, verify with --read",
         count(total.bad.segments, "object"),
         count(done.refused, "object")
     );

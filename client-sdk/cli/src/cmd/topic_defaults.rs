@@ -4,6 +4,7 @@ use super::topic_args::CreateFlags;
 use crate::global::Global;
 use crate::output::Out;
 use crate::session;
+use crate::units::count;
 use anyhow::{Result, ensure};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
@@ -37,7 +38,16 @@ impl Defaults {
         let defaults = if change == AlterDefaults::default() {
             admin.topic_defaults().await?
         } else {
-            admin.alter_topic_defaults(change).await?
+            let replicas = change.set.replicas.map_or(0, usize::from);
+            let defaults = admin.alter_topic_defaults(change).await?;
+            // A failure to count the nodes must not fail the change.
+            if let Ok(nodes) = admin.list_nodes().await
+                && nodes.len() < replicas
+            {
+                let nodes = count(nodes.len() as u64, "node");
+                eprintln!("seam: with {nodes}, no topic that takes this default can be created");
+            }
+            defaults
         };
         print(defaults, out)
     }
@@ -48,10 +58,22 @@ fn print(defaults: TopicOptions, out: &mut Out) -> Result<()> {
         return out.json(&defaults);
     }
     let config = NewTopic::from(TopicOptions::default()).resolve(defaults);
+    let is_clamped = defaults
+        .ack_quorum
+        .is_some_and(|it| it != config.ack_quorum);
     let rows = TopicConfig::SETTINGS.iter().map(|setting| {
         let value = match (setting.value)(&config) {
+            0 if setting.name == "max_age_ms" && config.uploads() => {
+                "no limit, or 1h with a bucket".to_owned()
+            }
             0 if setting.zero_is_unlimited() => "no limit".to_owned(),
             _ if setting.name == "bucket" && config.uploads() => "on, if there is one".to_owned(),
+            value if setting.name == "ack_quorum" && is_clamped => {
+                format!(
+                    "{value}, to suit {}",
+                    count(config.replicas.into(), "replica")
+                )
+            }
             value => setting.unit.format(value),
         };
         let is_set = defaults.names().any(|it| it == setting.name);

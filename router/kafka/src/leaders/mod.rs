@@ -5,7 +5,7 @@
 //! releases run together during an upgrade, so the hash must not change. A router that has
 //! withdrawn from a range or a group comes after all others there (ADR 86). A client that names
 //! a zone gets its leaders from the routers there (ADR 93). From format level 5 on, the leaders of
-//! a small topic are [evened out](balance).
+//! a small topic are evened out (ADR 112).
 
 mod balance;
 #[cfg(test)]

@@ -241,10 +241,10 @@ fn a_mistake_with_a_local_bucket_names_its_remedy() {
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
     let is_told = |line| warnings(line).contains("until the topic has --bucket on");
-    assert!(is_told("topic create events --local-age 5s"));
+    assert!(is_told("topic create events --local-age 5s --bucket off"));
     assert!(is_told("topic alter events --local-age 6s"));
     assert!(!is_told("topic alter events --local-age 7s --bucket on"));
-    assert!(!is_told("topic create others"));
+    assert!(!is_told("topic create others --local-age 5s"));
 
     let restore = "dev up --dir drill --restore --bucket";
     cluster.refuses(&format!("{restore} valut"), &["no folder valut"]);

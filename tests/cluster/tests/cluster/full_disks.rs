@@ -49,3 +49,27 @@ async fn without_a_free_byte_a_cluster_says_so_restarts_deletes_and_then_goes_on
     assert_eq!(cluster.seam("consume keep --from earliest"), "1\n2\n3\n");
     eventually("health", async || cluster.json("status")["healthy"] == true).await;
 }
+
+/// Regression: each range kept its head and its newest sealed segment on the nodes for an hour.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_disks_drain_into_a_working_bucket() {
+    let cluster = Cluster::up("--disks --bucket --metad 1 --segd 3 --router 1");
+    cluster.seam("topic create events --segment-bytes 4MiB");
+    let records = format!("{}\n", "x".repeat(999)).repeat(500);
+    cluster.feed("produce events", &records);
+    let head = &cluster.json("topic describe events")["ranges"][0]["segments"][0]["id"];
+    let file_on = |node| {
+        let folder = cluster.lab.stored_dir(node).expect("a disk");
+        folder.join(format!("segments/{head}.log"))
+    };
+    let files = ["segd-1", "segd-2", "segd-3"].map(file_on);
+    until("the files", || files.iter().all(|it| it.exists()));
+
+    let free_bytes = 8 << 20;
+    let filled = cluster
+        .lab
+        .break_disk("segd", DiskFault::Full { free_bytes });
+    filled.expect("disks");
+    until("the files to go", || files.iter().all(|it| !it.exists()));
+    assert!(cluster.seam("consume events --from earliest") == records);
+}

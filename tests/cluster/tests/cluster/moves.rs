@@ -2,7 +2,7 @@
 //! stay spread over zones and hosts, and no record is lost.
 
 use crate::faults::verify;
-use crate::rig::{Cluster, SMALL, Topic, assert_contains, eventually, read_all};
+use crate::rig::{Cluster, SMALL, Topic, assert_contains, eventually, read_all, until};
 use seamlog::{ClusterHealth, TopicConfig};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -147,4 +147,22 @@ fn disks_nodes_and_members_are_replaced_under_load() {
     let more = crate::rig::short_or_full("", ",remove-node,wipe-member");
     let faults = format!("replace-disk,remove-dead-node,replace-member{more}");
     verify(&Cluster::up("--segd 3 --router 1"), &faults, "--rate 200");
+}
+
+/// Regression: the node idled with the records of deleted topics, and nothing named it.
+#[test]
+fn the_status_names_a_removed_node_while_it_runs() {
+    let cluster = Cluster::up("--metad 1 --segd 4 --router 1");
+    let is_named = || {
+        cluster
+            .seam("status")
+            .contains("segd-4 was removed but still runs")
+    };
+    cluster.kill("segd-4");
+    cluster.seam("nodes remove segd-4 --yes");
+    assert!(!is_named());
+    cluster.run("dev restart segd-4", "");
+    until("the finding", is_named);
+    cluster.kill("segd-4");
+    until("its end", || !is_named());
 }

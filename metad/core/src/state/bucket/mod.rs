@@ -12,6 +12,8 @@ use crate::Outcome;
 use seam_wire::bucket::{DatedName, KeptBackup};
 use seam_wire::{RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// The bucket keeps about this many backups, evenly spread, and the newest.
 pub(crate) const KEPT_BACKUPS: u64 = 24;
@@ -59,6 +61,10 @@ pub(crate) struct BucketRecord {
     /// An operator has given up the objects of the orphans below this id.
     #[serde(default, skip_serializing_if = "seam_wire::codec::is_default")]
     pub orphans_deleted_below: SegmentId,
+    /// The segments that restores have made heads, each with the versions of the objects that the
+    /// old cluster may have uploaded for it. Those objects are orphans too.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub cut_heads: BTreeMap<SegmentId, Range<u32>>,
     /// The `bucket.backup_ms` of the last leader that wrote backups. `None` means the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_ms: Option<u64>,
@@ -117,7 +123,10 @@ impl Meta {
                 self.bucket.read_only = None;
                 self.bucket.backups.retain(|_| !starts_anew);
             }
-            BucketStep::DeleteOrphans => self.bucket.orphans_deleted_below = self.next_segment(),
+            BucketStep::DeleteOrphans => {
+                self.bucket.orphans_deleted_below = self.next_segment();
+                self.bucket.cut_heads.clear();
+            }
             BucketStep::RecordBackupPeriod { ms } => self.bucket.backup_ms = Some(ms),
             BucketStep::ForgetObjects(range) => return self.forget_objects(range),
         }
@@ -127,6 +136,8 @@ impl Meta {
     /// Makes a lineage that starts from this state only read the bucket.
     pub(super) fn await_adoption(&mut self) {
         self.bucket.is_restored = false;
+        // The new lineage has other orphans than those that an operator has given up.
+        self.bucket.orphans_deleted_below = SegmentId(0);
         if self.bucket.is_used {
             let known_version = self.version;
             self.bucket.read_only = Some(ReadOnly::Unadopted { known_version });

@@ -177,18 +177,25 @@ impl Meta {
     /// segments that this state does not know yet stay. So do those of orphans, until an operator
     /// deletes their topic or gives them up.
     pub fn is_garbage(&self, name: &ObjectName) -> bool {
-        let Some(segment) = self.segments.get(&name.segment) else {
-            let topic = self
-                .ranges
-                .get(&name.range)
-                .map(|it| &self.topics[&it.topic]);
-            let is_given_up = topic.is_some_and(|it| it.deleted)
+        if self.is_orphan_object(name) {
+            let range = self.ranges.get(&name.range);
+            return range.is_some_and(|it| self.topics[&it.topic].deleted)
                 || name.segment < self.bucket.orphans_deleted_below;
-            return self.was_removed(name.segment) || (is_given_up && self.is_gone(name.segment));
+        }
+        let Some(segment) = self.segments.get(&name.segment) else {
+            return self.was_removed(name.segment);
         };
         let is_outdated =
             segment.holders_version > name.version || traps::active(Trap::SweepTakesUnnamed);
         is_outdated && segment.object_name(name.segment) != Some(*name)
+    }
+
+    /// Returns whether an earlier lineage may have uploaded the object after its backup.
+    fn is_orphan_object(&self, name: &ObjectName) -> bool {
+        let versions = self.bucket.cut_heads.get(&name.segment);
+        let segment = self.segments.get(&name.segment);
+        (self.is_orphan(name.segment) || versions.is_some_and(|it| it.contains(&name.version)))
+            && segment.and_then(|it| it.object_name(name.segment)) != Some(*name)
     }
 
     /// Tells which objects on one page of a listing are garbage, and which the page lacks.
@@ -208,7 +215,7 @@ impl Meta {
             .range(covers.start..covers.end.max(covers.start));
         let unlisted = covered.filter(is_unlisted).take(MAX_SUSPECTS);
         let garbage = question.names.iter().filter(|name| self.is_garbage(name));
-        let is_orphan = |name: &&ObjectName| self.is_gone(name.segment) && !self.is_garbage(name);
+        let is_orphan = |name: &&ObjectName| self.is_orphan_object(name) && !self.is_garbage(name);
         let mut orphans = question.names.iter().filter(is_orphan);
         GarbageAnswer {
             orphans: OrphanObjects {

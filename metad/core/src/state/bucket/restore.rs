@@ -8,6 +8,7 @@ use super::ReadOnly;
 use crate::Refusal;
 use crate::state::Meta;
 use seam_wire::bucket::{FetchedBackup, KeptBackup};
+use seam_wire::codec::LEVEL_OF_0_4;
 use seam_wire::identity::Lineage;
 use seam_wire::meta::SegmentState;
 use seam_wire::topic::{is_group_log, is_internal};
@@ -16,6 +17,8 @@ use seam_wire::{RangeId, SegmentId, TopicId};
 /// The search for a range's oldest records without an object skips at most this many empty
 /// segments.
 const MAX_EMPTY_SEGMENTS: usize = 16;
+/// More than the changes of one segment's holders in an old cluster that goes on running.
+const RESERVED_VERSIONS: u32 = 1 << 20;
 
 /// Returns for how many milliseconds the leader hands out one backup of this size: as long as it
 /// takes to send at 64 KiB/s, but at most half an hour.
@@ -206,6 +209,7 @@ impl Meta {
             self.reclaim_trees(vec![next]);
             self.reopen(head);
         }
+        self.reserve_versions(head);
         let (mut sealed_bytes, mut last_filled) = (0, None);
         for id in uploaded {
             self.set_holders(id, Vec::new());
@@ -217,6 +221,17 @@ impl Meta {
         let record = self.range_mut(range);
         (record.sealed_bytes, record.last_filled) = (sealed_bytes, last_filled);
         (record.head, record.history) = (Some(head), Default::default());
+    }
+
+    /// Keeps the objects that the old cluster may have uploaded for a new head apart from this
+    /// lineage's own, which has none of those records.
+    fn reserve_versions(&mut self, head: SegmentId) {
+        if self.format_level().number >= LEVEL_OF_0_4 {
+            let first = self.record(head).holders_version;
+            let end = first.saturating_add(RESERVED_VERSIONS);
+            self.record_mut(head).holders_version = end;
+            self.bucket.cut_heads.entry(head).or_insert(first..end).end = end;
+        }
     }
 
     /// Takes the seal of a segment back.

@@ -92,7 +92,14 @@ fn an_orphans_object_goes_with_its_topic_or_on_request() {
     };
     let segment = SegmentId(restored.next_segment().0 + 5);
     let lineage = Lineage { number: 1, tag: 9 };
+    // An earlier request must not give up the orphans of this restore.
+    restored.apply(&Command::Bucket(BucketStep::DeleteOrphans));
+    let has_no_object =
+        |id: &SegmentId| restored.segment(*id).is_some_and(|it| it.object.is_none());
+    let head = (1..).map(SegmentId).find(has_no_object).unwrap();
+    let version = restored.segment(head).unwrap().holders_version;
     restored.found_from_bucket(lineage, &fetched).unwrap();
+    assert!(restored.segment(head).unwrap().holders_version > version);
     let of_topic = ObjectName {
         segment,
         ..ObjectName::of(&fleet.rig.view(1)).unwrap()
@@ -102,19 +109,25 @@ fn an_orphans_object_goes_with_its_topic_or_on_request() {
         range: RangeId(77),
         ..of_topic
     };
+    // Regression: this object passed for an outdated upload of the restored range's head.
+    let of_head = ObjectName {
+        segment: head,
+        version,
+        ..of_topic
+    };
     let question = GarbageQuestion {
-        names: vec![of_topic, of_lost_topic],
+        names: vec![of_head, of_topic, of_lost_topic],
         ..GarbageQuestion::default()
     };
     for (command, garbage) in [
         (Command::Bucket(BucketStep::Adopt { starts_anew: false }), 0),
-        (Command::DeleteTopic { topic: TopicId(1) }, 1),
-        (Command::Bucket(BucketStep::DeleteOrphans), 2),
+        (Command::DeleteTopic { topic: TopicId(1) }, 2),
+        (Command::Bucket(BucketStep::DeleteOrphans), 3),
     ] {
         restored.apply(&command);
         let answer = restored.find_garbage(&question);
         assert_eq!(answer.garbage, question.names[..garbage]);
-        assert_eq!(answer.orphans.count, 2 - garbage as u64);
+        assert_eq!(answer.orphans.count, 3 - garbage as u64);
     }
 }
 

@@ -67,6 +67,8 @@ pub fn decide(meta: &Meta, findings: Findings) -> Decisions {
     };
     (timing.repair.spare_ms, timing.repair.rebalance_ms) = (0, 0);
     let (mut planner, mut decisions) = (Planner::new(timing), Decisions::default());
+    // All backups are dated 0, so an adoption need not wait for the old cluster's next.
+    planner.set_wall_clock(Tick(0), 3_600_000);
     let mut results: [Vec<(u64, JobResult)>; 2] = Default::default();
     let mut give = |now, input| {
         let mut effects = Vec::new();

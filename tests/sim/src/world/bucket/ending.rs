@@ -126,7 +126,12 @@ impl World {
                 let is_of_old_cluster = view.as_ref().is_some_and(is_later)
                     && name.segment.0 < self.history().lineage.first_id();
                 let is_named = view.as_ref().and_then(ObjectName::of) == Some(name);
-                return is_named || is_of_old_cluster || self.meta.is_orphan(name.segment);
+                let is_of_head =
+                    self.bucket.restored_heads.get(&name.segment) > Some(&name.version);
+                return is_named
+                    || is_of_old_cluster
+                    || is_of_head
+                    || self.meta.is_orphan(name.segment);
             }
             DatedName::parse(path, Folder::Backups).is_some_and(|it| Some(it.version) >= oldest)
         };

@@ -17,10 +17,11 @@ use super::World;
 use super::rng::Rng;
 use bytes::Bytes;
 use faults::BucketFault;
+use seam_wire::SegmentId;
 use seam_wire::bucket::ObjectName;
 use seam_wire::identity::HistoryPoint;
 use seam_wire::meta::SegmentView;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What the bucket really holds, and what ails it.
 pub struct SimBucket {
@@ -36,6 +37,10 @@ pub struct SimBucket {
     is_switching: bool,
     /// Whether the cluster was restored, and nobody has asked it to adopt the bucket.
     is_unadopted: bool,
+    /// The heads that a restore has begun with, and the first version of their new objects.
+    restored_heads: BTreeMap<SegmentId, u32>,
+    /// The objects that the old cluster had uploaded for those heads.
+    pub only_copies: BTreeSet<ObjectName>,
     rng: Rng,
 }
 
@@ -48,6 +53,8 @@ impl SimBucket {
             late_calls: 0,
             is_switching: false,
             is_unadopted: false,
+            restored_heads: BTreeMap::new(),
+            only_copies: BTreeSet::new(),
             rng: Rng::new(seed, 104),
         }
     }

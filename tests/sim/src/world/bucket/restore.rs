@@ -17,10 +17,13 @@ use crate::world::trace::trace;
 use crate::world::{MS, TOPIC, World, inject, log, maintenance, plan, servers, world};
 use metad_core::Meta;
 use seam_service::metrics::Registry;
-use seam_wire::bucket::{DatedName, FetchedBackup, Folder};
+use seam_wire::bucket::{DatedName, FetchedBackup, Folder, ObjectName};
+use seam_wire::codec::LEVEL_OF_0_4;
+use seam_wire::meta::{SegmentState, SegmentView};
 use seam_wire::{Offset, RangeId, backup};
 use seamlog::{Client, ConsumeError, ReadFrom};
 use segd::bucket::{BucketMetrics, Remote, fetch_backup};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -30,6 +33,10 @@ const OPERATOR: Proc = Proc::Client(0);
 const DOWN_US: u64 = 3_600_000 * MS;
 /// metad dates a seal when it commits it, so the restore point may be late by the time of a roll.
 const ROLL_US: u64 = 400 * MS;
+
+/// The operator waits this long for an adoption without force. That takes two minutes if the backup
+/// does not say when the next one was due.
+const ADOPTION_US: u64 = 8_000 * MS;
 
 /// What the backup promises for one range.
 struct Prefix {
@@ -59,6 +66,7 @@ pub async fn run() {
         let prefixes = world.promised_by(&fetched, restored.point.unix_ms);
         (world.meta, world.bucket.is_unadopted) = (meta.clone(), true);
         world.note_backup(fetched.name);
+        world.note_restored_heads();
         prefixes
     });
     log().replace_state(meta);
@@ -80,6 +88,23 @@ pub async fn run() {
     wait_for(World::unuploaded).await;
     wait_for(World::unswept).await;
     world(|world| world.stats.simulated_us = host::now_us());
+}
+
+impl World {
+    fn note_restored_heads(&mut self) {
+        if self.meta.format_level().number < LEVEL_OF_0_4 {
+            return;
+        }
+        let cluster = self.history().cluster;
+        let is_head = |it: &SegmentView| matches!(it.state, SegmentState::Open { .. });
+        let heads = self.meta.segments().filter(is_head);
+        let heads = BTreeMap::from_iter(heads.map(|it| (it.spec.id, it.holders_version)));
+        let paths = self.bucket.objects.keys();
+        let names = paths.filter_map(|it| ObjectName::parse(it, cluster));
+        let late = names.filter(|it| heads.contains_key(&it.segment) && !self.meta.is_garbage(it));
+        self.bucket.only_copies = late.collect();
+        self.bucket.restored_heads = heads;
+    }
 }
 
 async fn destroy() {
@@ -127,7 +152,9 @@ async fn use_restored_cluster(prefixes: Vec<Prefix>, newest: DatedName) {
     }
     world(|world| world.bucket.is_unadopted = false);
     let admin = client.admin();
-    retry(|| admin.adopt_bucket(world(|world| world.has_late_backup(newest)))).await;
+    let force_at_us = host::now_us() + ADOPTION_US;
+    let forces = || world(|world| world.has_late_backup(newest)) || host::now_us() > force_at_us;
+    retry(|| admin.adopt_bucket(forces())).await;
     maintenance::roll(client.clone()).await;
 }
 

@@ -73,8 +73,12 @@ impl World {
             if let Some(backup) = kept.iter().find(|it| self.backup_names(&it.name, &name)) {
                 panic!("B3: a node deletes {path}, which {:?} names", backup.name);
             }
+            let is_orphan =
+                self.meta.is_orphan(name.segment) || self.bucket.only_copies.contains(&name);
+            let range = self.meta.range(name.range);
+            let topic = range.and_then(|it| self.meta.topic(it.topic));
             assert!(
-                !self.meta.is_orphan(name.segment) || lineage != now.lineage,
+                !is_orphan || topic.is_some_and(|it| it.deleted) || lineage != now.lineage,
                 "B3: a node deletes {path}, which is an orphan's"
             );
             let may_be_committed = view.is_some_and(|it| {
