@@ -44,6 +44,9 @@ pub enum KafkaChange {
 pub struct PendingCommits {
     pub by: Instance,
     pub origin: Origin,
+    /// The transaction that the router has found open for a Kafka client. Needs level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub number: Option<u64>,
     pub topics: Vec<TopicCommits>,
 }
 

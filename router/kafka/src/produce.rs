@@ -117,6 +117,29 @@ impl Resend {
     }
 }
 
+/// Remembers the last batch of a connection that belonged to no open transaction.
+///
+/// Its client has given it up, with all batches behind it. The next transaction may add their
+/// partition meanwhile, and then one of them could follow its first batch in sequence.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Abandoned(Option<ProducerStamp>);
+
+impl Abandoned {
+    /// Takes the outcome of a batch's verification, and also refuses one behind a refused batch.
+    pub fn check(
+        &mut self,
+        batch: ProducerStamp,
+        verified: Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        if self.0.is_some_and(|refused| follows(batch, refused)) {
+            return Err(WireError::reused_sequence().into());
+        }
+        let is_late = |it: &Failure| it.error == ResponseError::InvalidTxnState;
+        self.0 = verified.as_ref().is_err_and(is_late).then_some(batch);
+        verified
+    }
+}
+
 /// Returns true if both batches have one producer and epoch, and `later` has a later sequence.
 fn follows(later: ProducerStamp, earlier: ProducerStamp) -> bool {
     (later.0, later.1) == (earlier.0, earlier.1) && is_sequence_after(later.2, earlier.2)
@@ -157,6 +180,22 @@ mod tests {
             (WireError::refused(ErrorCode::ProducerFenced, ""), 47),
         ] {
             assert_eq!(fail(&mut Resend::default(), 0, 20, cause), number);
+        }
+    }
+
+    #[test]
+    fn batches_behind_one_of_no_transaction_are_refused_until_it_is_replaced() {
+        let mut abandoned = Abandoned::default();
+        let late = Err(Failure::new(ResponseError::InvalidTxnState, ""));
+        for (sequence, verified, error) in [
+            (4, late, 48),
+            (5, Ok(()), 59),
+            (6, Ok(()), 59),
+            (4, Ok(()), 0),
+            (5, Ok(()), 0),
+        ] {
+            let checked = abandoned.check((ProducerId(5), 0, sequence), verified);
+            assert_eq!(checked.map_or_else(|it| it.error.code(), |()| 0), error);
         }
     }
 

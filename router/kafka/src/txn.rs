@@ -1,5 +1,6 @@
 //! Chooses Kafka's errors and words for what the coordinator of transactions says.
 
+use crate::produce::Failure;
 use kafka_protocol::ResponseError;
 use router_core::txn::Answer;
 use seam_wire::txn::{Instance, Status};
@@ -46,6 +47,19 @@ pub fn error_of(answer: Answer, knows_fenced: bool) -> Option<ResponseError> {
         Answer::WrongState => ResponseError::InvalidTxnState,
         Answer::Full => ResponseError::PolicyViolation,
     })
+}
+
+/// Returns the error for a batch or for offsets that belong to no open transaction.
+pub fn write_error_of(answer: Answer) -> ResponseError {
+    error_of(answer, false).unwrap_or(ResponseError::InvalidTxnState)
+}
+
+/// Explains such an error to a producer.
+pub fn not_added(error: ResponseError) -> Failure {
+    Failure::new(
+        error,
+        "no open transaction of this producer has added the partition",
+    )
 }
 
 /// Returns the error for a request that has got no answer. Unless the client is at fault, that is

@@ -42,4 +42,4 @@ pub use tenants::client::Client;
 pub use tenants::meter::{Meter, Notice};
 pub use tenants::quotas::REQUEST_BYTES;
 pub use tenants::shares::off_thread;
-pub use transactions::{Additions, TxnCoordinator};
+pub use transactions::{Additions, TxnCoordinator, TxnWrite, VerifiedId};

@@ -35,5 +35,5 @@ pub use check::{Failure, SafetyReport, Until, check};
 pub use config::{ALL, ModelConfig, named};
 pub use liveness::{LivenessReport, check_liveness};
 pub use properties::LIVE;
-pub use small::{SMALL, SmallModel, SmallReport};
+pub use small::{SMALL, SmallModel, SmallReport, late_add_and_late_batch};
 pub use trap::{TRAP_BOUND, TrapCase};

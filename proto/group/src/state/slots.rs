@@ -127,6 +127,10 @@ impl Group {
             (known.epoch, known.slot.open) = (new.by.epoch, None);
             (known.last_request, known.pending) = (None, Vec::new());
         }
+        // The router has verified the offsets with an outdated fold, or they were on their way.
+        if new.number.is_some() && new.number <= known.slot.number {
+            return FoldOutcome::AskAgain;
+        }
         let (origin, is_open) = (new.origin, known.slot.open.is_some());
         match known
             .last_request
@@ -233,10 +237,16 @@ mod tests {
     }
 
     fn pending(id: u64, epoch: i16, connection: u64, offset: u64) -> GroupEntry {
-        pending_from(id, epoch, Origin::Connection(connection), offset)
+        pending_from(id, epoch, Origin::Connection(connection), None, offset)
     }
 
-    fn pending_from(id: u64, epoch: i16, origin: Origin, offset: u64) -> GroupEntry {
+    fn pending_from(
+        id: u64,
+        epoch: i16,
+        origin: Origin,
+        number: Option<u64>,
+        offset: u64,
+    ) -> GroupEntry {
         let commits = vec![RangeCommit {
             range: 0,
             offset: Some(Offset(offset)),
@@ -248,6 +258,7 @@ mod tests {
             change: KafkaChange::Pending(PendingCommits {
                 by: Instance { id, epoch },
                 origin,
+                number,
                 topics: vec![TopicCommits::new(topic, commits)],
             }),
         }
@@ -291,6 +302,16 @@ mod tests {
     }
 
     #[test]
+    fn offsets_behind_the_marker_of_their_transaction_open_no_slot() {
+        let group = &mut Group::default();
+        let of = |number| pending_from(7, 0, Origin::Connection(1), Some(number), 10);
+        fold(group, marker(7, 0, 5, Outcome::Abort));
+        assert_eq!(fold(group, of(5)), FoldOutcome::AskAgain);
+        assert_eq!(group.pending().count(), 0);
+        assert_eq!(fold(group, of(6)), FoldOutcome::Applied);
+    }
+
+    #[test]
     fn a_late_commit_undoes_neither_a_later_transaction_nor_a_reset() {
         let reset = GroupEntry::Reset {
             ticket: 1,
@@ -322,13 +343,13 @@ mod tests {
         let (id, read_until) = (2, Offset(0));
         for _ in 0..2 {
             assert_eq!(
-                fold(group, pending_from(7, 0, first, 10)),
+                fold(group, pending_from(7, 0, first, None, 10)),
                 FoldOutcome::Applied
             );
         }
         assert!(!group.has_superseded(Writer { id, read_until }));
         fold(group, marker(7, 0, 1, Outcome::Commit));
-        let late = fold(group, pending_from(7, 0, first, 10));
+        let late = fold(group, pending_from(7, 0, first, None, 10));
         assert_eq!(
             (late, group.pending().count()),
             (FoldOutcome::ProducerFenced, 0)

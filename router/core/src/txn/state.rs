@@ -177,13 +177,7 @@ impl Transactions {
                     current,
                 } => it.init(principal, *drawn, *timeout_ms, *current),
                 Request::Add { by, .. } | Request::End { by, .. } if *by != it.instance => {
-                    let is_known = by.id == it.instance.id;
-                    Err(if is_known {
-                        Answer::Fenced
-                    } else {
-                        Answer::UnknownProducer
-                    }
-                    .into())
+                    Err(it.refusal_of_other(*by).into())
                 }
                 Request::Add { .. } if !has_room => Err(Answer::Full.into()),
                 Request::Add {
@@ -230,6 +224,23 @@ impl IdState {
         let decided = self.decided.as_deref().filter(|it| it.by.id == owner.id);
         let mut all = open.into_iter().chain(decided.map(|it| &it.transaction));
         all.any(|it| it.has_range(topic, index))
+    }
+
+    /// Returns the number of the open transaction, if it is that of `by` and has added the range.
+    pub fn transaction_of(&self, by: Instance, topic: &str, index: u32) -> Result<u64, Answer> {
+        if by != self.instance {
+            return Err(self.refusal_of_other(by));
+        }
+        let open = self.open.as_ref().filter(|it| it.has_range(topic, index));
+        open.map(|it| it.number).ok_or(Answer::WrongState)
+    }
+
+    fn refusal_of_other(&self, other: Instance) -> Answer {
+        if other.id == self.instance.id {
+            Answer::Fenced
+        } else {
+            Answer::UnknownProducer
+        }
     }
 
     /// Describes the id `id` for an operator. An open transaction hides the one before it.

@@ -83,6 +83,21 @@ fn instance(verdict: Verdict) -> Instance {
 }
 
 #[test]
+fn a_write_belongs_only_to_the_open_transaction_that_has_added_its_range() {
+    let log = &mut Log::default();
+    let by = log.start("p", "a");
+    let find = |log: &mut Log, index| log.state().ids()["a"].transaction_of(by, "t", index);
+    assert_eq!(find(log, 0), Err(Answer::WrongState));
+    log.add("a", by, FIRST, 1);
+    assert_eq!(find(log, 0), Ok(1));
+    assert_eq!(find(log, 1), Err(Answer::WrongState));
+    log.end(by, FIRST, Outcome::Abort);
+    assert_eq!(find(log, 0), Err(Answer::WrongState));
+    log.start("p", "a");
+    assert_eq!(find(log, 0), Err(Answer::Fenced));
+}
+
+#[test]
 fn an_init_aborts_what_is_open_and_only_its_repetition_gets_the_same_answer() {
     let log = &mut Log::default();
     let first = log.start("p", "a");

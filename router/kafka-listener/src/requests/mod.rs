@@ -82,7 +82,7 @@ impl Handlers {
                 let (acks, producing) = (it.acks, &mut self.producing);
                 let steer = self.steer.begin(cx);
                 Box::pin(async move {
-                    let produced = producing.send(session, steer, it).await;
+                    let produced = producing.send(cx, steer, it).await;
                     match acks {
                         0 => Reply::Never(produced),
                         _ => Reply::AfterAcks(produced),

@@ -48,6 +48,10 @@ fn is_time(last: &Mutex<Option<Instant>>) -> bool {
     is_time
 }
 
+fn slow_log() -> WireError {
+    unavailable("the log of transactions is slow; see `seam status`")
+}
+
 impl TxnCoordinator {
     pub(crate) fn new(own: Session) -> Arc<Self> {
         Arc::new(TxnCoordinator {
@@ -136,9 +140,21 @@ impl TxnCoordinator {
             STEP_LIMIT,
             self.submit(index, Entry::Probe, None, Some(inspect)),
         );
-        let late = |_| unavailable("the log of transactions is slow; see `seam status`");
-        probe.await.map_err(late)??;
+        probe.await.map_err(|_| slow_log())??;
         Ok(found.await.expect("the task inspects before it answers"))
+    }
+
+    /// Like [`Self::look`], but appends nothing. So the state may be an earlier one.
+    pub(super) async fn peek<T: Send + 'static>(
+        self: &Arc<Self>,
+        index: u32,
+        read: impl FnOnce(&Transactions) -> T + Send + 'static,
+    ) -> Result<T, WireError> {
+        let (sender, found) = oneshot::channel();
+        let inspect: Inspect = Box::new(|state| drop(sender.send(read(state))));
+        self.send(log::find(&self.own, index)?, Job::Peek(inspect))?;
+        let found = timeout(STEP_LIMIT, found).await.ok();
+        found.and_then(Result::ok).ok_or_else(slow_log)
     }
 
     fn send(self: &Arc<Self>, range: RangeId, job: Job) -> Result<(), WireError> {

@@ -2,7 +2,8 @@
 //!
 //! `log` finds the ranges of the topic `seam.txn`. Each range that the router uses has a `task`,
 //! which appends the waiting requests together, and has `markers` sent. `requests` and `native`
-//! check what clients ask. `strays` aborts the writes that belong to no transaction.
+//! check what clients ask. `verify` refuses the writes that belong to no transaction, and `strays`
+//! aborts those that were on their way when their transaction ended.
 
 mod coordinator;
 mod log;
@@ -11,6 +12,8 @@ mod native;
 mod requests;
 mod strays;
 mod task;
+mod verify;
 
 pub use coordinator::TxnCoordinator;
 pub use requests::Additions;
+pub use verify::{TxnWrite, VerifiedId};

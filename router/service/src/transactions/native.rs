@@ -142,7 +142,12 @@ impl TxnCoordinator {
             ranges,
         };
         let topics = vec![TopicCommits::new(topic, commits)];
-        let pending = PendingCommits { by, origin, topics };
+        let pending = PendingCommits {
+            by,
+            origin,
+            number: None,
+            topics,
+        };
         let written = self
             .groups
             .write(&self.own, client, group, &view.config, pending);

@@ -24,7 +24,7 @@ const LINGER_MS: u64 = 60_000;
 
 /// What the router's gauges show of each followed range.
 pub type Gauges = Mutex<BTreeMap<RangeId, RangeGauges>>;
-/// The task calls this with the range's state, after it has read the caller's entry back.
+/// The task calls this with the range's state.
 pub type Inspect = Box<dyn FnOnce(&Transactions) + Send>;
 type Reply = oneshot::Sender<Answer>;
 
@@ -36,6 +36,8 @@ pub struct RangeGauges {
 
 pub enum Job {
     Ask(Box<Ask>),
+    /// Gets the state that the task has read so far.
+    Peek(Inspect),
     /// Keeps the task running.
     Stay,
 }
@@ -45,6 +47,7 @@ pub struct Ask {
     pub entry: Entry,
     /// When the Kafka connection of an `End` began.
     pub connected: Option<Tick>,
+    /// Gets the state once the task has read the entry back.
     pub inspect: Option<Inspect>,
     pub reply: Reply,
 }
@@ -149,29 +152,31 @@ impl<'a> Task<'a> {
         }
     }
 
+    fn entry_for(&self, asked: Entry, connected: Option<Tick>) -> Entry {
+        let predates = |open| connected.is_some_and(|at| self.schedule.was_open_before(open, at));
+        match asked {
+            Entry::Request { id, request, .. } => self.state().entry_for(id, request, predates),
+            other => other,
+        }
+    }
+
     async fn step(&mut self, jobs: Vec<Job>, expiries: Vec<Entry>) -> Result<Due, WireError> {
         let (expired, mut entries, mut asks) = (expiries.len(), expiries, Vec::new());
         for job in jobs {
-            if let Job::Ask(mut ask) = job
-                && !ask.reply.is_closed()
-            {
-                if let Entry::Request { request, .. } = &ask.entry
-                    && matches!(request, Request::End { .. })
-                    && traps::active(Trap::EndAnsweredEarly)
-                {
-                    let reply = std::mem::replace(&mut ask.reply, oneshot::channel().0);
-                    let _ = reply.send(Answer::Applied);
-                }
-                let (connected, schedule) = (ask.connected, &self.schedule);
-                let predates =
-                    |open| connected.is_some_and(|at| schedule.was_open_before(open, at));
-                entries.push(match ask.entry {
-                    Entry::Request { id, request, .. } => {
-                        self.state().entry_for(id, request, predates)
+            match job {
+                Job::Ask(mut ask) if !ask.reply.is_closed() => {
+                    if let Entry::Request { request, .. } = &ask.entry
+                        && matches!(request, Request::End { .. })
+                        && traps::active(Trap::EndAnsweredEarly)
+                    {
+                        let reply = std::mem::replace(&mut ask.reply, oneshot::channel().0);
+                        let _ = reply.send(Answer::Applied);
                     }
-                    other => other,
-                });
-                asks.push((ask.inspect, ask.reply));
+                    entries.push(self.entry_for(ask.entry, ask.connected));
+                    asks.push((ask.inspect, ask.reply));
+                }
+                Job::Peek(inspect) => inspect(self.state()),
+                Job::Ask(_) | Job::Stay => {}
             }
         }
         let own = BTreeSet::from_iter(entries.iter().filter_map(|it| Some(it.id()?.to_owned())));

@@ -22,6 +22,7 @@ mod objects;
 mod reads;
 mod swaps;
 
+pub use commits::late_add_and_late_batch;
 pub use explore::SmallReport;
 
 use seam_wire::traps::Trap;

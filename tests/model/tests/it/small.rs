@@ -10,3 +10,13 @@ fn each_small_model_is_safe_and_live_in_every_state() {
         println!("{}: {report}", model.name);
     }
 }
+
+#[test]
+fn a_late_add_and_a_late_batch_together_commit_an_aborted_record() {
+    let failure = model::late_add_and_late_batch().failure;
+    let failure = failure.expect("the hole has closed: take it out of the guarantees");
+    println!("{failure}");
+    for part in ["T3", "Reconnect", "Rewind"] {
+        assert!(failure.contains(part), "{failure}");
+    }
+}

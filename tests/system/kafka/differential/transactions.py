@@ -101,7 +101,9 @@ class Writer:
         self.add([index])
         sequence, self.is_open = self.sequences.get(index, 0), True
         self.sequences[index] = sequence + count
+        self.produce(index, sequence, count)
 
+    def produce(self, index, sequence, count):
         def records(server):
             builder = DefaultRecordBatchBuilder(
                 2, 0, True, self.ids[server], self.epoch, sequence, 1 << 20)
@@ -115,7 +117,11 @@ class Writer:
 
     def commit_offset(self):
         self.both("AddOffsetsToTxn", group_id=self.name, **self.own())
-        self.is_open, place = True, dict(committed_offset=self.run.pick(*range(20)))
+        self.is_open = True
+        self.send_offset()
+
+    def send_offset(self):
+        place = dict(committed_offset=self.run.pick(*range(20)))
         self.both("TxnOffsetCommit", lambda it: it.coordinator(self.name), group_id=self.name,
                   topics=[dict(name=self.name, partitions=[place])], **self.own())
 
@@ -126,6 +132,12 @@ class Writer:
     def err(self):
         """Sends what must be refused, and must change nothing."""
         self.add([0, 99])
+        if not self.is_open:
+            # Kafka takes a write while the markers of the last transaction are on their way.
+            self.both("DescribeTransactions", transactional_ids=[self.name],
+                      until=lambda answer: "Prepare" not in str(answer))
+            self.produce(0, self.sequences.get(0, 0), 1)
+            self.send_offset()
         if self.epoch > 0:
             self.add([0], is_stale=True)
             self.both("EndTxn", committed=True, **self.own(is_stale=True))

@@ -5,7 +5,7 @@ use super::convert::{code, identity};
 use crate::refusal::{Refusal, require};
 use crate::requests::context::Context;
 use kafka_core::group::Outcome;
-use kafka_core::txn::{failure_of, instance_of};
+use kafka_core::txn::{failure_of, instance_of, write_error_of};
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -154,14 +154,20 @@ pub async fn txn_offset_commit(
     let Some(by) = by.ok().filter(|_| !topics.is_empty()) else {
         return response;
     };
-    let ask = |reply| Request::Commit {
-        who: identity(&request.member_id, request.group_instance_id.as_deref()),
-        generation: request.generation_id,
-        topics,
-        transaction: Some((by, cx.origin)),
-        reply,
+    let committing = async {
+        let verified = cx.transactions.verify_offsets(&cx.session, id, by, group);
+        let number = verified.await.map_err(|error| failure_of(&error))?;
+        let number = number.map_err(write_error_of)?;
+        let ask = |reply| Request::Commit {
+            who: identity(&request.member_id, request.group_instance_id.as_deref()),
+            generation: request.generation_id,
+            topics,
+            transaction: Some((by, cx.origin, number)),
+            reply,
+        };
+        cx.groups.ask(&cx.session, group, ask).await
     };
-    let mut outcome = cx.groups.ask(&cx.session, group, ask).await;
+    let mut outcome = committing.await;
     // kafkajs has only these versions, and repeats the request only after this error.
     if cx.version < 2 && outcome == Err(ResponseError::CoordinatorLoadInProgress) {
         outcome = Err(ResponseError::UnknownTopicOrPartition);

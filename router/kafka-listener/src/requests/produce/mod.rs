@@ -2,7 +2,9 @@
 //! ranges, in the order of its requests. It can then read on while the acks come.
 
 mod partition;
+mod verification;
 
+use super::context::Context;
 use super::steer::Steer;
 use crate::charges::Written;
 use kafka_core::produce::Failure;
@@ -22,6 +24,7 @@ use seam_wire::topic::validate_user_name;
 use seam_wire::traps::{self, Trap};
 use std::collections::HashMap;
 use std::sync::Arc;
+use verification::Verification;
 
 /// The most faulty records that one answer names. A small compressed batch can hold very many.
 const MAX_RECORD_ERRORS: usize = 10_000;
@@ -68,13 +71,15 @@ impl Producing {
     /// Verifies and forwards every batch. Waits for room in the ranges, but for no ack.
     pub async fn send(
         &mut self,
-        session: &Session,
+        cx: &Context,
         steer: &mut Steer,
         request: ProduceRequest,
     ) -> Produced {
+        let session = &cx.session;
         let id = request.transactional_id.as_ref().map(|id| id.as_str());
         let id = id.filter(|id| !id.is_empty());
         let acks = admit(session, &request, id);
+        let verification = Verification::of(cx, id.filter(|_| acks.is_ok()), &request).await;
         let (mut pause_ms, mut written) = (0, Written::default());
         let mut record_errors_left = MAX_RECORD_ERRORS;
         let mut topics = Vec::with_capacity(request.topic_data.len());
@@ -84,7 +89,8 @@ impl Producing {
                 let bytes = data.records.as_ref().map_or(0, |batch| batch.len());
                 let mut sent = match &acks {
                     Ok(acks) => {
-                        self.send_batch(session, steer, topic.name.as_str(), data, *acks, id)
+                        let (topic, transaction) = (topic.name.as_str(), (id, &verification));
+                        self.send_batch(session, steer, topic, data, *acks, transaction)
                             .await
                     }
                     Err(failure) => SentBatch::refused(data.index, failure.clone()),
@@ -124,7 +130,7 @@ impl Producing {
         topic: &str,
         data: PartitionProduceData,
         acks: Acks,
-        transactional_id: Option<&str>,
+        (transactional_id, verification): (Option<&str>, &Verification),
     ) -> SentBatch {
         let (index, batch) = (data.index, data.records.unwrap_or_default());
         match self.partition(session, topic, index) {
@@ -137,8 +143,9 @@ impl Producing {
                         (Some(_), Acks::None) => {}
                         (None, _) => steer.await_earlier_leader(session, range).await,
                     }
+                    let in_transaction = verification.check(&batch, topic, index);
                     partition
-                        .send(batch, producer, acks, transactional_id)
+                        .send(batch, producer, acks, transactional_id, in_transaction)
                         .await
                 };
                 let ack = ack.await;

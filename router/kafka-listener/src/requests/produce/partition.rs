@@ -1,7 +1,7 @@
 //! One connection's appends to one partition. It pairs each batch with the range's answer.
 
 use bytes::Bytes;
-use kafka_core::produce::{Failure, Resend};
+use kafka_core::produce::{Abandoned, Failure, Resend};
 use kafka_core::resume::{EarlierBatches, LastBatches};
 use kafka_protocol::ResponseError;
 use parking_lot::Mutex;
@@ -45,6 +45,7 @@ struct State {
     last_seq: u64,
     unanswered: BTreeMap<u64, oneshot::Sender<Outcome>>,
     resend: Resend,
+    abandoned: Abandoned,
     last_batches: LastBatches,
     /// True after a batch with [`Acks::None`], which must reach the log even if its client leaves.
     outlives_client: bool,
@@ -88,18 +89,24 @@ impl Partition {
         Some(Sequenced { stamp, earlier })
     }
 
-    /// Verifies `batch`, and hands it to the range.
+    /// Verifies `batch`, and hands it to the range. `in_transaction` is its [`Verification`].
+    ///
+    /// [`Verification`]: super::Verification
     pub async fn send(
         &self,
         batch: Bytes,
         producer: Option<Sequenced>,
         acks: Acks,
         transactional_id: Option<&str>,
+        in_transaction: Result<(), Failure>,
     ) -> Result<Ack, Failure> {
         let verified = self
             .appender
             .verify_kafka::<Failure>(batch, transactional_id);
         let batch = verified.await?;
+        if let Some(Sequenced { stamp, .. }) = producer {
+            self.state.lock().abandoned.check(stamp, in_transaction)?;
+        }
         let (request, outcome) = oneshot::channel();
         let seq = {
             let state = &mut *self.state.lock();

@@ -47,8 +47,9 @@ pub enum Request {
         who: Identity,
         generation: i32,
         topics: Vec<TopicCommits>,
-        /// The producer in whose transaction the offsets are, and where its request comes from.
-        transaction: Option<(Instance, Origin)>,
+        /// The producer in whose transaction the offsets are, where its request comes from, and
+        /// the transaction's number.
+        transaction: Option<(Instance, Origin, Option<u64>)>,
         reply: Reply<()>,
     },
     FetchCommits(Reply<Copied<Commits>>),

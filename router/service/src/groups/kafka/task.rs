@@ -266,11 +266,16 @@ impl<'a> GroupTask<'a> {
                 who,
                 generation,
                 topics,
-                transaction: Some((by, origin)),
+                transaction: Some((by, origin, number)),
                 reply,
             } => match self.coordinator.admit_pending(now, &who, generation) {
                 Ok(()) => {
-                    let pending = PendingCommits { by, origin, topics };
+                    let pending = PendingCommits {
+                        by,
+                        origin,
+                        number,
+                        topics,
+                    };
                     self.commits.push((KafkaChange::Pending(pending), reply));
                 }
                 Err(error) => answer(reply, Err(error)),

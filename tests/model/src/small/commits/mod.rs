@@ -4,8 +4,11 @@
 //! entry, batch and marker may arrive at any later time. The checks are the invariants T1 to T3
 //! and T5, and the goal is T4: no transaction and no slot stays open.
 
+mod hole;
 mod producer;
 mod range;
+
+pub use hole::late_add_and_late_batch;
 
 use super::explore::{Protocol, only_if};
 use crate::shared::Shared;
@@ -118,6 +121,8 @@ pub struct State {
     numbers: [Option<u64>; 2],
     /// Each decision so far.
     decisions: Shared<Vec<Decided>>,
+    /// Whether T3 leaves out the range that only a late `Add` has brought into a commit ([`hole`]).
+    excuses_late_adds: bool,
 }
 
 impl Protocol for Commits {
@@ -137,6 +142,7 @@ impl Protocol for Commits {
             suspect: None,
             numbers: [None; 2],
             decisions: Shared::new(Vec::new()),
+            excuses_late_adds: true,
         }
     }
 
@@ -257,30 +263,23 @@ impl State {
         if let Some(decided) = decided.filter(|it| !self.decisions.contains(it)) {
             let number = decided.transaction.number;
             assert!(self.outcome_of(number).is_none(), "T1: a second outcome");
-            if let Entry::Request {
-                request: Request::End { .. },
-                ..
-            } = entry
+            // A late `Add` opens a transaction without writes, and a late `End` may end that.
+            let user = self.numbers.iter().position(|it| *it == Some(number));
+            if let (Entry::Request { request, .. }, Some(user)) = (entry, user)
+                && matches!(request, Request::End { .. })
             {
-                let meant = turn.and_then(|turn| self.numbers[turn]);
-                // A late `Add` opens a transaction of its own, and its abort may end that.
-                let is_unused =
-                    decided.outcome == Outcome::Abort && !self.numbers.contains(&Some(number));
-                let is_meant = meant == Some(number) || is_unused;
-                assert!(is_meant, "T1: an end of another transaction");
-            }
-            if decided.outcome == Outcome::Commit {
-                self.assert_own_batches(number);
+                assert_eq!(turn, Some(user), "T1: an end of another transaction");
+                if decided.outcome == Outcome::Commit {
+                    self.assert_own_batches(user);
+                }
             }
             self.decisions.edit(|all| all.push(decided));
         }
         verdict
     }
 
-    /// Asserts that the markers of the transaction `number` will commit its batches and no others.
-    fn assert_own_batches(&self, number: u64) {
-        let turn = self.numbers.iter().position(|it| *it == Some(number));
-        let turn = turn.expect("T1: a commit of a transaction that the producer has not begun");
+    /// Asserts that the markers of the transaction `turn` will commit its batches and no others.
+    fn assert_own_batches(&self, turn: usize) {
         for range in RANGES_OF[turn] {
             let turns = self.ranges[*range].unmarked_turns();
             assert_eq!(turns, [turn], "T5: a commit has other batches than its own");
@@ -297,10 +296,26 @@ impl State {
         self.ranges[range].edit(Range::commit);
         for (turn, shown) in self.ranges[range].read() {
             let outcome = self.numbers[turn].and_then(|number| self.outcome_of(number));
-            assert_eq!(Some(shown), outcome, "T3: a reader sees another outcome");
+            let is_excused = shown == Outcome::Commit && self.is_excused(range);
+            assert!(
+                Some(shown) == outcome || is_excused,
+                "T3: a reader sees another outcome"
+            );
         }
         self.take_acks(range);
         Some(())
+    }
+
+    /// Returns whether the second transaction has committed with a range that it has not added.
+    fn is_excused(&self, range: usize) -> bool {
+        let has_committed = |it: &Decided| {
+            Some(it.transaction.number) == self.numbers[1]
+                && it.outcome == Outcome::Commit
+                && it.transaction.has_range("", range as u32)
+        };
+        self.excuses_late_adds
+            && !RANGES_OF[1].contains(&range)
+            && self.decisions.iter().any(has_committed)
     }
 
     fn take_acks(&mut self, range: usize) {

@@ -117,7 +117,9 @@ impl Writer<'_> {
     where
         R: Request<Response: Debug> + Debug,
     {
-        use ResponseError::{ConcurrentTransactions, CoordinatorLoadInProgress, UnknownProducerId};
+        use ResponseError::{
+            ConcurrentTransactions, CoordinatorLoadInProgress, InvalidTxnState, UnknownProducerId,
+        };
         let mut is_unsure = false;
         if draw(OPERATOR, |rng| rng.percent(25)) {
             self.release().await;
@@ -135,6 +137,9 @@ impl Writer<'_> {
                 Some((Some(UnknownProducerId), _)) => {
                     world(|world| world.reached(Situation::ReusedSequenceRefused, true));
                     return Err(Refused { is_unsure });
+                }
+                Some((Some(InvalidTxnState), _)) if !matches!(to, To::Coordinator) => {
+                    panic!("T5: a router refuses a write that its transaction has added")
                 }
                 Some((Some(error), _))
                     if error != ConcurrentTransactions && !error.is_retriable() =>

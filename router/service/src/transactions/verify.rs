@@ -1,0 +1,67 @@
+//! Checks that a Kafka client writes only where its open transaction has added a range or a group
+//! (KIP-890, part 1; ADR 115).
+//!
+//! The router's own fold may allow a write, which costs no replicated write. That fold can lag, so
+//! the router refuses a write only after it has read a probe back.
+
+use super::coordinator::TxnCoordinator;
+use crate::session::handle::Session;
+use router_core::txn::{Answer, IdState, Transactions, index_of};
+use seam_wire::WireError;
+use seam_wire::codec::LEVEL_OF_0_4;
+use seam_wire::policy::Operation;
+use seam_wire::txn::Instance;
+use std::sync::Arc;
+
+/// A transactional write: its producer, its topic, and the index of its range.
+pub type TxnWrite<'a> = (Instance, &'a str, u32);
+
+/// A transactional id as the log has shown it for the writes of one request.
+pub struct VerifiedId(Option<IdState>);
+
+impl VerifiedId {
+    /// Returns the number of the open transaction that `write` belongs to.
+    pub fn transaction_of(&self, (by, topic, index): TxnWrite<'_>) -> Result<u64, Answer> {
+        let known = self.0.as_ref().ok_or(Answer::UnknownProducer)?;
+        known.transaction_of(by, topic, index)
+    }
+}
+
+impl TxnCoordinator {
+    /// Returns a state of `id` that allows all `writes`, or else the current state.
+    pub async fn verify(
+        self: &Arc<Self>,
+        client: &Session,
+        id: &str,
+        writes: &[TxnWrite<'_>],
+    ) -> Result<VerifiedId, WireError> {
+        self.range_of(client, Operation::Write, id).await?;
+        let (index, id) = (index_of(id), id.to_owned());
+        let find = move |state: &Transactions| VerifiedId(state.ids().get(&id).cloned());
+        let found = self.peek(index, find.clone()).await?;
+        if writes.iter().all(|it| found.transaction_of(*it).is_ok()) {
+            return Ok(found);
+        }
+        client.pay_for_call().await;
+        self.look(index, find).await
+    }
+
+    /// Verifies offsets for `group`. Returns the number that their entry names, which is `None`
+    /// while a router of 0.3.0 could fold that entry.
+    pub async fn verify_offsets(
+        self: &Arc<Self>,
+        client: &Session,
+        id: &str,
+        by: Instance,
+        group: &str,
+    ) -> Result<Result<Option<u64>, Answer>, WireError> {
+        let log = seam_group::log::topic_of(group);
+        let write = (by, log.as_str(), 0);
+        let number = self
+            .verify(client, id, &[write])
+            .await?
+            .transaction_of(write);
+        let is_named = self.own.cluster.identity.level() >= LEVEL_OF_0_4;
+        Ok(number.map(|it| is_named.then_some(it)))
+    }
+}
