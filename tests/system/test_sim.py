@@ -8,7 +8,8 @@ from .support.paths import TARGET
 pytestmark = pytest.mark.reads(TARGET / "sim/sim")
 
 SHORT_MODELS = ("rolls::planned", "rolls::limit", "rolls::crash")
-CAMPAIGNS = ["model --max-states 5000000", "run --seeds 10000", "traps"]
+CAMPAIGNS = ["model --max-states 5000000", "model --config commits --all", "run --seeds 10000",
+             "traps"]
 
 
 def markers(test):

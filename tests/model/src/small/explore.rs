@@ -84,20 +84,14 @@ impl<P: Protocol> Search<P> {
     fn run(&mut self, max_faults: u8) {
         let ([ordinary, faults], start) = (P::steps(), self.model.start());
         self.add(start);
-        for faults_left in (0..=max_faults).rev() {
-            let mut visited = Vec::new();
-            while let Some((id, state)) = self.queue.pop_front() {
-                let targets = ordinary
-                    .iter()
-                    .filter_map(|step| self.follow(id, &state, *step));
-                let edges = Vec::from_iter(targets.map(|to| (to, false)));
-                self.graph.set_edges(id, &edges);
-                visited.extend((faults_left > 0).then_some((id, state)));
-            }
-            for (id, state) in visited {
-                faults
-                    .iter()
-                    .for_each(|fault| _ = self.follow(id, &state, *fault));
+        let mut sources = self.drain(&ordinary, max_faults > 0);
+        for faults_left in (0..max_faults).rev() {
+            // One source at a time keeps the queue short, whose states take most of the memory.
+            for (id, state) in std::mem::take(&mut sources) {
+                for fault in &faults {
+                    self.follow(id, &state, *fault);
+                }
+                sources.extend(self.drain(&ordinary, faults_left > 0));
             }
         }
         let stuck = self.graph.live_states().iter().position(|is_live| !is_live);
@@ -109,6 +103,21 @@ impl<P: Protocol> Search<P> {
                 "{step:?} is never possible"
             );
         }
+    }
+
+    /// Takes the `ordinary` steps until the queue is empty. Returns the states that it has visited
+    /// if `keeps` is set.
+    fn drain(&mut self, ordinary: &[P::Step], keeps: bool) -> Vec<(u32, P::State)> {
+        let mut visited = Vec::new();
+        while let Some((id, state)) = self.queue.pop_front() {
+            let targets = ordinary
+                .iter()
+                .filter_map(|step| self.follow(id, &state, *step));
+            let edges = Vec::from_iter(targets.map(|to| (to, false)));
+            self.graph.set_edges(id, &edges);
+            visited.extend(keeps.then_some((id, state)));
+        }
+        visited
     }
 
     /// Takes a step, if it is possible, and returns the number of the next state.

@@ -4,10 +4,12 @@
 //! nothing to their range. A sound producer that has reconnected sends the same requests in the
 //! same order, so the commit takes the aborted batch along.
 
+use super::producer::Phase;
 use super::{Commits, State, Step};
-use crate::small::explore::{Protocol, SmallReport, explore};
+use crate::small::explore::{Protocol, SmallReport, explore, only_if};
 
-/// Explores the model `commits` with only those two faults, and with no exception for them.
+/// Explores the model `commits` with only those two faults, and with no exception for them. Each
+/// happens only at its place in the first transaction, which keeps the search short.
 pub fn late_add_and_late_batch() -> SmallReport {
     explore(Hole, 2)
 }
@@ -31,6 +33,12 @@ impl Protocol for Hole {
     }
 
     fn take(&mut self, state: &mut State, step: Step) -> Option<()> {
+        let phase = state.producer.phase;
+        match step {
+            Step::Reconnect => only_if(phase == Phase::Add && state.numbers[0].is_none())?,
+            Step::Rewind => only_if(phase == Phase::Write(1))?,
+            _ => {}
+        }
         Commits.take(state, step)
     }
 

@@ -184,11 +184,22 @@ impl State {
                 self.producer.phase = Phase::Write(0);
             }
             (Answer::Fenced, _) => self.producer.start_anew(),
+            (Answer::WrongState, Phase::End(Outcome::Commit)) if self.has_hidden_commit(turn) => {
+                self.producer.start_anew();
+            }
             (Answer::UnknownProducer | Answer::WrongState | Answer::Full, _) => {
                 panic!("T1: a sound producer gets {answer:?}")
             }
         }
         Some(())
+    }
+
+    /// Returns whether a late `Add` and its abort have followed the commit of `turn`. A repetition
+    /// of that commit then gets a fatal error, which leaves its outcome unknown (ADR 115).
+    fn has_hidden_commit(&self, turn: usize) -> bool {
+        let outcome = self.numbers[turn].and_then(|number| self.outcome_of(number));
+        let last = self.decisions.last().map(|it| it.transaction.number);
+        outcome == Some(Outcome::Commit) && !self.numbers.contains(&last)
     }
 
     /// Leaves the request on its way, without anybody who waits for its answer.

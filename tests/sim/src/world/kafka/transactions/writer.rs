@@ -68,6 +68,8 @@ struct Writer<'a> {
     sequences: [i32; RANGES as usize],
     stall: Stall,
     stalled: Option<Stalled>,
+    /// The stalled connection has the present transaction's abort, which may count at any time.
+    is_aborting: bool,
 }
 
 /// Runs transactions until one that began after `is_ending` has committed.
@@ -86,6 +88,7 @@ pub async fn run(
         sequences: [0; RANGES as usize],
         stall: Stall::Batch,
         stalled: None,
+        is_aborting: false,
     };
     let (mut is_started, mut deadline_us) = (false, None);
     for number in 1.. {
@@ -138,7 +141,9 @@ impl Writer<'_> {
                     world(|world| world.reached(Situation::ReusedSequenceRefused, true));
                     return Err(Refused { is_unsure });
                 }
-                Some((Some(InvalidTxnState), _)) if !matches!(to, To::Coordinator) => {
+                Some((Some(InvalidTxnState), _))
+                    if !matches!(to, To::Coordinator) && !self.is_aborting =>
+                {
                     panic!("T5: a router refuses a write that its transaction has added")
                 }
                 Some((Some(error), _))
@@ -174,6 +179,7 @@ impl Writer<'_> {
             Stall::AbortBehindAdd => {
                 stalled.push(3, &self.add_request(partition));
                 stalled.push(3, &self.end_request(false));
+                self.is_aborting = true;
             }
         }
         self.stalled = Some(stalled);
@@ -217,6 +223,7 @@ impl Writer<'_> {
             fate
         };
         note(Fate::Aborted);
+        self.is_aborting = false;
         for index in 0..parts {
             let (partition, record) = part(id, index, !commits);
             if index < RANGES {
