@@ -32,6 +32,8 @@ def follow():
     consumer = Consumer(common | {"group.id": "unused", "enable.auto.commit": False,
                                   "auto.offset.reset": "error"})
     consumer.assign([TopicPartition(topic, n, 0) for n in range(partitions)])
+    # Routers close a new connection without a request, and the client then asks for the leaders.
+    consumer.committed(consumer.assignment(), timeout=60)
     while not done.is_set():
         if (record := consumer.poll(0.1)) is None:
             continue
