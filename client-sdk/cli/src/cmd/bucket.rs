@@ -139,7 +139,12 @@ fn judge(bucket: &BucketHealth, out: &mut Out) -> Result<()> {
         ));
     }
     let is_sound = total.bad.segments + done.refused == 0;
-    lines.extend(is_sound.then(|| "the bucket agrees with the metadata".to_owned()));
+    let verdict = if done.reads {
+        "the bucket agrees with the metadata"
+    } else {
+        "no object is missing; --read also finds damaged ones"
+    };
+    lines.extend(is_sound.then(|| verdict.to_owned()));
     out.json_or_line(&to_json(bucket), lines.join("\n"))?;
     ensure!(
         is_sound,

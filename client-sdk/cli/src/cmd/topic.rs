@@ -7,10 +7,10 @@ use crate::consent::Consent;
 use crate::global::Global;
 use crate::output::Out;
 use crate::session;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Subcommand;
 use seam_ops::activity;
-use seamlog::{Admin, AlterTopic, BucketMode, Offset, TopicConfig};
+use seamlog::{Admin, AlterTopic, BucketMode, Cleanup, Offset, TopicConfig};
 use serde_json::json;
 
 const STAYS_IN_BUCKET: &str =
@@ -127,11 +127,14 @@ impl TopicCommand {
         match self {
             TopicCommand::Create { topic, settings } => {
                 let config = settings.new_topic()?;
+                let options = settings.options()?;
                 seam_wire::topic::validate_user_name(&topic)?;
+                let limits = [options.retention_bytes, options.retention_ms];
+                require_used_retention(options.cleanup.unwrap_or_default(), limits)?;
                 let admin = admin().await?;
                 activity::set("waiting for metad's leader, and for nodes to open the ranges");
                 let info = admin.create_topic(&topic, config).await?;
-                if settings.options()?.local_age_ms.is_some() {
+                if options.local_age_ms.is_some() {
                     warn_of_unused_local_age(&info.config);
                 }
                 topic_view::settings(&info, out)
@@ -152,9 +155,10 @@ impl TopicCommand {
             } => {
                 let changes = settings.changes()?;
                 let admin = admin().await?;
-                if let Some(what) =
-                    deleted_by(&changes, &admin.describe_topic(&topic).await?.config)
-                {
+                let now = admin.describe_topic(&topic).await?.config;
+                let limits = [changes.retention_bytes, changes.retention_ms];
+                require_used_retention(changes.applied_to(&now).cleanup, limits)?;
+                if let Some(what) = deleted_by(&changes, &now) {
                     consent.ask(&format!("delete {what} from {topic}"))?;
                 }
                 let info = admin.alter_topic(&topic, changes).await?;
@@ -221,6 +225,16 @@ impl TopicCommand {
     }
 }
 
+/// Refuses the retention `limits` that a command sets if a topic with this `cleanup` ignores them.
+fn require_used_retention(cleanup: Cleanup, limits: [Option<u64>; 2]) -> Result<()> {
+    ensure!(
+        cleanup.applies_retention() || limits.iter().flatten().all(|limit| *limit == 0),
+        "a topic with --cleanup compact ignores its retention: add --cleanup compact-delete, or \
+         leave the retention out"
+    );
+    Ok(())
+}
+
 fn warn_of_unused_local_age(config: &TopicConfig) {
     if config.bucket == BucketMode::Off {
         eprintln!("seam: --local-age has no effect until the topic has --bucket on");
@@ -260,4 +274,17 @@ fn deleted_by(changes: &AlterTopic, now: &TopicConfig) -> Option<&'static str> {
         return Some("the older records of each key");
     }
     (changes.replicas? < now.replicas).then_some("copies of all records")
+}
+
+#[test]
+fn a_retention_that_compaction_would_ignore_is_refused() {
+    for (cleanup, limits, is_taken) in [
+        (Cleanup::Compact, [None, Some(1)], false),
+        (Cleanup::Compact, [Some(1), Some(0)], false),
+        (Cleanup::Compact, [Some(0), None], true),
+        (Cleanup::CompactDelete, [Some(1), Some(1)], true),
+    ] {
+        let outcome = require_used_retention(cleanup, limits);
+        assert_eq!(outcome.is_ok(), is_taken, "{cleanup:?} with {limits:?}");
+    }
 }

@@ -110,7 +110,15 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
             bytes if matches!(setting.unit, SettingUnit::Bytes) => units::bytes_rough(bytes),
             value => setting.unit.format(value),
         };
-        out.line(format!("  {:<19} {value}", setting.flag.replace('-', " ")))?;
+        let is_ignored = setting.flag.starts_with("retention-")
+            && (setting.value)(&topic.config) > 0
+            && !topic.config.cleanup.applies_retention();
+        let remark = is_ignored.then_some(" (no effect without --cleanup compact-delete)");
+        let label = setting.flag.replace('-', " ");
+        out.line(format!(
+            "  {label:<19} {value}{}",
+            remark.unwrap_or_default()
+        ))?;
     }
     if !topic.config.kafka.is_empty() {
         out.line("set by Kafka's clients")?;
