@@ -10,7 +10,7 @@ from tests.system.support.paths import PROGRAMS
 from tests.system.support.processes import Background, until
 from tests.system.support.writers import MIB, RECORD_BYTES, Load
 
-from .loads import consumed_bytes, percentiles_ms, usage
+from .loads import consumed_bytes, longest_ms, percentiles_ms, usage
 from .sync_loop import sync_loop
 
 TOPIC = "large"
@@ -128,7 +128,3 @@ def steady_load(mib_per_s):
 def segment_starts(cluster):
     segments = cluster.json(f"topic describe {TOPIC}")["ranges"][0]["segments"]
     return [it["start"] for it in segments if it["state"] in ("open", "sealed")]
-
-
-def longest_ms(spans, begin, end):
-    return 1000 * max(done - began for began, done in spans if begin <= began < end)

@@ -71,3 +71,8 @@ def usage(processes):
 def percentiles_ms(spans):
     waits = sorted(1000 * (done - began) for began, done in spans)
     return median(waits), waits[len(waits) * 99 // 100]
+
+
+def longest_ms(spans, begin, end):
+    """Returns the longest of the (begin, end) `spans` that begin between two times."""
+    return 1000 * max(done - began for began, done in spans if begin <= began < end)

@@ -8,9 +8,12 @@ The six new nodes run from the start, drained, so that their start is no part of
 
 import random
 import time
+from collections import namedtuple
 from statistics import median
 
 from loadgen.bench.harness import LOWER, Figure, Option, benchmark
+from loadgen.bench.native.loads import longest_ms
+from loadgen.bench.native.sync_loop import sync_loop
 from tests.system.support.limits.limited import for_load
 from tests.system.support.placebo import chance_of_longer, pause_ms
 from tests.system.support.writers import steady_rate, writing
@@ -22,32 +25,44 @@ BEFORE_S, AFTER_S = 0.05, 0.2
 CALM_S = 8
 PLACEBOS_PER_MOVE = 3
 FEWEST_MOVES_PER_CLUSTER = 6
+UNLIMITED = Option(False, "give the nodes all cores once the rate is chosen")
+
+# `staying` is the median pause of the ranges that do not move in the same window. `handover` lasts
+# from the switch until the seal is durable and the new primary has confirmed its start.
+Pauses = namedtuple("Pauses", "own placebos staying handover")
 
 
-@benchmark(minutes=5, runs=1, needs=NEEDS, clients=CLIENT_CHOICE,
+@benchmark(minutes=5, runs=1, needs=NEEDS, clients=CLIENT_CHOICE, unlimited=UNLIMITED,
            clusters=Option(3, "how many clusters grow; each has about a dozen moves"))
-def moves(clients, clusters):
+def moves(clients, unlimited, clusters):
     """The pause when a head moves, against placebo windows.
 
     3 nodes become 9, at half the rate that the three can take. A move is a roll, so the benchmark
     fails if its pause is significantly longer than the placebo's, and by more than 1 ms."""
     for client in clients:
-        found = [it for n in range(clusters) for it in pauses_of_growth(f"{client}-{n}", client)]
+        found = [it for n in range(clusters)
+                 for it in pauses_of_growth(f"{client}-{n}", client, unlimited)]
         yield Figure(f"{client}: moves", len(found))
         assert len(found) >= FEWEST_MOVES_PER_CLUSTER * clusters, "too few heads have moved"
-        ours = [it for it, _ in found]
-        placebo = [it for _, some in found for it in some]
+        ours = [it.own for it in found]
+        placebo = [ms for it in found for ms in it.placebos]
         chance = chance_of_longer(ours, placebo)
         excess_ms = median(ours) - median(placebo) if chance <= 0.05 else 0
         yield Figure(f"{client}: pause at a move", median(ours), "ms", better=LOWER)
         yield Figure(f"{client}: pause in a placebo window", median(placebo), "ms")
+        yield Figure(f"{client}: pause of the ranges that stay",
+                     median(it.staying for it in found), "ms")
+        yield Figure(f"{client}: hand-over", median(it.handover for it in found), "ms")
         yield Figure(f"{client}: p-value", chance)
         yield Figure(f"{client}: significant excess", excess_ms, "ms", at_most=1, required=True)
 
 
 def pauses(load, rolls, undrained):
-    """Yields for each move its pause in milliseconds, and those of its placebos."""
+    """Yields the `Pauses` of each move, in milliseconds."""
     draw = random.Random(1)
+    moved = {(it["topic"], it["range"]) for it in rolls}
+    staying = [[it.acked for it in acks]
+               for place, acks in load.ranges.items() if place not in moved]
     for move in for_load(rolls):
         place = move["topic"], move["range"]
         acks, first = load.ranges[place], load.first_after(move)
@@ -62,10 +77,13 @@ def pauses(load, rolls, undrained):
                 chosen.append(sent)
         ours, *placebos = (pause_ms(times, it - BEFORE_S, it + AFTER_S)
                            for it in [first.sent, *chosen])
-        yield ours, placebos
+        beside = median(pause_ms(it, first.sent - BEFORE_S, first.sent + AFTER_S) for it in staying)
+        ends_us = {it["phase"]: it["end_us"] for it in move["phases"]}
+        handover_us = max(ends_us["seal"], ends_us["begun"]) - ends_us["switch"]
+        yield Pauses(ours, placebos, beside, handover_us / 1000)
 
 
-def pauses_of_growth(name, client):
+def pauses_of_growth(name, client, unlimited):
     grow = CASES["grow"]
     spare = [f"segd-{n + 1}" for n in range(grow.few, grow.many)]
     with grow.cluster(name, grow.many) as cluster:
@@ -73,6 +91,8 @@ def pauses_of_growth(name, client):
             cluster.seam(f"nodes drain {node}")
         topics = cluster.new_topics(1, ranges=24)
         most = steady_rate(cluster, client, topics, IN_FLIGHT_MIB, duration_s=5)
+        if unlimited:
+            cluster.lift_limits()
         with writing(cluster, client, topics, IN_FLIGHT_MIB, most / 2) as load:
             time.sleep(CALM_S)
             undrained = time.time()
@@ -83,3 +103,33 @@ def pauses_of_growth(name, client):
         cluster.read_back(topics)
     print(f"{len(found)} heads have moved at {most / 2:.1f} MiB/s.")
     return found
+
+
+@benchmark(minutes=4, needs=NEEDS, clients=CLIENT_CHOICE, unlimited=UNLIMITED)
+def starts(clients, unlimited):
+    """The longest ack while six nodes start beside three, and while heads move to them.
+
+    The load is that of `moves`. All nodes share one disk: a stall that the bare sync loop shows too
+    is the disk's."""
+    grow = CASES["grow"]
+    for client in clients:
+        with grow.cluster(client, grow.few) as cluster:
+            topics = cluster.new_topics(1, ranges=24)
+            most = steady_rate(cluster, client, topics, IN_FLIGHT_MIB, duration_s=5)
+            if unlimited:
+                cluster.lift_limits()
+            with (sync_loop() as syncs,
+                  writing(cluster, client, topics, IN_FLIGHT_MIB, most / 2) as load):
+                time.sleep(CALM_S)
+                began = time.time()
+                cluster.scale(grow.many)
+                ready = time.time()
+                time.sleep(CALM_S)
+            cluster.read_back(topics)
+        acks = [(it.sent, it.acked) for it in load.acks()]
+        yield Figure(f"{client}: until the nodes are ready", ready - began, "s")
+        for phase, *window in [("before", began - CALM_S / 2, began), ("starting", began, ready),
+                               ("afterwards", ready, ready + CALM_S - 1)]:
+            yield Figure(f"{client}: longest ack, {phase}", longest_ms(acks, *window), "ms",
+                         better=LOWER)
+            yield Figure(f"{client}: longest bare sync, {phase}", longest_ms(syncs, *window), "ms")

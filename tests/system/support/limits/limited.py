@@ -35,7 +35,7 @@ class LimitedCluster(Cluster):
 
     def __init__(self, name, role, share, count):
         nodes, routers = (count, 1) if role == "segd" else (3, count)
-        flags = f"--any-kafka-port --metad 1 --segd {nodes} --router {routers}"
+        flags = f"--metad 1 --segd {nodes} --router {routers}"
         super().__init__(flags, Path("programs").resolve())
         self.name, self.role, self.share = name, role, share
         # The folder names the cgroups, so a run takes over and removes those of a killed one.
