@@ -21,7 +21,7 @@ def bucket_uploads(seconds):
     The writers have half of their full speed. Blocks with and without a bucket alternate. On two
     cores that leaves no room, so `background` has the goal for the latency."""
     with Store(DELAY_MS), Tiered() as cluster:
-        cluster.seam("topic create full --ranges 2")
+        cluster.seam("topic create full --ranges 2 --bucket off")
         full = steady_rate(cluster, "sdk", ["full"], 32, duration_s=seconds / 2, warm_s=1)
         discard(cluster, "full")
         yield Figure("full speed without a bucket", full, "MiB/s", better=HIGHER)

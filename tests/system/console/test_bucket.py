@@ -13,7 +13,7 @@ pytestmark = pytest.mark.needs("chromium")
 @pytest.fixture
 def cluster(start):
     cluster = start(Cluster("--metad 1 --segd 3 --router 1 --bucket"))
-    cluster.seam("topic create plain")
+    cluster.seam("topic create plain --bucket off")
     cluster.seam("topic create kept --bucket on")
     # The newest segment with records stays on the nodes, so the topic needs two.
     for line in ["old\n", "new\n"]:
