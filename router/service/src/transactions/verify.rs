@@ -1,8 +1,8 @@
 //! Checks that a Kafka client writes only where its open transaction has added a range or a group
 //! (KIP-890, part 1; ADR 115).
 //!
-//! The router's own fold may allow a write, which costs no replicated write. That fold can lag, so
-//! the router refuses a write only after it has read a probe back.
+//! The router first checks its own copy of the transaction log, which needs no append. That copy
+//! can lag, so before it refuses a write, the router appends a probe and reads the log up to it.
 
 use super::coordinator::TxnCoordinator;
 use crate::session::handle::Session;
@@ -46,8 +46,8 @@ impl TxnCoordinator {
         self.look(index, find).await
     }
 
-    /// Verifies offsets for `group`. Returns the number that their entry names, which is `None`
-    /// while a router of 0.3.0 could fold that entry.
+    /// Checks that the open transaction has added `group`, and returns its number for the group's
+    /// log. Returns `None` below level 5, because a router of 0.3.0 does not know that field.
     pub async fn verify_offsets(
         self: &Arc<Self>,
         client: &Session,

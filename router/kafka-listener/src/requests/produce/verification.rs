@@ -10,7 +10,8 @@ use seam_wire::ErrorCode;
 use seam_wire::batch::BatchHeader;
 use seam_wire::txn::Instance;
 
-/// `None` if the request names no transactional id, or has no transactional batch.
+/// The state of a Produce request's transactional id, or the failure to look it up. It is `None` if
+/// the request names no such id, or has no transactional batch.
 pub struct Verification(Option<Result<VerifiedId, Failure>>);
 
 fn transactional_producer(batch: &[u8]) -> Option<Instance> {

@@ -8,8 +8,8 @@ use super::producer::Phase;
 use super::{Commits, State, Step};
 use crate::small::explore::{Protocol, SmallReport, explore, only_if};
 
-/// Explores the model `commits` with only those two faults, and with no exception for them. Each
-/// happens only at its place in the first transaction, which keeps the search short.
+/// Searches for that run, and reports it as a violation of T3. The producer may only reconnect
+/// during its first `Add` and abandon its second batch, which keeps the search short.
 pub fn late_add_and_late_batch() -> SmallReport {
     explore(Hole, 2)
 }
