@@ -175,7 +175,8 @@ async fn a_stopping_router_tells_a_consumer_its_new_leader_after_it_has_closed_t
     let (world, _, other) = start().await;
     let (mut consumer, _other) = (world.kafka().await, join(&world, other).await);
     fetch(&mut consumer, "").await;
-    let native = world.client.clone();
+    // The router has closed `world.client`, which dialed before the router knew its cluster.
+    let native = world.dial("caller", &Default::default()).await;
     let clients = async {
         native.closed().await;
         assert_eq!(fetch(&mut consumer, "").await.error_code, NOT_LEADER);
