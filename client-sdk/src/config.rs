@@ -1,9 +1,9 @@
 //! The client's settings: the cluster's addresses, certificates and timeouts.
 
 use crate::error::{Error, require};
-use seam_transport::TlsPaths;
-use seam_transport::config::load_toml;
-use seam_transport::quic::QuicConfig;
+use seamlog_transport::TlsPaths;
+use seamlog_transport::config::load_toml;
+use seamlog_transport::quic::QuicConfig;
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};

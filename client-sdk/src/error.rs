@@ -1,11 +1,11 @@
 //! The errors of requests, consumers and group administration, and the checks of settings.
 
 use crate::GroupError;
-use seam_transport::TlsError;
-use seam_transport::config::ConfigError;
-use seam_transport::quic::EndpointError;
-use seam_wire::topic::TopicConfigError;
-use seam_wire::{Certainty, ErrorCode, Offset, WireError};
+use seamlog_transport::TlsError;
+use seamlog_transport::config::ConfigError;
+use seamlog_transport::quic::EndpointError;
+use seamlog_wire::topic::TopicConfigError;
+use seamlog_wire::{Certainty, ErrorCode, Offset, WireError};
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use thiserror::Error;

@@ -5,9 +5,9 @@ use crate::admin::Admin;
 use crate::client::Client;
 use crate::error::Error;
 use crate::query::RangeQuery;
-use seam_wire::admin::{RecentSegments, TopicSummary, request};
-use seam_wire::gauges::{AckReport, HeadGauge, RangeSpan};
-use seam_wire::msg::{FromRouter, ToRouter};
+use seamlog_wire::admin::{RecentSegments, TopicSummary, request};
+use seamlog_wire::gauges::{AckReport, HeadGauge, RangeSpan};
+use seamlog_wire::msg::{FromRouter, ToRouter};
 
 impl Admin {
     /// Returns the topics that the client may describe, internal ones too, sorted by name.

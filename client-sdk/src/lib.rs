@@ -8,7 +8,7 @@
 //! In the examples, `client` is a [`Client`], and `topic` names a topic whose only range holds the
 //! values `a`, `b` and `c`. The crate's folder `examples` has four whole programs.
 //!
-//! The crate `client-core` makes the decisions; this crate does the I/O.
+//! The crate `seamlog-sdk-core` makes the decisions; this crate does the I/O.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -36,6 +36,15 @@ pub use admin::{
     RollAnnouncement, RollRecord, RollRecovery, SegmentInfo, SegmentStatus, Status, TopicInfo,
 };
 pub use client::{Client, Offsets};
+pub use config::{ClientConfig, DevConfig, Peer};
+pub use consumer::{BatchConsumer, ConsumedBatch, Consumer, ConsumerBuilder, ReadFrom};
+pub use error::{ConsumeError, Error, GroupAdminError};
+pub use group::{
+    Assignment, GroupConsumer, GroupConsumerBuilder, GroupEvent, GroupInfo, GroupMember,
+    GroupRange, GroupRecord, GroupTopic, Groups, OtherRange, ResetTo,
+};
+pub use metrics::ClientMetrics;
+pub use producer::{Completion, FlushError, MAX_IN_FLIGHT, Producer, ProducerBuilder, SendHandle};
 /// ```
 /// # seamlog::example::run(async |client, topic| {
 /// # let group = topic;
@@ -44,7 +53,7 @@ pub use client::{Client, Offsets};
 /// assert!(matches!(consumer.close().await, Err(seamlog::CommitError::Unfinished { .. })));
 /// # Ok(()) });
 /// ```
-pub use client_core::group::CommitError;
+pub use seamlog_sdk_core::group::CommitError;
 /// ```
 /// # seamlog::example::run(async |client, topic| {
 /// # let group = topic;
@@ -57,23 +66,14 @@ pub use client_core::group::CommitError;
 /// assert!(matches!(end, Some(Err(ConsumeError::Group(GroupError::Deleted { .. })))));
 /// # Ok(()) });
 /// ```
-pub use client_core::group::GroupError;
-pub use client_core::{Record, SendError};
-pub use config::{ClientConfig, DevConfig, Peer};
-pub use consumer::{BatchConsumer, ConsumedBatch, Consumer, ConsumerBuilder, ReadFrom};
-pub use error::{ConsumeError, Error, GroupAdminError};
-pub use group::{
-    Assignment, GroupConsumer, GroupConsumerBuilder, GroupEvent, GroupInfo, GroupMember,
-    GroupRange, GroupRecord, GroupTopic, Groups, OtherRange, ResetTo,
-};
-pub use metrics::ClientMetrics;
-pub use producer::{Completion, FlushError, MAX_IN_FLIGHT, Producer, ProducerBuilder, SendHandle};
+pub use seamlog_sdk_core::group::GroupError;
+pub use seamlog_sdk_core::{Record, SendError};
 /// The core of a producer's range. Public only so that the simulator can check its invariants.
 #[doc(hidden)]
-pub type ProducerCore = client_core::producer::RangeProducer<producer::OutcomeReceiver>;
+pub type ProducerCore = seamlog_sdk_core::producer::RangeProducer<producer::OutcomeReceiver>;
 pub use record::{Ack, ConsumedRecord};
-pub use seam_transport::TlsPaths;
-pub use seam_transport::quic::QuicConfig;
+pub use seamlog_transport::TlsPaths;
+pub use seamlog_transport::quic::QuicConfig;
 /// Sets up logs and traces from environment variables, for programs without a tracer provider.
 /// The export of traces needs the feature `otlp`.
 ///
@@ -86,35 +86,35 @@ pub use seam_transport::quic::QuicConfig;
 /// # Ok(()) });
 /// ```
 pub mod telemetry {
-    pub use seam_transport::telemetry::{TelemetryError, TelemetryGuard, has_collector, init};
+    pub use seamlog_transport::telemetry::{TelemetryError, TelemetryGuard, has_collector, init};
 }
-pub use seam_wire::batch::Compression;
-pub use seam_wire::bucket::{
+pub use seamlog_wire::batch::Compression;
+pub use seamlog_wire::bucket::{
     BucketHealth, BucketNode, BucketUse, KeptBackup, Object as BucketObject, OrphanObjects,
     TopicBucket, Verification,
 };
-pub use seam_wire::compaction::CompactionInfo;
-pub use seam_wire::health::{
+pub use seamlog_wire::compaction::CompactionInfo;
+pub use seamlog_wire::health::{
     CheckAnswer, CheckFor, ClusterHealth, CopyCondition, CopyHealth, HealthState, HolderInfo,
     NodeCheck, NodeCopies, RangeHealth, SegmentCopies, Wait,
 };
-pub use seam_wire::loss::{LossConsent, SealedLoss, SegmentLoss};
-pub use seam_wire::members::{MemberInfo, MemberState};
-pub use seam_wire::routers::{CutFrom, RouterCut, RouterLoad, RouterView};
-pub use seam_wire::space::{DiskSpace, SpaceLevel, TopicBytes};
-pub use seam_wire::topic::kafka::KafkaSettings;
-pub use seam_wire::topic::{
+pub use seamlog_wire::loss::{LossConsent, SealedLoss, SegmentLoss};
+pub use seamlog_wire::members::{MemberInfo, MemberState};
+pub use seamlog_wire::routers::{CutFrom, RouterCut, RouterLoad, RouterView};
+pub use seamlog_wire::space::{DiskSpace, SpaceLevel, TopicBytes};
+pub use seamlog_wire::topic::kafka::KafkaSettings;
+pub use seamlog_wire::topic::{
     AckMode, AlterDefaults, Anticipation, BucketMode, Cleanup, NewTopic, Placement, Timestamps,
     TopicConfig, TopicOptions, is_internal,
 };
-pub use seam_wire::txn::{Instance, Isolation, Status as TransactionStatus, TransactionInfo};
-pub use seam_wire::{Certainty, ErrorCode, Offset, WireError};
+pub use seamlog_wire::txn::{Instance, Isolation, Status as TransactionStatus, TransactionInfo};
+pub use seamlog_wire::{Certainty, ErrorCode, Offset, WireError};
 pub use transaction::{Transaction, TransactionalBuilder, TransactionalProducer, Transactions};
 
 /// Rules, users, quotas and the mode, for [`Admin::change_policy`].
 pub mod policy {
-    pub use seam_transport::scram::{draw_password, new_user};
-    pub use seam_wire::policy::{
+    pub use seamlog_transport::scram::{draw_password, new_user};
+    pub use seamlog_wire::policy::{
         AccessInfo, ByteRate, EVERYBODY, Effect, InvalidPolicy, MAX_CHANGES, Mode, Operation,
         Pattern, PolicyChange, PolicyChanged, Quota, ResourceType, Rule, RuleFilter, ScramHash,
         User, WouldRefuse,

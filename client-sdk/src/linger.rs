@@ -2,7 +2,7 @@
 //! tokio's timers round up to milliseconds twice: a linger of 1 ms would last up to 2 ms.
 
 use parking_lot::Mutex;
-use seam_work::{Bell, Next, Work, Worker};
+use seamlog_work::{Bell, Next, Work, Worker};
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;

@@ -1,7 +1,7 @@
 //! What an application gets back: the acknowledgement of a written record, and a consumed record.
 
 use bytes::Bytes;
-use seam_wire::Offset;
+use seamlog_wire::Offset;
 use std::sync::Arc;
 
 /// The position of a record that is stored as safely as the topic's `ack` and `ack_quorum` demand.

@@ -6,8 +6,8 @@ use crate::drive::topic::OpenLoop;
 use crate::{clock::RunClock, cluster::ProducerArgs, report::contract::RunConfig};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser};
-use seam_wire::units::parse_bytes;
 use seamlog::{AckMode, Anticipation, Placement, TopicConfig};
+use seamlog_wire::units::parse_bytes;
 use std::path::PathBuf;
 
 const AFTER_HELP: &str = "\

@@ -7,8 +7,8 @@ use crate::target::{
 };
 use bytes::Bytes;
 use futures::{FutureExt, future::Map};
+use loadgen_history::ChainSegment;
 use parking_lot::Mutex;
-use seam_history::ChainSegment;
 use seamlog::{Ack, AlterTopic, Certainty, ErrorCode, Offset, ReadFrom, SendError, TopicConfig};
 use std::time::{Duration, Instant};
 use std::{fmt::Display, ops::Range, sync::Arc};

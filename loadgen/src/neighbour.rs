@@ -49,7 +49,7 @@ impl Neighbour {
         let (neighbour, (stop, stopped)) = (self.clone(), oneshot::channel());
         // The neighbour has its own thread and client, as another program would.
         let running = tokio::task::spawn_blocking(move || {
-            seam_service::runtime(1)?.block_on(neighbour.run(noise, stopped))
+            seamlog_service::runtime(1)?.block_on(neighbour.run(noise, stopped))
         });
         tokio::time::sleep(WARM_UP).await;
         let output = work.await;

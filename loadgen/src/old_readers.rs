@@ -4,8 +4,8 @@ use crate::archive::Archive;
 use crate::cluster::{ClusterTarget, ProducerArgs};
 use anyhow::Result;
 use futures::future::try_join_all;
-use lab::Lab;
 use rustix::fs::{Advice, fadvise};
+use seam_lab::Lab;
 use std::time::Instant;
 use tokio::sync::oneshot;
 
@@ -27,7 +27,7 @@ impl OldReaders {
         let (readers, (stop, stopped)) = (self.clone(), oneshot::channel());
         // The readers have their own thread and client, as another program would.
         let reading = tokio::task::spawn_blocking(move || {
-            seam_service::runtime(1)?.block_on(readers.read_until(stopped))
+            seamlog_service::runtime(1)?.block_on(readers.read_until(stopped))
         });
         let output = work.await;
         drop(stop);

@@ -58,7 +58,7 @@ fn run(cli: Cli) -> Result<u8> {
     activity::enable();
     let runtime = match cli {
         // On two cores, further threads would take processor time from the cluster under test.
-        Cli::Bench(_) | Cli::Write(_) => seam_service::runtime(0),
+        Cli::Bench(_) | Cli::Write(_) => seamlog_service::runtime(0),
         // The other commands make calls that block.
         _ => tokio::runtime::Runtime::new(),
     };
@@ -96,7 +96,7 @@ async fn dispatch(cli: Cli) -> Result<u8> {
         Cli::Demo(args) => return run_demo(args).await,
         Cli::Roll(args) if let Some(topics) = args.topics => {
             let (cluster, machine) = Connection::open(&args.cluster).await?;
-            let lab = cluster.dir.as_deref().map(lab::Lab::at).transpose()?;
+            let lab = cluster.dir.as_deref().map(seam_lab::Lab::at).transpose()?;
             let work = roll::crowd::run(&cluster.target, args, topics, lab, machine);
             (
                 &args.cluster,
@@ -229,7 +229,7 @@ impl Connection {
         let path = args.config.display();
         let remedy = format!("reading {path}; start a local cluster with `seam dev up`");
         let config = seamlog::ClientConfig::load(&args.config).context(remedy)?;
-        lab::enter_network(&config)?;
+        seam_lab::enter_network(&config)?;
         let dev = config.dev.clone();
         let (dir, rtt_file) = dev.map_or((None, None), |dev| (dev.dir, dev.metad_rtt_file));
         let config_dir = args.config.with_file_name(".");
@@ -250,7 +250,7 @@ impl Connection {
     }
 
     /// Returns the local cluster, and fails if the client's cluster is another kind.
-    fn lab(&self) -> Result<lab::Lab> {
+    fn lab(&self) -> Result<seam_lab::Lab> {
         let remedy = "this command needs a local cluster, started with `seam dev up`";
         open_lab(Some(self.dir.as_deref().context(remedy)?), &[])
     }

@@ -54,7 +54,7 @@ impl RttFile {
     }
 
     fn write(&self, text: &str) -> Result<(), RttError> {
-        lab::write_atomically(&self.path, text).map_err(RttError::File)
+        seam_lab::write_atomically(&self.path, text).map_err(RttError::File)
     }
 
     /// Sets the round-trip time and waits until committing calls about `topic` take at least 90 %

@@ -3,7 +3,7 @@
 
 use crate::rolls::Roll;
 use bytes::Bytes;
-use seam_history::ChainSegment;
+use loadgen_history::ChainSegment;
 use seamlog::{Certainty, TopicConfig};
 use std::{ops::Range, time::Duration};
 use thiserror::Error;

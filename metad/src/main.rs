@@ -1,6 +1,6 @@
 //! The `metad` program: one member of the metadata service.
 
-use seam_service::alloc::{Allocator, return_free_memory};
+use seamlog_service::alloc::{Allocator, return_free_memory};
 
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;

@@ -1,11 +1,12 @@
 //! The command line of `metad`. It is part of the library so that the async code is compiled only
 //! once.
 
-use crate::config::MetadConfig;
-use crate::force_new_cluster::Source;
-use crate::{Metad, StartError};
+use crate::process::config::MetadConfig;
+use crate::process::error::StartError;
+use crate::restore::Source;
+use crate::server::Metad;
 use clap::Parser;
-use seam_service::settings::SettingsArgs;
+use seamlog_service::settings::SettingsArgs;
 use std::process::ExitCode;
 
 /// Runs one member of Seamlog's metadata service.
@@ -59,23 +60,23 @@ fn run(args: Args) -> anyhow::Result<()> {
     };
     tokio::runtime::Runtime::new()?.block_on(async {
         if args.restore_if_blank {
-            return crate::force_new_cluster::restore_if_blank(&config, &args.fetch).await;
+            return crate::restore::restore_if_blank(&config, &args.fetch).await;
         }
         if args.force_new_cluster {
-            seam_transport::install_default();
+            seamlog_transport::install_default();
             let source = args
                 .from_file
                 .map_or(Source::Nodes(args.from_node), Source::File);
-            return crate::force_new_cluster::run(&config, source).await;
+            return crate::restore::run(&config, source).await;
         }
         let (telemetry, stop) =
-            seam_service::init("metad", &config.name, seam_service::STOP_LIMIT)?;
+            seamlog_service::init("metad", &config.name, seamlog_service::STOP_LIMIT)?;
         let server = Metad::start(config).await?;
-        seam_work::spawn(seam_service::ready::announce(server.ready_check()));
+        seamlog_work::spawn(seamlog_service::ready::announce(server.ready_check()));
         let outcome = server.run_until(stop).await;
         telemetry.shutdown().await;
         if matches!(outcome, Err(StartError::AddedAgain | StartError::WentBack)) {
-            return Err(seam_service::start_again());
+            return Err(seamlog_service::start_again());
         }
         Ok(outcome?)
     })

@@ -1,83 +1,38 @@
 //! Starts, runs and stops one member.
 
-use crate::access::Access;
-use crate::admin::AdminService;
-use crate::backups::BackupsService;
-use crate::config::MetadConfig;
+use crate::api::admin::AdminService;
+use crate::api::backups::BackupsService;
+use crate::api::nodes::NodesService;
+use crate::api::scrape;
+use crate::engine::access::Access;
+use crate::engine::hub::Hub;
 use crate::engine::{Applier, Engine};
-use crate::hub::Hub;
+use crate::engine::{leadership, releases};
 use crate::log::Log;
-use crate::nodes::NodesService;
-use crate::{leadership, metrics};
+use crate::process::config::MetadConfig;
+use crate::process::error::StartError;
 use metad_log::raft::StartError as LogError;
 use metad_log::{MetaLog, StateMachine};
-use seam_grpc::Release;
-use seam_grpc::admin_server::AdminServer;
-use seam_grpc::backups_server::BackupsServer;
-use seam_grpc::metadata_server::MetadataServer;
-use seam_service::memory_limit::MemoryLimit;
-use seam_service::metrics::{MetricsServer, Registry, serve_health};
-use seam_service::ready::Readiness;
-use seam_transport::grpc::{GrpcError, GrpcServer, MAX_MESSAGE_BYTES};
-use seam_transport::{CertWatch, TlsError, TlsMaterial};
-use seam_wire::codec::{OLDEST_LEVEL, RELEASE, UPGRADE_FIRST};
-use seam_wire::members::MemberAddr;
-use std::io;
+use seamlog_grpc::Release;
+use seamlog_grpc::admin_server::AdminServer;
+use seamlog_grpc::backups_server::BackupsServer;
+use seamlog_grpc::metadata_server::MetadataServer;
+use seamlog_service::memory_limit::MemoryLimit;
+use seamlog_service::metrics::{MetricsServer, Registry, serve_health};
+use seamlog_service::ready::Readiness;
+use seamlog_transport::grpc::{GrpcError, GrpcServer, MAX_MESSAGE_BYTES};
+use seamlog_transport::{CertWatch, TlsMaterial};
+use seamlog_wire::codec::OLDEST_LEVEL;
+use seamlog_wire::members::MemberAddr;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use thiserror::Error;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
 use tonic::service::Routes;
 
 /// The interval at which the member checks whether its log has failed.
 const HEALTH_EVERY: Duration = Duration::from_millis(250);
-
-/// Why a member could not start, or had to stop.
-#[derive(Debug, Error)]
-pub enum StartError {
-    #[error(transparent)]
-    Tls(#[from] TlsError),
-    #[error(transparent)]
-    Grpc(#[from] GrpcError),
-    /// The embedded Raft log could not start.
-    #[error(transparent)]
-    Log(#[from] LogError),
-    #[cfg(feature = "etcd")]
-    #[error(transparent)]
-    Etcd(#[from] metad_etcd::StartError),
-    #[error("[etcd] needs a metad built with the feature `etcd`; rebuild it, or remove [etcd]")]
-    BuiltWithoutEtcd,
-    #[error(
-        "a new cluster needs an admin: list the common name of a client certificate in each \
-         member's metad.toml, such as admins = [\"ops\"] under [access]"
-    )]
-    NoAdmin,
-    #[error(
-        "the metadata has format level {0}, and seamlog {RELEASE} needs {OLDEST_LEVEL}: \
-         {UPGRADE_FIRST}; the metadata is unchanged"
-    )]
-    LevelTooLow(u32),
-    #[error("the password file {path}: {source}")]
-    Password { path: PathBuf, source: io::Error },
-    /// The data directory cannot be used, or belongs to another kind of log or another etcd prefix.
-    #[error("{dir}: {why}", dir = dir.display())]
-    Data { dir: PathBuf, why: String },
-    /// The metrics server could not start, or the gRPC address could not be read.
-    #[error("{0}")]
-    Metrics(io::Error),
-    /// While the member was running, its log failed for good or its gRPC server ended.
-    #[error("the metadata log has stopped: {0}")]
-    Failed(String),
-    /// The member was removed, and an operator has added it again. A new process can join.
-    #[error("this member was added again, and must start again")]
-    AddedAgain,
-    /// The member runs on an older copy of its folder. A new process copies the leader's log.
-    #[error("this member's log went back, so it must start again")]
-    WentBack,
-}
 
 /// A running member.
 pub struct Metad {
@@ -156,39 +111,42 @@ impl Metad {
         let mut tasks = JoinSet::new();
         if config.etcd.is_some() {
             let (dir, cluster) = (config.data_dir.clone(), engine.cluster.clone());
-            let is_own = crate::cluster_file::check(&dir, cluster.id());
+            let is_own = crate::log::cluster_file::check(&dir, cluster.id());
             if let Err(why) = is_own.and_then(|()| engine.check_level()) {
                 engine.log().shutdown().await;
                 return Err(why);
             }
-            tasks.spawn(seam_work::task(crate::cluster_file::write(dir, cluster)));
+            tasks.spawn(seamlog_work::task(crate::log::cluster_file::write(
+                dir, cluster,
+            )));
         }
 
         let reaction = "this member refuses new topics while it leads";
         let memory = MemoryLimit::start(limits.memory_bytes, reaction, &registry);
         let routes = routes(config, &engine, &log, memory, &tls);
         let calls = registry.pool("calls", limits.memory_bytes / 8);
-        let routes = crate::intake::guard(routes, engine.clone(), calls);
-        let connections = limits.memory_bytes / 8 / crate::intake::CONNECTION_BYTES;
+        let routes = crate::api::intake::guard(routes, engine.clone(), calls);
+        let connections = limits.memory_bytes / 8 / crate::api::intake::CONNECTION_BYTES;
         let server = server.with_clients_in(registry.pool("connections", connections));
         let (stop_serving, stopped) = oneshot::channel::<()>();
         let serving = tokio::spawn(server.serve(routes, async move { drop(stopped.await) }));
-        tasks.spawn(seam_work::task(leadership::follow_leadership(
+        tasks.spawn(seamlog_work::task(leadership::follow_leadership(
             engine.clone(),
         )));
-        tasks.spawn(seam_work::task(run_timers(engine.clone())));
-        tasks.spawn(seam_work::task(crate::releases::keep_folder_marked(
-            engine.clone(),
-            config.data_dir.clone(),
-        )));
+        tasks.spawn(seamlog_work::task(run_timers(engine.clone())));
+        let member = engine.clone();
+        let dir = config.data_dir.clone();
+        tasks.spawn(seamlog_work::task(async move {
+            releases::keep_folder_marked(&member.releases, dir).await
+        }));
 
-        metrics::register(&registry, engine.clone(), log.clone());
+        scrape::register(&registry, engine.clone(), log.clone());
         registry.show_handshakes(failures);
         registry.show_certificates(CertWatch::start(&tls, &config.tls));
         let metrics = match config.metrics_listen {
             Some(listen) => {
                 let (engine, name) = (engine.clone(), config.name.clone());
-                let status = move || metrics::status_json(&engine, &name);
+                let status = move || scrape::status_json(&engine, &name);
                 let log = log.clone();
                 let (health, ready) = (|| Ok("ok".to_owned()), move || log.readiness());
                 let server = serve_health(listen, registry.clone(), health, ready, status).await;
@@ -317,8 +275,10 @@ fn routes(
     };
     let admin = AdminService {
         check_ins: Default::default(),
-        changes: seam_service::throttle::Throttles::new(crate::quota::BURST_US),
-        queries: seam_service::throttle::Throttles::new(crate::quota::QUERY_BURST_US),
+        changes: seamlog_service::throttle::Throttles::new(crate::api::admin::quota::BURST_US),
+        queries: seamlog_service::throttle::Throttles::new(
+            crate::api::admin::quota::QUERY_BURST_US,
+        ),
         memory,
         listed_segments: config.limits.listed_segments,
         engine: engine.clone(),
@@ -331,7 +291,7 @@ fn routes(
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let admin = AdminServer::new(admin)
-        .max_decoding_message_size(seam_grpc::MAX_REQUEST_BYTES as usize)
+        .max_decoding_message_size(seamlog_grpc::MAX_REQUEST_BYTES as usize)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let backups = BackupsService::new(engine.clone());
     log.routes()

@@ -2,16 +2,16 @@
 
 use router_kafka_listener::KafkaConfig;
 use router_service::RouterLimits;
-use seam_service::memory_limit::MIN_MEMORY_BYTES;
-use seam_service::settings::{Mistakes, Settings};
-use seam_transport::Role;
-use seam_transport::config::{ROUTER_PORT, advertised};
-use seam_transport::grpc::GrpcConfig;
-use seam_transport::meta_client::MetaMember;
-use seam_transport::quic::QuicConfig;
-use seam_transport::tls::TlsPaths;
-use seam_wire::batch::MAX_BATCH_BYTES;
-use seam_wire::routers::RouterRegistration;
+use seamlog_service::memory_limit::MIN_MEMORY_BYTES;
+use seamlog_service::settings::{Mistakes, Settings};
+use seamlog_transport::Role;
+use seamlog_transport::config::{ROUTER_PORT, advertised};
+use seamlog_transport::grpc::GrpcConfig;
+use seamlog_transport::meta_client::MetaMember;
+use seamlog_transport::quic::QuicConfig;
+use seamlog_transport::tls::TlsPaths;
+use seamlog_wire::batch::MAX_BATCH_BYTES;
+use seamlog_wire::routers::RouterRegistration;
 use serde::Deserialize;
 use std::net::{Ipv4Addr, SocketAddr};
 

@@ -1,6 +1,6 @@
 //! The `router` program. Its code is in the library, so that it is compiled only once.
 
-use seam_service::alloc::{Allocator, return_free_memory};
+use seamlog_service::alloc::{Allocator, return_free_memory};
 
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;

@@ -4,7 +4,7 @@ use crate::config::RouterConfig;
 use crate::server::Server;
 use anyhow::Context;
 use clap::Parser;
-use seam_service::settings::SettingsArgs;
+use seamlog_service::settings::SettingsArgs;
 use std::time::Duration;
 
 /// How long the router stays up to send its close packets. Without them, peers wait for a timeout.
@@ -27,14 +27,15 @@ pub fn main() -> anyhow::Result<()> {
         return Ok(args.settings.check::<RouterConfig>()?);
     }
     let config: RouterConfig = args.settings.load_or_wait()?;
-    seam_service::runtime(config.limits.threads)?.block_on(serve(config))
+    seamlog_service::runtime(config.limits.threads)?.block_on(serve(config))
 }
 
 async fn serve(config: RouterConfig) -> anyhow::Result<()> {
-    let (telemetry, stop) = seam_service::init("router", &config.name, seam_service::STOP_LIMIT)?;
+    let (telemetry, stop) =
+        seamlog_service::init("router", &config.name, seamlog_service::STOP_LIMIT)?;
     let failure = format!("{} cannot start", config.name);
     let server = Server::start(config).await.context(failure)?;
-    seam_work::spawn(seam_service::ready::announce(server.ready_check()));
+    seamlog_work::spawn(seamlog_service::ready::announce(server.ready_check()));
     let start_again = tokio::select! {
         () = stop => Ok(false),
         () = server.founded_again() => Ok(true),
@@ -44,7 +45,7 @@ async fn serve(config: RouterConfig) -> anyhow::Result<()> {
     tokio::time::sleep(CLOSE_GRACE).await;
     telemetry.shutdown().await;
     if start_again? {
-        return Err(seam_service::start_again());
+        return Err(seamlog_service::start_again());
     }
     Ok(())
 }

@@ -5,16 +5,16 @@ use crate::native::{accept_loop, dial_peers};
 use futures::stream::{BoxStream, Stream};
 use router_kafka_listener::{Connections, Listener};
 use router_service::{Router, Setup};
-use seam_service::metrics::{MetricsServer, Registry, serve_health};
-use seam_service::ready::Readiness;
-use seam_transport::Role;
-use seam_transport::bulk;
-use seam_transport::cluster::KnownCluster;
-use seam_transport::meta_client::MetaClient;
-use seam_transport::quic::{self, Acceptor, Dialer, Greeter, QuicConfig};
-use seam_transport::tls::{CertWatch, TlsMaterial};
-use seam_wire::meta::MetaUpdate;
-use seam_work::{BackgroundRuntime, Runtimes};
+use seamlog_service::metrics::{MetricsServer, Registry, serve_health};
+use seamlog_service::ready::Readiness;
+use seamlog_transport::Role;
+use seamlog_transport::bulk;
+use seamlog_transport::cluster::KnownCluster;
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_transport::quic::{self, Acceptor, Dialer, Greeter, QuicConfig};
+use seamlog_transport::tls::{CertWatch, TlsMaterial};
+use seamlog_wire::meta::MetaUpdate;
+use seamlog_work::{BackgroundRuntime, Runtimes};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -150,20 +150,20 @@ impl Server {
         let mut tasks = JoinSet::new();
         router.start(updates, &mut tasks);
         if let Some(list) = router.brokers() {
-            tasks.spawn(seam_work::task(dial_peers(
+            tasks.spawn(seamlog_work::task(dial_peers(
                 list,
                 dialer(Role::Router, quic)?,
             )));
         }
         let kafka_connections = kafka_listener.as_ref().map(Listener::connections);
         if let Some(listener) = kafka_listener {
-            tasks.spawn(seam_work::task(
+            tasks.spawn(seamlog_work::task(
                 listener.run(router.service(), router.transactions()),
             ));
         }
         let service = router.service();
         let greeter = Greeter::new(cluster, &acceptor, quic.handshake_timeout());
-        tasks.spawn(seam_work::task(accept_loop(
+        tasks.spawn(seamlog_work::task(accept_loop(
             acceptor,
             greeter,
             service,

@@ -1,6 +1,6 @@
 //! The `segd` program.
 
-use seam_service::alloc::{Allocator, return_free_memory};
+use seamlog_service::alloc::{Allocator, return_free_memory};
 
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;

@@ -1,14 +1,15 @@
 //! The command line and the `main` function of the `segd` program.
 
 use crate::bucket::{BucketMetrics, ObjectError, Remote, fetch_backup};
-use crate::config::BucketConfig;
-use crate::{Exit, SegdConfig, Server};
+use crate::control::registration::Exit;
+use crate::process::config::{BucketConfig, SegdConfig};
+use crate::server::Server;
 use anyhow::Context;
 use clap::Parser;
-use seam_service::metrics::Registry;
-use seam_service::settings::SettingsArgs;
-use seam_wire::bucket::{DatedName, Folder};
-use seam_wire::codec;
+use seamlog_service::metrics::Registry;
+use seamlog_service::settings::SettingsArgs;
+use seamlog_wire::bucket::{DatedName, Folder};
+use seamlog_wire::codec;
 use std::fs::{OpenOptions, Permissions};
 use std::io::Write;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
@@ -63,7 +64,7 @@ pub fn main() -> anyhow::Result<()> {
     }
     let mut config: SegdConfig = settings.load_or_wait()?;
     config.without_journal |= args.without_journal;
-    seam_service::runtime(config.limits.threads)?.block_on(serve(config))
+    seamlog_service::runtime(config.limits.threads)?.block_on(serve(config))
 }
 
 /// Carries out `--fetch-backup`.
@@ -122,11 +123,11 @@ async fn fetch(args: &Args, file: &Path) -> anyhow::Result<()> {
 
 async fn serve(config: SegdConfig) -> anyhow::Result<()> {
     let stop_limit = Duration::from_millis(config.limits.stop_ms);
-    let (telemetry, stop) = seam_service::init("segd", &config.name, stop_limit)?;
+    let (telemetry, stop) = seamlog_service::init("segd", &config.name, stop_limit)?;
     let name = config.name.clone();
     let started = Server::start(config).await;
     let mut server = started.with_context(|| format!("{name} cannot start"))?;
-    seam_work::spawn(seam_service::ready::announce(server.ready_check()));
+    seamlog_work::spawn(seamlog_service::ready::announce(server.ready_check()));
     let exit = tokio::select! {
         () = stop => None,
         exit = server.refused() => Some(exit),
@@ -142,7 +143,7 @@ async fn serve(config: SegdConfig) -> anyhow::Result<()> {
     telemetry.shutdown().await;
     match exit {
         Some(Exit::Refused(why)) => anyhow::bail!("metad refuses {name}: {why}"),
-        Some(Exit::Restart(_)) => Err(seam_service::start_again()),
+        Some(Exit::Restart(_)) => Err(seamlog_service::start_again()),
         None => Ok(()),
     }
 }

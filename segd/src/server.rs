@@ -1,34 +1,38 @@
 //! Starts a node's parts from its settings, and shuts them down.
 
-use crate::background::Background;
 use crate::bucket::Bucket;
-use crate::completions::Completions;
-use crate::config::SegdConfig;
-use crate::counters::NodeMetrics;
-use crate::data_dir::{self, DataDir};
-use crate::fill::{Fills, NodeDialers};
-use crate::health::NodeHealth;
-use crate::links::PeerLinks;
-use crate::listen::{StreamContext, accept_loop};
-use crate::meta::MetadLink;
-use crate::meta_backup::MetaBackup;
-use crate::node_loop::{Inbox, NodeEvent, NodeLoop};
-use crate::registration::{Exit, Registration};
-use crate::status;
+use crate::compaction::Compactor;
+use crate::control::data_dir::{self, DataDir};
+use crate::control::meta_backup::MetaBackup;
+use crate::control::metad::MetadLink;
+use crate::control::registration::{Exit, Registration};
+use crate::node::links::PeerLinks;
+use crate::node::node_loop::NodeLoop;
+use crate::node::status;
+use crate::node::traces::NodeTraces;
+use crate::process::background::Background;
+use crate::process::completions::Completions;
+use crate::process::config::SegdConfig;
+use crate::process::health::NodeHealth;
+use crate::process::inbox::{Inbox, NodeEvent};
+use crate::process::metrics::NodeMetrics;
+use crate::process::reach;
+use crate::repair::{Fills, NodeDialers};
+use crate::serve::context::StreamContext;
+use crate::serve::listen::accept_loop;
 use crate::store::Store;
-use crate::traces::NodeTraces;
 use anyhow::Context;
-use seam_service::memory_limit::MemoryLimit;
-use seam_service::metrics::{MetricsServer, Registry, serve_health};
-use seam_service::ready::Readiness;
-use seam_transport::clock::Clock;
-use seam_transport::meta_client::MetaClient;
-use seam_transport::quic::{self, Acceptor, Dialer, Greeter};
-use seam_transport::runner::Runner;
-use seam_transport::tls::{CertWatch, TlsMaterial};
-use seam_transport::{Role, bulk};
-use seam_wire::{NodeId, SegmentId};
-use seam_work::{BackgroundRuntime, Runtimes};
+use seamlog_service::memory_limit::MemoryLimit;
+use seamlog_service::metrics::{MetricsServer, Registry, serve_health};
+use seamlog_service::ready::Readiness;
+use seamlog_transport::clock::Clock;
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_transport::quic::{self, Acceptor, Dialer, Greeter};
+use seamlog_transport::runner::Runner;
+use seamlog_transport::tls::{CertWatch, TlsMaterial};
+use seamlog_transport::{Role, bulk};
+use seamlog_wire::{NodeId, SegmentId};
+use seamlog_work::{BackgroundRuntime, Runtimes};
 use segd_bucket::ObjectStore;
 use segd_core::io::Input;
 use segd_core::node::{Node, NodeSettings};
@@ -136,7 +140,7 @@ impl Server {
             config.limits.clone(),
             background.clone(),
         );
-        let space = crate::space::watch(
+        let space = crate::node::space::watch(
             Arc::clone(&store),
             Arc::clone(&health),
             inbox.clone(),
@@ -170,12 +174,21 @@ impl Server {
             &background,
             bucket.clone(),
         );
+        let compactor = Compactor::new(
+            &config.limits,
+            &fills,
+            &store,
+            &inbox,
+            &counters,
+            &background,
+        );
         let meta_backup = MetaBackup::new(client.clone(), Arc::clone(&store), &registry);
         let metad = Arc::new(MetadLink {
             backup: Arc::clone(&meta_backup),
             bucket: bucket.clone(),
-            marked: tokio::sync::watch::Sender::new(seam_wire::codec::OLDEST_LEVEL),
+            marked: tokio::sync::watch::Sender::new(seamlog_wire::codec::OLDEST_LEVEL),
             fills: Arc::clone(&fills),
+            compactor: Arc::clone(&compactor),
             client,
             config: config.clone(),
             incarnation,
@@ -231,7 +244,7 @@ impl Server {
         registry.show_handshakes(acceptor.failures());
         registry.show_udp();
         let greeter = Greeter::new(cluster, &acceptor, handshake_timeout);
-        let bulk_port = crate::bulk::listen(
+        let bulk_port = crate::serve::bulk::listen(
             endpoint.local_addr()?,
             tls,
             greeter.clone(),
@@ -243,27 +256,30 @@ impl Server {
         let (refuse, refusal) = oneshot::channel();
         let mut tasks = JoinSet::new();
         for task in [
-            seam_work::task(scrub),
-            seam_work::task(Arc::clone(&fills).run_verifications()),
-            seam_work::task(Arc::clone(&fills).run_builds()),
-            seam_work::task(fills.run()),
-            seam_work::task(bulk_port),
+            seamlog_work::task(scrub),
+            seamlog_work::task(Arc::clone(&fills).run_verifications()),
+            seamlog_work::task(compactor.run()),
+            seamlog_work::task(fills.run()),
+            seamlog_work::task(bulk_port),
         ] {
             tasks.spawn_on(task, &runtimes.background);
         }
-        tasks.spawn(seam_work::task(space));
-        tasks.spawn(seam_work::task(backups));
-        tasks.spawn(seam_work::task(trim));
+        tasks.spawn(seamlog_work::task(space));
+        tasks.spawn(seamlog_work::task(backups));
+        tasks.spawn(seamlog_work::task(trim));
         if let Some(bucket) = bucket {
-            tasks.spawn(seam_work::task(bucket.keep_cache_trimmed()));
+            tasks.spawn(seamlog_work::task(bucket.keep_cache_trimmed()));
         }
-        tasks.spawn(seam_work::task(accept_loop(acceptor, greeter, shared)));
-        tasks.spawn(seam_work::task(Arc::clone(&metad).watch()));
-        tasks.spawn(seam_work::task(Arc::clone(&metad).keep_history_stored()));
-        tasks.spawn(seam_work::task(Arc::clone(&metad).keep_folder_marked()));
-        tasks.spawn(seam_work::task(crate::reach::check(Arc::clone(&metad))));
+        tasks.spawn(seamlog_work::task(accept_loop(acceptor, greeter, shared)));
+        tasks.spawn(seamlog_work::task(Arc::clone(&metad).watch()));
+        tasks.spawn(seamlog_work::task(Arc::clone(&metad).keep_history_stored()));
+        tasks.spawn(seamlog_work::task(Arc::clone(&metad).keep_folder_marked()));
+        let link = Arc::clone(&metad);
+        tasks.spawn(seamlog_work::task(async move {
+            reach::check(&link.health.reach, &link.config).await
+        }));
         let registered = Arc::clone(&metad).stay_registered();
-        tasks.spawn(seam_work::task(async move {
+        tasks.spawn(seamlog_work::task(async move {
             drop(refuse.send(registered.await))
         }));
         Ok(Server {
@@ -297,7 +313,9 @@ impl Server {
     /// Has metad roll this node's heads to other primaries. Waits for that for at most five
     /// seconds, or a quarter of `stop_limit`. The caller must then shut the node down.
     pub async fn hand_over(&self, stop_limit: std::time::Duration) {
-        crate::handover::run(&self.metad.health, stop_limit).await;
+        let health = &self.metad.health;
+        let keeps_up = |patience| health.keeps_up(patience);
+        health.handover.run(stop_limit, keeps_up).await;
     }
 
     /// Stops the tasks, syncs all data and records a clean stop. Errors are only logged. If the
@@ -318,7 +336,7 @@ impl Server {
             }
         };
         let store = self.store;
-        if let Err(error) = seam_work::blocking(move || store.shutdown(&unknown)).await {
+        if let Err(error) = seamlog_work::blocking(move || store.shutdown(&unknown)).await {
             tracing::error!(%error, "the store did not shut down cleanly");
         }
     }

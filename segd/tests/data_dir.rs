@@ -2,9 +2,9 @@
 
 #![allow(clippy::unwrap_used)]
 
-use seam_wire::identity::MAX_EARLIER_INCARNATIONS;
+use seamlog_wire::identity::MAX_EARLIER_INCARNATIONS;
 use segd::SegdConfig;
-use segd::data_dir::{BadJournal, DamagedJournal, DataDir, try_open};
+use segd::control::data_dir::{BadJournal, DamagedJournal, DataDir, try_open};
 use segd_core::identity::Identity;
 use std::fs;
 use std::os::unix::fs::{FileExt, symlink};

@@ -2,8 +2,8 @@
 
 #![allow(clippy::unwrap_used)]
 
-use seam_transport::Role;
-use seam_transport::pki::DevCa;
+use seamlog_transport::Role;
+use seamlog_transport::pki::DevCa;
 use segd::{SegdConfig, Server};
 
 /// Regression: the node started, and then retried forever as if metad were down.
@@ -26,7 +26,7 @@ async fn a_certificate_of_another_name_and_a_newer_folder_are_refused_at_the_sta
     let config: SegdConfig = toml::from_str(&settings).unwrap();
     let file = dir.path().join("segd.toml");
     std::fs::write(&file, settings).unwrap();
-    let why = seam_service::settings::load_settings::<SegdConfig>(&file)
+    let why = seamlog_service::settings::load_settings::<SegdConfig>(&file)
         .unwrap_err()
         .to_string();
     assert!(why.contains("segd-1") && why.contains("segd-9"), "{why}");

@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used)]
 
 use rustix::process::{Pid, Signal, kill_process};
-use seam_service::settings::SettingsArgs;
-use seam_transport::Role;
-use seam_transport::pki::DevCa;
+use seamlog_service::settings::SettingsArgs;
+use seamlog_transport::Role;
+use seamlog_transport::pki::DevCa;
 use segd::SegdConfig;
 use std::fs;
 use std::path::{Path, PathBuf};

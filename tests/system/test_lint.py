@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.short, pytest.mark.reads(".")]
 # Cargo runs one build at a time, so a second worker would only wait.
 compiles = pytest.mark.xdist_group("cargo")
 
-SDK_CRATES = ["seam-wire", "seam-group", "seam-grpc", "seam-work", "seam-transport", "client-core",
+SDK_CRATES = ["seamlog-wire", "seamlog-group", "seamlog-grpc", "seamlog-work", "seamlog-transport", "seamlog-sdk-core",
               "seamlog"]
 # The features of the last three change the services, so each needs a run of its own.
 CLIPPY = {

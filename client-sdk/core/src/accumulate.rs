@@ -6,8 +6,8 @@
 
 use crate::Record;
 use bytes::Bytes;
-use seam_wire::Tick;
-use seam_wire::batch::{BatchBuilder, BatchError, BatchLimits, Compression, MAX_RECORD_BYTES};
+use seamlog_wire::Tick;
+use seamlog_wire::batch::{BatchBuilder, BatchError, BatchLimits, Compression, MAX_RECORD_BYTES};
 use std::collections::VecDeque;
 
 /// A batch takes records for `deadline_us / SPREAD_DIVISOR`, or for the linger time if longer.
@@ -338,7 +338,7 @@ mod tests {
 
     /// Bytes that do not compress.
     fn noise(len: usize) -> Vec<u8> {
-        let mut random = seam_wire::mix::SplitMix64(1);
+        let mut random = seamlog_wire::mix::SplitMix64(1);
         (0..len).map(|_| random.next_u64() as u8).collect()
     }
 
@@ -346,7 +346,7 @@ mod tests {
     /// it.
     #[test]
     fn incompressible_batches_stay_within_the_limit() {
-        let max_batch_bytes = seam_wire::batch::MAX_BATCH_BYTES;
+        let max_batch_bytes = seamlog_wire::batch::MAX_BATCH_BYTES;
         let mut acc = Accumulator::new(BatchSettings {
             max_batch_bytes,
             compression: Compression::Lz4,

@@ -1,6 +1,6 @@
 //! The error that an application gets for a record that was not acknowledged.
 
-use seam_wire::{Certainty, ErrorCode, WireError};
+use seamlog_wire::{Certainty, ErrorCode, WireError};
 use std::fmt;
 use std::sync::Arc;
 use thiserror::Error;

@@ -4,9 +4,9 @@
 //! only to a router with fewer busy connections. Byte rates alone would mislead: saturated routers
 //! show equal rates whatever waits for them, and a slow router looks idle.
 
-use seam_wire::mix::SplitMix64;
-use seam_wire::routers::RouterLoad;
-use seam_wire::{Tick, backoff};
+use seamlog_wire::mix::SplitMix64;
+use seamlog_wire::routers::RouterLoad;
+use seamlog_wire::{Tick, backoff};
 use std::collections::BTreeMap;
 
 /// The shortest and the longest time between two looks at the loads.

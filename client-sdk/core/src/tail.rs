@@ -8,10 +8,10 @@
 //!   start.
 //! - If no node has the next record, the tail reports that once and keeps trying.
 
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::msg::TailFrom;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{Machine, Offset, Tick, backoff};
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::msg::TailFrom;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{Machine, Offset, Tick, backoff};
 
 /// The timeouts and retry limits of a tail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

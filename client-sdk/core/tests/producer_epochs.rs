@@ -3,12 +3,12 @@
 #![allow(clippy::unwrap_used)]
 
 use bytes::Bytes;
-use client_core::SendError;
-use client_core::accumulate::ClosedBatch;
-use client_core::producer::{Effect, Input, ProduceStreamId, ProducerSettings, RangeProducer};
-use seam_wire::batch::{BatchBuilder, BatchHeader, Compression};
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::{Machine, Offset, ProducerId, Tick};
+use seamlog_sdk_core::SendError;
+use seamlog_sdk_core::accumulate::ClosedBatch;
+use seamlog_sdk_core::producer::{Effect, Input, ProduceStreamId, ProducerSettings, RangeProducer};
+use seamlog_wire::batch::{BatchBuilder, BatchHeader, Compression};
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::{Machine, Offset, ProducerId, Tick};
 
 const NOW: Tick = Tick(1_000);
 const DEADLINE: Tick = Tick(30_000_000);

@@ -1,19 +1,19 @@
 //! Runs the producer against a model of routers and segd. Streams break with batches still in them,
 //! copies arrive late, answers are lost or reordered, and appends are refused. The rules in
-//! `client_core::producer` must hold as the application and the log see them.
+//! `seamlog_sdk_core::producer` must hold as the application and the log see them.
 //!
 //! Records are numbered from 0, and each has its number as its value.
 
 #![allow(clippy::unwrap_used)]
 
 use bytes::Bytes;
-use client_core::SendError;
-use client_core::accumulate::ClosedBatch;
-use client_core::producer::{Effect, Input, ProduceStreamId, ProducerSettings, RangeProducer};
 use proptest::prelude::*;
-use seam_wire::batch::{BatchBuilder, BatchHeader, Compression, records, sequence_after};
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::{Machine, Offset, ProducerId, Tick};
+use seamlog_sdk_core::SendError;
+use seamlog_sdk_core::accumulate::ClosedBatch;
+use seamlog_sdk_core::producer::{Effect, Input, ProduceStreamId, ProducerSettings, RangeProducer};
+use seamlog_wire::batch::{BatchBuilder, BatchHeader, Compression, records, sequence_after};
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::{Machine, Offset, ProducerId, Tick};
 use segd_core::table::{ProducerTable, SequenceCheck, claim};
 use std::collections::{BTreeMap, VecDeque};
 

@@ -3,10 +3,10 @@
 
 #![allow(clippy::unwrap_used)]
 
-use client_core::spread::{Spread, Standing};
-use seam_wire::Tick;
-use seam_wire::mix::SplitMix64;
-use seam_wire::routers::RouterLoad;
+use seamlog_sdk_core::spread::{Spread, Standing};
+use seamlog_wire::Tick;
+use seamlog_wire::mix::SplitMix64;
+use seamlog_wire::routers::RouterLoad;
 use std::collections::VecDeque;
 
 const STEP_US: u64 = 250_000;

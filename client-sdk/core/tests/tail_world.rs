@@ -3,11 +3,11 @@
 
 #![allow(clippy::unwrap_used)]
 
-use client_core::tail::{Tail, TailEffect, TailFailure, TailInput, TailSettings};
 use proptest::prelude::*;
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::msg::TailFrom;
-use seam_wire::{Machine, Offset, Tick};
+use seamlog_sdk_core::tail::{Tail, TailEffect, TailFailure, TailInput, TailSettings};
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::msg::TailFrom;
+use seamlog_wire::{Machine, Offset, Tick};
 
 /// One random event. While no stream is open, every step acts as `Wait`.
 #[derive(Clone, Debug)]

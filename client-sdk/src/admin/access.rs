@@ -2,8 +2,8 @@
 
 use super::Admin;
 use crate::error::Error;
-use seam_wire::admin::request;
-use seam_wire::policy::{AccessInfo, PolicyChange, PolicyChanged, Rule, RuleFilter};
+use seamlog_wire::admin::request;
+use seamlog_wire::policy::{AccessInfo, PolicyChange, PolicyChanged, Rule, RuleFilter};
 
 impl Admin {
     /// Makes all `changes` or none, and waits up to a second until the routers have them. It is

@@ -2,7 +2,7 @@
 
 use super::Admin;
 use crate::error::Error;
-use seam_wire::admin::request;
+use seamlog_wire::admin::request;
 
 impl Admin {
     /// Lets a cluster that was restored or founded again write to its bucket and delete from it.

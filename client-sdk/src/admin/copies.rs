@@ -2,9 +2,9 @@
 
 use super::Admin;
 use crate::error::Error;
-use seam_wire::NodeId;
-use seam_wire::admin::request;
-use seam_wire::health::{CheckFor, ClusterHealth, NodeCheck};
+use seamlog_wire::NodeId;
+use seamlog_wire::admin::request;
+use seamlog_wire::health::{CheckFor, ClusterHealth, NodeCheck};
 
 impl Admin {
     /// Returns how many segments lack copies and why, the affected ranges, all nodes, and how much

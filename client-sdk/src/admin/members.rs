@@ -2,8 +2,8 @@
 
 use super::Admin;
 use crate::error::Error;
-use seam_wire::admin::request;
-use seam_wire::members::{MemberAddr, MemberInfo};
+use seamlog_wire::admin::request;
+use seamlog_wire::members::{MemberAddr, MemberInfo};
 
 impl Admin {
     /// Returns metad's members as its leader sees them, sorted by name. The list is empty if the

@@ -10,27 +10,27 @@ mod quotas;
 mod ranges;
 mod routers;
 
-pub use seam_grpc::StatusResponse as Status;
-pub use seam_wire::admin::{
+pub use seamlog_grpc::StatusResponse as Status;
+pub use seamlog_wire::admin::{
     AcceptedLoss, NodeInfo, NodeOrphans, NodeStatus, RangeInfo, RecoveryInfo, SegmentInfo,
     SegmentStatus, TopicInfo,
 };
-pub use seam_wire::roll::{
+pub use seamlog_wire::roll::{
     Announcement as RollAnnouncement, RecoveryStats as RollRecovery, RollRecord,
 };
-pub use seam_wire::topic::AlterTopic;
+pub use seamlog_wire::topic::AlterTopic;
 
 use crate::client::Client;
 use crate::error::Error;
-use seam_transport::meta_client::{MetaClient, MetaError};
-use seam_wire::admin::TracedRoll;
-use seam_wire::admin::request::{self, Request};
-use seam_wire::codec::OLDEST_LEVEL;
-use seam_wire::loss::{LossConsent, SealedLoss};
-use seam_wire::topic::{
+use seamlog_transport::meta_client::{MetaClient, MetaError};
+use seamlog_wire::admin::TracedRoll;
+use seamlog_wire::admin::request::{self, Request};
+use seamlog_wire::codec::OLDEST_LEVEL;
+use seamlog_wire::loss::{LossConsent, SealedLoss};
+use seamlog_wire::topic::{
     AlterDefaults, NewTopic, TopicConfig, TopicOptions, is_internal, validate_user_name,
 };
-use seam_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
+use seamlog_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
 
 /// A handle for administering a cluster. It is cheap to clone. Each call ends within the client's
 /// `request_timeout_ms`. Calls that name a missing topic fail with `UnknownTopic`.
@@ -204,7 +204,7 @@ impl Admin {
     /// Deletes a topic with all its records. Fails if the name begins with `seam.`, except that an
     /// admin may delete `seam.txn`. The cluster then forgets all transactions.
     pub async fn delete_topic(&self, name: &str) -> Result<(), Error> {
-        if name != seam_wire::txn::LOG_TOPIC {
+        if name != seamlog_wire::txn::LOG_TOPIC {
             validate_user_name(name)?;
         }
         self.delete_internal_topic(name).await
@@ -406,7 +406,7 @@ impl Admin {
         let Some(meta) = self.meta() else {
             return forwarded::status(&self.client).await;
         };
-        let answer = meta.status(seam_grpc::StatusRequest {}).await;
+        let answer = meta.status(seamlog_grpc::StatusRequest {}).await;
         answer.map_err(|error| read_error("status", error))
     }
 }

@@ -2,8 +2,8 @@
 
 use super::Admin;
 use crate::error::Error;
-use seam_wire::admin::request;
-use seam_wire::policy::{PolicyChange, PolicyChanged, Quota};
+use seamlog_wire::admin::request;
+use seamlog_wire::policy::{PolicyChange, PolicyChanged, Quota};
 
 impl Admin {
     /// Returns each principal that has a quota, with that quota. The quota of `User:*` is the

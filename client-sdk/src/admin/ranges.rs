@@ -3,9 +3,9 @@
 use super::{Admin, TopicInfo};
 use crate::error::{Error, require_range};
 use crate::query::{RangeQuery, find_topic};
-use seam_wire::admin::request;
-use seam_wire::topic::validate_user_name;
-use seam_wire::{ErrorCode, Offset, WireError};
+use seamlog_wire::admin::request;
+use seamlog_wire::topic::validate_user_name;
+use seamlog_wire::{ErrorCode, Offset, WireError};
 
 impl Admin {
     /// Adds ranges until the topic has `total`, at most 1,024, and returns the topic. Fails if it

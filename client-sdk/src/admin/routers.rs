@@ -2,8 +2,8 @@
 
 use super::Admin;
 use crate::error::Error;
-use seam_wire::admin::request;
-use seam_wire::routers::RouterView;
+use seamlog_wire::admin::request;
+use seamlog_wire::routers::RouterView;
 
 impl Admin {
     /// Returns the routers that have registered a Kafka listener, running or not, ordered by

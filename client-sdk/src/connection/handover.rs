@@ -6,8 +6,8 @@
 use super::{DialNumber, RouterConnector, RouterStream};
 use crate::query::ATTEMPT_TIMEOUT;
 use futures::future::{BoxFuture, FutureExt};
-use seam_wire::frame::Frame;
-use seam_wire::msg::{FromRouter, ToRouter};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::msg::{FromRouter, ToRouter};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};

@@ -13,18 +13,18 @@ pub(crate) use handover::Handover;
 use crate::config::{ClientConfig, Peer};
 use crate::error::Error;
 use crate::metrics::Counters;
-use client_core::spread::Spread;
 use parking_lot::Mutex;
 use quinn::ConnectionError;
-use seam_transport::TlsMaterial;
-use seam_transport::clock::Clock;
-use seam_transport::cluster::KnownCluster;
-use seam_transport::quic::{self, ConnectError, Connection, code};
-use seam_transport::stream::{self, FrameReader, FrameWriter, StreamError};
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::frame::Frame;
-use seam_wire::message::Form;
-use seam_wire::msg::{FromRouter, ToRouter};
+use seamlog_sdk_core::spread::Spread;
+use seamlog_transport::TlsMaterial;
+use seamlog_transport::clock::Clock;
+use seamlog_transport::cluster::KnownCluster;
+use seamlog_transport::quic::{self, ConnectError, Connection, code};
+use seamlog_transport::stream::{self, FrameReader, FrameWriter, StreamError};
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::message::Form;
+use seamlog_wire::msg::{FromRouter, ToRouter};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -356,8 +356,8 @@ impl RouterConnector {
             _ => SILENCE_PATIENCE,
         };
         let ping = Duration::from_millis(self.config.quic.keep_alive_ms);
-        seam_work::spawn(close_when_silent(Arc::downgrade(router), patience, ping));
-        seam_work::spawn(moves::run(self.this.clone(), router.dial));
+        seamlog_work::spawn(close_when_silent(Arc::downgrade(router), patience, ping));
+        seamlog_work::spawn(moves::run(self.this.clone(), router.dial));
         before
     }
 }

@@ -1,5 +1,5 @@
 //! Looks for a router that is nearer or has less load, and moves the connector there: the shell
-//! around [`Spread`](client_core::spread::Spread) (ADR 94).
+//! around [`Spread`](seamlog_sdk_core::spread::Spread) (ADR 94).
 //!
 //! The new connection has answered before it replaces the old one, so a failed attempt costs the
 //! streams nothing.
@@ -7,11 +7,11 @@
 use super::{DialNumber, RouterConnection, RouterConnector};
 use crate::config::{ClientConfig, Peer};
 use crate::query::ATTEMPT_TIMEOUT;
-use client_core::spread::Standing;
-use seam_transport::Role;
-use seam_wire::frame::Frame;
-use seam_wire::msg::{FromRouter, ToRouter};
-use seam_wire::routers::RouterLoad;
+use seamlog_sdk_core::spread::Standing;
+use seamlog_transport::Role;
+use seamlog_wire::frame::Frame;
+use seamlog_wire::msg::{FromRouter, ToRouter};
+use seamlog_wire::routers::RouterLoad;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};

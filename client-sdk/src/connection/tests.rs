@@ -1,10 +1,10 @@
 //! Failover past routers that do not answer, or that belong to another cluster.
 
 use super::*;
-use seam_transport::Role;
-use seam_transport::pki::DevCa;
-use seam_transport::quic::{Acceptor, Greeter, QuicConfig};
-use seam_wire::identity::ClusterId;
+use seamlog_transport::Role;
+use seamlog_transport::pki::DevCa;
+use seamlog_transport::quic::{Acceptor, Greeter, QuicConfig};
+use seamlog_wire::identity::ClusterId;
 use std::net::UdpSocket;
 
 /// Starts a router of the cluster `id` that only greets, and returns its address.

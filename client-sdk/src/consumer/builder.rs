@@ -4,8 +4,8 @@ use super::{BatchConsumer, Consumer, TopicReader};
 use crate::client::Client;
 use crate::error::Error;
 use crate::group::GroupConsumerBuilder;
-use seam_wire::Offset;
-use seam_wire::txn::Isolation;
+use seamlog_wire::Offset;
+use seamlog_wire::txn::Isolation;
 
 /// Where a consumer starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

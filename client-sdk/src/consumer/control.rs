@@ -6,7 +6,7 @@
 use super::range::ReadEvent;
 use super::{BatchConsumer, Consumer, ReadFrom, TopicReader, resolve};
 use crate::error::Error;
-use seam_wire::msg::TailFrom;
+use seamlog_wire::msg::TailFrom;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -4,8 +4,8 @@
 //! routers cannot send. A consumer that does not follow must not count that silence as a failure.
 
 use crate::clock::micros;
-use seam_transport::clock::Clock;
-use seam_wire::Tick;
+use seamlog_transport::clock::Clock;
+use seamlog_wire::Tick;
 use std::time::{Duration, Instant};
 
 /// A timeout is waited out in this many slices. A slice in which nobody polled does not count.

@@ -4,7 +4,7 @@ use super::GroupConsumer;
 use super::member_loop::MemberRequest;
 use crate::consumer::{ReadFrom, resolve};
 use crate::error::{Error, require_in, require_range};
-use seam_wire::{ErrorCode, Offset, WireError};
+use seamlog_wire::{ErrorCode, Offset, WireError};
 use std::collections::BTreeMap;
 
 /// A member's status and ranges at one moment.

@@ -1,6 +1,6 @@
 //! What [`Groups::describe`](super::Groups::describe) says about a group.
 
-use seam_wire::Offset;
+use seamlog_wire::Offset;
 use serde::{Deserialize, Serialize};
 
 /// A member of a group.

@@ -21,11 +21,11 @@ pub use event::{GroupEvent, GroupRecord};
 pub use info::{GroupInfo, GroupMember, GroupRange, GroupTopic};
 
 use crate::{CommitError, ConsumeError, ConsumedRecord, GroupError};
-use client_core::group::progress::Finish;
 use feed::Feed;
 use futures::Stream;
 use member_loop::{CommitReply, MemberRequest};
 use ownership::MemberShared;
+use seamlog_sdk_core::group::progress::Finish;
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;

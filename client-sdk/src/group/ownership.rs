@@ -6,12 +6,12 @@
 
 use super::{Assignment, OtherRange};
 use crate::ConsumeError;
-use client_core::group::member::{Claims, Positions};
-use client_core::group::progress::{Finish, Position};
 use futures::task::AtomicWaker;
 use parking_lot::{Condvar, Mutex};
-use seam_transport::clock::Clock;
-use seam_wire::{Offset, Tick, TopicId};
+use seamlog_sdk_core::group::member::{Claims, Positions};
+use seamlog_sdk_core::group::progress::{Finish, Position};
+use seamlog_transport::clock::Clock;
+use seamlog_wire::{Offset, Tick, TopicId};
 use std::collections::BTreeMap;
 use tokio::sync::Notify;
 

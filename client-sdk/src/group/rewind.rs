@@ -7,9 +7,9 @@ use super::Groups;
 use super::admin::unknown;
 use super::log::{self, GroupLog};
 use crate::error::GroupAdminError;
-use seam_group::admin::Reset;
-use seam_group::topic_of;
-use seam_wire::Offset;
+use seamlog_group::admin::Reset;
+use seamlog_group::topic_of;
+use seamlog_wire::Offset;
 use std::collections::BTreeMap;
 
 impl Groups {

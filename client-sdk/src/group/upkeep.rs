@@ -5,11 +5,11 @@ use super::log::{self, GroupLog, LOGS_AT_ONCE};
 use crate::query::ATTEMPT_TIMEOUT;
 use crate::{Client, Error, GroupAdminError, Groups, TopicInfo};
 use futures::future::join_all;
-use seam_group::entry::{GroupEntry, Subscription};
-use seam_group::log::{as_safe_as, group_of, is_hashed, topic_of};
-use seam_wire::admin::request::{EnsureGroup, ListTopics};
-use seam_wire::admin::{GroupNeeds, LogModel};
-use seam_wire::{ErrorCode, TopicId};
+use seamlog_group::entry::{GroupEntry, Subscription};
+use seamlog_group::log::{as_safe_as, group_of, is_hashed, topic_of};
+use seamlog_wire::admin::request::{EnsureGroup, ListTopics};
+use seamlog_wire::admin::{GroupNeeds, LogModel};
+use seamlog_wire::{ErrorCode, TopicId};
 use std::collections::BTreeSet;
 use tokio::time::timeout;
 

@@ -3,10 +3,10 @@
 use super::{Completion, Producer};
 use crate::client::Client;
 use crate::error::{Error, require, require_in};
-use seam_wire::batch::{Compression, MAX_BATCH_BYTES};
-use seam_wire::table::REMEMBERED_BATCHES;
-use seam_wire::topic::validate_user_name;
-use seam_wire::txn::Instance;
+use seamlog_wire::batch::{Compression, MAX_BATCH_BYTES};
+use seamlog_wire::table::REMEMBERED_BATCHES;
+use seamlog_wire::topic::validate_user_name;
+use seamlog_wire::txn::Instance;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;

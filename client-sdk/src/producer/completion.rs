@@ -1,8 +1,8 @@
 //! The two ways in which a producer reports a record's outcome: a future or a callback.
 
 use crate::record::Ack;
-use client_core::SendError;
-use seam_wire::ErrorCode;
+use seamlog_sdk_core::SendError;
+use seamlog_wire::ErrorCode;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Instant;

@@ -1,9 +1,9 @@
 //! Asks metad why a range accepts no writes, and adds the reason to deadline errors.
 
 use crate::client::Client;
-use client_core::SendError;
 use parking_lot::Mutex;
-use seam_wire::error::ErrorCode;
+use seamlog_sdk_core::SendError;
+use seamlog_wire::error::ErrorCode;
 use std::sync::Arc;
 
 #[derive(Default)]
@@ -17,7 +17,7 @@ impl Diagnosis {
     /// `reason`; a failed query clears it.
     pub fn refresh(&self, client: &Client, topic: &str, range: u32) {
         let (admin, topic, reason) = (client.admin(), topic.to_owned(), Arc::clone(&self.reason));
-        seam_work::spawn(async move {
+        seamlog_work::spawn(async move {
             let topic = admin.describe_heads(&topic).await.into_iter();
             let found = topic.flat_map(|it| it.ranges).find(|it| it.index == range);
             *reason.lock() = found.and_then(|range| range.stuck.or(range.unserved));

@@ -1,7 +1,7 @@
 //! Counts a producer's failed records, so that `flush` and `close` can report them.
 
-use client_core::SendError;
 use parking_lot::Mutex;
+use seamlog_sdk_core::SendError;
 use thiserror::Error;
 
 /// The failed records that [`flush`](crate::Producer::flush) or

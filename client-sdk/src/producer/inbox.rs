@@ -2,8 +2,8 @@
 
 use super::completion::OutcomeReceiver;
 use super::diagnosis::Diagnosis;
-use client_core::accumulate::{Accumulator, BatchSettings};
 use parking_lot::Mutex;
+use seamlog_sdk_core::accumulate::{Accumulator, BatchSettings};
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};
 

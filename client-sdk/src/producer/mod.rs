@@ -18,9 +18,6 @@ use crate::connection::RouterConnector;
 use crate::error::{Error, require_range};
 use crate::metrics::Counters;
 use crate::{Record, SendError, query};
-use client_core::accumulate::{BatchSettings, Pushed, cost_of};
-use client_core::partition::range_of;
-use client_core::producer::{ProducerSettings, RangeProducer};
 pub use completion::OutcomeReceiver;
 use failures::Failures;
 use futures::StreamExt;
@@ -28,9 +25,12 @@ use inbox::RangeInbox;
 use inboxes::Inboxes;
 use parking_lot::Mutex;
 use producer_loop::ProducerLoop;
-use seam_wire::batch::{BatchError, MAX_RECORD_BYTES, MAX_VALUE_BYTES};
-use seam_wire::topic::{MAX_RANGES, is_internal};
-use seam_wire::{ErrorCode, ProducerId, TopicId, WireError};
+use seamlog_sdk_core::accumulate::{BatchSettings, Pushed, cost_of};
+use seamlog_sdk_core::partition::range_of;
+use seamlog_sdk_core::producer::{ProducerSettings, RangeProducer};
+use seamlog_wire::batch::{BatchError, MAX_RECORD_BYTES, MAX_VALUE_BYTES};
+use seamlog_wire::topic::{MAX_RANGES, is_internal};
+use seamlog_wire::{ErrorCode, ProducerId, TopicId, WireError};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -113,7 +113,7 @@ impl ProducerShared {
                 None => RangeProducer::new(id, sending),
             };
             machine.router_names = routers.router_names();
-            seam_work::spawn(ProducerLoop::new(Arc::clone(self), range as u32, machine).run());
+            seamlog_work::spawn(ProducerLoop::new(Arc::clone(self), range as u32, machine).run());
         }
     }
 
@@ -205,7 +205,8 @@ impl Producer {
             settings,
         });
         shared.start_ranges(found.ranges, &routers);
-        let growth = may_grow.then(|| seam_work::spawn(Arc::clone(&shared).follow_growth(routers)));
+        let growth =
+            may_grow.then(|| seamlog_work::spawn(Arc::clone(&shared).follow_growth(routers)));
         Ok(Producer {
             reported: Failures::default(),
             _close_on_drop: Arc::new(CloseOnDrop {
@@ -414,7 +415,7 @@ fn refusal(error: BatchError) -> SendError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_wire::batch::{BatchBuilder, BatchLimits, Compression};
+    use seamlog_wire::batch::{BatchBuilder, BatchLimits, Compression};
 
     #[test]
     fn the_error_for_an_oversized_record_names_the_remedy() {

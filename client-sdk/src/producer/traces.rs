@@ -1,8 +1,8 @@
 //! Records a producer's spans: one for each sampled append, and one for the first ack from the new
 //! segment of a traced roll.
 
-use seam_transport::telemetry::OpenSpan;
-use seam_wire::TraceContext;
+use seamlog_transport::telemetry::OpenSpan;
+use seamlog_wire::TraceContext;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

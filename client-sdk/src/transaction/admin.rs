@@ -2,7 +2,7 @@
 
 use super::{ask, change, unexpected};
 use crate::{Client, Error};
-use seam_wire::txn::{TransactionInfo, TxnAnswer, TxnRequest};
+use seamlog_wire::txn::{TransactionInfo, TxnAnswer, TxnRequest};
 
 /// Inspects the transactions of a cluster. It shows only the transactional ids, topics and groups
 /// that the client may describe. Cheap to clone.

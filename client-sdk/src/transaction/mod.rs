@@ -11,10 +11,10 @@ pub use producer::{TransactionalBuilder, TransactionalProducer};
 use crate::admin::forwarded;
 use crate::{Client, Error};
 use bytes::Bytes;
-use seam_wire::frame::Frame;
-use seam_wire::msg::ToRouter;
-use seam_wire::txn::{TxnAnswer, TxnRequest};
-use seam_wire::{WireError, codec};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::msg::ToRouter;
+use seamlog_wire::txn::{TxnAnswer, TxnRequest};
+use seamlog_wire::{WireError, codec};
 
 /// Asks routers until one has the answer.
 async fn send(client: &Client, request: TxnRequest) -> Result<Bytes, WireError> {

@@ -5,8 +5,8 @@ use crate::error::require_range;
 use crate::{Error, Producer, Record, SendError, SendHandle};
 use futures::TryFutureExt;
 use futures::future::{try_join, try_join_all};
-use seam_wire::txn::TxnRequest;
-use seam_wire::{Offset, WireError};
+use seamlog_wire::txn::TxnRequest;
+use seamlog_wire::{Offset, WireError};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A transaction of a [`TransactionalProducer`]. Dropping it aborts it. After a call that has

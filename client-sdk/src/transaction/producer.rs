@@ -6,8 +6,8 @@
 use super::{Transaction, ask, unexpected};
 use crate::error::require_in;
 use crate::{Client, Compression, Error, Producer};
-use seam_wire::Offset;
-use seam_wire::txn::{Instance, TransactionName, TxnAnswer, TxnRequest};
+use seamlog_wire::Offset;
+use seamlog_wire::txn::{Instance, TransactionName, TxnAnswer, TxnRequest};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -209,7 +209,7 @@ impl TransactionalProducer {
     pub(super) fn abort_soon(&self) {
         let (settings, instance) = (self.settings.clone(), self.instance);
         let _entered = self.runtime.enter();
-        seam_work::spawn(async move {
+        seamlog_work::spawn(async move {
             if let Err(error) = settings.init(Some(instance)).await {
                 tracing::debug!(%error, "cannot abort a dropped transaction; it will time out");
             }

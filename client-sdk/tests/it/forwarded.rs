@@ -1,15 +1,15 @@
 //! Admin calls through a router that follows a script: what the client repeats and reports.
 
-use seam_grpc::AdminMessage;
-use seam_transport::pki::DevCa;
-use seam_transport::quic::{self, Acceptor, Greeter, QuicConfig};
-use seam_transport::stream::{FrameReader, FrameWriter};
-use seam_transport::{Role, TlsMaterial};
-use seam_wire::admin::TopicInfo;
-use seam_wire::frame::Frame;
-use seam_wire::msg::{FromRouter, ToRouter};
-use seam_wire::{Certainty, ErrorCode, WireError};
 use seamlog::{Client, ClientConfig, Error, Peer, TopicConfig};
+use seamlog_grpc::AdminMessage;
+use seamlog_transport::pki::DevCa;
+use seamlog_transport::quic::{self, Acceptor, Greeter, QuicConfig};
+use seamlog_transport::stream::{FrameReader, FrameWriter};
+use seamlog_transport::{Role, TlsMaterial};
+use seamlog_wire::admin::TopicInfo;
+use seamlog_wire::frame::Frame;
+use seamlog_wire::msg::{FromRouter, ToRouter};
+use seamlog_wire::{Certainty, ErrorCode, WireError};
 use std::time::Duration;
 
 /// The router's answer to one call. With `None` it ends the stream without one.

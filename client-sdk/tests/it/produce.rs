@@ -3,8 +3,8 @@
 use crate::double::{Cluster, Failure, FaultPoint, TOPIC};
 use crate::helpers::*;
 use bytes::Bytes;
-use client_core::partition::range_of;
 use seamlog::{Completion, Compression, ErrorCode, Offset, Record};
+use seamlog_sdk_core::partition::range_of;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;

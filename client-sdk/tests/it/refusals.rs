@@ -2,10 +2,10 @@
 
 use crate::double::{Cluster, TOPIC, TailFate};
 use crate::helpers::*;
-use seam_transport::pki::DevCa;
-use seam_transport::quic::{self, Acceptor, QuicConfig};
-use seam_transport::{Role, TlsMaterial};
 use seamlog::{Client, ConsumeError, Error, ErrorCode, Offset, ReadFrom};
+use seamlog_transport::pki::DevCa;
+use seamlog_transport::quic::{self, Acceptor, QuicConfig};
+use seamlog_transport::{Role, TlsMaterial};
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,7 +3,7 @@
 mod common;
 
 use common::*;
-use seam_history::{
+use loadgen_history::{
     AppendOutcome, ChainSegment, Check, History, KEPT_PER_CHECK, Requirements, Violation, check,
 };
 

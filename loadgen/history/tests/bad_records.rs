@@ -3,8 +3,8 @@
 mod common;
 
 use common::*;
-use seam_history::Check::{Committed, Content, Known, Monotone, Present, RealTime, Session};
-use seam_history::{
+use loadgen_history::Check::{Committed, Content, Known, Monotone, Present, RealTime, Session};
+use loadgen_history::{
     AppendOutcome, Delivery, FOREIGN, History, Reading, RecordId, Requirements, check,
 };
 

@@ -3,7 +3,7 @@
 mod common;
 
 use common::*;
-use seam_history::{AppendOutcome, Check, History, Requirements, check};
+use loadgen_history::{AppendOutcome, Check, History, Requirements, check};
 
 #[test]
 fn a_correct_log_passes_at_every_length() {

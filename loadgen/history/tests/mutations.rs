@@ -3,9 +3,9 @@
 mod common;
 
 use common::{STEP_US, all_appends, good, judge, swap_records};
+use loadgen_history::{Append, AppendOutcome, Check, Delivery, History, Reading};
 use proptest::prelude::*;
 use proptest::sample::Index;
-use seam_history::{Append, AppendOutcome, Check, Delivery, History, Reading};
 
 /// One change to a history. The `Index` chooses the record, segment or query to change.
 #[derive(Clone, Debug)]

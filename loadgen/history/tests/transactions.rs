@@ -1,6 +1,6 @@
 //! Each check of transactions accepts a sound history, and finds its own kind of fault.
 
-use seam_history::transactions::{Attempt, Breach, Fate, Part, TransactionHistory};
+use loadgen_history::transactions::{Attempt, Breach, Fate, Part, TransactionHistory};
 
 /// The attempts 0 and 2 have committed, but the writer knows that only of 0.
 fn sound() -> TransactionHistory {

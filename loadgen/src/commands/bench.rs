@@ -9,7 +9,7 @@ use crate::report::claim::{self, JudgedClaim};
 use crate::report::contract::{Bench, Environment, RunReport};
 use crate::{bare, environment::ProcessorTicks};
 use crate::{clock::RunClock, progress, report::text::duration, rolls::RollLog, target::Target};
-use seam_wire::units::parse_bytes;
+use seamlog_wire::units::parse_bytes;
 use tokio::task::spawn_blocking;
 
 /// The open loop's default rate, as a share of the closed loop's throughput. It leaves processor

@@ -12,8 +12,8 @@ use crate::report::ratio::{Bound, PairedRatio};
 use crate::{archive::Archive, clock::RunClock, cluster::ClusterTarget};
 use crate::{measure::sample::Side, progress, target::Target};
 use anyhow::Result;
-use lab::Lab;
-use seam_wire::units::parse_bytes;
+use seam_lab::Lab;
+use seamlog_wire::units::parse_bytes;
 use std::time::Duration;
 
 const SETTLE_US: u64 = 1_000_000;

@@ -10,7 +10,7 @@ use crate::target::{Target, TargetConsumer, TargetError, TargetProducer};
 use crate::{clock::RunClock, errors::ErrorLog, progress, rolls::RollLog};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
-use seam_wire::units::{bytes_rough, parse_bytes};
+use seamlog_wire::units::{bytes_rough, parse_bytes};
 use std::time::{Duration, Instant};
 use std::{io::Read, ops::Range, path::Path, path::PathBuf};
 use tokio::sync::mpsc;

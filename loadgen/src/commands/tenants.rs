@@ -10,12 +10,12 @@ use crate::report::contract::{Environment, RunReport};
 use crate::report::ratio::{Bound, PairedRatio};
 use crate::{clock::RunClock, cluster::ClusterTarget, old_readers::MIB, progress, target::Target};
 use anyhow::Result;
-use lab::{Lab, LabRole};
-use seam_transport::{Role, pki::DevCa};
-use seam_wire::policy::{
+use seam_lab::{Lab, LabRole};
+use seamlog::{Admin, TopicConfig};
+use seamlog_transport::{Role, pki::DevCa};
+use seamlog_wire::policy::{
     MAX_CHANGES, MAX_RULES, Operation, PolicyChange, Quota, ResourceType, Rule, RuleFilter,
 };
-use seamlog::{Admin, TopicConfig};
 use std::time::Duration;
 
 const SETTLE_US: u64 = 1_000_000;
@@ -65,7 +65,7 @@ pub async fn run(
     lab: Lab,
     machine: Environment,
 ) -> Result<RunReport> {
-    seam_service::descriptors::raise_limit();
+    seamlog_service::descriptors::raise_limit();
     let (clock, admin) = (RunClock::start(), target.client.admin());
     let config = TopicConfig {
         retention_bytes: 4 * SEGMENT_BYTES,

@@ -7,10 +7,10 @@ use crate::report::contract::{Environment, RunReport};
 use crate::verify::faults::{FaultKind, open_lab, parse_kinds};
 use crate::verify::{self, FaultTarget, VerifySettings, bucket, transactions};
 use futures::FutureExt;
-use lab::Lab;
-use seam_history::Requirements;
-use seam_wire::topic::BucketMode;
-use seam_wire::units::parse_bytes;
+use loadgen_history::Requirements;
+use seam_lab::Lab;
+use seamlog_wire::topic::BucketMode;
+use seamlog_wire::units::parse_bytes;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 

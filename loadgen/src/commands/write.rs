@@ -4,8 +4,8 @@
 use crate::record::RecordMaker;
 use anyhow::{Context, Result};
 use futures::{StreamExt, future::try_join_all, stream::FuturesOrdered};
-use seam_wire::units::parse_bytes;
 use seamlog::{Client, ClientConfig, Producer, Record};
+use seamlog_wire::units::parse_bytes;
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
@@ -60,7 +60,7 @@ struct Load {
 /// Writes until the standard input closes, and then waits for the last acks.
 pub async fn run(args: &WriteArgs) -> Result<()> {
     let config = ClientConfig::load(&args.config)?;
-    lab::enter_network(&config)?;
+    seam_lab::enter_network(&config)?;
     let clients = (0..args.clients).map(|_| Client::connect(config.clone()));
     let clients = clients.collect::<Result<Vec<_>, _>>()?;
     let mut turns = clients.iter().cycle();

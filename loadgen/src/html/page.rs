@@ -7,7 +7,7 @@ use crate::report::claim::{JudgedClaim, UNDECIDED, exit_status, tally};
 use crate::report::roll::{Mode, Run};
 use crate::report::text::{difference, duration, p_value, signed};
 use crate::report::{contract::RunReport, roll_claims::SIGNIFICANCE};
-use seam_wire::units::bytes_rough;
+use seamlog_wire::units::bytes_rough;
 
 const STYLE: &str = include_str!("style.css");
 

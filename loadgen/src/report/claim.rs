@@ -49,7 +49,7 @@ impl JudgedClaim {
     }
 
     /// Claims that the `audit` of a local cluster's files has passed, and had something to check.
-    pub fn fully_replicated(audit: anyhow::Result<lab::CopyAudit>) -> Self {
+    pub fn fully_replicated(audit: anyhow::Result<seam_lab::CopyAudit>) -> Self {
         let evidence = match &audit {
             Ok(found) => format!(
                 "{} copies of {} sealed segments read from the disks, all complete and equal; \

@@ -8,7 +8,7 @@ use crate::measure::{integrity::Integrity, sample::Side};
 use crate::report::roll::{Mode, Run, Silence};
 use crate::report::text::{duration, p_value};
 use crate::report::{claim::JudgedClaim, contract::ReplayFigures};
-use seam_wire::units::bytes_rough;
+use seamlog_wire::units::bytes_rough;
 
 /// Two samples differ significantly if their p-value is at most this.
 const SIGNIFICANCE: f64 = 0.01;

@@ -7,7 +7,7 @@ use crate::report::background::{FLOOR, P50, P99, P99_AT_FLOOR};
 use crate::report::claim::{self, JudgedClaim};
 use crate::report::ratio::{Bound, PairedRatio};
 use crate::report::{contract::RunReport, text::duration};
-use seam_wire::units::bytes_rough;
+use seamlog_wire::units::bytes_rough;
 use serde::Serialize;
 
 #[derive(Clone, Debug, Default, Serialize)]

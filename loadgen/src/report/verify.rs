@@ -3,7 +3,7 @@
 use crate::measure::latency::Summary;
 use crate::rolls::RecoveryTimes;
 use crate::verify::faults::FaultKind;
-use seam_history::{Figures, Shortfall, Violation};
+use loadgen_history::{Figures, Shortfall, Violation};
 use serde::Serialize;
 use std::collections::BTreeMap;
 

@@ -4,7 +4,7 @@ use crate::measure::latency::Summary;
 use crate::report::text::duration;
 use crate::report::{claim, contract::RunReport, verify::Verify};
 use crate::rolls::RecoveryTimes;
-use seam_wire::units::bytes_rough;
+use seamlog_wire::units::bytes_rough;
 
 /// Returns the whole text; an empty one for the report of another command.
 pub fn render(report: &RunReport) -> String {

@@ -4,8 +4,8 @@ use super::read::{self, TailGoal};
 use super::{VerifySettings, live::ClientProgress, poll, produce::produce};
 use crate::target::{Target, TargetError};
 use crate::{clock::RunClock, errors::ErrorLog, record::RecordMaker};
+use loadgen_history::{ChainSnapshot, History, OffsetQuery, ProducerHistory, TailHistory};
 use parking_lot::Mutex;
-use seam_history::{ChainSnapshot, History, OffsetQuery, ProducerHistory, TailHistory};
 use std::sync::Arc;
 use tokio::{spawn, sync::watch, task::JoinHandle, time::Instant};
 

@@ -1,5 +1,5 @@
 //! One run of `loadgen verify`. Clients record everything they send and receive across many rolls,
-//! optionally under faults. At the end the run reads the whole topic, and `seam-history` checks the
+//! optionally under faults. At the end the run reads the whole topic, and `loadgen-history` checks the
 //! history.
 
 pub mod bucket;
@@ -19,8 +19,8 @@ use crate::report::contract::{Environment, RunReport};
 use crate::{commands::CommandError, progress, rolls::RollLog, target::Target};
 use clients::{ClientContext, Clients};
 use faults::{FaultInjector, FaultKind, FaultOutcome};
+use loadgen_history::{FaultPeriod, Requirements};
 use rand::{SeedableRng, rngs::SmallRng};
-use seam_history::{FaultPeriod, Requirements};
 use std::sync::{Arc, atomic::Ordering};
 use std::{fs::File, io::BufWriter, path::PathBuf, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -90,7 +90,7 @@ impl VerifySettings {
 pub struct FaultTarget {
     pub client: seamlog::Client,
     /// Controls the cluster's processes, links and disks.
-    pub lab: lab::Lab,
+    pub lab: seam_lab::Lab,
     /// Whether a lasting fault stays beyond its `pause`, up to `takeover`, until a new record is
     /// acked. The fault then fails without such an ack.
     pub until_survived: bool,

@@ -1,6 +1,6 @@
 //! Finds in a history when appends succeeded again after a fault.
 
-use seam_history::ProducerHistory;
+use loadgen_history::ProducerHistory;
 use std::ops::Range;
 
 /// Returns the time of the earliest ack for a record that was both sent and acked in `period_us`.
@@ -20,7 +20,7 @@ pub fn first_ack_us(producers: &[ProducerHistory], period_us: Range<u64>) -> Opt
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_history::{Append, AppendOutcome};
+    use loadgen_history::{Append, AppendOutcome};
 
     /// Returns a producer whose appends ran during the given periods and were all acked.
     fn producer(periods_us: [Range<u64>; 3]) -> ProducerHistory {

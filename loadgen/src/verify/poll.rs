@@ -3,7 +3,7 @@
 
 use super::clients::ClientContext;
 use crate::target::{Target, TargetError};
-use seam_history::{ChainSnapshot, OffsetQuery};
+use loadgen_history::{ChainSnapshot, OffsetQuery};
 use std::{sync::Arc, time::Duration};
 
 const OFFSETS_PERIOD: Duration = Duration::from_millis(100);

@@ -7,7 +7,7 @@
 use super::clients::ClientContext;
 use crate::target::{AppendResult, Target, TargetProducer};
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
-use seam_history::{Append, AppendOutcome, ProducerHistory};
+use loadgen_history::{Append, AppendOutcome, ProducerHistory};
 use seamlog::Certainty;
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, MissedTickBehavior};

@@ -5,7 +5,7 @@ use super::clients::ClientContext;
 use crate::record;
 use crate::target::{Target, TargetConsumer};
 use bytes::Bytes;
-use seam_history::{Delivery, FOREIGN, Reading, TailHistory};
+use loadgen_history::{Delivery, FOREIGN, Reading, TailHistory};
 use std::{ops::Range, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 

@@ -6,7 +6,7 @@ use crate::measure::latency::{Latencies, Summary};
 use crate::report::contract::{Environment, RunConfig, RunReport};
 use crate::report::verify::{CheckRow, FaultRow, FaultSummary, MetadCrash, RecoveryPhases, Verify};
 use crate::{report::claim::JudgedClaim, rolls::Roll};
-use seam_history::{Check, History, Violation};
+use loadgen_history::{Check, History, Violation};
 use std::collections::BTreeMap;
 
 /// Runs the ten checks on `history` and returns the whole report. A run that did not inject all its
@@ -21,7 +21,7 @@ pub fn judge<T>(
     let (settings, errors) = (&run.settings, run.errors.lock());
     let mut required = settings.required;
     required.faults_min = settings.faults.len() as u64;
-    let verdict = seam_history::check(history, &required);
+    let verdict = loadgen_history::check(history, &required);
     let (findings, kept) = (&verdict.findings, verdict.findings.kept());
     let count_kept = |is: fn(&&Violation) -> bool| kept.iter().filter(is).count() as u64;
     let faults = fault_rows(history, faults, rolls);

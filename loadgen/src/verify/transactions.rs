@@ -6,12 +6,12 @@ use crate::commands::CommandError;
 use crate::report::claim::JudgedClaim;
 use crate::report::contract::RunReport;
 use crate::target::{Target, TargetError};
-use seam_history::transactions::{Fate, TransactionHistory};
-use seam_wire::topic::{Cleanup, GROUP_PREFIX};
-use seam_wire::txn::LOG_TOPIC;
+use loadgen_history::transactions::{Fate, TransactionHistory};
+use loadgen_transactions::{RANGES, TransactionLoad, WRITERS};
+use seamlog_wire::topic::{Cleanup, GROUP_PREFIX};
+use seamlog_wire::txn::LOG_TOPIC;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use txn_load::{RANGES, TransactionLoad, WRITERS};
 
 /// A low share makes passes frequent, so that faults meet them.
 const DIRTY_PERCENT: u8 = 10;

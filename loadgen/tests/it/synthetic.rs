@@ -7,8 +7,8 @@ use loadgen::rolls::Roll;
 use loadgen::target::{
     AppendError, AppendResult, Target, TargetConsumer, TargetError, TargetProducer,
 };
+use loadgen_history::ChainSegment;
 use parking_lot::Mutex;
-use seam_history::ChainSegment;
 use seamlog::{Anticipation, Certainty, TopicConfig};
 use std::{collections::BTreeMap, ops::Range, path::PathBuf, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};

@@ -6,7 +6,7 @@ use loadgen::commands::verify::VerifyArgs;
 use loadgen::report::contract::{Environment, RunReport};
 use loadgen::report::verify_table;
 use loadgen::verify::{self, VerifySettings};
-use seam_history::History;
+use loadgen_history::History;
 
 fn settings() -> VerifySettings {
     let args: VerifyArgs = parse(
@@ -40,7 +40,7 @@ async fn a_correct_log_passes_and_its_history_is_saved() {
 
     let saved = std::fs::read(file).expect("saved");
     let saved: History = serde_json::from_slice(&saved).expect("a history");
-    assert!(seam_history::check(&saved, &settings.required).holds());
+    assert!(loadgen_history::check(&saved, &settings.required).holds());
     assert_eq!(saved.final_read.deliveries.len() as u64, found.records_read);
 }
 

@@ -6,9 +6,9 @@
 
 use anyhow::{Context, Result};
 use futures::future::{try_join, try_join_all, try_maybe_done};
+use loadgen_history::transactions::{Attempt, AttemptId, Fate, Part, TransactionHistory};
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use seam_history::transactions::{Attempt, AttemptId, Fate, Part, TransactionHistory};
 use seamlog::{
     Certainty, Client, ConsumeError, Error, ErrorCode, Offset, Record, TransactionalProducer,
 };

@@ -8,13 +8,13 @@
 //! segment.
 
 use crate::{CopyChange, Departure, Meta, OpeningStats, RecoveryStats, Refusal};
-use seam_wire::identity::DiskClaim;
-use seam_wire::meta::{NodeState, RollReason};
-use seam_wire::msg::Decision;
-use seam_wire::report::{GateStats, RollStats};
-use seam_wire::routers::RouterRegistration;
-use seam_wire::topic::TopicConfig;
-use seam_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId, TraceContext};
+use seamlog_wire::identity::DiskClaim;
+use seamlog_wire::meta::{NodeState, RollReason};
+use seamlog_wire::msg::Decision;
+use seamlog_wire::report::{GateStats, RollStats};
+use seamlog_wire::routers::RouterRegistration;
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId, TraceContext};
 use serde::{Deserialize, Serialize};
 
 /// Who decided the end of a segment.
@@ -261,7 +261,7 @@ pub enum Command {
         commits_us: Vec<(SegmentId, u64)>,
     },
     /// Makes all of these changes, or none if they exceed a limit.
-    ChangePolicy(Vec<seam_wire::policy::PolicyChange>),
+    ChangePolicy(Vec<seamlog_wire::policy::PolicyChange>),
     /// Takes one step of a pass of compaction.
     Compact {
         range: RangeId,
@@ -272,7 +272,7 @@ pub enum Command {
     /// Records a backup in the bucket, or changes the cluster's use of it.
     Bucket(crate::BucketStep),
     /// Changes the defaults for new topics. It needs format level 5.
-    AlterTopicDefaults(seam_wire::topic::AlterDefaults),
+    AlterTopicDefaults(seamlog_wire::topic::AlterDefaults),
 }
 
 impl Command {

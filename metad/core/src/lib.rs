@@ -22,7 +22,7 @@ pub use command::{Appointment, Command, Outcome, Registration, RollBy, RollDecis
 pub use limits::{MetaLimits, PlannerTiming};
 pub use planner::*;
 pub use refusal::Refusal;
-pub use seam_wire::roll::{OpeningStats, RecoveryCause, RecoveryStats, RollRecord};
+pub use seamlog_wire::roll::{OpeningStats, RecoveryCause, RecoveryStats, RollRecord};
 pub use state::{AcceptedHoles, CompactionStep, FormatLevel, PassFailure, PassPlan, SegmentHoles};
 pub use state::{
     Applied, BrokenInvariant, CandidateCounts, CopyChange, CopyStep, Departure, HistoryMismatch,

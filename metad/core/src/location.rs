@@ -3,7 +3,7 @@
 //! Placement, repairs and health all rank by [`Location::neighbours`], so none of them undoes the
 //! choice of another. The zone comes first, because its loss takes its hosts with it.
 
-use seam_wire::NodeId;
+use seamlog_wire::NodeId;
 
 /// Stands for a zone: the lowest id among its nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

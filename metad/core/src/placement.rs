@@ -6,10 +6,10 @@
 //! If usable nodes cannot even form the quorum, draining ones stand in (ADR 47).
 
 use crate::location::{HostId, Location, Neighbours};
-use seam_wire::NodeId;
-use seam_wire::space::SpaceLevel;
-use seam_wire::topic::{Placement, TopicConfig};
-use seam_wire::traps::{self, Trap};
+use seamlog_wire::NodeId;
+use seamlog_wire::space::SpaceLevel;
+use seamlog_wire::topic::{Placement, TopicConfig};
+use seamlog_wire::traps::{self, Trap};
 use std::cmp::Reverse;
 use thiserror::Error;
 

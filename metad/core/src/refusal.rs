@@ -1,9 +1,9 @@
 //! The reasons for which the state refuses a command.
 
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::identity::Lineage;
-use seam_wire::msg::Decision;
-use seam_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId};
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::identity::Lineage;
+use seamlog_wire::msg::Decision;
+use seamlog_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId};
 use thiserror::Error;
 
 /// Why a command was refused. `current` is a value in the state, and `given` the value in the
@@ -51,7 +51,7 @@ pub enum Refusal {
     #[error("the router cannot register: {0}")]
     BadRouter(&'static str),
     #[error("{0}")]
-    BadPolicy(seam_wire::policy::InvalidPolicy),
+    BadPolicy(seamlog_wire::policy::InvalidPolicy),
     #[error("{0} was reserved meanwhile: ask again")]
     ReservedMeanwhile(NodeId),
     /// `left` counts the nodes that would be neither dead nor leaving.

@@ -7,7 +7,7 @@
 use crate::placement::{
     NodeLoad, PlacementRequest, TooFewNodes, add_load, crowding, drawbacks, find, place,
 };
-use seam_wire::NodeId;
+use seamlog_wire::NodeId;
 
 /// Up to this many pairs of a range and a node, each choice weighs every node.
 const FEW_PAIRS: usize = 65_536;

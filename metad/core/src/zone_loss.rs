@@ -1,8 +1,8 @@
 //! Finds the topics that the loss of one zone can stop, however well their copies are spread.
 
 use crate::Meta;
-use seam_wire::Quorum;
-use seam_wire::topic::is_internal;
+use seamlog_wire::Quorum;
+use seamlog_wire::topic::is_internal;
 use std::collections::BTreeMap;
 
 impl Meta {

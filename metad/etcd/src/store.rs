@@ -10,7 +10,7 @@ use etcd_client::{
     Identity, KeyValue, PutOptions, TlsOptions, Txn, TxnOp, TxnOpResponse, TxnResponse,
     WatchOptions, WatchStream,
 };
-use seam_wire::codec::{self, CodecError};
+use seamlog_wire::codec::{self, CodecError};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
@@ -371,7 +371,7 @@ mod tests {
 
     #[test]
     fn golden_values() {
-        seam_golden::Golden::new("values")
+        seamlog_golden::Golden::new("values")
             .stored::<SnapshotKey>("SnapshotKey")
             .check();
     }

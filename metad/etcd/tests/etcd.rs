@@ -102,7 +102,7 @@ fn certificates(dir: &Path) -> (Vec<String>, TlsFiles) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn with_mutual_tls() {
-    seam_transport::install_default();
+    seamlog_transport::install_default();
     let dir = tempfile::tempdir().unwrap();
     let (arguments, tls) = certificates(dir.path());
     let mut cluster = Cluster::start(InEtcd::new(arguments, Some(tls))).await;

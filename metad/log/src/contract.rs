@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use seam_transport::cluster::KnownCluster;
-use seam_wire::members::MemberAddr;
+use seamlog_transport::cluster::KnownCluster;
+use seamlog_wire::members::MemberAddr;
 use thiserror::Error;
 use tokio::sync::watch;
 

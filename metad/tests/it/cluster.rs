@@ -3,11 +3,11 @@
 
 use metad::Metad;
 use metad::config::{AccessConfig, LimitsConfig, MemberConfig, MetadConfig, TimingConfig};
-use seam_transport::grpc::{GrpcConfig, channel};
-use seam_transport::meta_client::{MetaClient, MetaClientConfig, MetaMember};
-use seam_transport::pki::DevCa;
-use seam_transport::{Role, TlsMaterial};
-use seam_wire::admin::{NodeInfo, request};
+use seamlog_transport::grpc::{GrpcConfig, channel};
+use seamlog_transport::meta_client::{MetaClient, MetaClientConfig, MetaMember};
+use seamlog_transport::pki::DevCa;
+use seamlog_transport::{Role, TlsMaterial};
+use seamlog_wire::admin::{NodeInfo, request};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -43,7 +43,7 @@ pub struct Cluster {
     /// The encoded inventory in each heartbeat of fake nodes that start from now on.
     pub inventory: bytes::Bytes,
     /// What the members and clients that start from now on claim to run.
-    pub release: seam_grpc::Release,
+    pub release: seamlog_grpc::Release,
     /// `None` for a member that is not running.
     pub members: Vec<Option<Metad>>,
 }
@@ -52,7 +52,7 @@ impl Cluster {
     /// Creates the certificates and addresses, and starts no member.
     pub fn new() -> Cluster {
         // metad raises this limit at its start, which members inside a test do not run.
-        seam_service::descriptors::raise_limit();
+        seamlog_service::descriptors::raise_limit();
         crate::turns::wait_for_turn();
         let dir = tempfile::tempdir().unwrap();
         let ca = DevCa::create(dir.path().join("pki")).unwrap();
@@ -89,7 +89,7 @@ impl Cluster {
             suspect_ms: 20_000,
             ready_timeout_ms: TimingConfig::default().ready_timeout_ms,
             repair: Default::default(),
-            release: seam_grpc::Release::this(),
+            release: seamlog_grpc::Release::this(),
             inventory: Default::default(),
             members,
         }

@@ -2,11 +2,11 @@
 
 use crate::cluster::{Cluster, TIMEOUT};
 use crate::nodes::{FakeNodes, heartbeat, registration};
-use seam_grpc::HeartbeatRequest;
-use seam_transport::Role;
-use seam_wire::copies::{CopyOrder, CopyState, Digest, Inventory};
-use seam_wire::message::{Body, Form};
-use seam_wire::{NodeId, SegmentId};
+use seamlog_grpc::HeartbeatRequest;
+use seamlog_transport::Role;
+use seamlog_wire::copies::{CopyOrder, CopyState, Digest, Inventory};
+use seamlog_wire::message::{Body, Form};
+use seamlog_wire::{NodeId, SegmentId};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 

@@ -1,11 +1,11 @@
 //! Tests a leader that is short of memory, and the bounds on clients' calls.
 
 use crate::cluster::Cluster;
-use seam_grpc::admin_client::AdminClient;
-use seam_grpc::metadata_client::MetadataClient;
-use seam_grpc::{AdminMessage, WatchRequest};
-use seam_transport::Role;
-use seam_wire::admin::{AdminRequest, request};
+use seamlog_grpc::admin_client::AdminClient;
+use seamlog_grpc::metadata_client::MetadataClient;
+use seamlog_grpc::{AdminMessage, WatchRequest};
+use seamlog_transport::Role;
+use seamlog_wire::admin::{AdminRequest, request};
 use tonic::Code;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -17,7 +17,7 @@ async fn a_leader_short_of_memory_refuses_new_topics_and_names_the_remedy() {
     cluster.leader().await;
     let (name, topic) = (
         "t".to_owned(),
-        seam_wire::topic::TopicConfig::default().into(),
+        seamlog_wire::topic::TopicConfig::default().into(),
     );
     let create = request::CreateTopic { name, topic };
     let client = cluster.client("client", Role::Client);
@@ -39,7 +39,7 @@ async fn a_client_gets_no_watch_and_no_large_request_decoded() {
     for message in [named(2 << 20), AdminMessage { body }] {
         let status = admin.call(message).await.unwrap_err();
         assert_eq!(status.code(), Code::InvalidArgument, "{status}");
-        assert_ne!(status.message(), seam_wire::codec::CLIENT_TOO_OLD);
+        assert_ne!(status.message(), seamlog_wire::codec::CLIENT_TOO_OLD);
     }
     let name = "x".repeat(100_000);
     let client = cluster.client("client", Role::Client);

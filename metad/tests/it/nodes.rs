@@ -3,13 +3,13 @@
 
 use crate::cluster::{Cluster, list_nodes, until};
 use parking_lot::Mutex;
-use seam_grpc::{HeartbeatRequest, RegisterRequest};
-use seam_transport::Role;
-use seam_transport::meta_client::{MetaClient, MetaError};
-use seam_wire::admin::NodeStatus;
-use seam_wire::meta::{MetaItem, SegmentState, SegmentView};
-use seam_wire::report::{Report, RollStats};
-use seam_wire::{Incarnation, NodeId, Offset, SegmentId};
+use seamlog_grpc::{HeartbeatRequest, RegisterRequest};
+use seamlog_transport::Role;
+use seamlog_transport::meta_client::{MetaClient, MetaError};
+use seamlog_wire::admin::NodeStatus;
+use seamlog_wire::meta::{MetaItem, SegmentState, SegmentView};
+use seamlog_wire::report::{Report, RollStats};
+use seamlog_wire::{Incarnation, NodeId, Offset, SegmentId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,7 +102,7 @@ impl FakeNodes {
     pub async fn create_topic(&self) -> SegmentView {
         let topic = self
             .admin
-            .create_topic("clicks", seam_wire::topic::TopicConfig::default());
+            .create_topic("clicks", seamlog_wire::topic::TopicConfig::default());
         let topic = topic.await.unwrap();
         assert_eq!((topic.name.as_str(), topic.ranges.len()), ("clicks", 1));
         self.await_segment(|view| view.start().is_some()).await

@@ -5,12 +5,12 @@ use crate::nodes::registration;
 use metad::{Metad, StartError};
 use metad_core::{Command, FormatLevel, Meta};
 use metad_log::raft::StoppedMember;
-use seam_grpc::{AdminMessage, Release, admin_client::AdminClient};
-use seam_transport::Role;
-use seam_transport::meta_client::MetaClient;
-use seam_wire::NodeId;
-use seam_wire::admin::{AdminRequest, request::FinishUpgrade};
-use seam_wire::codec::{CLIENT_TOO_OLD, FIRST_LEVEL, OLDEST_LEVEL, UPGRADE_FIRST};
+use seamlog_grpc::{AdminMessage, Release, admin_client::AdminClient};
+use seamlog_transport::Role;
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_wire::NodeId;
+use seamlog_wire::admin::{AdminRequest, request::FinishUpgrade};
+use seamlog_wire::codec::{CLIENT_TOO_OLD, FIRST_LEVEL, OLDEST_LEVEL, UPGRADE_FIRST};
 use std::{fs, process};
 use tokio::time::{sleep, timeout};
 

@@ -3,11 +3,11 @@
 use crate::cluster::{Cluster, TIMEOUT};
 use crate::nodes::FakeNodes;
 use metad::{Metad, StartError};
-use seam_transport::meta_client::{MetaClient, MetaError};
-use seam_transport::{Principal, Role};
-use seam_wire::admin::AdminRequest;
-use seam_wire::admin::request::*;
-use seam_wire::policy::{Mode, Policy, PolicyChange, Quota, RouterReport, WouldRefuse};
+use seamlog_transport::meta_client::{MetaClient, MetaError};
+use seamlog_transport::{Principal, Role};
+use seamlog_wire::admin::AdminRequest;
+use seamlog_wire::admin::request::*;
+use seamlog_wire::policy::{Mode, Policy, PolicyChange, Quota, RouterReport, WouldRefuse};
 use std::fmt::Debug;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -51,7 +51,7 @@ async fn a_client_has_its_rules_and_no_more() {
 
     // Through a router, an admin is a client without rules.
     for client in [&tenant, &forwarded(&cluster, "admin")] {
-        for request in seam_golden::samples::<AdminRequest>() {
+        for request in seamlog_golden::samples::<AdminRequest>() {
             if !matches!(
                 request,
                 AdminRequest::ListTopics
@@ -67,7 +67,7 @@ async fn a_client_has_its_rules_and_no_more() {
     }
 
     admin
-        .create_topic("other", seam_wire::topic::TopicConfig::default())
+        .create_topic("other", seamlog_wire::topic::TopicConfig::default())
         .await
         .unwrap();
     admin
@@ -94,9 +94,9 @@ async fn only_routers_get_the_policy_and_a_change_names_those_without_it() {
     let admin = cluster.client("admin", Role::Client);
     let router = cluster.client("router-1", Role::Router);
     let node = cluster.client("segd-1", Role::Segd);
-    let registration = seam_wire::routers::RouterRegistration {
+    let registration = seamlog_wire::routers::RouterRegistration {
         name: "router-1".into(),
-        ..seam_golden::sample()
+        ..seamlog_golden::sample()
     };
     router
         .admin(RegisterRouter {

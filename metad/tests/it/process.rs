@@ -3,12 +3,12 @@
 use crate::cluster::{Cluster, TIMEOUT, list_nodes, until};
 use crate::nodes::FakeNodes;
 use rustix::process::{Pid, Signal, kill_process};
-use seam_grpc as rpc;
-use seam_transport::Role;
-use seam_transport::meta_client::MetaClient;
-use seam_wire::NodeId;
-use seam_wire::admin::NodeStatus::Filling;
-use seam_wire::admin::request::{DeleteTopic, DrainNode, RemoveMember};
+use seamlog_grpc as rpc;
+use seamlog_transport::Role;
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_wire::NodeId;
+use seamlog_wire::admin::NodeStatus::Filling;
+use seamlog_wire::admin::request::{DeleteTopic, DrainNode, RemoveMember};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -197,7 +197,7 @@ async fn the_log_names_who_asked_for_each_change() {
     intern.admin(delete("clicks")).await.unwrap();
     intern.admin(DrainNode { node, drain }).await.unwrap();
     intern.admin(RemoveMember { name }).await.unwrap();
-    let billing = seam_transport::Principal::client("billing");
+    let billing = seamlog_transport::Principal::client("billing");
     let forwarding = router.on_behalf_of(&billing, std::time::Duration::MAX);
     forwarding.admin(delete("clicks")).await.unwrap_err();
     forwarding.admin(delete("bills")).await.unwrap_err();

@@ -4,14 +4,14 @@
 use crate::cluster::{Cluster, TIMEOUT};
 use crate::nodes::{FakeNodes, registration};
 use bytes::Bytes;
-use seam_grpc as rpc;
-use seam_transport::Role;
-use seam_transport::meta_client::LEVEL_KEY;
-use seam_transport::meta_client::MetaError;
-use seam_wire::admin::{AdminRequest, request};
-use seam_wire::codec::NEWEST_LEVEL;
-use seam_wire::report::Report;
-use seam_wire::{Incarnation, NodeId, SegmentId};
+use seamlog_grpc as rpc;
+use seamlog_transport::Role;
+use seamlog_transport::meta_client::LEVEL_KEY;
+use seamlog_transport::meta_client::MetaError;
+use seamlog_wire::admin::{AdminRequest, request};
+use seamlog_wire::codec::NEWEST_LEVEL;
+use seamlog_wire::report::Report;
+use seamlog_wire::{Incarnation, NodeId, SegmentId};
 use std::time::{Duration, Instant};
 use tonic::Code;
 
@@ -42,7 +42,7 @@ async fn a_caller_may_act_only_in_its_own_role_and_name() {
     assert_denied(router.status(rpc::StatusRequest {}).await);
 
     // Only a router may name a client, and not to operate the cluster.
-    let billing = seam_transport::Principal::client("billing");
+    let billing = seamlog_transport::Principal::client("billing");
     for other in [&segd, &client] {
         let posing = other.on_behalf_of(&billing, TIMEOUT);
         assert_denied(posing.admin(request::ListTopics).await);

@@ -2,13 +2,13 @@
 
 use crate::cluster::{Cluster, TIMEOUT};
 use crate::nodes::FakeNodes;
-use seam_grpc as rpc;
-use seam_transport::meta_client::MetaClient;
-use seam_wire::admin::NodeStatus::{Draining, Filling};
-use seam_wire::admin::SegmentStatus::{Open, Sealed};
-use seam_wire::admin::{SegmentStatus, request};
-use seam_wire::roll::RollRecord;
-use seam_wire::{NodeId, Offset};
+use seamlog_grpc as rpc;
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_wire::admin::NodeStatus::{Draining, Filling};
+use seamlog_wire::admin::SegmentStatus::{Open, Sealed};
+use seamlog_wire::admin::{SegmentStatus, request};
+use seamlog_wire::roll::RollRecord;
+use seamlog_wire::{NodeId, Offset};
 use std::time::{Duration, Instant};
 use tonic::Code;
 
@@ -138,14 +138,14 @@ async fn operators_change_topics_and_nodes() {
         ("not a name", Code::InvalidArgument),
     ] {
         let result = admin
-            .create_topic(name, seam_wire::topic::TopicConfig::default())
+            .create_topic(name, seamlog_wire::topic::TopicConfig::default())
             .await;
         assert_eq!(result.unwrap_err().code(), Some(code));
     }
     let delete = |name: &str| admin.admin(request::DeleteTopic { name: name.into() });
     assert_eq!(delete("b").await.unwrap_err().code(), Some(Code::NotFound));
 
-    let patch = seam_wire::topic::AlterTopic {
+    let patch = seamlog_wire::topic::AlterTopic {
         segment_bytes: Some(1 << 20),
         ..Default::default()
     };

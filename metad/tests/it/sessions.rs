@@ -2,9 +2,9 @@
 
 use crate::cluster::{Cluster, TIMEOUT, list_nodes, until};
 use crate::nodes::{FakeNodes, heartbeat, registration};
-use seam_grpc as rpc;
-use seam_wire::NodeId;
-use seam_wire::admin::NodeStatus::{self, Dead, Live};
+use seamlog_grpc as rpc;
+use seamlog_wire::NodeId;
+use seamlog_wire::admin::NodeStatus::{self, Dead, Live};
 use std::time::{Duration, Instant};
 
 /// The time within which the leader reacts to a broken session.

@@ -3,12 +3,12 @@
 use crate::cluster::{Cluster, TIMEOUT, until};
 use crate::nodes::registration;
 use metad::Metad;
-use seam_grpc::Release;
-use seam_transport::Role;
-use seam_transport::meta_client::{MetaClient, MetaClientConfig, MetaWatch};
-use seam_wire::NodeId;
-use seam_wire::admin::request;
-use seam_wire::codec::NEWEST_LEVEL;
+use seamlog_grpc::Release;
+use seamlog_transport::Role;
+use seamlog_transport::meta_client::{MetaClient, MetaClientConfig, MetaWatch};
+use seamlog_wire::NodeId;
+use seamlog_wire::admin::request;
+use seamlog_wire::codec::NEWEST_LEVEL;
 use tokio::time::timeout;
 
 const NEXT_LEVEL: u32 = NEWEST_LEVEL + 1;

@@ -3,14 +3,14 @@
 
 use crate::cluster::{Cluster, TIMEOUT, until};
 use crate::nodes::{FakeNodes, registration};
-use seam_grpc as rpc;
-use seam_transport::Role;
-use seam_transport::grpc::GrpcConfig;
-use seam_transport::meta_client::{MetaClient, MetaClientConfig};
-use seam_wire::NodeId;
-use seam_wire::admin::request::ListTopics;
-use seam_wire::identity::{ClusterId, HistoryPoint};
-use seam_wire::meta::MetaUpdate;
+use seamlog_grpc as rpc;
+use seamlog_transport::Role;
+use seamlog_transport::grpc::GrpcConfig;
+use seamlog_transport::meta_client::{MetaClient, MetaClientConfig};
+use seamlog_wire::NodeId;
+use seamlog_wire::admin::request::ListTopics;
+use seamlog_wire::identity::{ClusterId, HistoryPoint};
+use seamlog_wire::meta::MetaUpdate;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,7 +7,7 @@
 mod sample;
 
 use sample::Names;
-use seam_wire::codec::{self, CodecError};
+use seamlog_wire::codec::{self, CodecError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;

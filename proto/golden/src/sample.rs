@@ -3,7 +3,7 @@
 //! Every option is set and every list has one element. Numbers and texts derive from the names of
 //! their fields, so the bytes change even if two fields of one type trade places.
 
-use seam_wire::mix::Fnv;
+use seamlog_wire::mix::Fnv;
 use serde::de::value::{Error, StrDeserializer};
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, Visitor};
 use std::collections::{BTreeMap, BTreeSet};

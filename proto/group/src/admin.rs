@@ -7,9 +7,9 @@ use crate::entry::{GroupEntry, Subscription};
 use crate::kafka::KafkaMember;
 use crate::state::{Group, MAX_RANGES};
 use crate::view::GroupView;
-use seam_wire::codec::{self, CodecError};
-use seam_wire::topic::{MAX_NAME_LEN, is_group_log};
-use seam_wire::{ErrorCode, Offset, TopicId, WireError};
+use seamlog_wire::codec::{self, CodecError};
+use seamlog_wire::topic::{MAX_NAME_LEN, is_group_log};
+use seamlog_wire::{ErrorCode, Offset, TopicId, WireError};
 use serde::{Deserialize, Serialize};
 
 /// A reset of all ranges of a topic fits into this size.
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn golden_group_requests() {
-        seam_golden::Golden::new("requests")
+        seamlog_golden::Golden::new("requests")
             .stored::<GroupRequest>("GroupRequest")
             .stored::<GroupAnswer>("GroupAnswer")
             .check();

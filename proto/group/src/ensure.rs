@@ -1,9 +1,9 @@
 //! Chooses the settings of a group's log from what a member needs (ADR 71).
 
 use crate::log::{as_safe_as, config_like, topic_of};
-use seam_wire::admin::{AdminChange, GroupNeeds, LogModel, MAX_SESSION_MS};
-use seam_wire::topic::{AlterTopic, TopicConfig};
-use seam_wire::{ErrorCode, WireError};
+use seamlog_wire::admin::{AdminChange, GroupNeeds, LogModel, MAX_SESSION_MS};
+use seamlog_wire::topic::{AlterTopic, TopicConfig};
+use seamlog_wire::{ErrorCode, WireError};
 
 const DAY_MS: u64 = 24 * 3_600_000;
 /// metad deletes a log that a native member created when nobody has written to it for this long.

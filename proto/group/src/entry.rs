@@ -1,15 +1,15 @@
 //! The entries of a group's log. Each is the value of one record, in the storage format of
-//! [`seam_wire::codec`].
+//! [`seamlog_wire::codec`].
 //!
 //! A reader stops at an entry of a newer format, because skipping it would give the reader a
 //! different state than newer readers have. All readers skip a value that is not an entry.
 
 use super::kafka::KafkaChange;
 use super::state::Group;
-use seam_wire::codec::{self, CodecError, STORAGE_VERSION};
-use seam_wire::topic::MAX_RANGES_OF_0_2;
-use seam_wire::txn::Marker;
-use seam_wire::{Offset, TopicId};
+use seamlog_wire::codec::{self, CodecError, STORAGE_VERSION};
+use seamlog_wire::topic::MAX_RANGES_OF_0_2;
+use seamlog_wire::txn::Marker;
+use seamlog_wire::{Offset, TopicId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use thiserror::Error;
@@ -30,7 +30,7 @@ pub struct MemberId {
     pub rejoins: u32,
 }
 
-seam_wire::stored_as_row!(MemberId: session, rejoins);
+seamlog_wire::stored_as_row!(MemberId: session, rejoins);
 
 impl fmt::Display for MemberId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -47,7 +47,7 @@ pub struct Writer {
     pub read_until: Offset,
 }
 
-seam_wire::stored_as_row!(Writer: id, read_until);
+seamlog_wire::stored_as_row!(Writer: id, read_until);
 
 /// A topic to consume, as the entry's author looked it up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -272,7 +272,7 @@ mod tests {
 
     #[test]
     fn golden_groups() {
-        seam_golden::Golden::new("groups")
+        seamlog_golden::Golden::new("groups")
             .stored::<GroupEntry>("GroupEntry")
             .check();
     }

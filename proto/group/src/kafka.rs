@@ -5,8 +5,8 @@
 
 use crate::entry::Subscription;
 use bytes::{Buf, Bytes};
-use seam_wire::Offset;
-use seam_wire::txn::{Instance, Origin};
+use seamlog_wire::Offset;
+use seamlog_wire::txn::{Instance, Origin};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -135,7 +135,7 @@ pub struct RangeCommit {
     pub metadata: String,
 }
 
-seam_wire::stored_as_row!(RangeCommit: range, offset, metadata);
+seamlog_wire::stored_as_row!(RangeCommit: range, offset, metadata);
 
 impl Round {
     /// Returns the round that deletes a group (ADR 87). Release 0.2 folds it as this one does, and

@@ -1,11 +1,11 @@
 //! The topic that holds a group's log: its name, its settings, and how often it gets a snapshot.
 
-use seam_wire::Offset;
-use seam_wire::topic::{AlterTopic, HASHED_PREFIX, TopicConfig, validate_name};
+use seamlog_wire::Offset;
+use seamlog_wire::topic::{AlterTopic, HASHED_PREFIX, TopicConfig, validate_name};
 use std::ops::Range;
 
 /// The log of a group with a [plain name](is_plain_name) has this prefix before that name.
-pub const TOPIC_PREFIX: &str = seam_wire::topic::GROUP_PREFIX;
+pub const TOPIC_PREFIX: &str = seamlog_wire::topic::GROUP_PREFIX;
 /// The longest plain name. Another value would give existing groups another log.
 const MAX_PLAIN_NAME_BYTES: usize = 117;
 

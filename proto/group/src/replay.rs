@@ -5,7 +5,7 @@
 use super::entry::{GroupEntry, GroupEntryError, MemberId};
 use super::state::{FoldOutcome, Group};
 use bytes::Bytes;
-use seam_wire::Offset;
+use seamlog_wire::Offset;
 use std::collections::{BTreeMap, VecDeque};
 use thiserror::Error;
 

@@ -1,7 +1,7 @@
 //! What a router tells an operator of a group. The client adds the ends of the ranges.
 
 use crate::state::Group;
-use seam_wire::{Offset, TopicId};
+use seamlog_wire::{Offset, TopicId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -4,10 +4,10 @@
 #![allow(clippy::unwrap_used)]
 
 use proptest::prelude::*;
-use seam_group::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
-use seam_group::replay::{LogRecord, Replay};
-use seam_group::state::{FoldOutcome, Group, RangeOwnership};
-use seam_wire::{Offset, TopicId};
+use seamlog_group::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
+use seamlog_group::replay::{LogRecord, Replay};
+use seamlog_group::state::{FoldOutcome, Group, RangeOwnership};
+use seamlog_wire::{Offset, TopicId};
 
 const RANGES: u32 = 5;
 

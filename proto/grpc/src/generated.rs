@@ -36,7 +36,7 @@ pub struct RegisterRequest {
     /// Rises with each start of the node's process.
     #[prost(uint64, tag = "5")]
     pub incarnation: u64,
-    /// See `seam_wire::identity::DiskClaim`.
+    /// See `seamlog_wire::identity::DiskClaim`.
     #[prost(uint64, repeated, tag = "6")]
     pub earlier_incarnations: ::prost::alloc::vec::Vec<u64>,
     /// The number of the journal's last synced entry.
@@ -47,7 +47,7 @@ pub struct RegisterRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegisterResponse {
-    /// A `seam_wire::identity::Admission`.
+    /// A `seamlog_wire::identity::Admission`.
     #[prost(bytes = "bytes", tag = "1")]
     pub admission: ::prost::bytes::Bytes,
 }
@@ -92,10 +92,10 @@ pub struct HeartbeatRequest {
     /// Round-trip time of the previous heartbeat; 0 if unknown.
     #[prost(uint64, tag = "7")]
     pub round_trip_us: u64,
-    /// A `seam_wire::copies::Inventory`.
+    /// A `seamlog_wire::copies::Inventory`.
     #[prost(bytes = "bytes", tag = "8")]
     pub inventory: ::prost::bytes::Bytes,
-    /// A `seam_wire::space::SpaceReport`; empty if unknown.
+    /// A `seamlog_wire::space::SpaceReport`; empty if unknown.
     #[prost(bytes = "bytes", tag = "40")]
     pub space: ::prost::bytes::Bytes,
     /// For how long the disk has had work and finished none.
@@ -119,7 +119,7 @@ pub struct HeartbeatResponse {
     /// If false, the node must register again.
     #[prost(bool, tag = "1")]
     pub known: bool,
-    /// A list of `seam_wire::copies::CopyOrder`.
+    /// A list of `seamlog_wire::copies::CopyOrder`.
     #[prost(bytes = "bytes", tag = "2")]
     pub orders: ::prost::bytes::Bytes,
     /// The median of the nodes' wall clocks; 0 if unknown.
@@ -155,7 +155,7 @@ pub struct ReportRequest {
     pub node_id: u32,
     #[prost(uint64, tag = "2")]
     pub incarnation: u64,
-    /// A `seam_wire::report::Report`.
+    /// A `seamlog_wire::report::Report`.
     #[prost(bytes = "bytes", tag = "3")]
     pub report: ::prost::bytes::Bytes,
 }
@@ -194,7 +194,7 @@ pub struct WatchUpdate {
     /// metad's members as `name=host:port,...`, if they have changed. Otherwise empty.
     #[prost(string, tag = "15")]
     pub members: ::prost::alloc::string::String,
-    /// A `seam_wire::meta::MetaUpdate`.
+    /// A `seamlog_wire::meta::MetaUpdate`.
     #[prost(bytes = "bytes", tag = "1")]
     pub update: ::prost::bytes::Bytes,
     /// The cluster's format level, as far as the member knows.
@@ -215,7 +215,7 @@ pub struct BackupRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupPart {
-    /// The next bytes; see `seam_wire::backup`.
+    /// The next bytes; see `seamlog_wire::backup`.
     #[prost(bytes = "bytes", tag = "1")]
     pub data: ::prost::bytes::Bytes,
     /// The size of all parts together.
@@ -333,7 +333,7 @@ pub mod metadata_client {
     /// The calls of segd nodes and routers to metad. Every member serves `Watch`. Only the leader
     /// serves the others: a follower refuses with UNAVAILABLE and names the leader, if it knows one,
     /// under the metadata key `seam-leader`. Under `seam-seen-bin` the caller names the newest
-    /// `seam_wire::identity::HistoryPoint` that it knows. A member with another history refuses it.
+    /// `seamlog_wire::identity::HistoryPoint` that it knows. A member with another history refuses it.
     #[derive(Debug, Clone)]
     pub struct MetadataClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -625,7 +625,7 @@ pub mod metadata_server {
     /// The calls of segd nodes and routers to metad. Every member serves `Watch`. Only the leader
     /// serves the others: a follower refuses with UNAVAILABLE and names the leader, if it knows one,
     /// under the metadata key `seam-leader`. Under `seam-seen-bin` the caller names the newest
-    /// `seam_wire::identity::HistoryPoint` that it knows. A member with another history refuses it.
+    /// `seamlog_wire::identity::HistoryPoint` that it knows. A member with another history refuses it.
     #[derive(Debug)]
     pub struct MetadataServer<T> {
         inner: Arc<T>,
@@ -1384,7 +1384,7 @@ pub mod admin_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Carries out a `seam_wire::admin::AdminRequest`. Only the leader serves this call.
+        /// Carries out a `seamlog_wire::admin::AdminRequest`. Only the leader serves this call.
         pub async fn call(
             &mut self,
             request: impl tonic::IntoRequest<super::AdminMessage>,
@@ -1437,7 +1437,7 @@ pub mod admin_server {
     /// Generated trait containing gRPC methods that should be implemented for use with AdminServer.
     #[async_trait]
     pub trait Admin: std::marker::Send + std::marker::Sync + 'static {
-        /// Carries out a `seam_wire::admin::AdminRequest`. Only the leader serves this call.
+        /// Carries out a `seamlog_wire::admin::AdminRequest`. Only the leader serves this call.
         async fn call(
             &self,
             request: tonic::Request<super::AdminMessage>,

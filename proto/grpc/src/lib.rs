@@ -5,8 +5,8 @@
 
 #![allow(clippy::all, missing_docs)]
 
-use seam_wire::admin::AdminRequest;
-use seam_wire::codec;
+use seamlog_wire::admin::AdminRequest;
+use seamlog_wire::codec;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 include!("generated.rs");
@@ -25,7 +25,7 @@ pub fn request_memory_bytes(sent_bytes: usize) -> usize {
 }
 
 impl AdminMessage {
-    /// Encodes a request or an answer of `seam_wire::admin`. The bytes name their fields, so that a
+    /// Encodes a request or an answer of `seamlog_wire::admin`. The bytes name their fields, so that a
     /// client can read the answers of later releases.
     pub fn pack(value: &impl Serialize) -> Self {
         let body = codec::store_compressed(value);

@@ -1,13 +1,13 @@
 //! Measures the gain of group commit: 1, 4, 16 and 64 threads each append 4 KiB and wait for the
 //! sync.
 //!
-//! `cargo run --release -p seam-journal --example group_commit [DIRECTORY] [SECONDS_PER_ROW]`
+//! `cargo run --release -p seamlog-journal --example group_commit [DIRECTORY] [SECONDS_PER_ROW]`
 
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use seam_journal::{CompleteWhen, Journal, JournalConfig, JournalError};
+use seamlog_journal::{CompleteWhen, Journal, JournalConfig, JournalError};
 
 const ENTRY_BYTES: usize = 4096;
 

@@ -10,7 +10,7 @@
 use std::io;
 use std::ops::RangeInclusive;
 
-use seam_wire::codec::{FIRST_LEVEL, NEWEST_LEVEL, OLDEST_LEVEL, RELEASE};
+use seamlog_wire::codec::{FIRST_LEVEL, NEWEST_LEVEL, OLDEST_LEVEL, RELEASE};
 
 use crate::{Disk, whole};
 

@@ -12,8 +12,8 @@ use crate::{
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
-use seam_wire::traps::{self, Trap};
-use seam_work::Worker;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_work::Worker;
 use std::sync::Arc;
 
 /// A callback that the writer thread calls once for each accepted append, with the entry's number

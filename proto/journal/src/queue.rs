@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use parking_lot::Mutex;
-use seam_work::Bell;
+use seamlog_work::Bell;
 
 use crate::{CompleteWhen, Completion, Entry, JournalConfig, JournalError, JournalStats, Lsn};
 

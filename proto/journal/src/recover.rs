@@ -12,7 +12,7 @@ use crate::watched::{RESTORING, WatchedDir};
 use crate::writer::GroupWriter;
 use crate::{Disk, JournalConfig, Lsn, OpenError};
 use bytes::Bytes;
-use seam_wire::traps::{self, Trap};
+use seamlog_wire::traps::{self, Trap};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use seam_work::{Bell, Next, Work, Worker};
+use seamlog_work::{Bell, Next, Work, Worker};
 
 use crate::disk::{Disk, DiskFile};
 use crate::whole;

@@ -7,7 +7,7 @@ use crate::pool::ROOM_POLL;
 use crate::queue::{Queue, QueuedAppend, cost};
 use crate::writer::GroupWriter;
 use crate::{CompleteWhen, Completion, JournalError, Lsn};
-use seam_work::{Next, Work};
+use seamlog_work::{Next, Work};
 use std::sync::Arc;
 use std::time::Instant;
 

@@ -4,7 +4,7 @@
 //! line. Clients choose the names in events, so the number of distinct ones is bounded too.
 
 use parking_lot::Mutex;
-use seam_wire::policy::{AccessDecision, MAX_NAME_BYTES, Refusal, WouldRefuse};
+use seamlog_wire::policy::{AccessDecision, MAX_NAME_BYTES, Refusal, WouldRefuse};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{Cursor, Write};

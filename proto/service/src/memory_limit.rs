@@ -75,9 +75,9 @@ impl MemoryLimit {
         };
         let metrics = MemoryMetrics::new(registry);
         metrics.memory_limit_bytes.set(limit_bytes as i64);
-        if !seam_transport::net::IS_SIMULATED {
+        if !seamlog_transport::net::IS_SIMULATED {
             let (marks, checks) = (Marks::of(limit_bytes), resident.subscribe());
-            seam_work::spawn(announce_shortages(marks, checks, short, reaction, metrics));
+            seamlog_work::spawn(announce_shortages(marks, checks, short, reaction, metrics));
             std::thread::spawn(move || keep_checking(marks, &resident));
         }
         limit

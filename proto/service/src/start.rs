@@ -1,6 +1,6 @@
 //! What the `main` of every service does before it starts its server.
 
-use seam_transport::telemetry::{self, TelemetryGuard};
+use seamlog_transport::telemetry::{self, TelemetryGuard};
 use std::os::unix::process::CommandExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -47,7 +47,7 @@ pub fn init(
     stop_limit: Duration,
 ) -> anyhow::Result<(TelemetryGuard, impl Future<Output = ()> + use<>)> {
     abort_on_panic();
-    seam_transport::install_default();
+    seamlog_transport::install_default();
     let telemetry = telemetry::init(program, instance)?;
     crate::descriptors::raise_limit();
     Ok((telemetry, watch_signals(stop_limit)?))

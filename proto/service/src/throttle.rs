@@ -1,8 +1,8 @@
 //! Makes the tasks of one principal wait for a rate, in the order of their arrival (ADR 73).
 
 use parking_lot::Mutex;
-use seam_transport::clock::Clock;
-use seam_wire::token_bucket::TokenBucket;
+use seamlog_transport::clock::Clock;
+use seamlog_wire::token_bucket::TokenBucket;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

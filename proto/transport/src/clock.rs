@@ -1,6 +1,6 @@
 //! The clocks of a process: the monotonic one that the cores run on, and the wall clock.
 
-use seam_wire::Tick;
+use seamlog_wire::Tick;
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -3,7 +3,7 @@
 //! Certificates and addresses do not tell clusters apart, and each cluster counts its ids from 1.
 //! A process therefore keeps the first cluster that it learns of, and refuses all others.
 
-use seam_wire::identity::ClusterId;
+use seamlog_wire::identity::ClusterId;
 use thiserror::Error;
 use tokio::sync::watch;
 use tonic::Request;

@@ -4,7 +4,7 @@
 //! common name identifies a client in rules. The services trust nothing else about a sender.
 
 use rustls_pki_types::CertificateDer;
-use seam_wire::access::{Principal, Role};
+use seamlog_wire::access::{Principal, Role};
 use std::fmt;
 use std::sync::Arc;
 use thiserror::Error;

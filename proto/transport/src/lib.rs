@@ -18,7 +18,7 @@
 //! | `config` | reads a TOML file |
 //! | `telemetry` | logs and traces |
 //!
-//! The SDK depends on this crate. What only a server needs is therefore in `seam-service`, or
+//! The SDK depends on this crate. What only a server needs is therefore in `seamlog-service`, or
 //! behind one of the features `grpc-server`, `otlp` and `pki`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -51,5 +51,5 @@ pub mod tls;
 
 pub use crypto::{install_default, provider};
 pub use identity::IdentityError;
-pub use seam_wire::access::{Principal, Role};
+pub use seamlog_wire::access::{Principal, Role};
 pub use tls::{CertWatch, TlsError, TlsMaterial, TlsPaths};

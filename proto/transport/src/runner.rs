@@ -15,7 +15,7 @@ use crate::clock::Clock;
 #[cfg(feature = "sim")]
 use crate::memory::{Seen, probe};
 use parking_lot::Mutex;
-use seam_wire::{Machine, Tick};
+use seamlog_wire::{Machine, Tick};
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;

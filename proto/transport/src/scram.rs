@@ -1,9 +1,9 @@
 //! The arithmetic of SCRAM (RFC 5802): it turns a password into verifiers, and checks a proof or a
-//! password against one. The messages of a login are in `kafka-core` (ADR 72).
+//! password against one. The messages of a login are in `router-kafka-core` (ADR 72).
 
 use ring::rand::{SecureRandom, SystemRandom};
 use ring::{digest, hmac, pbkdf2};
-use seam_wire::policy::{ScramHash, User, Verifier};
+use seamlog_wire::policy::{ScramHash, User, Verifier};
 use std::num::NonZeroU32;
 use subtle::ConstantTimeEq;
 

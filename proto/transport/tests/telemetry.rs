@@ -6,8 +6,8 @@
 use axum::body::Bytes;
 use axum::routing::any;
 use parking_lot::Mutex;
-use seam_transport::telemetry;
-use seam_wire::TraceContext;
+use seamlog_transport::telemetry;
+use seamlog_wire::TraceContext;
 use std::sync::Arc;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::metadata::MetadataMap;

@@ -1,7 +1,7 @@
 //! Decides what each role may do. Routers, metad and segd all ask [`permit`] (ADR 42).
 //!
 //! What a client may do to topics, groups and the cluster is up to the [policy](crate::policy).
-//! This module verifies no certificate: `seam-transport` does that, and builds the [`Principal`].
+//! This module verifies no certificate: `seamlog-transport` does that, and builds the [`Principal`].
 
 use crate::{ErrorCode, WireError};
 use serde::{Deserialize, Serialize};

@@ -89,7 +89,7 @@ pub enum ToRouter {
     Admin { timeout_ms: u64 },
     /// Like `Admin`, without a payload. Asks for the status of one metad member.
     MetadStatus { timeout_ms: u64 },
-    /// The only frame of a query stream. Payload: a `seam_group::admin::GroupRequest`.
+    /// The only frame of a query stream. Payload: a `seamlog_group::admin::GroupRequest`.
     Group,
     /// The only frame of a query stream. Asks how full the heads of these ranges are.
     HeadGauges { span: RangeSpan },

@@ -6,8 +6,8 @@ mod common;
 use bytes::Bytes;
 use common::{BatchSpec, batch_spec, check, hex};
 use proptest::prelude::*;
-use seam_wire::batch::*;
-use seam_wire::{ErrorCode, Offset, ProducerId, WireError};
+use seamlog_wire::batch::*;
+use seamlog_wire::{ErrorCode, Offset, ProducerId, WireError};
 
 /// Written by kafka-python 2.x (`DefaultRecordBatchBuilder`). Only the leader epoch, which the
 /// checksum does not cover, was changed from 0 to -1, as the format asks of a client.
@@ -292,7 +292,7 @@ fn an_empty_entry_takes_offsets_and_reaches_a_kafka_client_at_most_as_a_marker()
 
 #[test]
 fn a_marker_takes_one_offset_and_no_client_may_write_one() {
-    use seam_wire::txn::{Ending, Marker, Outcome};
+    use seamlog_wire::txn::{Ending, Marker, Outcome};
     let decided = |outcome| Ending::Decided {
         number: u64::MAX,
         outcome,

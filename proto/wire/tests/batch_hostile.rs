@@ -6,9 +6,9 @@ mod common;
 use bytes::Bytes;
 use common::{batch_spec, check, kafka_sections, repair_crc};
 use proptest::prelude::*;
-use seam_wire::batch::BatchError::{Record as BadRecord, *};
-use seam_wire::batch::*;
-use seam_wire::{ErrorCode, Offset, ProducerId};
+use seamlog_wire::batch::BatchError::{Record as BadRecord, *};
+use seamlog_wire::batch::*;
+use seamlog_wire::{ErrorCode, Offset, ProducerId};
 
 /// Returns the error of `batch`, which verifying and reading must agree on.
 fn error_of(batch: Vec<u8>) -> BatchError {

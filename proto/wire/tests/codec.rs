@@ -1,13 +1,15 @@
 //! What the codec promises across releases, and what it does with bad bytes.
 
-use seam_golden::{sample, samples};
-use seam_wire::codec::{self, CodecError, MESSAGE_VERSION, STORAGE_VERSION};
-use seam_wire::message::{Body, Form};
-use seam_wire::meta::{BeginRight, MetaItem, MetaUpdate, SegmentSpec, SegmentState, SegmentView};
-use seam_wire::mix::SplitMix64;
-use seam_wire::topic::{Cleanup, TopicConfig};
-use seam_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId, TraceContext};
-use seam_wire::{copies, fetch, msg, report, space};
+use seamlog_golden::{sample, samples};
+use seamlog_wire::codec::{self, CodecError, MESSAGE_VERSION, STORAGE_VERSION};
+use seamlog_wire::message::{Body, Form};
+use seamlog_wire::meta::{
+    BeginRight, MetaItem, MetaUpdate, SegmentSpec, SegmentState, SegmentView,
+};
+use seamlog_wire::mix::SplitMix64;
+use seamlog_wire::topic::{Cleanup, TopicConfig};
+use seamlog_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId, TraceContext};
+use seamlog_wire::{copies, fetch, msg, report, space};
 use serde::de::DeserializeOwned;
 
 use std::collections::BTreeMap;

@@ -5,9 +5,9 @@ mod common;
 
 use common::hex;
 use proptest::prelude::*;
-use seam_wire::envelope::EnvelopeError::*;
-use seam_wire::envelope::*;
-use seam_wire::{Epoch, Offset, SegmentId};
+use seamlog_wire::envelope::EnvelopeError::*;
+use seamlog_wire::envelope::*;
+use seamlog_wire::{Epoch, Offset, SegmentId};
 
 /// Laid out by hand with an independent CRC-32C.
 const GOLDEN: &str = "53454745 01 01 0000 0500000000000000 0600000000000000 0700000000000000

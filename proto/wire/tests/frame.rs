@@ -6,12 +6,12 @@ mod common;
 use bytes::Bytes;
 use common::hex;
 use proptest::prelude::*;
-use seam_wire::frame::FrameError::{Message as BadMessage, *};
-use seam_wire::frame::{Message, *};
-use seam_wire::message::Form;
-use seam_wire::msg::{FromRouter, FromSegd, Peer, TailFrom, ToRouter, ToSegd};
-use seam_wire::table::{ProducerEntry, RememberedBatch, TableSnapshot};
-use seam_wire::{
+use seamlog_wire::frame::FrameError::{Message as BadMessage, *};
+use seamlog_wire::frame::{Message, *};
+use seamlog_wire::message::Form;
+use seamlog_wire::msg::{FromRouter, FromSegd, Peer, TailFrom, ToRouter, ToSegd};
+use seamlog_wire::table::{ProducerEntry, RememberedBatch, TableSnapshot};
+use seamlog_wire::{
     Epoch, ErrorCode, Offset, ProducerId, RangeId, SegmentId, TraceContext, WireError,
 };
 
@@ -179,7 +179,7 @@ proptest! {
             topic: topic.clone(), topic_id: None, range_index, transactional_id: None,
         });
         check(&parts, ToRouter::Append { seq });
-        let topic_id = Some(seam_wire::TopicId(seq));
+        let topic_id = Some(seamlog_wire::TopicId(seq));
         let isolation = Default::default();
         check(&parts, ToRouter::TailOpen {
             topic: topic.clone(), topic_id, range_index, from, follow, isolation,
@@ -226,7 +226,7 @@ proptest! {
 
 #[test]
 fn a_router_refuses_a_large_batch_that_was_damaged_before_its_frame() {
-    use seam_wire::batch::{BatchBuilder, Compression};
+    use seamlog_wire::batch::{BatchBuilder, Compression};
     let mut builder = BatchBuilder::new(Compression::None, None);
     builder.push(0, None, Some(&[7; 5000]), &[]).unwrap();
     let sound = builder.build().unwrap();

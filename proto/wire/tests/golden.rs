@@ -2,11 +2,11 @@
 //! records them again.
 #![allow(clippy::unwrap_used)]
 
-use seam_golden::{Golden, frozen, sample, samples};
-use seam_wire::frame::{Frame, Message};
-use seam_wire::message::{Body, Form};
-use seam_wire::meta::{MetaItem, MetaUpdate};
-use seam_wire::*;
+use seamlog_golden::{Golden, frozen, sample, samples};
+use seamlog_wire::frame::{Frame, Message};
+use seamlog_wire::message::{Body, Form};
+use seamlog_wire::meta::{MetaItem, MetaUpdate};
+use seamlog_wire::*;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

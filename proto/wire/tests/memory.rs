@@ -8,11 +8,13 @@ mod common;
 
 use bytes::Bytes;
 use common::repair_crc;
-use seam_wire::ErrorCode;
-use seam_wire::batch::{BATCH_HEADER_LEN, BatchBuilder, BatchLimits, Compression, records, verify};
-use seam_wire::frame::{Frame, FrameError, FrameHeader, HEADER_LEN};
-use seam_wire::message::{Body, Form};
-use seam_wire::msg::{Peer, ToRouter};
+use seamlog_wire::ErrorCode;
+use seamlog_wire::batch::{
+    BATCH_HEADER_LEN, BatchBuilder, BatchLimits, Compression, records, verify,
+};
+use seamlog_wire::frame::{Frame, FrameError, FrameHeader, HEADER_LEN};
+use seamlog_wire::message::{Body, Form};
+use seamlog_wire::msg::{Peer, ToRouter};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering};
 

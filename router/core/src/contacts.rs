@@ -2,8 +2,8 @@
 //!
 //! It counts rounds and not time, so a router that is held up itself loses nothing.
 
-use seam_wire::routers::{Contacts, Upstream};
-use seam_wire::traps::{self, Trap};
+use seamlog_wire::routers::{Contacts, Upstream};
+use seamlog_wire::traps::{self, Trap};
 use std::collections::BTreeMap;
 
 pub const ROUND_MS: u64 = 500;

@@ -25,7 +25,7 @@ pub use tail::{RelaySettings, TailRelay};
 
 /// The arguments of the `Machine` call in progress.
 struct Context<'a, Effect> {
-    now: seam_wire::Tick,
+    now: seamlog_wire::Tick,
     chains: &'a Chains,
     /// The effects for the shell.
     out: &'a mut Vec<Effect>,

@@ -4,7 +4,7 @@
 //! overloaded node waits behind the appends, so a node that confirms packets is not silent
 //! (ADR 92).
 
-use seam_wire::NodeId;
+use seamlog_wire::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A node is silent once a ping has waited this many rounds, plus those that the last one took.

@@ -4,7 +4,7 @@
 //! The search skips offsets only up to a batch that arrived before the target, and all earlier ones
 //! arrived before that. So a header that names too late a time can only make the result earlier.
 
-use seam_wire::Offset;
+use seamlog_wire::Offset;
 use std::ops::Range;
 
 /// The caller's next action.

@@ -4,10 +4,10 @@
 //! hear of each other therefore agree, and at least one stays for each range.
 
 use crate::Chains;
-use seam_wire::meta::SegmentView;
-use seam_wire::routers::Upstream;
-use seam_wire::topic::is_internal;
-use seam_wire::{NodeId, RangeId};
+use seamlog_wire::meta::SegmentView;
+use seamlog_wire::routers::Upstream;
+use seamlog_wire::topic::is_internal;
+use seamlog_wire::{NodeId, RangeId};
 use std::collections::BTreeMap;
 
 /// Each list has the broker ids of routers. All are empty while no router has lost anything.

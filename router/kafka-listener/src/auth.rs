@@ -3,9 +3,9 @@
 use super::config::KafkaConfig;
 use super::end::End;
 use super::frames::{self, Reader, Writer};
-use seam_service::metrics::Registry;
-use seam_transport::tls::{ClientCert, Lease};
-use seam_transport::{CertWatch, Principal, TlsError, TlsMaterial, TlsPaths};
+use seamlog_service::metrics::Registry;
+use seamlog_transport::tls::{ClientCert, Lease};
+use seamlog_transport::{CertWatch, Principal, TlsError, TlsMaterial, TlsPaths};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::time::timeout;

@@ -4,7 +4,7 @@
 //! wait, because nothing would count them meanwhile. They may overdraw the share.
 
 use super::end::End;
-use seam_transport::pool::{Held, Share};
+use seamlog_transport::pool::{Held, Share};
 use std::sync::Arc;
 
 /// A request or an answer up to this size needs no part, so a heartbeat never waits for memory.
@@ -81,7 +81,7 @@ impl RequestMemory<'_> {
 mod tests {
     use super::*;
     use futures::FutureExt;
-    use seam_transport::pool::Pool;
+    use seamlog_transport::pool::Pool;
     use std::pin::pin;
 
     #[test]

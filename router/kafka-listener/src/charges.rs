@@ -3,7 +3,7 @@
 //! The connection charges each request and its answer, and the service charges batches, records
 //! and calls to metad. So a handler charges nothing.
 
-use kafka_core::guard::Guarded;
+use router_kafka_core::guard::Guarded;
 use router_service::{Paid, REQUEST_BYTES, Session};
 use tokio::task::JoinSet;
 

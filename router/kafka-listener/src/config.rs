@@ -1,9 +1,9 @@
 //! The section `[kafka]` of `router.toml`.
 
-use seam_service::settings::Mistakes;
-use seam_transport::config::advertised;
-use seam_transport::{TlsMaterial, TlsPaths};
-use seam_wire::topic::TopicConfig;
+use seamlog_service::settings::Mistakes;
+use seamlog_transport::config::advertised;
+use seamlog_transport::{TlsMaterial, TlsPaths};
+use seamlog_wire::topic::TopicConfig;
 use serde::Deserialize;
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -1,6 +1,6 @@
 //! Why a Kafka connection ends.
 
-use kafka_core::guard::BadRequest;
+use router_kafka_core::guard::BadRequest;
 use std::fmt::Display;
 use std::io;
 

@@ -3,11 +3,11 @@
 use super::budget::{RequestMemory, SMALL_BYTES};
 use super::end::End;
 use bytes::{Buf, BufMut, Bytes};
-use kafka_core::guard::{self, BadRequest, Guarded, HEAD_BYTES, Head};
-use kafka_core::sasl::MAX_LOGIN_BYTES;
 use kafka_protocol::messages::ResponseHeader;
 use kafka_protocol::protocol::Encodable;
-use seam_wire::pieces::Pieces;
+use router_kafka_core::guard::{self, BadRequest, Guarded, HEAD_BYTES, Head};
+use router_kafka_core::sasl::MAX_LOGIN_BYTES;
+use seamlog_wire::pieces::Pieces;
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::pin::pin;

@@ -1,5 +1,5 @@
 //! The listener for Kafka's protocol, over TCP or TLS (ADR 57). It translates requests into calls
-//! of `router-service`. Its decisions are in the crate `kafka-core`.
+//! of `router-service`. Its decisions are in the crate `router-kafka-core`.
 //!
 //! `listen` accepts a client, and `auth` or `login` finds out who it is. `connection` takes its
 //! requests from `frames`, and passes each to its handler in `requests`. `charges` counts them

@@ -12,16 +12,16 @@ use super::requests::Context;
 use super::{auth, connection, login};
 use anyhow::Context as _;
 use futures::future::BoxFuture;
-use kafka_core::idle::IdleLimit;
+use router_kafka_core::idle::IdleLimit;
 use router_service::TxnCoordinator;
 use router_service::kafka_groups::Groups;
 use router_service::{Service, Session};
-use seam_service::metrics::Registry;
-use seam_transport::handshake_slots::{HandshakeSlot, HandshakeSlots, Queue};
-use seam_transport::net::port::{BoundPort, ByteStream, OpenPort};
-use seam_transport::tls::Lease;
-use seam_transport::{TlsMaterial, TlsPaths};
-use seam_wire::txn::Origin;
+use seamlog_service::metrics::Registry;
+use seamlog_transport::handshake_slots::{HandshakeSlot, HandshakeSlots, Queue};
+use seamlog_transport::net::port::{BoundPort, ByteStream, OpenPort};
+use seamlog_transport::tls::Lease;
+use seamlog_transport::{TlsMaterial, TlsPaths};
+use seamlog_wire::txn::Origin;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -122,7 +122,7 @@ impl Listener {
         let mut listener = start_listening(self.socket, listen).await;
         service.note_kafka_listens();
         tracing::info!(%listen, %advertise, "serving Kafka clients");
-        seam_work::spawn(warn_if_unresolved(advertise));
+        seamlog_work::spawn(warn_if_unresolved(advertise));
         let slots = (own.limits().memory_bytes / SLOT_BYTES).min(BACKLOG as usize);
         let shared = Arc::new(Shared {
             transactions,
@@ -177,7 +177,7 @@ impl Shared {
         let slot = self.slots.enter(peer.ip());
         self.metrics.connections.inc();
         let (shared, drain) = (self.clone(), Some(self.own.tasks().token()));
-        self.connections.0.spawn(seam_work::task(async move {
+        self.connections.0.spawn(seamlog_work::task(async move {
             if let Err(end) = shared.serve(tcp, peer, slot, drain).await {
                 shared.metrics.note_end(peer.ip(), end);
             }

@@ -6,17 +6,17 @@
 use super::end::End;
 use super::frames::{Reader, Writer};
 use bytes::Bytes;
-use kafka_core::apis::{self, Request};
-use kafka_core::guard::{Guarded, Head};
-use kafka_core::idle::IdleLimit;
-use kafka_core::sasl::{ClientFinal, ClientFirst, LoginError, Plain, server_final};
 use kafka_protocol::ResponseError::{SaslAuthenticationFailed, UnsupportedSaslMechanism};
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use kafka_protocol::protocol::StrBytes;
+use router_kafka_core::apis::{self, Request};
+use router_kafka_core::guard::{Guarded, Head};
+use router_kafka_core::idle::IdleLimit;
+use router_kafka_core::sasl::{ClientFinal, ClientFirst, LoginError, Plain, server_final};
 use router_service::{Service, Session};
-use seam_transport::handshake_slots::Queue;
-use seam_transport::scram;
-use seam_wire::policy::{ScramHash, User, Verifier, check_user_name};
+use seamlog_transport::handshake_slots::Queue;
+use seamlog_transport::scram;
+use seamlog_wire::policy::{ScramHash, User, Verifier, check_user_name};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -179,7 +179,7 @@ impl Login<'_> {
             Err(end) = self.reader.until_request() => return Err(end.into()),
             turn = turn_to_hash(self.queue) => turn,
         };
-        let checked = seam_work::blocking(move || {
+        let checked = seamlog_work::blocking(move || {
             let _turn = turn;
             scram::is_password(hash, &verifier, &password).then_some(user)?
         });
@@ -251,7 +251,7 @@ fn no_login() -> End {
 #[cfg(test)]
 #[tokio::test]
 async fn another_address_does_not_wait_behind_a_flood_of_passwords() {
-    let slots = &seam_transport::handshake_slots::HandshakeSlots::new(8);
+    let slots = &seamlog_transport::handshake_slots::HandshakeSlots::new(8);
     let order = &parking_lot::Mutex::new(Vec::new());
     let logins = [1_u8, 1, 1, 1, 1, 2].map(|host| async move {
         let slot = slots.enter(std::net::IpAddr::from([10, 0, 0, host]));

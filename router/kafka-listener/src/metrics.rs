@@ -1,10 +1,10 @@
 //! The metrics of the Kafka listener, and its log of the clients that it has cut.
 
 use super::end::End;
-use kafka_core::apis::APIS;
 use kafka_protocol::messages::ApiKey;
 use parking_lot::Mutex;
-use seam_service::metrics::{Counter, Gauge, Registry};
+use router_kafka_core::apis::APIS;
+use seamlog_service::metrics::{Counter, Gauge, Registry};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 

@@ -3,9 +3,9 @@
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use router_service::Session;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
-use seam_wire::{ErrorCode, WireError};
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::{ErrorCode, WireError};
 
 /// Why one item of a request failed, with the text for the client.
 #[derive(Clone)]

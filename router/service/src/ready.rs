@@ -3,7 +3,7 @@
 use crate::cluster::nodes::NodeConnections;
 use crate::cluster::state::Cluster;
 use crate::tenants::state::Tenants;
-use seam_service::ready::Readiness;
+use seamlog_service::ready::Readiness;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 

@@ -19,14 +19,14 @@ use crate::tenants::state::Tenants;
 use crate::tenants::{access_report, policy_age};
 use crate::transactions::TxnCoordinator;
 use futures::stream::{BoxStream, StreamExt};
-use seam_service::metrics::Registry;
-use seam_service::ready::Readiness;
-use seam_transport::bulk;
-use seam_transport::meta_client::MetaClient;
-use seam_transport::quic::Dialer;
-use seam_wire::meta::MetaUpdate;
-use seam_wire::routers::RouterRegistration;
-use seam_work::Runtimes;
+use seamlog_service::metrics::Registry;
+use seamlog_service::ready::Readiness;
+use seamlog_transport::bulk;
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_transport::quic::Dialer;
+use seamlog_wire::meta::MetaUpdate;
+use seamlog_wire::routers::RouterRegistration;
+use seamlog_work::Runtimes;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -131,40 +131,45 @@ impl Router {
             ranges,
             ..
         } = self.service();
-        tasks.spawn(seam_work::task(away::run(cluster.clone())));
-        tasks.spawn(seam_work::task(apply_updates(
+        tasks.spawn(seamlog_work::task(away::run(cluster.clone())));
+        tasks.spawn(seamlog_work::task(apply_updates(
             tenants.clone(),
             cluster,
             updates,
         )));
-        tasks.spawn(seam_work::task(
-            async move { tenants.access.audit.run().await },
-        ));
-        tasks.spawn(seam_work::task(async move { ranges.sweep().await }));
-        tasks.spawn(seam_work::task(self.transactions().adopt()));
-        tasks.spawn(seam_work::task(self.transactions().abort_strays()));
+        tasks.spawn(seamlog_work::task(async move {
+            tenants.access.audit.run().await
+        }));
+        tasks.spawn(seamlog_work::task(async move { ranges.sweep().await }));
+        tasks.spawn(seamlog_work::task(self.transactions().adopt()));
+        tasks.spawn(seamlog_work::task(self.transactions().abort_strays()));
     }
 
     /// Adds the tasks that call `metad`, and the one that evicts. `max_age` is `access.max_age_ms`.
     pub fn join_cluster(&self, metad: MetaClient, max_age: Duration, tasks: &mut JoinSet<()>) {
         let (tenants, cluster) = (&self.service.tenants, &self.service.cluster);
-        tasks.spawn(seam_work::task(pings::run(cluster.clone(), metad.clone())));
+        tasks.spawn(seamlog_work::task(pings::run(
+            cluster.clone(),
+            metad.clone(),
+        )));
         let check_ins = check_in::run(cluster.clone(), metad.clone());
-        tasks.spawn(seam_work::task(check_ins));
-        tasks.spawn(seam_work::task(access_report::run(
+        tasks.spawn(seamlog_work::task(check_ins));
+        tasks.spawn(seamlog_work::task(access_report::run(
             tenants.clone(),
             metad.clone(),
         )));
-        tasks.spawn(seam_work::task(tenants.clone().evict()));
-        tasks.spawn(seam_work::task(
+        tasks.spawn(seamlog_work::task(tenants.clone().evict()));
+        tasks.spawn(seamlog_work::task(
             cluster.awaited.clone().report(metad.clone()),
         ));
-        tasks.spawn(seam_work::task(shortening::run(self.service.own_session())));
+        tasks.spawn(seamlog_work::task(shortening::run(
+            self.service.own_session(),
+        )));
         if let Some(list) = self.brokers() {
-            tasks.spawn(seam_work::task(list.keep_registered(metad.clone())));
+            tasks.spawn(seamlog_work::task(list.keep_registered(metad.clone())));
         }
         if !max_age.is_zero() {
-            tasks.spawn(seam_work::task(policy_age::run(
+            tasks.spawn(seamlog_work::task(policy_age::run(
                 tenants.clone(),
                 metad.clone(),
                 max_age,

@@ -3,14 +3,14 @@
 use super::finish::finish;
 use bytes::Bytes;
 use router_service::{AdminAnswer, Session, off_thread};
-use seam_grpc::{AdminMessage, request_memory_bytes};
-use seam_transport::pool::Held;
-use seam_transport::stream::FrameWriter;
-use seam_wire::admin::AdminRequest;
-use seam_wire::frame::Frame;
-use seam_wire::message::Form;
-use seam_wire::msg::FromRouter;
-use seam_wire::{ErrorCode, WireError};
+use seamlog_grpc::{AdminMessage, request_memory_bytes};
+use seamlog_transport::pool::Held;
+use seamlog_transport::stream::FrameWriter;
+use seamlog_wire::admin::AdminRequest;
+use seamlog_wire::frame::Frame;
+use seamlog_wire::message::Form;
+use seamlog_wire::msg::FromRouter;
+use seamlog_wire::{ErrorCode, WireError};
 
 /// A larger request is decoded off the network threads, because it can expand 256 times.
 const INLINE_BYTES: usize = 512;

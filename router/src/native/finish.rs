@@ -1,6 +1,6 @@
 //! Ends a client's stream after its last message.
 
-use seam_transport::stream::FrameWriter;
+use seamlog_transport::stream::FrameWriter;
 use std::time::Duration;
 
 /// How long the router waits for a client to receive a stream's last message.

@@ -1,11 +1,11 @@
 //! Reads the frames of one connection within its principal's shares of memory (ADR 69).
 
 use router_service::Session;
-use seam_transport::pool::Held;
-use seam_transport::stream::{FrameReader, StreamError};
-use seam_wire::frame::{Frame, HEADER_LEN, MAX_CLIENT_MESSAGE_BYTES};
-use seam_wire::msg::ToRouter;
-use seam_wire::{ErrorCode, WireError};
+use seamlog_transport::pool::Held;
+use seamlog_transport::stream::{FrameReader, StreamError};
+use seamlog_wire::frame::{Frame, HEADER_LEN, MAX_CLIENT_MESSAGE_BYTES};
+use seamlog_wire::msg::ToRouter;
+use seamlog_wire::{ErrorCode, WireError};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::time::timeout;

@@ -19,19 +19,19 @@ use finish::finish;
 use futures::FutureExt;
 use intake::{CONNECTION_BYTES, Intake, STREAM_BYTES};
 use router_service::{Paid, RangeName, Service, Session, TxnCoordinator};
-use seam_grpc::MAX_REQUEST_BYTES;
-use seam_transport::net::IS_SIMULATED;
-use seam_transport::quic::{
+use seamlog_grpc::MAX_REQUEST_BYTES;
+use seamlog_transport::net::IS_SIMULATED;
+use seamlog_transport::quic::{
     self, Acceptor, Connection, Greeter, QuicConfig, RecvStream, SendStream, code,
 };
-use seam_transport::stream::{FrameReader, FrameWriter};
-use seam_wire::codec::CLIENT_TOO_OLD;
-use seam_wire::frame::Frame;
-use seam_wire::identity::Levels;
-use seam_wire::message::Form;
-use seam_wire::msg::{FromRouter, ToRouter};
-use seam_wire::txn::Isolation;
-use seam_wire::{ErrorCode, WireError};
+use seamlog_transport::stream::{FrameReader, FrameWriter};
+use seamlog_wire::codec::CLIENT_TOO_OLD;
+use seamlog_wire::frame::Frame;
+use seamlog_wire::identity::Levels;
+use seamlog_wire::message::Form;
+use seamlog_wire::msg::{FromRouter, ToRouter};
+use seamlog_wire::txn::Isolation;
+use seamlog_wire::{ErrorCode, WireError};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ pub async fn accept_loop(
         let connection = accepted.connection;
         if let Some(list) = service.admit_peer(&accepted.principal) {
             let greeter = greeter.clone();
-            seam_work::spawn(async move {
+            seamlog_work::spawn(async move {
                 let heartbeats = peers::serve(&list, &connection);
                 greeter.serve_service(&connection, heartbeats).await;
             });
@@ -67,7 +67,7 @@ pub async fn accept_loop(
         };
         let (greeter, config) = (greeter.clone(), config.clone());
         let transactions = transactions.clone();
-        seam_work::spawn(async move {
+        seamlog_work::spawn(async move {
             serve_connection(&session, &transactions, &connection, &greeter, &config).await
         });
     }
@@ -102,7 +102,7 @@ async fn serve_connection(
                 Ok(held) => {
                     let (serving, intake) = (session.clone(), intake.clone());
                     let transactions = transactions.clone();
-                    session.tasks().spawn(seam_work::task(async move {
+                    session.tasks().spawn(seamlog_work::task(async move {
                         let received = send.stopped();
                         serve_stream(&serving, &transactions, paid, &intake, client, send, recv)
                             .await;

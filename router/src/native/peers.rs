@@ -4,11 +4,11 @@
 //! starts is therefore seen at once, and one that stops says so by closing its connections.
 
 use router_service::BrokerList;
-use seam_transport::quic::{self, Connection, Dialer, code};
-use seam_transport::stream::{FrameReader, FrameWriter, StreamError};
-use seam_wire::frame::Frame;
-use seam_wire::message::Form;
-use seam_wire::routers::{RouterHeartbeat, RouterView};
+use seamlog_transport::quic::{self, Connection, Dialer, code};
+use seamlog_transport::stream::{FrameReader, FrameWriter, StreamError};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::message::Form;
+use seamlog_wire::routers::{RouterHeartbeat, RouterView};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -36,7 +36,7 @@ pub async fn dial_peers(list: Arc<BrokerList>, routers: Dialer) {
             let key = (peer.id, peer.addr.clone());
             let dialer = earlier.remove(&key).unwrap_or_else(|| {
                 let dialing = dial(list.clone(), routers.clone(), peer);
-                AbortOnDropHandle::new(seam_work::spawn(dialing))
+                AbortOnDropHandle::new(seamlog_work::spawn(dialing))
             });
             dialers.insert(key, dialer);
         }

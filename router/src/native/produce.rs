@@ -3,12 +3,12 @@
 use super::intake::Intake;
 use super::throttled;
 use router_service::{Answer, AnswerSink, Appender, Session, SinkError, WritableRange};
-use seam_transport::quic::{SendStream, code};
-use seam_transport::stream::{FrameReader, FrameSender, TrySendError, spawn_writer};
-use seam_wire::frame::{Frame, MAX_PAYLOAD_BYTES};
-use seam_wire::message::Form;
-use seam_wire::msg::{FromRouter, ToRouter};
-use seam_wire::{ErrorCode, WireError};
+use seamlog_transport::quic::{SendStream, code};
+use seamlog_transport::stream::{FrameReader, FrameSender, TrySendError, spawn_writer};
+use seamlog_wire::frame::{Frame, MAX_PAYLOAD_BYTES};
+use seamlog_wire::message::Form;
+use seamlog_wire::msg::{FromRouter, ToRouter};
+use seamlog_wire::{ErrorCode, WireError};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The router closes a produce stream for which more answers than this wait.

@@ -2,12 +2,12 @@
 
 use super::throttled;
 use router_service::{FeedItem, Notice, Records, Session, Tail};
-use seam_transport::stream::FrameWriter;
-use seam_transport::telemetry::OpenSpan;
-use seam_wire::frame::Frame;
-use seam_wire::message::Form;
-use seam_wire::msg::FromRouter;
-use seam_wire::{RangeId, WireError};
+use seamlog_transport::stream::FrameWriter;
+use seamlog_transport::telemetry::OpenSpan;
+use seamlog_wire::frame::Frame;
+use seamlog_wire::message::Form;
+use seamlog_wire::msg::FromRouter;
+use seamlog_wire::{RangeId, WireError};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};

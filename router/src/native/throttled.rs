@@ -1,9 +1,9 @@
 //! Tells a client that its quota holds a stream back, so that it does not leave a silent router.
 
 use router_service::{Meter, Notice};
-use seam_transport::stream::FrameSender;
-use seam_wire::frame::Frame;
-use seam_wire::msg::FromRouter;
+use seamlog_transport::stream::FrameSender;
+use seamlog_wire::frame::Frame;
+use seamlog_wire::msg::FromRouter;
 use std::convert::Infallible;
 
 /// Sends the notices of a produce stream. Never returns.

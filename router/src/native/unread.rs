@@ -5,10 +5,10 @@
 
 use super::intake::Intake;
 use router_service::Session;
-use seam_transport::net::IS_SIMULATED;
-use seam_transport::pool::{Held, Share};
-use seam_transport::quic::{self, Connection, code};
-use seam_wire::ErrorCode;
+use seamlog_transport::net::IS_SIMULATED;
+use seamlog_transport::pool::{Held, Share};
+use seamlog_transport::quic::{self, Connection, code};
+use seamlog_wire::ErrorCode;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 

@@ -3,10 +3,10 @@
 use crate::client::batch;
 use crate::world::World;
 use bytes::Bytes;
-use seam_wire::batch::{BATCH_HEADER_LEN, BatchHeader, Codec};
-use seam_wire::meta::{MetaItem, TopicView};
-use seam_wire::topic::Cleanup;
-use seam_wire::{ErrorCode, TopicId};
+use seamlog_wire::batch::{BATCH_HEADER_LEN, BatchHeader, Codec};
+use seamlog_wire::meta::{MetaItem, TopicView};
+use seamlog_wire::topic::Cleanup;
+use seamlog_wire::{ErrorCode, TopicId};
 
 /// Compresses an uncompressed batch with zstd.
 pub fn with_zstd(plain: &[u8]) -> Bytes {
@@ -27,7 +27,7 @@ pub async fn configure(world: &World, max_record_bytes: u32, cleanup: Cleanup) {
         id: TopicId(1),
         name: "t".to_owned(),
         config: Default::default(),
-        ranges: vec![seam_wire::RangeId(7)],
+        ranges: vec![seamlog_wire::RangeId(7)],
         deleted: false,
         has_grown: false,
     };

@@ -4,10 +4,10 @@ use crate::client::{TestStream, batch};
 use crate::quotas::set_rates;
 use crate::segd::Trouble;
 use crate::world::World;
-use seam_wire::bucket::Object;
-use seam_wire::meta::{MetaItem, SegmentState};
-use seam_wire::msg::{FromRouter, TailFrom};
-use seam_wire::{ErrorCode, NodeId, Offset, SegmentId};
+use seamlog_wire::bucket::Object;
+use seamlog_wire::meta::{MetaItem, SegmentState};
+use seamlog_wire::msg::{FromRouter, TailFrom};
+use seamlog_wire::{ErrorCode, NodeId, Offset, SegmentId};
 
 /// Tells the router that segment `id`, with its two records, has an object.
 pub async fn upload(world: &World, id: u64, is_offloaded: bool) {

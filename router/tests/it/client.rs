@@ -3,11 +3,11 @@
 use crate::world::TIMEOUT;
 use bytes::Bytes;
 use quinn::Connection;
-use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
-use seam_wire::batch::{BatchBuilder, Compression, headers};
-use seam_wire::frame::Frame;
-use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
-use seam_wire::{Certainty, ProducerId, WireError};
+use seamlog_transport::stream::{FrameReader, FrameWriter, open_bi};
+use seamlog_wire::batch::{BatchBuilder, Compression, headers};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::msg::{FromRouter, TailFrom, ToRouter};
+use seamlog_wire::{Certainty, ProducerId, WireError};
 
 /// One stream to the router.
 pub struct TestStream {
@@ -92,7 +92,7 @@ impl TestStream {
 
     /// Reads batches that cover exactly `offsets`.
     pub async fn expect_records(&mut self, offsets: std::ops::Range<u64>) {
-        let mut next = seam_wire::Offset(offsets.start);
+        let mut next = seamlog_wire::Offset(offsets.start);
         while next.0 != offsets.end {
             let frame = self.next().await;
             for header in headers(&frame.payload).map(Result::unwrap) {

@@ -2,8 +2,8 @@
 
 use crate::client::batch;
 use crate::world::{World, wait_for};
-use seam_wire::msg::FromRouter;
-use seam_wire::{Certainty, ErrorCode, NodeId};
+use seamlog_wire::msg::FromRouter;
+use seamlog_wire::{Certainty, ErrorCode, NodeId};
 
 /// The SDK leaves a router by dropping its stream, which looks like a clean finish. It resends its
 /// batches through another router, so this one must not keep them.

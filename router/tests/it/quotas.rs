@@ -3,10 +3,10 @@
 use crate::client::{TestStream, batch};
 use crate::world::World;
 use kafka_protocol::messages::{ApiVersionsRequest, ProduceRequest};
-use seam_wire::batch::{BatchBuilder, Compression};
-use seam_wire::meta::MetaItem;
-use seam_wire::msg::FromRouter;
-use seam_wire::policy::{EVERYBODY, PolicyChange, Quota};
+use seamlog_wire::batch::{BatchBuilder, Compression};
+use seamlog_wire::meta::MetaItem;
+use seamlog_wire::msg::FromRouter;
+use seamlog_wire::policy::{EVERYBODY, PolicyChange, Quota};
 
 pub async fn set_rates(world: &World, write: Option<u64>, read: Option<u64>) {
     let quota = Quota {
@@ -67,7 +67,7 @@ async fn a_tail_over_its_rate_waits_and_misses_nothing() {
     set_rates(&world, None, Some(1)).await;
     let (mut tail, mut producer) = (world.follower().await, world.producer().await);
     let until = |next| FromRouter::Records {
-        next: seam_wire::Offset(next),
+        next: seamlog_wire::Offset(next),
     };
     producer.commit(0, batch(1, 1_000, None)).await;
     assert_eq!(after_notices(&mut tail).await, until(1));

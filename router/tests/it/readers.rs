@@ -2,9 +2,9 @@
 
 use crate::client::{TestStream, batch};
 use crate::world::{World, wait_for};
-use seam_transport::quic::QuicConfig;
-use seam_wire::ErrorCode;
-use seam_wire::msg::{FromRouter, TailFrom};
+use seamlog_transport::quic::QuicConfig;
+use seamlog_wire::ErrorCode;
+use seamlog_wire::msg::{FromRouter, TailFrom};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_reader_stops_only_its_own_stream() {

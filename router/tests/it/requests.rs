@@ -2,13 +2,13 @@
 
 use crate::client::{TestStream, batch};
 use crate::world::{TIMEOUT, World};
-use seam_transport::Role;
-use seam_transport::stream::{FrameReader, open_bi};
-use seam_wire::frame::Frame;
-use seam_wire::gauges::RangeSpan;
-use seam_wire::message::Form;
-use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
-use seam_wire::{Certainty, ErrorCode, NodeId, Offset, RangeId};
+use seamlog_transport::Role;
+use seamlog_transport::stream::{FrameReader, open_bi};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::gauges::RangeSpan;
+use seamlog_wire::message::Form;
+use seamlog_wire::msg::{FromRouter, TailFrom, ToRouter};
+use seamlog_wire::{Certainty, ErrorCode, NodeId, Offset, RangeId};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_names_and_offsets_are_refused() {

@@ -4,14 +4,14 @@ use crate::client::{TestStream, batch};
 use crate::world::{World, wait_for};
 use bytes::Bytes;
 use quinn::Connection;
-use seam_group::entry::GroupEntry;
-use seam_transport::quic::QuicConfig;
-use seam_wire::batch::{BatchBuilder, Compression};
-use seam_wire::gauges::RangeSpan;
-use seam_wire::meta::{MetaItem, TopicView};
-use seam_wire::msg::{FromRouter, TailFrom, TimeKind, ToRouter};
-use seam_wire::policy::{Mode, PolicyChange, Rule};
-use seam_wire::{ErrorCode, ProducerId, RangeId, TopicId};
+use seamlog_group::entry::GroupEntry;
+use seamlog_transport::quic::QuicConfig;
+use seamlog_wire::batch::{BatchBuilder, Compression};
+use seamlog_wire::gauges::RangeSpan;
+use seamlog_wire::meta::{MetaItem, TopicView};
+use seamlog_wire::msg::{FromRouter, TailFrom, TimeKind, ToRouter};
+use seamlog_wire::policy::{Mode, PolicyChange, Rule};
+use seamlog_wire::{ErrorCode, ProducerId, RangeId, TopicId};
 
 /// The principal of `World::client`.
 const CALLER: &str = "User:CN=caller";

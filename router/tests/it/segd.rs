@@ -4,13 +4,13 @@
 use crate::world::TIMEOUT;
 use bytes::Bytes;
 use quinn::{Connection, RecvStream, SendStream};
-use seam_transport::TlsMaterial;
-use seam_transport::quic::{self, Acceptor, Greeter, QuicConfig};
-use seam_transport::stream::{FrameReader, FrameWriter};
-use seam_wire::batch::{BatchHeader, gap, stamped};
-use seam_wire::frame::Frame;
-use seam_wire::msg::{FromSegd, TimeHint, ToSegd};
-use seam_wire::{ErrorCode, Offset, ProducerId, SegmentId, WireError};
+use seamlog_transport::TlsMaterial;
+use seamlog_transport::quic::{self, Acceptor, Greeter, QuicConfig};
+use seamlog_transport::stream::{FrameReader, FrameWriter};
+use seamlog_wire::batch::{BatchHeader, gap, stamped};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::msg::{FromSegd, TimeHint, ToSegd};
+use seamlog_wire::{ErrorCode, Offset, ProducerId, SegmentId, WireError};
 use std::collections::BTreeMap;
 use tokio::sync::watch;
 

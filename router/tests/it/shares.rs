@@ -6,11 +6,11 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{FetchRequest, HeartbeatRequest};
 use quinn::Connection;
-use seam_transport::quic::QuicConfig;
-use seam_transport::stream::{FrameReader, FrameWriter};
-use seam_wire::ErrorCode;
-use seam_wire::frame::Frame;
-use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
+use seamlog_transport::quic::QuicConfig;
+use seamlog_transport::stream::{FrameReader, FrameWriter};
+use seamlog_wire::ErrorCode;
+use seamlog_wire::frame::Frame;
+use seamlog_wire::msg::{FromRouter, TailFrom, ToRouter};
 
 async fn other_principal(world: &World) -> Connection {
     world.dial("other", &QuicConfig::default()).await
@@ -141,7 +141,7 @@ async fn feeds_take_turns_with_their_principals_memory_and_miss_nothing() {
         producer.commit(seq, batch(1, 900_000, None)).await;
     }
     let read_from = |at: u64| {
-        let from = TailFrom::Offset(seam_wire::Offset(at));
+        let from = TailFrom::Offset(seamlog_wire::Offset(at));
         let opening = TestStream::tail(&world.client, from, true);
         async move {
             opening

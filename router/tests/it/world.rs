@@ -4,13 +4,13 @@ use crate::client::TestStream;
 use crate::segd::FakeNode;
 use quinn::Connection;
 use router::{KafkaConfig, RouterConfig, RouterLimits, Server};
-use seam_transport::cluster::KnownCluster;
-use seam_transport::pki::DevCa;
-use seam_transport::quic::{self, QuicConfig};
-use seam_transport::{Role, TlsMaterial};
-use seam_wire::meta::*;
-use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
-use seam_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId};
+use seamlog_transport::cluster::KnownCluster;
+use seamlog_transport::pki::DevCa;
+use seamlog_transport::quic::{self, QuicConfig};
+use seamlog_transport::{Role, TlsMaterial};
+use seamlog_wire::meta::*;
+use seamlog_wire::msg::{FromRouter, TailFrom, ToRouter};
+use seamlog_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
@@ -41,7 +41,7 @@ impl World {
 
     /// Like `start`, for any of the settings.
     pub async fn start_with(tune: impl FnOnce(&mut RouterConfig)) -> World {
-        seam_service::descriptors::raise_limit();
+        seamlog_service::descriptors::raise_limit();
         let dir = tempfile::tempdir().unwrap();
         let ca = DevCa::create(dir.path()).unwrap();
         let node = FakeNode::default();

@@ -24,7 +24,7 @@ use std::ops::Range;
 /// TLS 1.3 themselves.
 pub fn allow_tls12() {
     #[cfg(feature = "cloud")]
-    let _ = std::sync::Arc::unwrap_or_clone(seam_transport::crypto::provider_with_tls12())
+    let _ = std::sync::Arc::unwrap_or_clone(seamlog_transport::crypto::provider_with_tls12())
         .install_default();
 }
 

@@ -6,7 +6,7 @@
 //! Their sender gets no acknowledgement.
 
 use crate::traps::{self, Trap};
-use seam_wire::Epoch;
+use seamlog_wire::Epoch;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Fence {

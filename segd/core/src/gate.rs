@@ -5,8 +5,8 @@
 //! successor, the gate never opens.
 
 use crate::traps::{self, Trap};
-use seam_wire::msg::{Decision, SealEntry};
-use seam_wire::{NodeId, Offset, SegmentId};
+use seamlog_wire::msg::{Decision, SealEntry};
+use seamlog_wire::{NodeId, Offset, SegmentId};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

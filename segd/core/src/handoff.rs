@@ -2,7 +2,7 @@
 //! has released to metad is never chosen, and the chosen one is never released.
 
 use crate::traps::{self, Trap};
-use seam_wire::{NodeId, SegmentId};
+use seamlog_wire::{NodeId, SegmentId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What the old primary knows about one candidate.

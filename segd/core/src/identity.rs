@@ -1,8 +1,8 @@
 //! What a disk records about itself: whose it is, and what has run on it (ADR 24). The shell keeps
 //! this record in the file `identity`.
 
-use seam_wire::identity::{HistoryPoint, MAX_EARLIER_INCARNATIONS};
-use seam_wire::{Incarnation, NodeId};
+use seamlog_wire::identity::{HistoryPoint, MAX_EARLIER_INCARNATIONS};
+use seamlog_wire::{Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 
 /// A clock beyond this many microseconds counts as this, so that incarnations can always rise.

@@ -3,8 +3,8 @@
 //! A session first lists all copies in pages, in id order, and then only those that changed. The
 //! work for a heartbeat depends on what it lists, not on the number of copies.
 
-use seam_wire::SegmentId;
-use seam_wire::copies::{CopyState, Inventory};
+use seamlog_wire::SegmentId;
+use seamlog_wire::copies::{CopyState, Inventory};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of the node's copies in each state.
@@ -99,8 +99,8 @@ impl CopyList {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_wire::copies::Digest;
-    use seam_wire::mix::SplitMix64;
+    use seamlog_wire::copies::Digest;
+    use seamlog_wire::mix::SplitMix64;
 
     #[test]
     fn the_leader_learns_every_change_during_and_after_the_pages() {

@@ -5,16 +5,16 @@
 
 pub use crate::node::room::DiskRoom;
 use bytes::Bytes;
-use seam_wire::batch::BatchHeader;
-use seam_wire::copies::{CopyOrder, CopyState, Digest};
-use seam_wire::error::WireError;
-use seam_wire::identity::Verdict;
-use seam_wire::meta::{MetaUpdate, SegmentSpec};
-use seam_wire::msg::{Decision, FromSegd, Peer, SealEntry};
-use seam_wire::report::Report;
-use seam_wire::table::TableSnapshot;
-use seam_wire::topic::AckMode;
-use seam_wire::{Epoch, NodeId, Offset, RangeId, SegmentId, Tick, TraceContext};
+use seamlog_wire::batch::BatchHeader;
+use seamlog_wire::copies::{CopyOrder, CopyState, Digest};
+use seamlog_wire::error::WireError;
+use seamlog_wire::identity::Verdict;
+use seamlog_wire::meta::{MetaUpdate, SegmentSpec};
+use seamlog_wire::msg::{Decision, FromSegd, Peer, SealEntry};
+use seamlog_wire::report::Report;
+use seamlog_wire::table::TableSnapshot;
+use seamlog_wire::topic::AckMode;
+use seamlog_wire::{Epoch, NodeId, Offset, RangeId, SegmentId, Tick, TraceContext};
 
 /// Identifies an append stream. The shell assigns it and never reuses it within a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

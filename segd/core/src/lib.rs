@@ -33,14 +33,14 @@ mod salvage;
 mod segment;
 pub mod table;
 pub mod tail_mode;
-pub use seam_wire::traps;
+pub use seamlog_wire::traps;
 
 /// Short constructors for unit tests.
 #[cfg(test)]
 mod fixtures {
-    use seam_wire::meta::{BeginRight, SegmentSpec};
-    use seam_wire::msg::{Decision, SealEntry};
-    use seam_wire::{NodeId, Offset, RangeId, SegmentId, TopicId};
+    use seamlog_wire::meta::{BeginRight, SegmentSpec};
+    use seamlog_wire::msg::{Decision, SealEntry};
+    use seamlog_wire::{NodeId, Offset, RangeId, SegmentId, TopicId};
 
     /// Returns the spec of segment 2, which follows segment 1, on the nodes `1..=replicas`.
     pub fn spec(replicas: u32, ack_quorum: u8) -> SegmentSpec {

@@ -1,7 +1,7 @@
 //! Sums up the work of a node's primaries by range, for its next load report.
 
-use seam_wire::RangeId;
-use seam_wire::load::{BATCH_WORK, MAX_REPORTED_RANGES};
+use seamlog_wire::RangeId;
+use seamlog_wire::load::{BATCH_WORK, MAX_REPORTED_RANGES};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 

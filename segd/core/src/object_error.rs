@@ -3,7 +3,7 @@
 //! Only wrong bytes count, or a missing object while the bucket has the cluster's backups. A
 //! request that fails or times out says nothing about an object.
 
-use seam_wire::traps::{self, Trap};
+use seamlog_wire::traps::{self, Trap};
 
 /// Why a node could not read an object.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

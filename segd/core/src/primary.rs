@@ -8,9 +8,9 @@
 use crate::gate::{Gate, GateState};
 use crate::quorum::AckTracker;
 use crate::traps::{self, Trap};
-use seam_wire::meta::{BeginRight, SegmentSpec};
-use seam_wire::msg::{Decision, SealEntry};
-use seam_wire::{NodeId, Offset, SegmentId};
+use seamlog_wire::meta::{BeginRight, SegmentSpec};
+use seamlog_wire::msg::{Decision, SealEntry};
+use seamlog_wire::{NodeId, Offset, SegmentId};
 use std::collections::BTreeSet;
 
 /// How far a primary has come with its segment.
@@ -52,7 +52,7 @@ pub struct Primary {
     /// Who may begin this segment.
     begin_right: BeginRight,
     /// The replica count and the ack quorum, from which the other quorum sizes follow.
-    sizes: seam_wire::Quorum,
+    sizes: seamlog_wire::Quorum,
     /// The nodes that have created their replica.
     opened: BTreeSet<NodeId>,
     phase: Phase,
@@ -300,7 +300,7 @@ impl Primary {
 mod tests {
     use super::*;
     use crate::fixtures::{decision, seal, spec};
-    use seam_wire::Epoch;
+    use seamlog_wire::Epoch;
 
     const PRIOR: Option<SegmentId> = Some(SegmentId(1));
 

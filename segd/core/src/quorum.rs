@@ -2,7 +2,7 @@
 //! quorum holds it (invariant R1).
 
 use crate::traps::{self, Trap};
-use seam_wire::{NodeId, Offset};
+use seamlog_wire::{NodeId, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

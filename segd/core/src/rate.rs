@@ -1,6 +1,6 @@
 //! Estimates how fast a segment or a node is written.
 
-use seam_wire::Tick;
+use seamlog_wire::Tick;
 
 /// Rates are averaged over windows of this length.
 pub const WINDOW_US: u64 = 100_000;

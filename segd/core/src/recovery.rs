@@ -6,10 +6,10 @@
 //! copies records until the end is safe, and then reports it. Only metad's commit makes it final.
 
 use crate::traps::{self, Trap};
-use seam_wire::identity::Lineage;
-use seam_wire::meta::SegmentSpec;
-use seam_wire::msg::{Decision, ReplicaTail};
-use seam_wire::{Epoch, NodeId, Offset, SegmentId};
+use seamlog_wire::identity::Lineage;
+use seamlog_wire::meta::SegmentSpec;
+use seamlog_wire::msg::{Decision, ReplicaTail};
+use seamlog_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// After an accepted loss, an agent waits this many retry rounds for silent replicas, and as many
@@ -308,7 +308,7 @@ impl Agent {
 mod tests {
     use super::*;
     use crate::fixtures::{self, seal, spec};
-    use seam_wire::msg::SealEntry;
+    use seamlog_wire::msg::SealEntry;
 
     fn agent(replicas: u32, ack_quorum: u8) -> Agent {
         let spec = spec(replicas, ack_quorum);

@@ -6,9 +6,9 @@
 
 use crate::fence::{Fence, Raise};
 use crate::traps::{self, Trap};
-use seam_wire::identity::Lineage;
-use seam_wire::msg::{Decision, Peer, ReplicaTail, SealEntry};
-use seam_wire::{Epoch, NodeId, Offset, SegmentId};
+use seamlog_wire::identity::Lineage;
+use seamlog_wire::msg::{Decision, Peer, ReplicaTail, SealEntry};
+use seamlog_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::collections::BTreeSet;
 use std::ops::Range;
 

@@ -6,9 +6,9 @@
 //! nothing beyond it (invariants R1 and R5).
 
 use crate::recovery::Agent;
-use seam_wire::meta::SegmentSpec;
-use seam_wire::msg::{Decision, ReplicaTail};
-use seam_wire::{NodeId, Offset};
+use seamlog_wire::meta::SegmentSpec;
+use seamlog_wire::msg::{Decision, ReplicaTail};
+use seamlog_wire::{NodeId, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -106,7 +106,7 @@ impl Salvage {
 mod tests {
     use super::*;
     use crate::fixtures::{decision, seal, spec};
-    use seam_wire::{Epoch, SegmentId};
+    use seamlog_wire::{Epoch, SegmentId};
 
     /// A replica of a segment with two batches of one record, and then a seal entry.
     #[derive(Clone, Copy, Debug)]

@@ -3,7 +3,7 @@
 //! The two conditions lie far apart, so a reader at the edge of the cache does not flap: it leaves
 //! live mode only outside the cache, and returns only at the end of the log.
 
-use seam_wire::msg::TailMode;
+use seamlog_wire::msg::TailMode;
 
 /// A live tail falls behind when it has taken this many full messages from the disk or the bucket.
 /// A shorter read is not worth a new stream.

@@ -3,9 +3,9 @@
 use super::jobs::JobError;
 use super::{Bucket, ObjectError, Remote};
 use bytes::Bytes;
-use seam_wire::backup::{self, MAX_BYTES};
-use seam_wire::bucket::{BackupListing, DatedName, Folder, JobResult};
-use seam_work::blocking;
+use seamlog_wire::backup::{self, MAX_BYTES};
+use seamlog_wire::bucket::{BackupListing, DatedName, Folder, JobResult};
+use seamlog_work::blocking;
 use tokio::time::timeout;
 
 impl Remote {

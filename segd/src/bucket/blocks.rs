@@ -6,8 +6,8 @@
 use super::{ObjectError, Remote};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use seam_wire::bucket::ObjectName;
-use seam_wire::identity::ClusterId;
+use seamlog_wire::bucket::ObjectName;
+use seamlog_wire::identity::ClusterId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -169,7 +169,7 @@ impl Blocks {
         };
         state.entries.insert(block.key(), entry);
         let blocks = Arc::clone(self);
-        seam_work::spawn(async move {
+        seamlog_work::spawn(async move {
             let path = block.name.path(block.cluster);
             let outcome = tokio::select! {
                 biased;

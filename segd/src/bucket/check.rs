@@ -7,10 +7,10 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
-use seam_wire::Offset;
-use seam_wire::bucket::ObjectName;
-use seam_wire::copies::Digest;
-use seam_wire::table::TableSnapshot;
+use seamlog_wire::Offset;
+use seamlog_wire::bucket::ObjectName;
+use seamlog_wire::copies::Digest;
+use seamlog_wire::table::TableSnapshot;
 use segd_core::pace::Lane;
 
 /// The size of one get.

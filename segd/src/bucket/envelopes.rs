@@ -1,11 +1,11 @@
 //! Reads the envelopes and the footer of an object, and checks each as a read of a file does.
 
 use super::ObjectError;
-use crate::entry::{Content, EntryError};
+use crate::store::entry::{Content, EntryError};
 use crate::store::{Summary, TRAILER_BYTES, decode_checked};
 use bytes::{Buf, Bytes};
-use seam_wire::envelope::{self, ENVELOPE_HEADER_LEN, ENVELOPE_MAGIC, EnvelopeError};
-use seam_wire::{Offset, SegmentId, codec};
+use seamlog_wire::envelope::{self, ENVELOPE_HEADER_LEN, ENVELOPE_MAGIC, EnvelopeError};
+use seamlog_wire::{Offset, SegmentId, codec};
 use serde::de::DeserializeOwned;
 
 /// Supplies the bytes of one object.

@@ -2,7 +2,7 @@
 
 use super::{ObjectError, Remote};
 use anyhow::{Context, Result, bail};
-use seam_wire::bucket::{DatedName, FetchedBackup, Folder};
+use seamlog_wire::bucket::{DatedName, FetchedBackup, Folder};
 use std::collections::BTreeSet;
 
 /// A running cluster may delete the chosen backup, so the fetch lists the bucket up to this many

@@ -1,7 +1,7 @@
 //! Runs the leader's jobs side by side, and reports their results with the heartbeats.
 
 use super::{Bucket, ObjectError};
-use seam_wire::bucket::{BucketJob, BucketReport, BucketTask, JobResult};
+use seamlog_wire::bucket::{BucketJob, BucketReport, BucketTask, JobResult};
 use segd_core::object_error::Verdict;
 use std::sync::Arc;
 use tokio::task::JoinSet;

@@ -22,17 +22,17 @@ pub use reader::ObjectReader;
 pub use remote::Remote;
 pub use segd_core::object_error::ObjectError;
 
-use crate::SegdConfig;
-use crate::background::Background;
-use crate::node_loop::Inbox;
+use crate::process::background::Background;
+use crate::process::config::SegdConfig;
+use crate::process::inbox::Inbox;
 use crate::store::Store;
 use blocks::Blocks;
 use parking_lot::Mutex;
-use seam_service::metrics::Registry;
-use seam_transport::meta_client::MetaClient;
-use seam_wire::SegmentId;
-use seam_wire::bucket::MAX_SUSPECTS;
-use seam_wire::identity::HistoryPoint;
+use seamlog_service::metrics::Registry;
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_wire::SegmentId;
+use seamlog_wire::bucket::MAX_SUSPECTS;
+use seamlog_wire::identity::HistoryPoint;
 use segd_bucket::ObjectStore;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-seam_service::metric_struct! {
+seamlog_service::metric_struct! {
     /// One field for each metric, named like the metric.
     pub struct BucketMetrics {
         /// Requests to the bucket

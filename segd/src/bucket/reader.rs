@@ -6,17 +6,17 @@
 use super::blocks::{BLOCK_BYTES, BlockOf};
 use super::envelopes::{Envelopes, Source};
 use super::{Bucket, ObjectError};
-use crate::node_loop::NodeEvent;
+use crate::process::inbox::NodeEvent;
 use crate::store::{Batches, Contents, Index, Stretches, look_up};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use seam_wire::bucket::{Object, ObjectName};
-use seam_wire::envelope::ENVELOPE_HEADER_LEN;
-use seam_wire::identity::ClusterId;
-use seam_wire::meta::SegmentView;
-use seam_wire::msg::{Decision, TimeHint};
-use seam_wire::table::TableSnapshot;
-use seam_wire::{Offset, SegmentId};
+use seamlog_wire::bucket::{Object, ObjectName};
+use seamlog_wire::envelope::ENVELOPE_HEADER_LEN;
+use seamlog_wire::identity::ClusterId;
+use seamlog_wire::meta::SegmentView;
+use seamlog_wire::msg::{Decision, TimeHint};
+use seamlog_wire::table::TableSnapshot;
+use seamlog_wire::{Offset, SegmentId};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -384,7 +384,7 @@ impl ObjectReader {
             indexes.pop_first();
         }
         indexes.insert(name, None);
-        seam_work::spawn(async move {
+        seamlog_work::spawn(async move {
             let scanned = bucket.scan(&name, object.bytes, decision.end).await;
             let mut indexes = bucket.old_indexes.lock();
             indexes.remove(&name);

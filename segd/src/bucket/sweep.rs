@@ -7,14 +7,14 @@
 use super::jobs::JobError;
 use super::{Bucket, ObjectError};
 use futures::{StreamExt, TryStreamExt};
-use seam_wire::SegmentId;
-use seam_wire::admin::request::FindGarbage;
-use seam_wire::bucket::{
+use seamlog_wire::SegmentId;
+use seamlog_wire::admin::request::FindGarbage;
+use seamlog_wire::bucket::{
     DatedName, Folder, GarbageAnswer, GarbageQuestion, JobResult, MAX_QUESTION_NAMES, ObjectName,
     OrphanObjects,
 };
-use seam_wire::identity::HistoryPoint;
-use seam_wire::{backup, codec};
+use seamlog_wire::identity::HistoryPoint;
+use seamlog_wire::{backup, codec};
 use std::collections::BTreeSet;
 
 /// The number of deletions that run at once.
@@ -130,7 +130,7 @@ impl Bucket {
                 cluster,
                 lineage: seen.lineage,
                 version,
-                unix_ms: seam_transport::clock::unix_ms(),
+                unix_ms: seamlog_transport::clock::unix_ms(),
                 tag: rand::random(),
             };
             let list = backup::encode(version, &codec::store(&garbage));
@@ -182,7 +182,7 @@ fn a_page_covers_only_segments_of_which_it_has_all_names() {
     let name = |(id, tag)| ObjectName {
         segment: SegmentId(id),
         tag,
-        ..seam_golden::sample()
+        ..seamlog_golden::sample()
     };
     let names = Vec::from_iter(
         (1..2000)

@@ -6,10 +6,10 @@
 
 use super::Store;
 use super::log::{Batches, LogState, SegmentLog};
-use crate::config::SegdLimits;
+use crate::process::config::SegdLimits;
 use parking_lot::Mutex;
-use seam_service::memory_limit::MemoryLimit;
-use seam_wire::SegmentId;
+use seamlog_service::memory_limit::MemoryLimit;
+use seamlog_wire::SegmentId;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -97,7 +97,7 @@ impl Store {
                 let budget_bytes = if memory.is_short() { 0 } else { 3 * room_bytes };
                 let store = Arc::clone(&self);
                 // This fails only when the process stops.
-                let _ = seam_work::blocking(move || store.trim_cache(budget_bytes, idle)).await;
+                let _ = seamlog_work::blocking(move || store.trim_cache(budget_bytes, idle)).await;
             }
             let _ = tokio::time::timeout(TRIM_EVERY, all.no_room.notified()).await;
         }

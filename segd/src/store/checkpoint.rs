@@ -5,9 +5,9 @@
 //! bad one. It is overwritten in place, which takes one sync and works on a full disk.
 
 use super::footer;
-use crate::entry;
-use seam_journal::{Disk, whole};
-use seam_wire::{SegmentId, codec};
+use crate::store::entry;
+use seamlog_journal::{Disk, whole};
+use seamlog_wire::{SegmentId, codec};
 use serde::{Deserialize, Serialize};
 use std::io::{self, IoSlice};
 

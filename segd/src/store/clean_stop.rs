@@ -5,8 +5,8 @@
 //! everything and then writes this file. The file lists the replicas that were already in doubt.
 //! While the node runs the file has no content, but keeps its sector for a stop on a full disk.
 
-use seam_journal::{Disk, whole};
-use seam_wire::{SegmentId, codec};
+use seamlog_journal::{Disk, whole};
+use seamlog_wire::{SegmentId, codec};
 use std::collections::BTreeSet;
 use std::io;
 
@@ -50,7 +50,7 @@ fn try_read(home: &dyn Disk) -> anyhow::Result<LastStop> {
 /// Durably empties the marker. Call this before acknowledging anything.
 pub fn clear(home: &dyn Disk) -> io::Result<()> {
     match whole::replace_padded(home, NAME, &[]) {
-        Err(error) if seam_journal::is_full(&error) => {
+        Err(error) if seamlog_journal::is_full(&error) => {
             whole::remove(home, NAME).and_then(|_| home.sync_dir())
         }
         cleared => cleared,
@@ -65,7 +65,7 @@ pub fn write(home: &dyn Disk, unknown: &BTreeSet<SegmentId>) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_journal::sim::SimDisk;
+    use seamlog_journal::sim::SimDisk;
 
     #[test]
     fn the_marker_lists_the_replicas_in_doubt_until_it_is_cleared() {

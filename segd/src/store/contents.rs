@@ -2,11 +2,11 @@
 //! needs no read.
 
 use super::time_index::TimeIndex;
-use crate::entry::RawEnvelope;
-use seam_journal::DiskFile;
-use seam_wire::Offset;
-use seam_wire::batch::BatchHeader;
-use seam_wire::copies::Digest;
+use crate::store::entry::RawEnvelope;
+use seamlog_journal::DiskFile;
+use seamlog_wire::Offset;
+use seamlog_wire::batch::BatchHeader;
+use seamlog_wire::copies::Digest;
 use std::io::{self, IoSlice};
 
 /// The least distance in the file between two regular entries of the index.

@@ -8,12 +8,12 @@ use super::file_writer::FileTask;
 use super::footer::SealedSegment;
 use super::read::OpenFile;
 use super::{Batches, ReadError, Store, Summary, TableAt};
-use seam_journal::DiskFile;
-use seam_wire::copies::Digest;
-use seam_wire::meta::SegmentSpec;
-use seam_wire::msg::Decision;
-use seam_wire::table::TableSnapshot;
-use seam_wire::{Offset, RangeId, SegmentId};
+use seamlog_journal::DiskFile;
+use seamlog_wire::copies::Digest;
+use seamlog_wire::meta::SegmentSpec;
+use seamlog_wire::msg::Decision;
+use seamlog_wire::table::TableSnapshot;
+use seamlog_wire::{Offset, RangeId, SegmentId};
 use segd_core::io::Input;
 use std::sync::Arc;
 

@@ -7,8 +7,8 @@ use super::file_reader::{FileReader, ReadError};
 use super::folder::file_name;
 use super::scan::Scan;
 use super::{SegmentLog, footer};
-use crate::background::{Background, sleep};
-use seam_wire::copies::Digest;
+use crate::process::background::{Background, sleep};
+use seamlog_wire::copies::Digest;
 use segd_core::pace::Lane;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,7 +53,7 @@ impl CopyCheck {
         while !self.is_finished() {
             background.wait_for_ceiling(lane).await;
             let began = Instant::now();
-            let (bytes, rest) = seam_work::blocking(move || (self.step(), self)).await?;
+            let (bytes, rest) = seamlog_work::blocking(move || (self.step(), self)).await?;
             self = rest;
             let bytes = bytes?;
             background.wait(lane, bytes as usize).await;

@@ -4,10 +4,10 @@
 //! of these hides no end. All bytes after it must be accounted for, or they may hide another.
 
 use super::file_reader::FileReader;
-use crate::entry::Content;
-use seam_wire::Offset;
-use seam_wire::envelope::EnvelopeKind;
-use seam_wire::msg::{ReplicaTail, SealEntry};
+use crate::store::entry::Content;
+use seamlog_wire::Offset;
+use seamlog_wire::envelope::EnvelopeKind;
+use seamlog_wire::msg::{ReplicaTail, SealEntry};
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -2,11 +2,11 @@
 //! behind damage.
 
 use super::folder::is_shortage;
-use crate::entry::{self, Content, EntryError};
+use crate::store::entry::{self, Content, EntryError};
 use bytes::Bytes;
-use seam_journal::DiskFile;
-use seam_wire::envelope::{self, ENVELOPE_HEADER_LEN, ENVELOPE_MAGIC, EnvelopeError};
-use seam_wire::{Offset, SegmentId, batch};
+use seamlog_journal::DiskFile;
+use seamlog_wire::envelope::{self, ENVELOPE_HEADER_LEN, ENVELOPE_MAGIC, EnvelopeError};
+use seamlog_wire::{Offset, SegmentId, batch};
 use std::io;
 use std::sync::Arc;
 

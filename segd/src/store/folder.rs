@@ -3,11 +3,11 @@
 //! A closed copy is the complete, synced file of a sealed segment, with a footer. A repair fills a
 //! copy by reading from other nodes.
 
-pub use seam_journal::is_shortage;
+pub use seamlog_journal::is_shortage;
 
 use anyhow::Context;
-use seam_journal::{Disk, DiskFile, Trash, open_shared_dir, whole};
-use seam_wire::SegmentId;
+use seamlog_journal::{Disk, DiskFile, Trash, open_shared_dir, whole};
+use seamlog_wire::SegmentId;
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -67,7 +67,7 @@ pub fn segment_of(file_name: &str) -> Option<SegmentId> {
 
 /// Returns whether a write failed for lack of space, memory or descriptors, and can be repeated.
 pub fn may_pass(error: &io::Error) -> bool {
-    seam_journal::is_full(error) || is_shortage(error)
+    seamlog_journal::is_full(error) || is_shortage(error)
 }
 
 /// Wraps the error of a sync, so that [`may_pass`] rejects it: a failed sync may have dropped data.
@@ -101,7 +101,7 @@ impl Folder {
     }
 
     #[cfg(test)]
-    pub fn simulated(disk: &seam_journal::sim::SimDisk) -> Arc<Folder> {
+    pub fn simulated(disk: &seamlog_journal::sim::SimDisk) -> Arc<Folder> {
         let trash = Trash::start(Arc::new(disk.clone())).expect("the disk runs");
         Folder::new(Arc::new(disk.clone()), trash, "segments".into(), 0)
     }

@@ -18,15 +18,15 @@
 use super::contents::{Contents, Index, write_envelopes};
 use super::file_reader::{FileReader, ReadError};
 use super::folder::lasting;
-use crate::entry::{self, Content, EntryError};
+use crate::store::entry::{self, Content, EntryError};
 use bytes::Bytes;
-use seam_journal::DiskFile;
-use seam_wire::copies::Digest;
-use seam_wire::envelope::{self, ENVELOPE_HEADER_LEN, EnvelopeKind};
-use seam_wire::meta::SegmentSpec;
-use seam_wire::msg::Decision;
-use seam_wire::table::TableSnapshot;
-use seam_wire::{Offset, SegmentId, codec};
+use seamlog_journal::DiskFile;
+use seamlog_wire::copies::Digest;
+use seamlog_wire::envelope::{self, ENVELOPE_HEADER_LEN, EnvelopeKind};
+use seamlog_wire::meta::SegmentSpec;
+use seamlog_wire::msg::Decision;
+use seamlog_wire::table::TableSnapshot;
+use seamlog_wire::{Offset, SegmentId, codec};
 use segd_core::io::ClosedCopy;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -210,9 +210,9 @@ fn read_body(
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use seam_journal::Disk;
-    use seam_journal::sim::{Fault, SimDisk};
-    use seam_wire::meta::BeginRight;
+    use seamlog_journal::Disk;
+    use seamlog_journal::sim::{Fault, SimDisk};
+    use seamlog_wire::meta::BeginRight;
 
     #[test]
     fn a_file_that_has_a_trailer_after_a_power_cut_has_all_its_bytes() {

@@ -4,15 +4,15 @@ use super::contents::{Contents, Index};
 use super::footer::{self, SealedSegment};
 use super::time_index::Stretches;
 use super::{Checkpoint, Summary, clean_stop};
-use crate::entry::{self, Content};
-use seam_golden::{Golden, sample};
-use seam_journal::Disk;
-use seam_journal::sim::SimDisk;
-use seam_wire::batch::{BatchBuilder, Compression};
-use seam_wire::meta::SegmentSpec;
-use seam_wire::msg::{Decision, SealEntry};
-use seam_wire::table::TableSnapshot;
-use seam_wire::{Epoch, Offset, SegmentId};
+use crate::store::entry::{self, Content};
+use seamlog_golden::{Golden, sample};
+use seamlog_journal::Disk;
+use seamlog_journal::sim::SimDisk;
+use seamlog_wire::batch::{BatchBuilder, Compression};
+use seamlog_wire::meta::SegmentSpec;
+use seamlog_wire::msg::{Decision, SealEntry};
+use seamlog_wire::table::TableSnapshot;
+use seamlog_wire::{Epoch, Offset, SegmentId};
 use segd_core::identity::Identity;
 use segd_core::io::Write;
 
@@ -34,7 +34,7 @@ fn golden_values() {
 /// Returns a spec as the watch brings it below format level 4, without the added settings.
 fn spec() -> SegmentSpec {
     let mut spec = sample::<SegmentSpec>();
-    spec.config = spec.config.at_level(seam_wire::codec::FIRST_LEVEL);
+    spec.config = spec.config.at_level(seamlog_wire::codec::FIRST_LEVEL);
     spec
 }
 
@@ -111,7 +111,7 @@ fn golden_files() -> anyhow::Result<()> {
 /// Sealed segments are never rewritten, so every release must read these bytes.
 #[test]
 fn a_segment_of_the_first_release_stays_readable() -> anyhow::Result<()> {
-    let stored = seam_golden::frozen("files-0.1.0");
+    let stored = seamlog_golden::frozen("files-0.1.0");
     let read = |label: &str| entry::decode(&stored[label].clone().into()).map(|it| it.1);
     let (Content::Header(spec), Content::Batch { batch, .. }) = (read("header")?, read("records")?)
     else {
@@ -121,7 +121,7 @@ fn a_segment_of_the_first_release_stays_readable() -> anyhow::Result<()> {
         (spec.id, spec.config.retention_ms),
         (SegmentId(0x32fc), 0x42f8)
     );
-    let records = seam_wire::batch::records(&batch)?;
+    let records = seamlog_wire::batch::records(&batch)?;
     assert_eq!(records[0].value.as_deref(), Some(&b"value"[..]));
     let end = Offset(0x6bb6);
     assert!(matches!(read("start")?, Content::Start { table, .. } if table != Default::default()));
@@ -130,7 +130,7 @@ fn a_segment_of_the_first_release_stays_readable() -> anyhow::Result<()> {
     assert!(matches!(read("decided")?, Content::Decided(it) if it.end == end));
 
     let disk = SimDisk::new(1);
-    seam_journal::whole::replace(&disk, "footer", &[&stored["footer"]])?;
+    seamlog_journal::whole::replace(&disk, "footer", &[&stored["footer"]])?;
     let file = disk.open("footer")?;
     let summary: Summary = footer::read_piece(spec.id, &file, 0x8b)?;
     footer::read_piece::<Index>(spec.id, &file, summary.layout.index_at)?;

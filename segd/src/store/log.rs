@@ -5,12 +5,12 @@ use super::contents::{Contents, write_envelopes};
 use super::file_reader::ReadError;
 use super::folder::{FileKind, Folder, file_name, is_shortage, lasting};
 use super::footer::Layout;
-use crate::entry::RawEnvelope;
+use crate::store::entry::RawEnvelope;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use seam_journal::{DiskFile, FileStamp};
-use seam_wire::msg::Decision;
-use seam_wire::{Offset, RangeId, SegmentId, TopicId, TraceContext};
+use seamlog_journal::{DiskFile, FileStamp};
+use seamlog_wire::msg::Decision;
+use seamlog_wire::{Offset, RangeId, SegmentId, TopicId, TraceContext};
 use segd_core::io::{ClosedCopy, StoredCopy};
 use std::collections::VecDeque;
 use std::io;
@@ -334,7 +334,7 @@ impl Pieces {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_journal::sim::{Fault, SimDisk};
+    use seamlog_journal::sim::{Fault, SimDisk};
 
     #[test]
     fn a_failed_write_is_ignored_only_if_the_file_is_damaged_and_no_batch_is_lost() {
@@ -349,7 +349,7 @@ mod tests {
             let log = SegmentLog::new(SegmentId(3), &dir);
             log.file().expect("created");
             log.state.lock().damaged = damaged;
-            let mut envelope = crate::entry::footer(log.id, Vec::new());
+            let mut envelope = crate::store::entry::footer(log.id, Vec::new());
             envelope.records = records;
             disk.fault_after(0, Fault::Eio);
             assert_eq!(log.write_behind(&[envelope], 0, 0).is_ok(), spared);

@@ -16,6 +16,7 @@ mod contents;
 mod copies;
 mod copy_check;
 mod damaged_end;
+pub mod entry;
 mod file_loop;
 mod file_reader;
 mod file_writer;
@@ -50,16 +51,16 @@ pub use read::TableAt;
 pub use scrub::scrub;
 pub use time_index::{Stretches, look_up};
 
-use crate::completions::Completions;
-use crate::config::SegdLimits;
-use crate::entry::{self, RawEnvelope};
+use crate::process::completions::Completions;
+use crate::process::config::SegdLimits;
+use entry::RawEnvelope;
 use file_writer::{FileTask, FileWrite, FileWriter};
 use folder::Folder;
 use parking_lot::{Mutex, RwLock};
-use seam_journal::{
+use seamlog_journal::{
     CompleteWhen, Disk, Journal, JournalConfig, JournalError, Trash, open_dir, open_shared_dir,
 };
-use seam_wire::{Offset, RangeId, SegmentId};
+use seamlog_wire::{Offset, RangeId, SegmentId};
 use segd_core::io::{self, Token, Write};
 use segd_core::node::RestoredReplica;
 use std::collections::{BTreeMap, BTreeSet};

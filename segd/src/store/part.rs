@@ -15,15 +15,15 @@ use super::footer::{self, SealedSegment, Summary};
 use super::parts::PartClaim;
 use super::scan::Scan;
 use super::{Store, TableAt};
-use crate::entry;
+use crate::store::entry;
 use bytes::Bytes;
-use seam_journal::DiskFile;
-use seam_wire::batch::{self, BatchHeader};
-use seam_wire::copies::Digest;
-use seam_wire::meta::SegmentSpec;
-use seam_wire::msg::Decision;
-use seam_wire::table::TableSnapshot;
-use seam_wire::{Offset, SegmentId, codec};
+use seamlog_journal::DiskFile;
+use seamlog_wire::batch::{self, BatchHeader};
+use seamlog_wire::copies::Digest;
+use seamlog_wire::meta::SegmentSpec;
+use seamlog_wire::msg::Decision;
+use seamlog_wire::table::TableSnapshot;
+use seamlog_wire::{Offset, SegmentId, codec};
 use segd_core::io::Write;
 use segd_core::table::ProducerTable;
 use std::io;
@@ -153,7 +153,7 @@ impl Part {
                     "{first}..{end} does not fit at {next}"
                 )));
             }
-            if header.length as usize > seam_wire::envelope::MAX_ENVELOPE_BODY_BYTES {
+            if header.length as usize > seamlog_wire::envelope::MAX_ENVELOPE_BODY_BYTES {
                 return Err(PartError::BadBatch(format!("that at {next} is too large")));
             }
             next = end;

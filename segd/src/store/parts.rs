@@ -5,8 +5,8 @@
 
 use super::folder::FileKind;
 use super::{PartError, Store};
-use seam_wire::SegmentId;
-use seam_wire::meta::MetaItem;
+use seamlog_wire::SegmentId;
+use seamlog_wire::meta::MetaItem;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;

@@ -20,9 +20,9 @@ use super::{StoredReplicas, entry, footer};
 use anyhow::Context;
 use bytes::Bytes;
 use entry::{Content, RawEnvelope};
-use seam_journal::Lsn;
-use seam_wire::SegmentId;
-use seam_wire::envelope::ENVELOPE_HEADER_LEN;
+use seamlog_journal::Lsn;
+use seamlog_wire::SegmentId;
+use seamlog_wire::envelope::ENVELOPE_HEADER_LEN;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
@@ -272,8 +272,8 @@ impl Restore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_journal::sim::{Fault, SimDisk};
-    use seam_wire::Epoch;
+    use seamlog_journal::sim::{Fault, SimDisk};
+    use seamlog_wire::Epoch;
     use segd_core::io::Write;
 
     const SEGMENT: SegmentId = SegmentId(3);

@@ -1,8 +1,8 @@
 //! The room on the disk: what the journal needs and may take, and what fills the rest.
 
 use super::Store;
-use seam_journal::{Disk, JournalConfig};
-use seam_wire::{SegmentId, TopicId};
+use seamlog_journal::{Disk, JournalConfig};
+use seamlog_wire::{SegmentId, TopicId};
 use std::collections::BTreeMap;
 use std::io;
 use tokio::sync::watch;
@@ -97,7 +97,7 @@ fn lengths(dir: &dyn Disk) -> io::Result<Vec<u64>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_journal::RealDisk;
+    use seamlog_journal::RealDisk;
 
     const FILE: u64 = 64 << 20;
 

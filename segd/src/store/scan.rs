@@ -2,9 +2,9 @@
 
 use super::contents::{Contents, STEP_BYTES};
 use super::file_reader::{FileReader, ReadError};
-use crate::entry::Content;
-use seam_wire::Offset;
-use seam_wire::batch::EntryKind;
+use crate::store::entry::Content;
+use seamlog_wire::Offset;
+use seamlog_wire::batch::EntryKind;
 use segd_core::table::ProducerTable;
 use std::ops::Range;
 

@@ -10,11 +10,11 @@ use super::file_reader::ReadError;
 use super::file_writer::FileTask;
 use super::folder::file_name;
 use super::{SegmentLog, Store, footer};
-use crate::background::Background;
-use crate::config::SegdLimits;
-use seam_journal::whole;
-use seam_wire::envelope::ENVELOPE_HEADER_LEN;
-use seam_wire::{SegmentId, codec};
+use crate::process::background::Background;
+use crate::process::config::SegdLimits;
+use seamlog_journal::whole;
+use seamlog_wire::envelope::ENVELOPE_HEADER_LEN;
+use seamlog_wire::{SegmentId, codec};
 use segd_core::pace::Lane;
 use std::io;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ async fn watch_folder(store: &Arc<Store>, limits: &SegdLimits) {
             Arc::clone(store),
             Duration::from_millis(limits.part_keep_ms),
         );
-        if let Ok(Err(error)) = seam_work::blocking(move || store.check_folder(keep)).await {
+        if let Ok(Err(error)) = seamlog_work::blocking(move || store.check_folder(keep)).await {
             tracing::error!(%error, "cannot check the segment files");
         }
     }
@@ -56,7 +56,7 @@ async fn read_copies(store: &Arc<Store>, limits: &SegdLimits, background: &Backg
     }
     let home = store.home();
     let stored =
-        seam_work::blocking(move || codec::load(&whole::read(&*home, POSITION).ok()??).ok());
+        seamlog_work::blocking(move || codec::load(&whole::read(&*home, POSITION).ok()??).ok());
     let mut first: SegmentId = stored.await.ok().flatten().unwrap_or_default();
     let (period, mut stored_at) = (
         Duration::from_millis(limits.scrub_period_ms),
@@ -116,7 +116,7 @@ fn file_rate(bytes: u64, part: Duration, left: Duration) -> u64 {
 async fn store_position(store: &Store, next: SegmentId) {
     let home = store.home();
     let write = move || whole::replace(&*home, POSITION, &[&codec::store(&next)]);
-    if let Ok(Err(error)) = seam_work::blocking(write).await {
+    if let Ok(Err(error)) = seamlog_work::blocking(write).await {
         tracing::warn!(%error, "cannot write `{POSITION}`; a restart repeats a part of the scrub");
     }
 }

@@ -4,13 +4,13 @@
 use super::contents::{Contents, write_envelopes};
 use super::footer::{self, SealedSegment};
 use super::{Store, file_name};
-use crate::config::SegdLimits;
-use crate::entry;
+use crate::process::config::SegdLimits;
+use crate::store::entry;
 use anyhow::{Context, Result};
-use seam_golden::sample;
-use seam_journal::DiskFile;
-use seam_wire::meta::SegmentSpec;
-use seam_wire::{Offset, SegmentId};
+use seamlog_golden::sample;
+use seamlog_journal::DiskFile;
+use seamlog_wire::meta::SegmentSpec;
+use seamlog_wire::{Offset, SegmentId};
 use segd_core::io::Write;
 use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
@@ -105,7 +105,7 @@ fn a_start_costs_segments_not_bytes() -> Result<()> {
         }
         for last_stop in ["clean stop", "crash"] {
             if last_stop == "crash" {
-                super::clean_stop::clear(&*seam_journal::open_shared_dir(dir)?)?;
+                super::clean_stop::clear(&*seamlog_journal::open_shared_dir(dir)?)?;
             }
             let (path, mut files) = (dir.clone(), 0);
             let starting = thread::spawn(move || start(&path, copies));

@@ -3,13 +3,13 @@
 #![allow(clippy::unwrap_used)]
 
 use super::*;
-use crate::node_loop::Inbox;
-use seam_journal::sim::SimDisk;
+use crate::process::inbox::Inbox;
+use seamlog_journal::sim::SimDisk;
 
-use seam_wire::batch::{BatchBuilder, Compression, stamped};
-use seam_wire::meta::SegmentSpec;
-use seam_wire::msg::Decision;
-use seam_wire::topic::{AckMode, TopicConfig};
+use seamlog_wire::batch::{BatchBuilder, Compression, stamped};
+use seamlog_wire::meta::SegmentSpec;
+use seamlog_wire::msg::Decision;
+use seamlog_wire::topic::{AckMode, TopicConfig};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
@@ -46,7 +46,7 @@ fn spec(id: u64) -> SegmentSpec {
     SegmentSpec {
         id: SegmentId(id),
         config,
-        ..seam_golden::sample()
+        ..seamlog_golden::sample()
     }
 }
 
@@ -223,7 +223,7 @@ fn a_failed_write_costs_one_copy_and_the_journal_keeps_its_records_while_it_can(
         let (store, _) = open(&disks);
         append(&store, 1, 0, 100);
         until(|| store.unwritten_bytes() == 0);
-        disks[2].fault_after(0, seam_journal::sim::Fault::Eio);
+        disks[2].fault_after(0, seamlog_journal::sim::Fault::Eio);
         append(&store, 1, 1, 10_000);
         until(|| {
             store
@@ -291,7 +291,7 @@ fn a_copy_has_a_time_index_while_open_when_closed_and_with_an_old_footer() {
     old.layout.times_at = None;
     let (at, tag) = (file.bytes().unwrap(), footer::read_tag(&*file).unwrap());
     let bodies = [
-        seam_wire::codec::store(&old),
+        seamlog_wire::codec::store(&old),
         [at.to_le_bytes(), tag].concat(),
     ];
     contents::write_envelopes(&*file, &bodies.map(|it| entry::footer(log.id, it)), at).unwrap();

@@ -1,8 +1,8 @@
 //! The time index of one file: the largest timestamp in each stretch of its batches (ADR 85).
 
-use seam_wire::Offset;
-use seam_wire::batch::{BatchHeader, EntryKind};
-use seam_wire::msg::TimeHint;
+use seamlog_wire::Offset;
+use seamlog_wire::batch::{BatchHeader, EntryKind};
+use seamlog_wire::msg::TimeHint;
 use std::ops::Range;
 
 /// The least size of a stretch in a small file.
@@ -71,7 +71,7 @@ pub fn look_up(stretches: &[(Offset, i64)], offsets: &Range<Offset>, target_ms: 
 
 #[test]
 fn a_hint_holds_the_first_match_also_after_stretches_have_joined() -> anyhow::Result<()> {
-    let mut batch = seam_wire::batch::BatchBuilder::default();
+    let mut batch = seamlog_wire::batch::BatchBuilder::default();
     batch.push(0, None, None, &[])?;
     let (mut header, mut index) = (BatchHeader::parse(&batch.build()?)?, TimeIndex::default());
     let times = Vec::from_iter((0..40_000).map(|at| at + at * 7_919 % 5_000));

@@ -1,8 +1,8 @@
 //! Closed copies, parts, and the damage that reads, the scrub and a start find.
 
 use super::*;
-use seam_wire::batch::{self, BatchHeader};
-use seam_wire::copies::Digest;
+use seamlog_wire::batch::{self, BatchHeader};
+use seamlog_wire::copies::Digest;
 use segd::store::{CopyCheck, Part, PartError};
 use segd_core::io::StoredCopy;
 use std::fs;
@@ -455,7 +455,8 @@ fn the_scrub_keeps_its_period_and_finds_rot_in_an_open_replica() {
         ..limits()
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let background = segd::background::Background::new(limits.ceilings(), runtime.handle().clone());
+    let background =
+        segd::process::background::Background::new(limits.ceilings(), runtime.handle().clone());
     runtime.spawn(segd::store::scrub(
         Arc::clone(&rig.store),
         limits,
@@ -482,7 +483,8 @@ fn the_scrub_of_a_small_node_stores_its_position_before_it_waits_for_days() {
         ..limits()
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let background = segd::background::Background::new(limits.ceilings(), runtime.handle().clone());
+    let background =
+        segd::process::background::Background::new(limits.ceilings(), runtime.handle().clone());
     runtime.spawn(segd::store::scrub(
         Arc::clone(&rig.store),
         limits,

@@ -7,16 +7,16 @@ mod copies;
 mod testimony;
 
 use bytes::Bytes;
-use seam_journal::{Journal, JournalConfig};
-use seam_wire::batch::{BatchBuilder, Compression, stamped};
-use seam_wire::meta::{BeginRight, SegmentSpec};
-use seam_wire::msg::{Decision, SealEntry};
-use seam_wire::table::TableSnapshot;
-use seam_wire::topic::{AckMode, TopicConfig};
-use seam_wire::{Epoch, NodeId, Offset, ProducerId, RangeId, SegmentId, TopicId};
-use segd::completions::Completions;
+use seamlog_journal::{Journal, JournalConfig};
+use seamlog_wire::batch::{BatchBuilder, Compression, stamped};
+use seamlog_wire::meta::{BeginRight, SegmentSpec};
+use seamlog_wire::msg::{Decision, SealEntry};
+use seamlog_wire::table::TableSnapshot;
+use seamlog_wire::topic::{AckMode, TopicConfig};
+use seamlog_wire::{Epoch, NodeId, Offset, ProducerId, RangeId, SegmentId, TopicId};
 use segd::config::SegdLimits;
-use segd::node_loop::{Inbox, NodeEvent};
+use segd::process::completions::Completions;
+use segd::process::inbox::{Inbox, NodeEvent};
 use segd::store::{Store, StoredReplicas};
 use segd_core::io::{Durability, Input, Token, Write};
 use segd_core::node::RestoredReplica;
@@ -289,14 +289,14 @@ fn a_journal_entry_that_cannot_be_read_keeps_the_store_closed() {
         rig.fill();
         rig.stop();
         // Append an envelope that is garbled, or that lacks its file position.
-        let mut entry = segd::entry::encode(SEGMENT, &records(12, 2, b"c")).remove(0);
+        let mut entry = segd::store::entry::encode(SEGMENT, &records(12, 2, b"c")).remove(0);
         if garbled {
             entry.body = Bytes::from_static(b"something else");
         }
         let config = JournalConfig::new(dir.path().join("journal"));
         let (journal, _) = Journal::open(config, |_, _| {}).unwrap();
         let entry = vec![entry.header, entry.body];
-        let synced = seam_journal::CompleteWhen::Synced;
+        let synced = seamlog_journal::CompleteWhen::Synced;
         journal.append(entry, synced, Box::new(drop)).unwrap();
         journal.shutdown().unwrap();
         drop(journal);
@@ -321,7 +321,7 @@ fn a_crashed_replica_knows_its_end_while_nothing_follows_its_idle_mark() {
     rig.store.begin().unwrap();
     rig.persist(&[Write::Header { spec }]);
     let (start, table) = (Offset(10), TableSnapshot::default());
-    let fence = Write::Promise(seam_wire::Epoch(1));
+    let fence = Write::Promise(seamlog_wire::Epoch(1));
     for (writes, is_known) in [
         ([Write::IDLE_MARK, Write::Start { start, table }], false),
         ([Write::IDLE_MARK, records(10, 0, b"a")], false),

@@ -1,7 +1,7 @@
 //! What a replica knows about its end after a start on a damaged file.
 
 use super::*;
-use seam_wire::envelope::{self, ENVELOPE_HEADER_LEN};
+use seamlog_wire::envelope::{self, ENVELOPE_HEADER_LEN};
 
 #[test]
 fn a_damaged_file_tells_its_end_unless_the_damage_may_hide_it() {

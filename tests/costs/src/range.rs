@@ -1,12 +1,12 @@
 //! The range that the scripts append to: its metadata, and the three nodes of its only segment.
 
-use seam_wire::identity::Verdict;
-use seam_wire::meta::{
+use seamlog_wire::identity::Verdict;
+use seamlog_wire::meta::{
     BeginRight, MetaItem, MetaUpdate, SegmentSpec, SegmentState, SegmentView, TopicView,
 };
-use seam_wire::msg::FromSegd;
-use seam_wire::topic::TopicConfig;
-use seam_wire::{Incarnation, Machine, NodeId, Offset, RangeId, SegmentId, Tick, TopicId};
+use seamlog_wire::msg::FromSegd;
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::{Incarnation, Machine, NodeId, Offset, RangeId, SegmentId, Tick, TopicId};
 use segd_core::io::{Effect, Input, StreamId};
 use segd_core::node::Node;
 use std::collections::VecDeque;

@@ -3,10 +3,10 @@
 
 use crate::range::{self, Nodes, PRIMARY, RANGE, STREAM};
 use bytes::Bytes;
-use client_core::accumulate::{Accumulator, BatchSettings};
-use seam_wire::batch::{self, BatchBuilder, BatchHeader, BatchLimits, Compression};
-use seam_wire::msg::{FromSegd, ToSegd};
-use seam_wire::{Machine, Offset, ProducerId, Tick, frame::Frame};
+use seamlog_sdk_core::accumulate::{Accumulator, BatchSettings};
+use seamlog_wire::batch::{self, BatchBuilder, BatchHeader, BatchLimits, Compression};
+use seamlog_wire::msg::{FromSegd, ToSegd};
+use seamlog_wire::{Machine, Offset, ProducerId, Tick, frame::Frame};
 
 /// Carries out the append with the given number. The numbers count from 0.
 pub type Step = Box<dyn FnMut(u64)>;
@@ -66,7 +66,7 @@ fn frames() -> Step {
 
 /// Takes a record from the application to its batch, and its ack back.
 fn producer() -> Step {
-    use client_core::producer::{Effect, Input, RangeProducer};
+    use seamlog_sdk_core::producer::{Effect, Input, RangeProducer};
     let mut records = Accumulator::new(BatchSettings {
         linger_us: 0,
         deadline_us: 30_000_000,
@@ -78,7 +78,7 @@ fn producer() -> Step {
         panic!("the producer opens no stream");
     };
     step(&mut core, 0, Input::Opened { stream }, &());
-    let record = client_core::Record::new(VALUE);
+    let record = seamlog_sdk_core::Record::new(VALUE);
     Box::new(move |seq| {
         records.push(Tick(0), &record, ()).expect("it fits");
         let batch = records.take(Tick(0)).expect("it does not linger");

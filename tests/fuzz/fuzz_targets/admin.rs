@@ -1,16 +1,23 @@
 //! Gives the decoder of admin requests arbitrary bytes, and checks what it decodes as metad does.
 #![no_main]
 
-use seam_wire::admin::{AdminChange, AdminRequest};
-use seam_wire::codec;
-use seam_wire::policy::{AccessRequest, Policy};
-use seam_wire::topic::{NewTopic, TopicConfig, validate_name};
+use seamlog_wire::admin::{AdminChange, AdminRequest};
+use seamlog_wire::codec;
+use seamlog_wire::policy::{AccessRequest, Policy};
+use seamlog_wire::topic::{NewTopic, TopicConfig, validate_name};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     match codec::load(input).or_else(|_| codec::load_compressed(input)) {
-        Ok(AdminRequest::Change(AdminChange::CreateTopic { name, config, options })) => {
+        Ok(AdminRequest::Change(AdminChange::CreateTopic {
+            name,
+            config,
+            options,
+        })) => {
             let options = options.map(|it| *it);
-            let _ = (validate_name(&name), NewTopic { config, options }.validate());
+            let _ = (
+                validate_name(&name),
+                NewTopic { config, options }.validate(),
+            );
         }
         Ok(AdminRequest::Change(AdminChange::AlterTopicDefaults(change))) => {
             let _ = change.validate();

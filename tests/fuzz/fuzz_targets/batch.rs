@@ -1,7 +1,7 @@
 //! Gives the verifier arbitrary batches. Consumers must be able to read each that it accepts.
 #![no_main]
 
-use seam_wire::batch::{self, BATCH_HEADER_LEN, BatchLimits};
+use seamlog_wire::batch::{self, BATCH_HEADER_LEN, BatchLimits};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let limits = BatchLimits {

@@ -1,6 +1,6 @@
 //! The check that the fuzz targets of the four compressions share.
 
-use seam_wire::batch::Codec;
+use seamlog_wire::batch::Codec;
 
 const MAX_BYTES: usize = 1 << 20;
 

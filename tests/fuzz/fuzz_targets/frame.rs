@@ -1,10 +1,10 @@
 //! Gives the decoder of native frames arbitrary bytes, as a frame and as its message.
 #![no_main]
 
-use seam_wire::frame::{Frame, HEADER_LEN};
-use seam_wire::identity::Hello;
-use seam_wire::message::{Body, Form};
-use seam_wire::msg::ToRouter;
+use seamlog_wire::frame::{Frame, HEADER_LEN};
+use seamlog_wire::identity::Hello;
+use seamlog_wire::message::{Body, Form};
+use seamlog_wire::msg::ToRouter;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let _ = (ToRouter::decode(input), Hello::decode(input));

@@ -2,18 +2,18 @@
 //! a Kafka consumer's subscription and as the SDK's requests about groups and transactions.
 #![no_main]
 
-use seam_group::entry::GroupEntry;
-use seam_group::kafka::subscribed_topics;
-use seam_group::state::{Group, admit_batch};
-use seam_wire::batch::{BatchBuilder, Compression};
+use seamlog_group::entry::GroupEntry;
+use seamlog_group::kafka::subscribed_topics;
+use seamlog_group::state::{Group, admit_batch};
+use seamlog_wire::batch::{BatchBuilder, Compression};
 
 /// MessagePack has no type with this number.
 const SEPARATOR: u8 = 0xc1;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let _ = subscribed_topics(input);
-    let _ = seam_group::admin::GroupRequest::decode(input);
-    let _ = seam_wire::txn::TxnRequest::decode(input);
+    let _ = seamlog_group::admin::GroupRequest::decode(input);
+    let _ = seamlog_wire::txn::TxnRequest::decode(input);
     let mut state = Group::default();
     for value in input.split(|byte| *byte == SEPARATOR) {
         let mut batch = BatchBuilder::new(Compression::None, None);

@@ -2,7 +2,7 @@
 //! guard has missed shows as an allocation above the fuzzer's limit.
 #![no_main]
 
-use kafka_core::guard::Guarded;
+use router_kafka_core::guard::Guarded;
 
 libfuzzer_sys::fuzz_target!(|frame: &[u8]| {
     let _ = Guarded::check(frame.to_vec().into()).and_then(Guarded::decode);

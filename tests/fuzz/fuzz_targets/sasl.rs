@@ -1,7 +1,7 @@
 //! Gives the parsers of PLAIN and SCRAM arbitrary messages. A line break ends SCRAM's first one.
 #![no_main]
 
-use kafka_core::sasl::{ClientFinal, ClientFirst, Plain};
+use router_kafka_core::sasl::{ClientFinal, ClientFirst, Plain};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let _ = Plain::parse(input);

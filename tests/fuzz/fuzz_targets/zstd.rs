@@ -3,6 +3,6 @@
 
 mod decompress;
 
-use seam_wire::batch::Codec;
+use seamlog_wire::batch::Codec;
 
 libfuzzer_sys::fuzz_target!(|section: &[u8]| decompress::check(Codec::Zstd, section));

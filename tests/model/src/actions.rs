@@ -6,7 +6,7 @@ use crate::message::Msg;
 use crate::site::QueuedWrite;
 use crate::state::ModelState;
 use crate::step::{Action, To, sent_by};
-use seam_wire::{Epoch, SegmentId};
+use seamlog_wire::{Epoch, SegmentId};
 use segd_core::primary::Phase;
 use segd_core::traps::Trap;
 

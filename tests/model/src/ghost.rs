@@ -1,8 +1,8 @@
 //! Ghost state: the history that an outside observer records for the properties to check. It does
 //! not influence the protocol.
 
-use seam_wire::msg::{Decision, SealEntry};
-use seam_wire::{Epoch, NodeId, Offset, SegmentId};
+use seamlog_wire::msg::{Decision, SealEntry};
+use seamlog_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::collections::BTreeSet;
 
 /// A violation that shows in a step and cannot be seen in the resulting state.

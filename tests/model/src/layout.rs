@@ -3,10 +3,10 @@
 //! The old segment is the second in its range. Its start is not 0, so code that confuses an offset
 //! with a count fails.
 
-use seam_wire::meta::{BeginRight, SegmentSpec};
-use seam_wire::msg::Decision;
-use seam_wire::topic::TopicConfig;
-use seam_wire::{Epoch, NodeId, Offset, RangeId, SegmentId, TopicId};
+use seamlog_wire::meta::{BeginRight, SegmentSpec};
+use seamlog_wire::msg::Decision;
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::{Epoch, NodeId, Offset, RangeId, SegmentId, TopicId};
 use segd_core::gate::Gate;
 
 /// The range's first segment. It is already sealed in the initial state.

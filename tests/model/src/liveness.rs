@@ -12,7 +12,7 @@ use crate::roll::RollModel;
 use crate::shared::hash_of;
 use crate::state::ModelState;
 use crate::step::Action;
-use seam_wire::traps::{self, Trap};
+use seamlog_wire::traps::{self, Trap};
 use stateright::Model;
 use std::collections::HashMap;
 use std::fmt;

@@ -5,9 +5,9 @@
 
 use crate::layout::{Layout, OLD, PRIMARY_NODE};
 use crate::shared::hash_of;
-use seam_wire::meta::BeginRight;
-use seam_wire::msg::{Decision, ReplicaTail, SealEntry};
-use seam_wire::{Epoch, NodeId, Offset, SegmentId};
+use seamlog_wire::meta::BeginRight;
+use seamlog_wire::msg::{Decision, ReplicaTail, SealEntry};
+use seamlog_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;

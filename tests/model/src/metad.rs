@@ -5,9 +5,9 @@
 use crate::layout::{Layout, NEW, OLD, ROOT, SPARE, START, boundary};
 use crate::message::Msg;
 use metad_core::{Command, Meta, MetaLimits, OpeningStats, Outcome, RollBy};
-use seam_wire::meta::{BeginRight, MetaItem, SegmentSpec, SegmentState};
-use seam_wire::msg::Decision;
-use seam_wire::{Epoch, Incarnation, NodeId, SegmentId, TopicId};
+use seamlog_wire::meta::{BeginRight, MetaItem, SegmentSpec, SegmentState};
+use seamlog_wire::msg::Decision;
+use seamlog_wire::{Epoch, Incarnation, NodeId, SegmentId, TopicId};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Metad {

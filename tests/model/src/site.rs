@@ -5,8 +5,8 @@
 
 use crate::layout::{OLD, START};
 use crate::message::Records;
-use seam_wire::msg::{Decision, ReplicaTail, SealEntry};
-use seam_wire::{Epoch, NodeId, Offset};
+use seamlog_wire::msg::{Decision, ReplicaTail, SealEntry};
+use seamlog_wire::{Epoch, NodeId, Offset};
 use segd_core::fence::Raise;
 use segd_core::replica::{Accept, Replica, RestoredState, Stored, WriteRequest};
 
@@ -60,7 +60,7 @@ pub struct Site {
     /// Whether this site has ever lost its disk.
     pub lost: bool,
     /// The candidates that subscribe to the seal entry, as (primary's node, candidate).
-    watchers: Vec<(NodeId, seam_wire::SegmentId)>,
+    watchers: Vec<(NodeId, seamlog_wire::SegmentId)>,
 }
 
 fn empty_disk() -> RestoredState {
@@ -77,7 +77,7 @@ fn empty_disk() -> RestoredState {
 
 impl Site {
     /// Creates an empty site. `watchers` subscribe now, and again after each restart.
-    pub fn new(watchers: Vec<(NodeId, seam_wire::SegmentId)>) -> Self {
+    pub fn new(watchers: Vec<(NodeId, seamlog_wire::SegmentId)>) -> Self {
         let mut machine = Replica::new(OLD);
         for (node, segment) in &watchers {
             machine.subscribe(*node, *segment);

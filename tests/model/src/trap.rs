@@ -2,7 +2,7 @@
 
 use crate::config::{self, ModelConfig};
 use crate::properties::*;
-use seam_wire::traps::Trap;
+use seamlog_wire::traps::Trap;
 
 /// The most states to generate while looking for a trap's violation.
 pub const TRAP_BOUND: usize = 5_000_000;

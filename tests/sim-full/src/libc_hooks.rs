@@ -3,7 +3,7 @@
 
 #![allow(unsafe_code)] // Safe code cannot replace functions of the C library.
 
-use seam_wire::mix::SplitMix64;
+use seamlog_wire::mix::SplitMix64;
 use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_long, c_uint, c_void};
 use std::time::{Duration, Instant};

@@ -2,7 +2,7 @@
 
 use anyhow::Context;
 use clap::Parser;
-use seam_wire::traps::{Trap, activate};
+use seamlog_wire::traps::{Trap, activate};
 use sim_full::campaign::{self, Campaign};
 use sim_full::plan::Plan;
 use sim_full::run::{run, watch_panics};
@@ -60,7 +60,7 @@ fn main() -> anyhow::Result<ExitCode> {
         Command::Replay { what, trap } => {
             let plan = plan_of(&what)?;
             trap.as_deref().map_or(Ok(()), activate_trap)?;
-            seam_transport::install_default();
+            seamlog_transport::install_default();
             watch_panics();
             let levels = std::env::var("RUST_LOG").unwrap_or("error".to_owned());
             let levels: Targets = levels

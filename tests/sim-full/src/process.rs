@@ -1,8 +1,8 @@
 //! The processes of the simulated cluster: their names, addresses, settings and certificates.
 
-use seam_transport::pki::{DevCa, PkiError};
-use seam_transport::{Role, TlsPaths};
 use seamlog::{ClientConfig, Peer};
+use seamlog_transport::pki::{DevCa, PkiError};
+use seamlog_transport::{Role, TlsPaths};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::future::pending;

@@ -10,8 +10,8 @@ use loadgen::report::contract::{Environment, RunReport};
 use loadgen::verify::{self, VerifySettings};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use seam_journal::sim::{self as disks, SimDisk};
-use seam_transport::net::simulated::{Luck, set_luck};
+use seamlog_journal::sim::{self as disks, SimDisk};
+use seamlog_transport::net::simulated::{Luck, set_luck};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::future::pending;
@@ -108,7 +108,7 @@ fn simulate(plan: Plan, pki_dir: &Path) -> Outcome {
     });
     let ended = step_to_end(&mut sim, &plan.faults);
     let simulated_ms = sim.elapsed().as_millis() as u64;
-    seam_work::simulated::crash(|| drop(sim));
+    seamlog_work::simulated::crash(|| drop(sim));
     let panics = PANICS.take().into_iter();
     let mut violations: Vec<_> = panics.map(|panic| format!("panic: {panic}")).collect();
     violations.extend(ended.err());
@@ -207,7 +207,7 @@ fn end(sim: &mut Sim<'_>, fault: Fault) {
 }
 
 fn kill(sim: &mut Sim<'_>, victim: Process, power: bool) {
-    seam_work::simulated::crash(|| sim.crash(victim.ip()));
+    seamlog_work::simulated::crash(|| sim.crash(victim.ip()));
     let end = if power {
         SimDisk::power_cut
     } else {
@@ -219,7 +219,7 @@ fn kill(sim: &mut Sim<'_>, victim: Process, power: bool) {
 /// Restarts `victim`, unless the end of an overlapping fault already has.
 fn restart(sim: &mut Sim<'_>, victim: Process) {
     if !sim.is_host_running(victim.ip()) {
-        seam_work::simulated::crash(|| sim.bounce(victim.ip()));
+        seamlog_work::simulated::crash(|| sim.bounce(victim.ip()));
     }
 }
 
@@ -232,7 +232,7 @@ fn seed_network_and_disks(plan: &Plan) {
         _ => Luck::Sent,
     });
     let mut rng = StdRng::seed_from_u64(plan.seed ^ 2);
-    seam_work::simulated::set_delay(move |_| {
+    seamlog_work::simulated::set_delay(move |_| {
         let latency = Duration::from_micros(rng.random_range(0..=disk_max));
         (!latency.is_zero()).then(|| Box::pin(tokio::time::sleep(latency)) as _)
     });
@@ -258,7 +258,7 @@ fn settings(plan: &Plan) -> VerifySettings {
         pause: Duration::ZERO,
         takeover: Duration::ZERO,
         patience: Duration::from_secs(60),
-        required: seam_history::Requirements {
+        required: loadgen_history::Requirements {
             acks_min: 100,
             rolls_min: 3,
             crossings_min: 3,

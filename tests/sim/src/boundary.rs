@@ -7,7 +7,7 @@ use crate::campaign::{self, Violation};
 use crate::world::plan::{FaultMode, Plan};
 use crate::world::stats::Stats;
 use crate::world::trace::TraceMode;
-use seam_wire::topic::{Anticipation, Placement};
+use seamlog_wire::topic::{Anticipation, Placement};
 
 /// One-way network delays on one machine, in a rack, in a region and between regions.
 pub const HOPS_US: [u64; 4] = [100, 700, 3_000, 20_000];

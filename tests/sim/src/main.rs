@@ -110,7 +110,7 @@ fn main() -> Result<()> {
 impl Setup {
     fn activate_trap(&self) -> Result<()> {
         if let Some(name) = &self.trap {
-            seam_wire::traps::activate(sim::traps::named(name)?);
+            seamlog_wire::traps::activate(sim::traps::named(name)?);
         }
         Ok(())
     }

@@ -21,6 +21,7 @@ const SOURCES: &[&str] = &[
     "segd",
     "router",
     "client-sdk",
+    "tools",
 ];
 
 /// The result of a campaign, or of one part of a campaign.

@@ -8,7 +8,7 @@ use crate::scenario::{Scenario, rule_of};
 use crate::world::plan::FaultMode;
 use anyhow::{Context, Result, ensure};
 use model::{LIVE, SmallModel, TRAP_BOUND, TrapCase, Until};
-use seam_wire::traps::{self, Trap};
+use seamlog_wire::traps::{self, Trap};
 use serde::Serialize;
 use std::path::Path;
 use std::time::Instant;

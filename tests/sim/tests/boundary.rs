@@ -3,7 +3,7 @@
 
 #![cfg(feature = "simulated")]
 
-use seam_wire::topic::{Anticipation, Placement};
+use seamlog_wire::topic::{Anticipation, Placement};
 use sim::boundary::{HOPS_US, RunSetup, SYNC_US, measure};
 
 /// Compares 24 seeds at each segment size in `sizes`. Returns the total number of rolls.

@@ -3,7 +3,7 @@
 
 #![cfg(feature = "simulated")]
 
-use seam_wire::topic::{Anticipation, Placement};
+use seamlog_wire::topic::{Anticipation, Placement};
 use sim::boundary::{self, RunSetup};
 use sim::world::fault::Fault;
 use sim::world::plan::Plan;

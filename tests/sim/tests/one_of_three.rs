@@ -3,7 +3,7 @@
 
 #![cfg(feature = "simulated")]
 
-use seam_wire::topic::{Anticipation, Placement};
+use seamlog_wire::topic::{Anticipation, Placement};
 use sim::boundary::{RunSetup, plan, worst};
 use sim::world::fault::Fault;
 use sim::world::process::Proc::{self, Metad, Router, Segd};

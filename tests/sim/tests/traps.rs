@@ -3,7 +3,7 @@
 
 #![cfg(feature = "simulated")]
 
-use seam_wire::traps::Trap;
+use seamlog_wire::traps::Trap;
 use std::process::{Command, Output};
 
 fn sim(command_line: &str) -> Output {

@@ -1,6 +1,6 @@
 //! The errors of a group member, as the application sees them.
 
-use seam_wire::Offset;
+use seamlog_wire::Offset;
 use thiserror::Error;
 
 /// Why a group member has stopped or, with `NoCopy`, has to wait. A member survives evictions and

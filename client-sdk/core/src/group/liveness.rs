@@ -4,9 +4,9 @@
 //! The silence may be the observer's fault. It therefore restarts all timers after it was paused or
 //! could not read the end of the log.
 
-use seam_group::entry::{GroupEntry, MemberId};
-use seam_group::state::Group;
-use seam_wire::{Offset, Tick};
+use seamlog_group::entry::{GroupEntry, MemberId};
+use seamlog_group::state::Group;
+use seamlog_wire::{Offset, Tick};
 use std::collections::BTreeMap;
 
 /// An observer waits an extra `1 / STAGGER` of the timeout for each member with a lower id, at most

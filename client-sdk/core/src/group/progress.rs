@@ -1,6 +1,6 @@
 //! Tracks which delivered records of one range the application has finished, in any order.
 
-use seam_wire::Offset;
+use seamlog_wire::Offset;
 use std::collections::BTreeSet;
 
 /// How the application finishes a record.

@@ -2,8 +2,8 @@
 
 use super::link::Link;
 use super::{Effect, ProduceStreamId, RangeProducer};
-use seam_wire::error::{Certainty, ErrorCode, WireError};
-use seam_wire::{Offset, Tick};
+use seamlog_wire::error::{Certainty, ErrorCode, WireError};
+use seamlog_wire::{Offset, Tick};
 
 impl<T> RangeProducer<T> {
     /// Completes the batch that was sent as `seq` on `stream`, or queues it for a resend. `Ok`

@@ -2,8 +2,8 @@
 
 use crate::accumulate::ClosedBatch;
 use bytes::{Bytes, BytesMut};
-use seam_wire::batch::{BatchBuilder, BatchError, in_transaction, stamp_producer};
-use seam_wire::{ProducerId, Tick};
+use seamlog_wire::batch::{BatchBuilder, BatchError, in_transaction, stamp_producer};
+use seamlog_wire::{ProducerId, Tick};
 
 /// The producer id, epoch and base sequence in a batch's header.
 type Stamp = (ProducerId, i16, i32);

@@ -2,7 +2,7 @@
 
 use super::RangeProducer;
 use super::link::Link;
-use seam_wire::batch::sequence_after;
+use seamlog_wire::batch::sequence_after;
 
 impl<T> RangeProducer<T> {
     /// Panics if the state breaks a rule that must hold between any two steps.

@@ -2,8 +2,8 @@
 
 use crate::accumulate::ClosedBatch;
 use crate::error::SendError;
-use seam_wire::Offset;
-use seam_wire::error::WireError;
+use seamlog_wire::Offset;
+use seamlog_wire::error::WireError;
 
 /// Identifies a produce stream. Ids are never reused, so late events of an old stream are ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -34,7 +34,7 @@ pub struct ProducerSettings {
 impl ProducerSettings {
     /// Returns `retry_min_us`, doubled `doublings` times and capped at `retry_max_us`.
     pub(super) fn backoff_us(&self, doublings: u32) -> u64 {
-        seam_wire::backoff(self.retry_min_us, self.retry_max_us, doublings)
+        seamlog_wire::backoff(self.retry_min_us, self.retry_max_us, doublings)
     }
 }
 

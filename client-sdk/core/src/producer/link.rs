@@ -1,8 +1,8 @@
 //! The produce stream of a range: opens it, detects a stall, and reopens it at another router.
 
 use super::{Effect, ProduceStreamId, RangeProducer};
-use seam_wire::traps::{self, Trap};
-use seam_wire::{Tick, WireError};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{Tick, WireError};
 
 /// The state of the produce stream.
 #[derive(Debug)]

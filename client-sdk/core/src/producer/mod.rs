@@ -28,10 +28,10 @@ pub use io::{Effect, Input, ProduceStreamId, ProducerSettings};
 use crate::error::SendError;
 use batch::PendingBatch;
 use link::Link;
-use seam_wire::batch::sequence_after;
-use seam_wire::mix::SplitMix64;
-use seam_wire::txn::Instance;
-use seam_wire::{ErrorCode, Machine, Offset, ProducerId, Tick, WireError};
+use seamlog_wire::batch::sequence_after;
+use seamlog_wire::mix::SplitMix64;
+use seamlog_wire::txn::Instance;
+use seamlog_wire::{ErrorCode, Machine, Offset, ProducerId, Tick, WireError};
 use std::collections::VecDeque;
 
 /// The idempotent producer of one range. `T` receives a record's outcome.

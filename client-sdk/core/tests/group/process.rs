@@ -1,11 +1,11 @@
 //! A simulated process: one member, its shell, and an application that reads and commits.
 
 use crate::random::Random;
-use client_core::group::CommitError;
-use client_core::group::member::{Claims, Effect, Input, Member, MemberSettings};
-use client_core::group::progress::{Finish, Position};
-use seam_group::entry::Subscription;
-use seam_wire::{Machine, Offset, Tick, TopicId};
+use seamlog_group::entry::Subscription;
+use seamlog_sdk_core::group::CommitError;
+use seamlog_sdk_core::group::member::{Claims, Effect, Input, Member, MemberSettings};
+use seamlog_sdk_core::group::progress::{Finish, Position};
+use seamlog_wire::{Machine, Offset, Tick, TopicId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The number of ranges of the consumed topic "t".

@@ -1,6 +1,6 @@
 //! Seeded random choices for the group simulation.
 
-use seam_wire::mix::SplitMix64;
+use seamlog_wire::mix::SplitMix64;
 
 pub struct Random(pub SplitMix64);
 

@@ -4,13 +4,13 @@
 
 use crate::process::{Process, RANGES, Sent};
 use crate::random::Random;
-use client_core::group::member::Input;
 use proptest::prelude::*;
-use seam_group::entry::GroupEntry;
-use seam_group::replay::LogRecord;
-use seam_group::state::Group;
-use seam_wire::mix::SplitMix64;
-use seam_wire::{Machine, Offset, Tick};
+use seamlog_group::entry::GroupEntry;
+use seamlog_group::replay::LogRecord;
+use seamlog_group::state::Group;
+use seamlog_sdk_core::group::member::Input;
+use seamlog_wire::mix::SplitMix64;
+use seamlog_wire::{Machine, Offset, Tick};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The number of records in each range.

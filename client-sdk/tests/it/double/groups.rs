@@ -1,12 +1,12 @@
 //! The router double's answers about groups. It describes and resets them, and evicts nobody.
 
 use super::{GroupLogs, RangeLog};
-use seam_group::admin::{GroupAction, GroupAnswer, GroupRequest};
-use seam_group::entry::GroupEntry;
-use seam_group::state::Group;
-use seam_group::view::GroupView;
-use seam_wire::ProducerId;
-use seam_wire::batch::{BatchBuilder, Compression};
+use seamlog_group::admin::{GroupAction, GroupAnswer, GroupRequest};
+use seamlog_group::entry::GroupEntry;
+use seamlog_group::state::Group;
+use seamlog_group::view::GroupView;
+use seamlog_wire::ProducerId;
+use seamlog_wire::batch::{BatchBuilder, Compression};
 
 pub fn answer(logs: &GroupLogs, request: &[u8]) -> GroupAnswer {
     let request = GroupRequest::decode(request).unwrap();

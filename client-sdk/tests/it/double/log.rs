@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use seam_wire::batch::{self, BatchHeader, stamped};
-use seam_wire::msg::TimeKind;
-use seam_wire::{ErrorCode, Offset, WireError};
+use seamlog_wire::batch::{self, BatchHeader, stamped};
+use seamlog_wire::msg::TimeKind;
+use seamlog_wire::{ErrorCode, Offset, WireError};
 use segd_core::table::{ProducerTable, SequenceCheck, claim};
 use tokio::sync::watch;
 

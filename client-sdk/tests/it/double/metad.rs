@@ -1,8 +1,8 @@
 //! A metad double that knows [`TOPIC`] and the groups' logs, and gives fixed answers otherwise.
 
 use super::{FaultPlan, FaultPoint, GroupLogs, TOPIC};
-use seam_grpc::{self as rpc, admin_server::Admin};
-use seam_wire::admin::{
+use seamlog_grpc::{self as rpc, admin_server::Admin};
+use seamlog_wire::admin::{
     AdminChange, AdminRequest, LogModel, RangeInfo, SegmentInfo, SegmentStatus, TopicInfo,
     TracedRoll,
 };
@@ -93,7 +93,7 @@ impl Admin for MetadDouble {
                     return Err(Status::not_found("the group's topic does not exist"));
                 }
                 if needs.may_create {
-                    let name = seam_group::log::topic_of(&needs.group);
+                    let name = seamlog_group::log::topic_of(&needs.group);
                     self.groups.logs.lock().entry(name).or_default();
                 }
                 rpc::AdminMessage::pack(&())

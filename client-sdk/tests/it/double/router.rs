@@ -3,11 +3,11 @@
 use super::{Fate, FaultPlan, FaultPoint, GroupLogs, RangeLog, TOPIC, TailFate};
 use bytes::Bytes;
 use quinn::{Connection, Endpoint};
-use seam_transport::quic::{self, Acceptor, Greeter};
-use seam_transport::stream::{FrameReader, FrameSender, spawn_writer};
-use seam_wire::frame::Frame;
-use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
-use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+use seamlog_transport::quic::{self, Acceptor, Greeter};
+use seamlog_transport::stream::{FrameReader, FrameSender, spawn_writer};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::msg::{FromRouter, TailFrom, ToRouter};
+use seamlog_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -81,7 +81,7 @@ impl ServedStream {
                 Some(_) => Ok(1),
                 None => router.log(topic, 0).map(|_| router.ranges.len() as u32),
             };
-            let id = seam_wire::TopicId(1);
+            let id = seamlog_wire::TopicId(1);
             return match ranges {
                 Ok(ranges) => self.send(FromRouter::TopicFound { id, ranges }).await,
                 Err(error) => self.refuse(error).await,

@@ -4,7 +4,7 @@
 //! two tails of which one was reopened, offset queries, a growing chain and a fault.
 #![allow(dead_code, reason = "each test binary uses its part")]
 
-use seam_history::{
+use loadgen_history::{
     Append, AppendOutcome, ChainSegment, ChainSnapshot, Check, Delivery, FaultPeriod, History,
     HistoryVerdict, OffsetQuery, ProducerHistory, Reading, RecordId, Requirements, TailHistory,
     Violation,
@@ -182,7 +182,7 @@ pub fn untimed_limits() -> Requirements {
 
 /// Checks `history` against [`limits`].
 pub fn judge(history: &History) -> HistoryVerdict {
-    seam_history::check(history, &limits())
+    loadgen_history::check(history, &limits())
 }
 
 /// Asserts that exactly `checks`, listed in the order of [`Check::ALL`], found violations.

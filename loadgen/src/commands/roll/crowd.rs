@@ -87,7 +87,7 @@ pub async fn run<T: Target>(
     target: &T,
     args: &RollArgs,
     topics: u64,
-    lab: Option<lab::Lab>,
+    lab: Option<seam_lab::Lab>,
     mut machine: Environment,
 ) -> Result<RunReport, CommandError> {
     let (clock, mut config) = (RunClock::start(), args.topic.config(1 << 30));

@@ -2,7 +2,7 @@
 
 use crate::report::roll_cost::Usage;
 use anyhow::{Context, Result};
-use lab::{Lab, LabRole};
+use seam_lab::{Lab, LabRole};
 use std::os::unix::fs::MetadataExt;
 use std::{fs, path::Path, time::Duration};
 

@@ -7,8 +7,8 @@
 use crate::cli::{ClusterArgs, LoadArgs, TopicArgs};
 use crate::commands::{CommandError, micros};
 use crate::{measure::window::WindowShape, report::roll::Mode};
-use seam_wire::units::parse_bytes;
 use seamlog::{Anticipation, TopicConfig};
+use seamlog_wire::units::parse_bytes;
 use std::{path::PathBuf, str::FromStr};
 
 /// The segment size of the mode without rolls.

@@ -3,7 +3,7 @@
 use super::Attempt;
 use super::observe::{head, node_name};
 use anyhow::Result;
-use lab::{DiskFault, DiskReply, Lab};
+use seam_lab::{DiskFault, DiskReply, Lab};
 use seamlog::SegmentStatus;
 use std::time::Duration;
 

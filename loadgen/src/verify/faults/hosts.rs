@@ -3,7 +3,7 @@
 
 use super::Attempt;
 use anyhow::Result;
-use lab::{Direction, Lab, Signal};
+use seam_lab::{Direction, Lab, Signal};
 
 impl Attempt<'_> {
     /// Kills the host's processes, and waits for the recovery and a new ack.

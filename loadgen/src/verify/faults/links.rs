@@ -4,7 +4,7 @@
 
 use super::Attempt;
 use anyhow::Result;
-use lab::{Direction, Lab};
+use seam_lab::{Direction, Lab};
 
 /// The share of packets lost on every link. With more, TCP gives up and the link is in effect cut.
 const LOSS_PERCENT: f64 = 10.0;

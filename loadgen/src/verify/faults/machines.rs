@@ -4,7 +4,7 @@
 
 use super::Attempt;
 use anyhow::{Context, Result};
-use lab::{LabRole, Progress, ScaleTarget};
+use seam_lab::{LabRole, Progress, ScaleTarget};
 use tokio::time::timeout;
 
 impl Attempt<'_> {

@@ -18,9 +18,9 @@ pub use outcome::{FaultOutcome, FaultTime};
 use crate::clock::RunClock;
 use crate::verify::live::ClientProgress;
 use anyhow::{Context, Result, bail, ensure};
-use lab::{Direction, DiskFault, Lab, LabRole, ProcessState, Signal};
 use parking_lot::Mutex;
 use rand::{RngExt, rngs::SmallRng};
+use seam_lab::{Direction, DiskFault, Lab, LabRole, ProcessState, Signal};
 use std::{path::Path, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep_until, timeout};
 

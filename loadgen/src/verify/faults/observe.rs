@@ -7,7 +7,7 @@
 use super::Attempt;
 use crate::verify::live::wait_until;
 use anyhow::{Context, Result, bail, ensure};
-use lab::ProcessState;
+use seam_lab::ProcessState;
 use seamlog::{HealthState, NodeStatus, SegmentInfo, SegmentStatus};
 use std::time::{Duration, Instant};
 

@@ -6,7 +6,7 @@ use super::{Attempt, FaultKind};
 use crate::verify::compare;
 use crate::verify::transactions;
 use anyhow::{Context, Result, ensure};
-use lab::{Progress, Signal};
+use seam_lab::{Progress, Signal};
 use seamlog::{SegmentInfo, SegmentStatus, TopicInfo};
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,22 +1,23 @@
 //! Turns operators' requests into commands, and a node's request to give up its journal.
 
-use super::copies::{group_roll_age_ms, reservation_request, settings_of_group};
+use super::bucket::{group_roll_age_ms, settings_of_group};
+use super::copies::reservation_request;
 use super::outbox::Waiter;
 use super::requests::{find_heads, find_range, find_topic, invalid, unavailable};
 use super::rolls::roll_request;
 use super::{Answer, Context, Planner, ReplyId};
 use crate::{Command, Departure, Meta, Refusal};
-use seam_wire::admin::AdminChange;
-use seam_wire::codec::{LEVEL_OF_0_4, OLDEST_LEVEL};
-use seam_wire::error::WireError;
-use seam_wire::health::{CheckAnswer, CheckFor};
-use seam_wire::meta::{NodeState, RollReason, TopicView};
-use seam_wire::topic::{
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::codec::{LEVEL_OF_0_4, OLDEST_LEVEL};
+use seamlog_wire::error::WireError;
+use seamlog_wire::health::{CheckAnswer, CheckFor};
+use seamlog_wire::meta::{NodeState, RollReason, TopicView};
+use seamlog_wire::topic::{
     AlterTopic, BucketMode, NewTopic, TopicConfig, is_group_log, is_internal, kafka, validate_name,
     validate_user_name,
 };
-use seam_wire::traps::{self, Trap};
-use seam_wire::{ErrorCode, NodeId, Offset, RangeId, TopicId};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{ErrorCode, NodeId, Offset, RangeId, TopicId};
 use std::collections::BTreeMap;
 
 const OWN_BUCKET: &str =
@@ -81,8 +82,8 @@ impl Planner {
                 if is_internal(&name) && config.uploads() {
                     return Err(invalid(OWN_BUCKET));
                 }
-                self.copies
-                    .check_bucket_change(cx, &self.nodes, None, &config)?;
+                self.bucket
+                    .check_topic_change(cx, &self.nodes, &self.copies, None, &config)?;
                 if is_group_log(&name) {
                     config = settings_of_group(&config, group_roll_age_ms(cx.meta));
                 }
@@ -200,16 +201,16 @@ impl Planner {
                 .copies
                 .accept_sealed_loss(cx, &self.nodes, &name, range_index, &consent)?,
             AdminChange::AcknowledgeLosses => Command::AcknowledgeLosses,
-            AdminChange::AdoptBucket { force } => self.copies.adopt_bucket(cx, force)?,
+            AdminChange::AdoptBucket { force } => self.bucket.adopt(cx, &self.copies, force)?,
             AdminChange::VerifyBucket { read } => {
                 require_level(cx.meta, "a verification of the bucket", LEVEL_OF_0_4)?;
-                self.copies.verify_bucket(cx, read)?;
+                self.bucket.verify(cx, &self.copies, read)?;
                 self.out.reply(reply, Answer::Recorded);
                 return Ok(());
             }
             AdminChange::DeleteOrphanObjects => {
                 require_level(cx.meta, "the deletion of orphan objects", LEVEL_OF_0_4)?;
-                self.copies.delete_orphan_objects(cx)?
+                self.bucket.delete_orphan_objects(cx, &self.copies)?
             }
             AdminChange::RegisterRouter(router) => {
                 // A registration beyond the bounds must not reach the log.
@@ -241,7 +242,10 @@ impl Planner {
     fn with_defaults(&self, cx: Context<'_>, new: &NewTopic) -> Result<TopicConfig, WireError> {
         let mut defaults = cx.meta.topic_defaults();
         let is_open = new.options.is_some_and(|it| it.bucket.is_none());
-        if is_open && defaults.bucket == Some(BucketMode::On) && !self.copies.has_bucket(cx)? {
+        if is_open
+            && defaults.bucket == Some(BucketMode::On)
+            && !self.bucket.exists(cx, &self.copies)?
+        {
             defaults.bucket = None;
         }
         Ok(new.resolve(defaults))
@@ -259,8 +263,8 @@ impl Planner {
             return Err(invalid(OWN_BUCKET));
         }
         let old = Some((topic.id, &topic.config));
-        self.copies
-            .check_bucket_change(cx, &self.nodes, old, &config)?;
+        self.bucket
+            .check_topic_change(cx, &self.nodes, &self.copies, old, &config)?;
         Ok(Command::AlterTopic {
             topic: topic.id,
             expected: topic.config,
@@ -425,7 +429,7 @@ fn altered_config(
     let retention =
         |config: &TopicConfig| (config.retention_bytes, config.retention_ms, config.cleanup);
     if is_internal(&topic.name) && retention(&new) != retention(old) {
-        return Err(invalid(if topic.name == seam_wire::txn::LOG_TOPIC {
+        return Err(invalid(if topic.name == seamlog_wire::txn::LOG_TOPIC {
             "another retention could delete the state of transactions"
         } else {
             "another retention could delete this group's commits; set --expire-after instead"

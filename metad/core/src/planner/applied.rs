@@ -3,7 +3,7 @@
 
 use super::{Context, Planner, ProposalId};
 use crate::{Appointment, Command, Outcome, RollDecision};
-use seam_wire::Tick;
+use seamlog_wire::Tick;
 
 impl Planner {
     /// Answers the callers that wait for proposal `token`, which is `None` for another process's
@@ -20,7 +20,8 @@ impl Planner {
         if outcome.refusal().is_none() {
             self.note_effect(cx, command, outcome, proposed_at);
             let (nodes, copies, out) = (&self.nodes, &self.copies, &mut self.out);
-            self.compaction.on_applied(cx, nodes, copies, out, command);
+            self.compaction
+                .on_applied(cx, nodes, copies, &self.bucket, out, command);
         }
         let ranges = match command {
             Command::CreateTopic { id: topic, .. }

@@ -8,7 +8,7 @@
 //! H14).
 
 use super::Context;
-use seam_wire::Tick;
+use seamlog_wire::Tick;
 
 /// The readings from which the other times follow.
 #[derive(Clone, Copy, Debug, Default)]

@@ -2,7 +2,7 @@
 
 use super::Clock;
 use crate::{Meta, PlannerTiming};
-use seam_wire::Tick;
+use seamlog_wire::Tick;
 
 /// The time, the settings and the replicated state, for the duration of one call of the planner.
 #[derive(Clone, Copy)]

@@ -1,13 +1,13 @@
 //! The planner's inputs, effects and answers.
 
 use crate::{Command, HistoryMismatch, InventoryPage, Outcome, Registration};
-use seam_wire::admin::AdminChange;
-use seam_wire::copies::CopyOrder;
-use seam_wire::error::WireError;
-use seam_wire::health::NodeCheck;
-use seam_wire::identity::Admission;
-use seam_wire::report::Report;
-use seam_wire::{Epoch, Incarnation, NodeId, RangeId, SegmentId, Tick, TopicId, TraceContext};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::copies::CopyOrder;
+use seamlog_wire::error::WireError;
+use seamlog_wire::health::NodeCheck;
+use seamlog_wire::identity::Admission;
+use seamlog_wire::report::Report;
+use seamlog_wire::{Epoch, Incarnation, NodeId, RangeId, SegmentId, Tick, TopicId, TraceContext};
 
 /// Identifies a caller that waits for an answer. The shell chooses it, unique among all waiting
 /// callers.
@@ -29,7 +29,7 @@ pub struct Heartbeat {
     pub incarnation: Incarnation,
     /// Free space on the node's disk.
     pub free_bytes: u64,
-    pub space: seam_wire::space::SpaceReport,
+    pub space: seamlog_wire::space::SpaceReport,
     /// The node's recent write rate.
     pub write_bytes_per_s: u64,
     /// The node's disk is out of service. The leader recovers or moves the node's heads and gives

@@ -7,14 +7,16 @@
 //! that the range should have, and proposes the next missing step. Periodic sweeps go round all
 //! ranges, so a lost event delays a roll but never blocks it.
 //!
-//! Seven parts make the decisions: `nodes`, `rolls`, `recoveries`, `copies`, `balance`, `retention`
-//! and `compaction`. A part keeps its fields private. It gets a `Context` to read, the `Outbox` to
-//! act, and shared references to the parts that it reads. Only this file, `admin`, `applied`,
-//! `reports`, `queries` and `waits` have the whole planner, and they pass each event to the parts.
+//! Eight parts make the decisions: `nodes`, `rolls`, `recoveries`, `copies`, `bucket`, `balance`,
+//! `retention` and `compaction`. A part keeps its fields private. It gets a `Context` to read, the
+//! `Outbox` to act, and shared references to the parts that it reads. Only this file, `admin`,
+//! `applied`, `reports`, `queries` and `waits` have the whole planner, and they pass each event to
+//! the parts.
 
 mod admin;
 mod applied;
 mod balance;
+mod bucket;
 mod clock;
 mod compaction;
 mod context;
@@ -31,13 +33,15 @@ mod rolls;
 mod schedule;
 mod waits;
 
-pub use copies::{BucketSettings, InventoryPage, RepairSettings};
+pub use bucket::BucketSettings;
+pub use copies::{InventoryPage, RepairSettings};
 pub use io::*;
 pub use nodes::NodeReport;
 pub use queries::Backlog;
 
 use crate::{Command, Meta, PlannerTiming};
 use balance::Balance;
+use bucket::Bucket;
 use clock::Clock;
 use compaction::Compaction;
 use context::Context;
@@ -46,7 +50,8 @@ use nodes::Nodes;
 use outbox::Outbox;
 use recoveries::Recoveries;
 use rolls::Rolls;
-use seam_wire::{Machine, RangeId, SegmentId, Tick};
+use seamlog_wire::copies::CopyOrder;
+use seamlog_wire::{Machine, NodeId, RangeId, SegmentId, Tick};
 use std::collections::BTreeSet;
 
 /// The decision maker of one member. While the member does not lead, the planner answers every
@@ -62,6 +67,7 @@ pub struct Planner {
     rolls: Rolls,
     recoveries: Recoveries,
     copies: Copies,
+    bucket: Bucket,
     balance: Balance,
     compaction: Compaction,
     /// When the planner sweeps next.
@@ -152,6 +158,7 @@ impl Machine for Planner {
                 }
                 self.copies
                     .note_copy_changes(cx, &self.rolls, &command, &segments);
+                self.bucket.on_applied(cx, &command);
                 self.on_applied(cx, token, &command, &outcome);
             }
             Input::Lost { token } => self.abandon(token),
@@ -252,21 +259,21 @@ impl Planner {
         if ends_round {
             self.forget_finished_segments(cx.meta);
         }
-        let group_roll_age_ms = copies::group_roll_age_ms(cx.meta);
-        self.copies.note_disks(cx, &self.nodes);
+        let group_roll_age_ms = bucket::group_roll_age_ms(cx.meta);
+        self.bucket.note_disks(cx, &self.nodes);
         for range in &ranges {
             retention::sweep(cx, &mut self.out, *range);
-            if let Some(roll) = self.copies.due_draining_roll(cx, *range) {
+            if let Some(roll) = self.bucket.due_draining_roll(cx, &self.copies, *range) {
                 self.out.propose(cx, roll);
             }
             self.compaction.sweep(cx, &mut self.out, *range);
-            copies::sweep_group(cx, &mut self.out, *range, group_roll_age_ms);
+            bucket::sweep_group(cx, &mut self.out, *range, group_roll_age_ms);
         }
         let outputs = self.compaction.built_outputs(cx, &self.nodes, &self.copies);
-        self.copies
-            .sweep_bucket(cx, &self.rolls, &mut self.out, &outputs);
+        self.bucket
+            .sweep(cx, &self.rolls, &self.copies, &mut self.out, &outputs);
         self.compaction
-            .advance(cx, &self.nodes, &self.copies, &mut self.out);
+            .advance(cx, &self.nodes, &self.copies, &self.bucket, &mut self.out);
         if self.balance.starts_round(cx) {
             let movable = self.nodes.refresh_loads(cx);
             let (nodes, rolls, out) = (&self.nodes, &mut self.rolls, &mut self.out);
@@ -275,8 +282,9 @@ impl Planner {
             }
         }
         let heads_move = self.balance.is_moving(cx, &self.nodes);
+        let object_changes = self.bucket.object_changes(cx, &self.copies);
         self.copies
-            .sweep(cx, &self.nodes, &mut self.out, heads_move);
+            .sweep(cx, &self.nodes, &mut self.out, heads_move, object_changes);
         self.rolls.propose_timings(cx, &mut self.out);
     }
 
@@ -350,7 +358,11 @@ impl Planner {
         if let Err(error) = self.copies.accept_page(cx, &page) {
             return self.out.reply(reply, Answer::Failed(error));
         }
-        let (node, mut inventory) = (page.node, page.inventory);
+        let node = page.node;
+        let mut inventory = page.inventory;
+        if page.number == 0 {
+            self.bucket.forget(node);
+        }
         let filling = BTreeSet::from_iter(std::mem::take(&mut inventory.filling));
         let silent = std::mem::take(&mut inventory.silent_peers);
         if let Some(report) = inventory.load.take() {
@@ -362,24 +374,48 @@ impl Planner {
             self.compaction
                 .note_report(cx.now, node, page.incarnation, report);
         }
-        let bucket = inventory.bucket.take();
+        let bucket_report = inventory.bucket.take();
         self.copies.note_inventory(cx, node, inventory);
         self.nodes
             .note_silent_peers(cx, &mut self.out, node, page.number == 0, silent);
         self.count_copies(cx);
         // A suspect object must be known before the deletion of its spares is ordered.
-        let jobs = bucket.map(|it| self.copies.bucket_orders(cx, &mut self.out, node, it));
-        let mut orders = self.copies.orders_for(cx, &self.nodes, node, &filling);
-        orders.extend(jobs.into_iter().flatten());
-        let (nodes, copies, out) = (&self.nodes, &self.copies, &mut self.out);
-        orders.extend(self.compaction.answer(cx, nodes, copies, out, node));
+        if let Some(report) = bucket_report {
+            for (id, event) in self.bucket.on_report(cx, &mut self.out, node, report) {
+                self.copies.note_object(cx, id, event);
+            }
+        }
+        let orders = self.orders_for(cx, node, &filling);
         self.out.reply(reply, Answer::Orders(orders));
+    }
+
+    /// Collects the parts' orders for a node that is `filling` these segments.
+    fn orders_for(
+        &mut self,
+        cx: Context<'_>,
+        node: NodeId,
+        filling: &BTreeSet<SegmentId>,
+    ) -> Vec<CopyOrder> {
+        let Planner {
+            nodes,
+            copies,
+            bucket,
+            compaction,
+            out,
+            ..
+        } = self;
+        let jobs = bucket.orders_for(cx, copies, node);
+        let mut orders = copies.orders_for(cx, nodes, node, filling, bucket.is_reached_by(node));
+        orders.extend(jobs);
+        orders.extend(compaction.answer(cx, nodes, copies, bucket, out, node));
+        orders
     }
 
     /// Updates the nodes' standings, forgets removed nodes, and assesses segments.
     fn count_copies(&mut self, cx: Context<'_>) {
         for node in self.copies.update_standings(cx, &self.nodes) {
             self.nodes.forget(node);
+            self.bucket.forget(node);
             self.compaction.forget(node);
         }
         self.copies.assess_step(cx);

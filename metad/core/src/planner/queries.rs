@@ -4,18 +4,18 @@ use super::Planner;
 use super::nodes::NodeReport;
 use super::requests::invalid;
 use crate::Meta;
-use seam_wire::admin::NodeOrphans;
-use seam_wire::bucket::BucketHealth;
-use seam_wire::compaction::CompactionInfo;
-use seam_wire::error::WireError;
-use seam_wire::health::{
+use seamlog_wire::admin::NodeOrphans;
+use seamlog_wire::bucket::BucketHealth;
+use seamlog_wire::compaction::CompactionInfo;
+use seamlog_wire::error::WireError;
+use seamlog_wire::health::{
     CheckFor, CopyHealth, HealthState, NodeCheck, NodeCopies, RangeHealth, SegmentCopies,
 };
-use seam_wire::loss::SealedLoss;
-use seam_wire::meta::TopicView;
-use seam_wire::routers::{DegradedRange, RangePage};
-use seam_wire::space::TopicBytes;
-use seam_wire::{NodeId, RangeId, SegmentId, Tick};
+use seamlog_wire::loss::SealedLoss;
+use seamlog_wire::meta::TopicView;
+use seamlog_wire::routers::{DegradedRange, RangePage};
+use seamlog_wire::space::TopicBytes;
+use seamlog_wire::{NodeId, RangeId, SegmentId, Tick};
 use std::collections::BTreeMap;
 
 /// Counts of the leader's unfinished work.
@@ -70,7 +70,7 @@ impl Planner {
 
     /// Describes the bucket. `None` if no node has one, and the cluster has never used one.
     pub fn bucket_health(&self, now: Tick, meta: &Meta) -> Option<BucketHealth> {
-        self.copies.bucket_health(self.context(now, meta))
+        self.bucket.health(self.context(now, meta), &self.copies)
     }
 
     /// Returns the number of ranges that wait for a pass of compaction. 0 on other members.
@@ -156,10 +156,11 @@ impl Planner {
             &self.out,
             topic,
         );
-        health.state = self.state_with_waits(cx, topic, health.state);
-        if !self.leads {
-            health.state = HealthState::Unknown;
-        }
+        health.state = if !self.leads || self.bucket.awaits_first_report(cx, &self.copies) {
+            HealthState::Unknown
+        } else {
+            self.state_with_waits(cx, topic, health.state)
+        };
         health
     }
 

@@ -5,9 +5,9 @@ use super::outbox::{Provision, Subject, Waiter};
 use super::rolls::SuccessorRequest;
 use super::{Answer, Context, Planner, ReplyId};
 use crate::{Command, RollBy, RollDecision};
-use seam_wire::meta::SegmentState;
-use seam_wire::report::Report;
-use seam_wire::{Incarnation, NodeId, SegmentId};
+use seamlog_wire::meta::SegmentState;
+use seamlog_wire::report::Report;
+use seamlog_wire::{Incarnation, NodeId, SegmentId};
 
 /// What the planner does about a report.
 #[expect(clippy::large_enum_variant, reason = "nobody stores it")]

@@ -1,9 +1,9 @@
 //! Finds what a request names, and makes the errors with which the planner refuses it.
 
 use crate::Meta;
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::meta::TopicView;
-use seam_wire::{RangeId, SegmentId};
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::meta::TopicView;
+use seamlog_wire::{RangeId, SegmentId};
 
 /// Returns a non-retryable `InvalidArgument` error.
 pub(super) fn invalid(why: impl ToString) -> WireError {

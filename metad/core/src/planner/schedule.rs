@@ -1,7 +1,7 @@
 //! Decides which ranges the planner reconciles, and when.
 
 use crate::Meta;
-use seam_wire::{RangeId, Tick};
+use seamlog_wire::{RangeId, Tick};
 use std::collections::BTreeSet;
 
 /// A sweep looks at this many ranges in turn, beside those that have changed since the last one.

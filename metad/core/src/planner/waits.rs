@@ -6,11 +6,11 @@
 use super::{Context, Planner};
 use crate::Meta;
 use crate::limits::RETURN_WAIT_MS;
-use seam_wire::finding::FindingCode::{self, *};
-use seam_wire::health::{CheckAnswer, CopyCondition, HealthState, Wait};
-use seam_wire::meta::{BeginRight, NodeState, NodeView, TopicView};
-use seam_wire::units::{bytes_rough, count, span};
-use seam_wire::{NodeId, RangeId, Tick};
+use seamlog_wire::finding::FindingCode::{self, *};
+use seamlog_wire::health::{CheckAnswer, CopyCondition, HealthState, Wait};
+use seamlog_wire::meta::{BeginRight, NodeState, NodeView, TopicView};
+use seamlog_wire::units::{bytes_rough, count, span};
+use seamlog_wire::{NodeId, RangeId, Tick};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -87,7 +87,7 @@ impl Planner {
             waits.push(lasting(NodeRemoved, vec![name.to_owned()], why));
         }
         // The nodes' copies do not depend on the bucket, so their state ignores most of these.
-        for (code, nodes, why) in self.copies.bucket_troubles(cx) {
+        for (code, nodes, why) in self.bucket.troubles(cx, &self.copies) {
             let needs_operator = !matches!(code, BucketFailing | BucketBehind | ObjectsDamaged);
             waits.push(if needs_operator { lasting } else { passing }(
                 code, nodes, why,
@@ -110,7 +110,7 @@ impl Planner {
         let ranges = match topic {
             Some(topic) => topic.ranges.clone(),
             None if !self.nodes.explain_refusals(cx).is_empty()
-                || self.copies.bucket_needs_operator(cx) =>
+                || self.bucket.needs_operator(cx, &self.copies) =>
             {
                 return HealthState::NeedsOperator;
             }

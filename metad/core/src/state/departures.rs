@@ -3,10 +3,10 @@
 use super::nodes::check_incarnation;
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seam_wire::codec::LEVEL_OF_0_2;
-use seam_wire::health::CheckFor;
-use seam_wire::meta::NodeState;
-use seam_wire::{Incarnation, NodeId};
+use seamlog_wire::codec::LEVEL_OF_0_2;
+use seamlog_wire::health::CheckFor;
+use seamlog_wire::meta::NodeState;
+use seamlog_wire::{Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

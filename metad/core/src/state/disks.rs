@@ -6,9 +6,9 @@
 
 use super::{CommandResult, Meta};
 use crate::{Outcome, Registration};
-use seam_wire::identity::Verdict;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{Incarnation, NodeId};
+use seamlog_wire::identity::Verdict;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 
 /// The number of disks that metad remembers for each node.

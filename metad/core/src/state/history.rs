@@ -7,9 +7,9 @@
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
-use seam_wire::SegmentId;
-use seam_wire::identity::{ClusterId, HistoryPoint, Lineage};
-use seam_wire::traps::{self, Trap};
+use seamlog_wire::SegmentId;
+use seamlog_wire::identity::{ClusterId, HistoryPoint, Lineage};
+use seamlog_wire::traps::{self, Trap};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;

@@ -8,10 +8,10 @@
 use super::records::SegmentRecord;
 use super::{CommandResult, Meta};
 use crate::Outcome;
-use seam_wire::bucket::Object;
-use seam_wire::copies::Digest;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{Incarnation, NodeId, SegmentId};
+use seamlog_wire::bucket::Object;
+use seamlog_wire::copies::Digest;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{Incarnation, NodeId, SegmentId};
 use serde::{Deserialize, Serialize};
 
 /// A segment has at most this many holders for each copy that its topic asks for.

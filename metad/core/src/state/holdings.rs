@@ -3,8 +3,8 @@
 
 use super::records::SegmentRecord;
 use crate::tally::Tally;
-use seam_wire::codec::is_default;
-use seam_wire::{NodeId, TopicId};
+use seamlog_wire::codec::is_default;
+use seamlog_wire::{NodeId, TopicId};
 use serde::{Deserialize, Serialize};
 
 /// Counts the segments that are sealed and not trimmed.

@@ -5,8 +5,8 @@
 
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seam_wire::copies::{Digest, MAX_HOLES};
-use seam_wire::{Incarnation, NodeId, Offset, SegmentId};
+use seamlog_wire::copies::{Digest, MAX_HOLES};
+use seamlog_wire::{Incarnation, NodeId, Offset, SegmentId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::ops::Range;

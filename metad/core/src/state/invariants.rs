@@ -6,9 +6,9 @@
 use super::holdings::Holdings;
 use super::records::SegmentRecord;
 use super::{CandidateCounts, Meta};
-use seam_wire::meta::{BeginRight, SegmentState};
-use seam_wire::traps::{self, Trap};
-use seam_wire::{Epoch, NodeId, RangeId, SegmentId};
+use seamlog_wire::meta::{BeginRight, SegmentState};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{Epoch, NodeId, RangeId, SegmentId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use thiserror::Error;

@@ -2,8 +2,8 @@
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
-use seam_wire::codec::LEVEL_OF_0_3;
-use seam_wire::units::FOREVER_MS;
+use seamlog_wire::codec::LEVEL_OF_0_3;
+use seamlog_wire::units::FOREVER_MS;
 use serde::{Deserialize, Serialize};
 
 /// A format level, and a release that knows it.
@@ -18,7 +18,7 @@ impl Default for FormatLevel {
     /// Returns the level of an empty log. It is the same in all releases (invariant R11).
     fn default() -> Self {
         FormatLevel {
-            number: seam_wire::codec::FIRST_LEVEL,
+            number: seamlog_wire::codec::FIRST_LEVEL,
             release: "0.1.0".to_owned(),
         }
     }

@@ -6,9 +6,9 @@
 use super::compaction::Pass;
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seam_wire::identity::Lineage;
-use seam_wire::meta::{BeginRight, NodeState};
-use seam_wire::{NodeId, Offset, RangeId, SegmentId};
+use seamlog_wire::identity::Lineage;
+use seamlog_wire::meta::{BeginRight, NodeState};
+use seamlog_wire::{NodeId, Offset, RangeId, SegmentId};
 
 impl Meta {
     /// Starts a new lineage. Call it on a restored state, before any log or watcher gets that

@@ -3,7 +3,7 @@
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
-use seam_wire::{NodeId, Offset, SegmentId};
+use seamlog_wire::{NodeId, Offset, SegmentId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -47,9 +47,9 @@ use crate::{Command, MetaLimits, Outcome, Refusal};
 use departures::Departures;
 use holdings::Holdings;
 use records::{NodeRecord, RangeRecord, SegmentRecord, TopicRecord};
-use seam_wire::meta::{MetaItem, NodeView, SegmentView};
-use seam_wire::topic::TopicOptions;
-use seam_wire::{NodeId, RangeId, SegmentId, TopicId};
+use seamlog_wire::meta::{MetaItem, NodeView, SegmentView};
+use seamlog_wire::topic::TopicOptions;
+use seamlog_wire::{NodeId, RangeId, SegmentId, TopicId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use table::SegmentTable;
@@ -115,7 +115,7 @@ pub struct Meta {
     pub(crate) compaction: compaction::Compaction,
     #[serde(default, skip_serializing_if = "bucket::BucketRecord::is_unused")]
     pub(crate) bucket: bucket::BucketRecord,
-    #[serde(default, skip_serializing_if = "seam_wire::codec::is_default")]
+    #[serde(default, skip_serializing_if = "seamlog_wire::codec::is_default")]
     topic_defaults: TopicOptions,
     /// The views that the current command has changed. Empty except during [`Meta::apply`].
     #[serde(skip)]
@@ -149,7 +149,7 @@ struct ChangedViews {
     term: bool,
     routers: bool,
     topic_defaults: bool,
-    policy: Vec<seam_wire::policy::PolicyChange>,
+    policy: Vec<seamlog_wire::policy::PolicyChange>,
     node: Option<NodeId>,
     /// The final view of a node that was removed.
     forgotten_node: Option<NodeView>,

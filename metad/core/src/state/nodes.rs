@@ -4,8 +4,8 @@
 use super::records::{NodeRecord, SegmentRecord};
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal, Registration};
-use seam_wire::meta::{NodeState, NodeView};
-use seam_wire::{Incarnation, NodeId};
+use seamlog_wire::meta::{NodeState, NodeView};
+use seamlog_wire::{Incarnation, NodeId};
 
 impl Meta {
     /// Returns the incarnation in which the node last registered, even if it is dead. `None` for an

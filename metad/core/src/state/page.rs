@@ -6,7 +6,7 @@
 //! what changed since the last one.
 
 use bytes::Bytes;
-use seam_wire::codec;
+use seamlog_wire::codec;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;

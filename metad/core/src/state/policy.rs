@@ -4,7 +4,7 @@
 
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seam_wire::policy::{Policy, PolicyChange};
+use seamlog_wire::policy::{Policy, PolicyChange};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -78,8 +78,8 @@ impl Meta {
 mod tests {
     use super::*;
     use crate::Command;
-    use seam_wire::meta::MetaItem;
-    use seam_wire::policy::{MAX_USERS, Mode, Quota, Rule};
+    use seamlog_wire::meta::MetaItem;
+    use seamlog_wire::policy::{MAX_USERS, Mode, Quota, Rule};
 
     #[test]
     fn watchers_get_only_what_has_changed_and_a_snapshot_keeps_all() {

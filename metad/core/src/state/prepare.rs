@@ -7,8 +7,8 @@ use super::nodes::check_incarnation;
 use super::records::SegmentRecord;
 use super::{CommandResult, Meta};
 use crate::{Appointment, OpeningStats, Outcome, Refusal};
-use seam_wire::meta::{BeginRight, Recovery, SegmentState};
-use seam_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TraceContext};
+use seamlog_wire::meta::{BeginRight, Recovery, SegmentState};
+use seamlog_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TraceContext};
 
 impl Meta {
     /// Creates another candidate for the range's first segment. At the candidate limit, reclaims

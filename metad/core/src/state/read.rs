@@ -3,8 +3,8 @@
 use super::records::SegmentRecord;
 use super::{CandidateCounts, Meta};
 use crate::RollRecord;
-use seam_wire::meta::{BeginRight, MetaItem, NodeView, SegmentSpec, SegmentView, TopicView};
-use seam_wire::{NodeId, Offset, RangeId, SegmentId, TopicId};
+use seamlog_wire::meta::{BeginRight, MetaItem, NodeView, SegmentSpec, SegmentView, TopicView};
+use seamlog_wire::{NodeId, Offset, RangeId, SegmentId, TopicId};
 
 /// A range as operators see it.
 #[derive(Clone, Debug, PartialEq, Eq)]

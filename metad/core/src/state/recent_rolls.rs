@@ -3,7 +3,7 @@
 
 use super::page::Page;
 use crate::RollRecord;
-use seam_wire::SegmentId;
+use seamlog_wire::SegmentId;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 

@@ -6,9 +6,9 @@
 use super::nodes::check_incarnation;
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seam_wire::meta::BeginRight;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{Incarnation, NodeId, SegmentId};
+use seamlog_wire::meta::BeginRight;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{Incarnation, NodeId, SegmentId};
 
 impl Meta {
     /// Returns whether the segment is being deleted or was removed already.

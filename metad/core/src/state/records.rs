@@ -4,13 +4,13 @@
 use super::bucket::StoredObject;
 use super::disks::DiskRecord;
 use super::recent_rolls::RecentRolls;
-use seam_wire::codec::is_default;
-use seam_wire::copies::Digest;
-use seam_wire::meta::{BeginRight, NodeState, NodeView, Recovery, RollReason, SegmentState};
-use seam_wire::report::GateStats;
-use seam_wire::roll::OpeningStats;
-use seam_wire::topic::TopicConfig;
-use seam_wire::{
+use seamlog_wire::codec::is_default;
+use seamlog_wire::copies::Digest;
+use seamlog_wire::meta::{BeginRight, NodeState, NodeView, Recovery, RollReason, SegmentState};
+use seamlog_wire::report::GateStats;
+use seamlog_wire::roll::OpeningStats;
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::{
     Epoch, Incarnation, NodeId, Offset, Quorum, RangeId, SegmentId, TopicId, TraceContext,
 };
 use serde::{Deserialize, Serialize};

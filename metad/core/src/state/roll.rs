@@ -4,9 +4,9 @@
 
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal, RollBy, RollDecision, RollRecord};
-use seam_wire::meta::{BeginRight, RollReason};
-use seam_wire::report::GateStats;
-use seam_wire::{Epoch, Offset, SegmentId, TraceContext};
+use seamlog_wire::meta::{BeginRight, RollReason};
+use seamlog_wire::report::GateStats;
+use seamlog_wire::{Epoch, Offset, SegmentId, TraceContext};
 
 /// All ranges together keep about this many roll records, and each at least [`MIN_ROLL_RECORDS`].
 const CLUSTER_ROLL_RECORDS: usize = 1 << 17;

@@ -4,8 +4,8 @@
 
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seam_wire::codec::LEVEL_OF_0_2;
-use seam_wire::routers::{RouterRegistration, RouterView};
+use seamlog_wire::codec::LEVEL_OF_0_2;
+use seamlog_wire::routers::{RouterRegistration, RouterView};
 use serde::{Deserialize, Serialize};
 
 /// The most routers in the registry. Each connects to all others.
@@ -84,7 +84,7 @@ impl Meta {
 mod tests {
     use super::*;
     use crate::{Applied, Command, FormatLevel};
-    use seam_wire::meta::MetaItem;
+    use seamlog_wire::meta::MetaItem;
 
     fn upgraded() -> Meta {
         let (mut meta, number, release) = (Meta::default(), LEVEL_OF_0_2, "0.2.0".to_owned());

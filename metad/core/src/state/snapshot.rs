@@ -1,8 +1,8 @@
 //! Encodes the state as a snapshot and restores it. Equal states give equal bytes on every member.
 
 use super::{BrokenInvariant, Meta};
-use seam_wire::codec::{self, CodecError};
-use seam_wire::mix::Fnv;
+use seamlog_wire::codec::{self, CodecError};
+use seamlog_wire::mix::Fnv;
 use thiserror::Error;
 
 /// Why a snapshot could not be restored.

@@ -2,7 +2,7 @@
 
 use super::page::Page;
 use super::records::SegmentRecord;
-use seam_wire::SegmentId;
+use seamlog_wire::SegmentId;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
@@ -141,8 +141,8 @@ impl<'de> Deserialize<'de> for SegmentTable {
 mod tests {
     use super::*;
 
-    use seam_golden::{Golden, sample};
-    use seam_wire::codec;
+    use seamlog_golden::{Golden, sample};
+    use seamlog_wire::codec;
 
     fn table_of(ids: &[u64]) -> SegmentTable {
         let mut table = SegmentTable::default();

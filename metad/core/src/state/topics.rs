@@ -3,9 +3,9 @@
 use super::records::{SegmentRecord, TopicRecord};
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seam_wire::meta::BeginRight;
-use seam_wire::topic::{AlterDefaults, TopicConfig, TopicOptions, validate_name};
-use seam_wire::{NodeId, RangeId, TopicId};
+use seamlog_wire::meta::BeginRight;
+use seamlog_wire::topic::{AlterDefaults, TopicConfig, TopicOptions, validate_name};
+use seamlog_wire::{NodeId, RangeId, TopicId};
 use std::collections::BTreeSet;
 
 /// How far a new topic's id may lie above the next free id. Far fewer creations are ever in flight.

@@ -6,9 +6,9 @@
 use super::Meta;
 use super::records::SegmentRecord;
 use crate::RollDecision;
-use seam_wire::meta::{BeginRight, SegmentState};
-use seam_wire::traps::{self, Trap};
-use seam_wire::{NodeId, Offset, RangeId, SegmentId};
+use seamlog_wire::meta::{BeginRight, SegmentState};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{NodeId, Offset, RangeId, SegmentId};
 
 impl Meta {
     /// Creates a planned segment with a new id and the topic's current settings. `prior` is `None`

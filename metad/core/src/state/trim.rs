@@ -6,9 +6,9 @@
 
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seam_wire::meta::SegmentState;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{Offset, RangeId, SegmentId};
+use seamlog_wire::meta::SegmentState;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{Offset, RangeId, SegmentId};
 
 impl Meta {
     /// Raises the floors of ranges. The planner later trims the segments that lie below them.

@@ -3,11 +3,11 @@
 use crate::common::*;
 use metad_core::Refusal::*;
 use metad_core::{Command, Meta, MetaLimits, Outcome, Registration};
-use seam_wire::meta::{BeginRight, MetaItem, NodeState, RollReason, SegmentState};
-use seam_wire::msg::Decision;
-use seam_wire::report::GateStats;
-use seam_wire::topic::{Anticipation, TopicConfig};
-use seam_wire::{Epoch, Incarnation, NodeId, Offset, SegmentId, TopicId, TraceContext};
+use seamlog_wire::meta::{BeginRight, MetaItem, NodeState, RollReason, SegmentState};
+use seamlog_wire::msg::Decision;
+use seamlog_wire::report::GateStats;
+use seamlog_wire::topic::{Anticipation, TopicConfig};
+use seamlog_wire::{Epoch, Incarnation, NodeId, Offset, SegmentId, TopicId, TraceContext};
 
 fn open(start: u64) -> SegmentState {
     SegmentState::Open {

@@ -2,10 +2,10 @@
 //! plain numbers.
 
 use metad_core::*;
-use seam_wire::identity::DiskClaim;
-use seam_wire::meta::{NodeState, SegmentState, SegmentView};
-use seam_wire::topic::TopicConfig;
-use seam_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId};
+use seamlog_wire::identity::DiskClaim;
+use seamlog_wire::meta::{NodeState, SegmentState, SegmentView};
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::{Epoch, Incarnation, NodeId, Offset, RangeId, SegmentId, TopicId};
 
 /// The first range that a test creates.
 pub const RANGE: RangeId = RangeId(1);

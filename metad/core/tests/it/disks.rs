@@ -3,8 +3,8 @@
 use crate::common::registration;
 use crate::rig::Rig;
 use metad_core::Answer;
-use seam_wire::Incarnation;
-use seam_wire::identity::Admission;
+use seamlog_wire::Incarnation;
+use seamlog_wire::identity::Admission;
 
 /// The node under test. It starts as incarnation 1, before segment 1 is planned.
 const NODE: u32 = 3;

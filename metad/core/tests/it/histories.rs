@@ -3,9 +3,9 @@
 use crate::common::*;
 use crate::rig::{Rig, recovered_report};
 use metad_core::{Answer, Command, HistoryMismatch, Meta};
-use seam_wire::identity::Lineage;
-use seam_wire::report::Report;
-use seam_wire::{NodeId, SegmentId};
+use seamlog_wire::identity::Lineage;
+use seamlog_wire::report::Report;
+use seamlog_wire::{NodeId, SegmentId};
 
 const SECOND: Lineage = Lineage { number: 1, tag: 77 };
 

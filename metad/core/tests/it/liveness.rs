@@ -1,7 +1,7 @@
 //! Tests when the leader declares a node dead, and when it must not.
 
 use crate::rig::Rig;
-use seam_wire::meta::NodeState;
+use seamlog_wire::meta::NodeState;
 
 #[test]
 fn a_node_whose_session_breaks_is_dead_unless_it_reconnects_in_the_grace_period() {

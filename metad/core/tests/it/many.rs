@@ -3,8 +3,8 @@
 use crate::common::*;
 use crate::rig::*;
 use metad_core::PlannerTiming;
-use seam_wire::NodeId;
-use seam_wire::admin::AdminChange;
+use seamlog_wire::NodeId;
+use seamlog_wire::admin::AdminChange;
 
 /// Returns a cluster with 24 ranges, which prepares two rolls at once for each of its `nodes`.
 fn crowded(nodes: u32) -> Rig {
@@ -57,7 +57,7 @@ fn rolls_that_are_stuck_give_up_their_turns() {
     let is_prepared = |rig: &Rig, head| {
         rig.segments()
             .iter()
-            .any(|view| view.spec.prior == Some(seam_wire::SegmentId(head)))
+            .any(|view| view.spec.prior == Some(seamlog_wire::SegmentId(head)))
     };
     rig.run_until(15_000, |rig| (1..=24).all(|head| is_prepared(rig, head)));
 }
@@ -67,7 +67,7 @@ fn sweeps_reach_an_idle_range_behind_more_ranges_than_one_sweep_covers() {
     let mut rig = Rig::with_config(3, config_with(|config| config.ranges = 256));
     rig.create("u", config_with(|config| config.ranges = 256));
     rig.create("v", config_with(|config| config.retention_ms = 4000));
-    let last = |rig: &Rig| rig.meta.range(seam_wire::RangeId(513)).unwrap();
+    let last = |rig: &Rig| rig.meta.range(seamlog_wire::RangeId(513)).unwrap();
     rig.run_until(1000, |rig| last(rig).head.is_some());
     for (segment, offsets) in [(513, 0..3), (514, 3..6)] {
         rig.prepare_successor(segment);

@@ -2,10 +2,10 @@
 
 use crate::rig::Rig;
 use metad_core::{Answer, Input, InventoryPage};
-use seam_wire::copies::Inventory;
-use seam_wire::load::LoadReport;
-use seam_wire::topic::TopicConfig;
-use seam_wire::{Incarnation, NodeId};
+use seamlog_wire::copies::Inventory;
+use seamlog_wire::load::LoadReport;
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::{Incarnation, NodeId};
 
 /// Ways to break a node.
 const FAULTS: [fn(&mut Rig, u32); 5] = [
@@ -162,8 +162,8 @@ fn a_head_on_an_overloaded_node_is_recovered_only_if_its_stall_lasts() {
     for (number, pause_ms) in (0..).zip([4000, 2000, 4000, 2000, 2000, 0]) {
         assert_eq!(rig.view(1).recovery, None);
         report_overload(&mut rig, 2, number);
-        let segment = seam_wire::SegmentId(1);
-        assert!(rig.is_handled(1, seam_wire::report::Report::Stalled { segment }));
+        let segment = seamlog_wire::SegmentId(1);
+        assert!(rig.is_handled(1, seamlog_wire::report::Report::Stalled { segment }));
         rig.advance(pause_ms);
     }
     assert!(rig.view(1).recovery.is_some());

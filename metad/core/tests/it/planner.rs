@@ -3,11 +3,11 @@
 use crate::common::*;
 use crate::rig::*;
 use metad_core::{Answer, PlannerTiming};
-use seam_wire::admin::AdminChange;
-use seam_wire::meta::{BeginRight, NodeState, RollReason};
-use seam_wire::report::{GateStats, Report};
-use seam_wire::topic::{Placement, TopicConfig};
-use seam_wire::{Machine, SegmentId};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::meta::{BeginRight, NodeState, RollReason};
+use seamlog_wire::report::{GateStats, Report};
+use seamlog_wire::topic::{Placement, TopicConfig};
+use seamlog_wire::{Machine, SegmentId};
 
 fn roll_topic(range_index: Option<u32>) -> AdminChange {
     let name = "t".into();

@@ -3,9 +3,9 @@
 use crate::common::*;
 use crate::rig::*;
 use metad_core::{Answer, Command, PlannerTiming, ReplyId};
-use seam_wire::NodeId;
-use seam_wire::admin::AdminChange;
-use seam_wire::policy::{EVERYBODY, PolicyChange, Quota};
+use seamlog_wire::NodeId;
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::policy::{EVERYBODY, PolicyChange, Quota};
 
 /// Returns a cluster in which each principal may have 20 ranges and one roll a second.
 fn limited() -> Rig {

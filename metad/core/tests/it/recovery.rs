@@ -3,10 +3,10 @@
 use crate::common::*;
 use crate::rig::*;
 use metad_core::{Answer, Command, PlannerTiming, RecoveryCause, RollBy, RollRecord};
-use seam_wire::admin::AdminChange;
-use seam_wire::meta::{BeginRight, SegmentState, SegmentView};
-use seam_wire::report::Report;
-use seam_wire::{Epoch, Incarnation, NodeId, SegmentId};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::meta::{BeginRight, SegmentState, SegmentView};
+use seamlog_wire::report::Report;
+use seamlog_wire::{Epoch, Incarnation, NodeId, SegmentId};
 
 fn accept_loss(rig: &mut Rig, segment: u64) -> Answer {
     rig.call(AdminChange::AcceptLoss {
@@ -188,8 +188,8 @@ fn replicas_that_lost_their_copy_make_a_range_stuck() {
 
 #[test]
 fn a_running_primary_takes_over_from_followers_that_crashed_before_their_sync() {
-    let config = seam_wire::topic::TopicConfig {
-        ack: seam_wire::topic::AckMode::Replicated,
+    let config = seamlog_wire::topic::TopicConfig {
+        ack: seamlog_wire::topic::AckMode::Replicated,
         ..Default::default()
     };
     let (mut rig, segment) = (Rig::with_config(3, config), SegmentId(1));

@@ -4,8 +4,8 @@
 use crate::rig::Rig;
 use Admission::*;
 use metad_core::Answer;
-use seam_wire::identity::Admission::{Admitted, Outdated};
-use seam_wire::meta::NodeState;
+use seamlog_wire::identity::Admission::{Admitted, Outdated};
+use seamlog_wire::meta::NodeState;
 
 /// The incarnation of a second process that was started from a copied configuration.
 const COPY: u64 = 99;

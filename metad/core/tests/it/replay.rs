@@ -5,10 +5,10 @@
 use crate::common::*;
 use metad_core::{Appointment, Command, Meta, OpeningStats, Outcome, RollBy};
 use proptest::prelude::*;
-use seam_wire::meta::{MetaItem, NodeState, RollReason, SegmentState, SegmentView};
-use seam_wire::report::GateStats;
-use seam_wire::topic::{Placement, TopicConfig};
-use seam_wire::{Epoch, Incarnation, NodeId, RangeId, SegmentId, TopicId, TraceContext};
+use seamlog_wire::meta::{MetaItem, NodeState, RollReason, SegmentState, SegmentView};
+use seamlog_wire::report::GateStats;
+use seamlog_wire::topic::{Placement, TopicConfig};
+use seamlog_wire::{Epoch, Incarnation, NodeId, RangeId, SegmentId, TopicId, TraceContext};
 use std::collections::BTreeMap;
 
 /// Random numbers from which [`command`] builds a command. The first one selects its kind.
@@ -365,7 +365,7 @@ proptest! {
 /// The random commands must reach deep states, or the property test proves nothing.
 #[test]
 fn random_histories_reach_rolls_recoveries_and_reclaims() {
-    let mut random = seam_wire::mix::SplitMix64(7);
+    let mut random = seamlog_wire::mix::SplitMix64(7);
     let mut die = || (random.next_u64() % 10_000) as u32;
     let mut meta = replay(Meta::default(), &initial_log());
     let (mut planned, mut recovered, mut trimmed) = (0, 0, 0);

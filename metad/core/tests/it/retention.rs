@@ -5,11 +5,11 @@ use crate::common::*;
 use crate::rig::{Rig, SEGMENT_BYTES, recovered_report, sealed_report};
 use crate::topics::{delete_before, set_cleanup};
 use metad_core::{Answer, Command};
-use seam_wire::admin::AdminChange;
-use seam_wire::meta::{NodeState, SegmentState};
-use seam_wire::report::Report;
-use seam_wire::topic::{AlterTopic, Cleanup};
-use seam_wire::{Offset, SegmentId};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::meta::{NodeState, SegmentState};
+use seamlog_wire::report::Report;
+use seamlog_wire::topic::{AlterTopic, Cleanup};
+use seamlog_wire::{Offset, SegmentId};
 
 fn retaining_bytes(bytes: u64) -> Rig {
     Rig::with_config(5, config_with(|config| config.retention_bytes = bytes))

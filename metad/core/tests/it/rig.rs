@@ -3,11 +3,11 @@
 
 use crate::common::{self, RANGE, registration};
 use metad_core::*;
-use seam_wire::admin::AdminChange;
-use seam_wire::meta::{BeginRight, NodeState, Recovery, SegmentState, SegmentView};
-use seam_wire::report::{AgentStats, Report, RollStats};
-use seam_wire::topic::TopicConfig;
-use seam_wire::{Epoch, Incarnation, Machine, NodeId, Offset, SegmentId, Tick};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::meta::{BeginRight, NodeState, Recovery, SegmentState, SegmentView};
+use seamlog_wire::report::{AgentStats, Report, RollStats};
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::{Epoch, Incarnation, Machine, NodeId, Offset, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
@@ -79,7 +79,7 @@ pub struct Rig {
     /// The nodes whose heartbeats say that they are about to stop.
     pub stopping: BTreeSet<u32>,
     /// What the heartbeats say about the room on each disk.
-    pub space: BTreeMap<u32, seam_wire::space::SpaceReport>,
+    pub space: BTreeMap<u32, seamlog_wire::space::SpaceReport>,
     /// The free space that each node reports, if it is not plenty.
     pub free_bytes: BTreeMap<u32, u64>,
     /// The journal end that each node's heartbeats report; 0 if it has no entry.

@@ -2,11 +2,11 @@
 
 use crate::rig::Rig;
 use metad_core::Answer;
-use seam_wire::NodeId;
-use seam_wire::meta::RollReason;
-use seam_wire::space::SpaceLevel::{Full, Low};
-use seam_wire::topic::Placement::{Balanced, RoundRobin, Sticky};
-use seam_wire::topic::TopicConfig;
+use seamlog_wire::NodeId;
+use seamlog_wire::meta::RollReason;
+use seamlog_wire::space::SpaceLevel::{Full, Low};
+use seamlog_wire::topic::Placement::{Balanced, RoundRobin, Sticky};
+use seamlog_wire::topic::TopicConfig;
 
 #[test]
 fn a_head_leaves_a_disk_without_room_once_under_every_policy() {

@@ -1,8 +1,8 @@
 //! Tests of a node that is about to stop.
 
 use crate::rig::Rig;
-use seam_wire::NodeId;
-use seam_wire::meta::{NodeState, RollReason};
+use seamlog_wire::NodeId;
+use seamlog_wire::meta::{NodeState, RollReason};
 
 fn must_wait(rig: &Rig, node: u32) -> bool {
     rig.planner

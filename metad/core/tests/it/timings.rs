@@ -3,8 +3,8 @@
 use crate::common::RANGE;
 use crate::rig::Rig;
 use metad_core::Command;
-use seam_wire::SegmentId;
-use seam_wire::report::{GateStats, Report};
+use seamlog_wire::SegmentId;
+use seamlog_wire::report::{GateStats, Report};
 
 fn gate(gate_us: u64) -> GateStats {
     GateStats {

@@ -3,11 +3,11 @@
 use crate::common::*;
 use crate::rig::Rig;
 use metad_core::{Answer, Command, FormatLevel, Meta, Refusal};
-use seam_wire::admin::AdminChange;
-use seam_wire::meta::MetaItem;
-use seam_wire::topic::kafka::KafkaEdits;
-use seam_wire::topic::{AlterDefaults, AlterTopic, Cleanup, TopicConfig};
-use seam_wire::{Offset, RangeId, TopicId};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::meta::MetaItem;
+use seamlog_wire::topic::kafka::KafkaEdits;
+use seamlog_wire::topic::{AlterDefaults, AlterTopic, Cleanup, TopicConfig};
+use seamlog_wire::{Offset, RangeId, TopicId};
 
 pub fn set_cleanup(cleanup: Cleanup) -> AdminChange {
     let (name, cleanup) = ("t".into(), Some(cleanup));
@@ -129,7 +129,7 @@ fn defaults_wait_for_the_upgrade_which_sets_none() {
         AdminChange::AlterTopicDefaults(change.clone()),
     );
     assert!(format!("{:?}", rig.call(request.clone())).contains("finish-upgrade"));
-    let (number, release) = (seam_wire::codec::LEVEL_OF_0_4, "0.4.0".into());
+    let (number, release) = (seamlog_wire::codec::LEVEL_OF_0_4, "0.4.0".into());
     rig.commit(None, Command::RaiseLevel(FormatLevel { number, release }));
     assert_eq!(rig.meta.topic_defaults(), Default::default());
     rig.call(request);

@@ -4,8 +4,8 @@
 use crate::common::*;
 use metad_core::Refusal::*;
 use metad_core::{Command, Meta, Outcome};
-use seam_wire::meta::{MetaItem, NodeState, SegmentState};
-use seam_wire::{Offset, RangeId, SegmentId, TopicId};
+use seamlog_wire::meta::{MetaItem, NodeState, SegmentState};
+use seamlog_wire::{Offset, RangeId, SegmentId, TopicId};
 
 /// Returns a state in which segments 1 to `sealed` hold ten records and 100 bytes each, and the
 /// next one is the head.

@@ -34,7 +34,7 @@ pub async fn founding(settings: &RaftSettings, dial: &Dialer) -> Founding {
     if !has_lowest_id(settings) {
         return Founding::NotDue(LOWEST_FOUNDS.to_owned());
     }
-    let home = seam_journal::open_shared_dir(&settings.data_dir).map_err(|why| why.to_string());
+    let home = seamlog_journal::open_shared_dir(&settings.data_dir).map_err(|why| why.to_string());
     match home.and_then(|home| MemberFile::read(&*home).map_err(|why| why.to_string())) {
         Err(why) => return Founding::NotDue(format!("this member's folder is unusable: {why}")),
         Ok(Some(file)) if file.log.is_some() && !file.founding_again => {

@@ -13,9 +13,9 @@ use super::snapshot::{self, DamagedSnapshot};
 use super::store::LogStore;
 use super::{RaftSettings, StartError};
 use futures::future::join_all;
-use seam_journal::{Disk, OpenError, open_dir, open_shared_dir, whole};
-use seam_transport::cluster::KnownCluster;
-use seam_wire::members::MemberAddr;
+use seamlog_journal::{Disk, OpenError, open_dir, open_shared_dir, whole};
+use seamlog_transport::cluster::KnownCluster;
+use seamlog_wire::members::MemberAddr;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -138,7 +138,10 @@ pub async fn watch_files(store: LogStore, progress: Arc<AppliedProgress>, peers:
             peers.identity.restore_file()?;
             progress.restore_file()
         };
-        let error = seam_work::blocking(check).await.ok().and_then(Result::err);
+        let error = seamlog_work::blocking(check)
+            .await
+            .ok()
+            .and_then(Result::err);
         if let (false, Some(error)) = (std::mem::replace(&mut failing, error.is_some()), error) {
             tracing::error!(%error, "cannot check or restore the files `member` and `snapshot`");
         }

@@ -11,8 +11,8 @@ use super::types::{LogId, Membership, SnapshotMeta, StoredMembership, Vote};
 use super::{StartError, damage};
 use bytes::Bytes;
 use openraft::EntryPayload;
-use seam_journal::Disk;
-use seam_wire::members::MemberAddr;
+use seamlog_journal::Disk;
+use seamlog_wire::members::MemberAddr;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -39,7 +39,8 @@ impl StoppedMember {
     /// settings are invalid, or if the folder is in use, damaged, or another member's.
     pub async fn open(settings: RaftSettings) -> Result<StoppedMember, StartError> {
         settings.validate()?;
-        let home = seam_journal::open_shared_dir(&settings.data_dir).map_err(io::Error::other)?;
+        let home =
+            seamlog_journal::open_shared_dir(&settings.data_dir).map_err(io::Error::other)?;
         damage::finish_giving_up(&settings, &*home)?;
         let store = LogStore::open(&settings, 0).await;
         let store = store.map_err(damage::classify)?;

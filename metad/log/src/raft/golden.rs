@@ -8,8 +8,8 @@ use super::snapshot::SnapshotFile;
 use super::stored::{EntryTwin, SnapshotMetaTwin};
 use super::types::*;
 use openraft::raft::{SnapshotResponse, TransferLeaderRequest};
-use seam_golden::{Golden, sample};
-use seam_journal::sim::SimDisk;
+use seamlog_golden::{Golden, sample};
+use seamlog_journal::sim::SimDisk;
 use std::sync::Arc;
 
 #[test]

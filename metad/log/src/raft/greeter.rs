@@ -7,9 +7,9 @@ use super::greeting::Greeting;
 use super::peers::{Contact, Peers};
 use super::types::{Raft, decode, encode};
 use openraft::async_runtime::WatchReceiver;
-use seam_grpc::raft_client::RaftClient;
-use seam_transport::cluster::KnownCluster;
-use seam_transport::grpc::Channel;
+use seamlog_grpc::raft_client::RaftClient;
+use seamlog_transport::cluster::KnownCluster;
+use seamlog_transport::grpc::Channel;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -67,7 +67,7 @@ pub async fn greet_all(raft: Raft, peers: Arc<Peers>) {
         let metrics = raft.server_metrics().borrow_watched().clone();
         let has_leader = metrics.current_leader.is_some();
         for contact in peers.update(metrics.membership_config.membership(), has_leader) {
-            tasks.spawn(seam_work::task(keep_greeting(
+            tasks.spawn(seamlog_work::task(keep_greeting(
                 raft.clone(),
                 peers.clone(),
                 Arc::downgrade(&contact),

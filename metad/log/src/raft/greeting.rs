@@ -3,7 +3,7 @@
 
 use super::member_file::LogName;
 use super::types::RaftId;
-use seam_wire::members::MemberAddr;
+use seamlog_wire::members::MemberAddr;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -64,7 +64,7 @@ impl AppliedProgress {
         let mut warned = false;
         loop {
             match self.clone().try_save(snapshot.clone()).await {
-                Err(error) if seam_journal::is_full(&error) => {}
+                Err(error) if seamlog_journal::is_full(&error) => {}
                 saved => return saved,
             }
             if !std::mem::replace(&mut warned, true) {
@@ -76,7 +76,7 @@ impl AppliedProgress {
 
     /// Makes `snapshot` durable, unless a newer one was installed while it was being built.
     async fn try_save(self: Arc<Self>, snapshot: Snapshot) -> io::Result<()> {
-        let saving = seam_work::blocking(move || {
+        let saving = seamlog_work::blocking(move || {
             let mut newest = self.newest.lock();
             if newest.as_ref().and_then(|old| old.meta.last_log_id) <= snapshot.meta.last_log_id {
                 self.file.write(&snapshot.meta, &snapshot.snapshot)?;

@@ -4,9 +4,9 @@
 use super::StartError;
 use super::store::LogStore;
 use super::types::RaftId;
-use seam_journal::{Disk, whole};
-use seam_wire::codec;
-use seam_wire::traps::{self, Trap};
+use seamlog_journal::{Disk, whole};
+use seamlog_wire::codec;
+use seamlog_wire::traps::{self, Trap};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
@@ -103,7 +103,7 @@ impl MemberFile {
     /// Replaces the file durably.
     pub async fn write(&self, home: &Arc<dyn Disk>) -> io::Result<()> {
         let (home, bytes) = (home.clone(), self.encode());
-        let writing = seam_work::blocking(move || whole::replace(&*home, NAME, &[&bytes]));
+        let writing = seamlog_work::blocking(move || whole::replace(&*home, NAME, &[&bytes]));
         writing.await.map_err(io::Error::other)?
     }
 
@@ -159,7 +159,9 @@ impl FolderIdentity {
         let (home, mut file) = (self.home.clone(), self.file.clone());
         file.log = self.log();
         let write = move || whole::replace(&*home, WENT_BACK_NAME, &[&file.encode()]);
-        seam_work::blocking(write).await.map_err(io::Error::other)?
+        seamlog_work::blocking(write)
+            .await
+            .map_err(io::Error::other)?
     }
 
     /// Binds a blank folder to `log` for good. Returns false if it belongs to another log.

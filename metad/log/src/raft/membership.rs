@@ -11,7 +11,7 @@ use crate::{MetaLog, ProposeError};
 use openraft::async_runtime::WatchReceiver;
 use openraft::type_config::TypeConfigExt;
 use openraft::{ChangeMembers, Precondition};
-use seam_wire::members::{MAX_MEMBERS, MemberAddr, MemberInfo};
+use seamlog_wire::members::{MAX_MEMBERS, MemberAddr, MemberInfo};
 use std::sync::Arc;
 use std::time::Duration;
 

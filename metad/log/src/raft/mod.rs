@@ -65,8 +65,8 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, RaftError};
 use openraft::{Config, ReadPolicy, SnapshotPolicy};
 use peers::Peers;
-use seam_grpc::raft_server::RaftServer;
-use seam_wire::members::MemberAddr;
+use seamlog_grpc::raft_server::RaftServer;
+use seamlog_wire::members::MemberAddr;
 use snapshot::SnapshotFile;
 use std::io;
 use std::sync::Arc;
@@ -176,11 +176,12 @@ impl RaftLog {
     ) -> Result<Arc<RaftLog>, StartError> {
         settings.validate()?;
         let config = Arc::new(config_of(&settings)?);
-        let home = seam_journal::open_shared_dir(&settings.data_dir).map_err(io::Error::other)?;
+        let home =
+            seamlog_journal::open_shared_dir(&settings.data_dir).map_err(io::Error::other)?;
         damage::finish_giving_up(&settings, &*home)?;
         let snapshot = SnapshotFile::new(home.clone());
         let cluster = state.cluster();
-        let opening = seam_work::blocking(move || RaftMachine::open(state, snapshot));
+        let opening = seamlog_work::blocking(move || RaftMachine::open(state, snapshot));
         let machine = opening.await.map_err(io::Error::other)?;
         let machine = machine.map_err(damage::classify)?;
         let progress = machine.progress.clone();
@@ -216,41 +217,44 @@ impl RaftLog {
 
         let (leaders, leadership) = watch::channel(Leadership::default());
         let mut tasks = JoinSet::new();
-        tasks.spawn(seam_work::task(publish_leadership(
+        tasks.spawn(seamlog_work::task(publish_leadership(
             raft.clone(),
             peers.clone(),
             leaders,
         )));
-        tasks.spawn(seam_work::task(greeter::greet_all(
+        tasks.spawn(seamlog_work::task(greeter::greet_all(
             raft.clone(),
             peers.clone(),
         )));
-        tasks.spawn(seam_work::task(takeover::replace_lost_leaders(
+        tasks.spawn(seamlog_work::task(takeover::replace_lost_leaders(
             raft.clone(),
             peers.clone(),
         )));
-        tasks.spawn(seam_work::task(form_cluster(raft.clone(), peers.clone())));
-        tasks.spawn(seam_work::task(membership::replace_folders(
+        tasks.spawn(seamlog_work::task(form_cluster(
+            raft.clone(),
+            peers.clone(),
+        )));
+        tasks.spawn(seamlog_work::task(membership::replace_folders(
             raft.clone(),
             peers.clone(),
         )));
         if was_leader {
-            tasks.spawn(seam_work::task(campaign_after_restart(
+            tasks.spawn(seamlog_work::task(campaign_after_restart(
                 raft.clone(),
                 settings.timing.retry_pause(),
             )));
         }
         let keep_bytes = settings.storage.keep_log_bytes;
-        tasks.spawn(seam_work::task(snapshot_by_bytes(
+        tasks.spawn(seamlog_work::task(snapshot_by_bytes(
             raft.clone(),
             store.clone(),
         )));
-        tasks.spawn(seam_work::task(purge_by_bytes(
+        tasks.spawn(seamlog_work::task(purge_by_bytes(
             raft.clone(),
             store.clone(),
             keep_bytes,
         )));
-        tasks.spawn(seam_work::task(damage::watch_files(
+        tasks.spawn(seamlog_work::task(damage::watch_files(
             store.clone(),
             progress.clone(),
             peers.clone(),
@@ -264,7 +268,7 @@ impl RaftLog {
             journal_file_bytes: settings.storage.journal_file_bytes,
             reading: disk.clone(),
         };
-        tasks.spawn(seam_work::task(watch.run()));
+        tasks.spawn(seamlog_work::task(watch.run()));
         Ok(Arc::new(RaftLog {
             disk,
             in_flight: Semaphore::new(settings.limits.proposals),
@@ -282,7 +286,7 @@ impl RaftLog {
     }
 
     /// Returns the free bytes and the condition of this member's disk, once they are known.
-    pub fn disk(&self) -> Option<(u64, seam_wire::space::DiskSpace)> {
+    pub fn disk(&self) -> Option<(u64, seamlog_wire::space::DiskSpace)> {
         *self.disk.lock()
     }
 

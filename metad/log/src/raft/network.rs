@@ -19,10 +19,10 @@ use openraft::raft::{
     AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
 };
 use parking_lot::Mutex;
-use seam_grpc::RaftMessage;
-use seam_grpc::raft_client::RaftClient;
-use seam_transport::grpc::Channel;
-use seam_wire::members::MemberAddr;
+use seamlog_grpc::RaftMessage;
+use seamlog_grpc::raft_client::RaftClient;
+use seamlog_transport::grpc::Channel;
+use seamlog_wire::members::MemberAddr;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;

@@ -3,7 +3,7 @@
 use super::stored;
 use super::types::{Entry, LogId, Vote};
 use bytes::Bytes;
-use seam_wire::codec;
+use seamlog_wire::codec;
 use serde::{Deserialize, Serialize};
 use std::io;
 

@@ -72,7 +72,7 @@ pub fn retire_folder(peers: &std::sync::Arc<Peers>) {
         return;
     }
     let peers = peers.clone();
-    seam_work::spawn(async move {
+    seamlog_work::spawn(async move {
         let why = match peers.identity.mark_as_gone_back().await {
             Ok(()) => WENT_BACK.to_owned(),
             Err(error) => format!("{WENT_BACK}, and it cannot note that ({error}): empty it"),

@@ -5,7 +5,7 @@
 //! was just added is a learner whose folder does not exist, so adding and replacing are the same.
 
 use super::types::RaftId;
-use seam_wire::members::{MemberAddr, MemberInfo, MemberState};
+use seamlog_wire::members::{MemberAddr, MemberInfo, MemberState};
 use std::collections::BTreeMap;
 
 /// One data folder that the log names.

@@ -13,10 +13,10 @@ use super::takeover;
 use super::types::{AppendRequest, Raft, Snapshot, VoteRequest, decode, encode};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
-use seam_grpc::RaftMessage;
-use seam_transport::cluster::cluster_named_in;
-use seam_transport::grpc::authorize;
-use seam_wire::access::{Action, Resource, permit};
+use seamlog_grpc::RaftMessage;
+use seamlog_transport::cluster::cluster_named_in;
+use seamlog_transport::grpc::authorize;
+use seamlog_wire::access::{Action, Resource, permit};
 use serde::Serialize;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -83,7 +83,7 @@ fn append_requests(stream: Streaming<RaftMessage>) -> impl Stream<Item = AppendR
 }
 
 #[tonic::async_trait]
-impl seam_grpc::raft_server::Raft for RaftService {
+impl seamlog_grpc::raft_server::Raft for RaftService {
     async fn vote(&self, request: Request<RaftMessage>) -> Reply {
         reply(
             self.raft

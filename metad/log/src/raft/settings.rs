@@ -1,7 +1,7 @@
 //! The settings of the embedded Raft log.
 
 use crate::LogLimits;
-use seam_wire::members::MemberAddr;
+use seamlog_wire::members::MemberAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 use thiserror::Error;

@@ -5,8 +5,8 @@ use super::stored::Stored;
 use super::types::SnapshotMeta;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use seam_journal::{Disk, FileStamp, whole};
-use seam_wire::codec;
+use seamlog_journal::{Disk, FileStamp, whole};
+use seamlog_wire::codec;
 use std::io;
 use std::sync::Arc;
 
@@ -59,7 +59,7 @@ impl SnapshotFile {
 
         let replace = || whole::replace(&*self.home, NAME, &[&head, data, &checksum.to_le_bytes()]);
         match replace() {
-            Err(error) if seam_journal::is_full(&error) => {
+            Err(error) if seamlog_journal::is_full(&error) => {
                 whole::remove(&*self.home, RESERVE)?;
                 self.home.sync_dir().and_then(|()| replace())?;
             }
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
     use crate::raft::types::Types;
     use openraft::testing::log_id;
-    use seam_journal::sim::{SimDisk, Tampering};
+    use seamlog_journal::sim::{SimDisk, Tampering};
 
     fn meta(index: u64) -> SnapshotMeta {
         SnapshotMeta {

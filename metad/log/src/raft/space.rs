@@ -7,9 +7,9 @@ use super::machine::AppliedProgress;
 use super::store::LogStore;
 use super::types::Raft;
 use parking_lot::Mutex;
-use seam_journal::Disk;
-use seam_wire::Tick;
-use seam_wire::space::{DiskSpace, SpaceGauge};
+use seamlog_journal::Disk;
+use seamlog_wire::Tick;
+use seamlog_wire::space::{DiskSpace, SpaceGauge};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -43,7 +43,7 @@ impl SpaceWatch {
         let began = Instant::now();
         loop {
             let (home, progress) = (self.home.clone(), self.progress.clone());
-            let read = seam_work::blocking(move || {
+            let read = seamlog_work::blocking(move || {
                 progress.keep_reserve();
                 home.free_bytes().ok().zip(home.total_bytes().ok())
             });

@@ -10,7 +10,7 @@ use super::types::{Entry, LogId, Types, Vote};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
-use seam_journal::{CompleteWhen, Journal, JournalConfig, JournalError, Lsn};
+use seamlog_journal::{CompleteWhen, Journal, JournalConfig, JournalError, Lsn};
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
@@ -70,7 +70,7 @@ impl LogStore {
             max_entry_bytes: settings.limits.command_bytes + (64 << 10),
             ..JournalConfig::new(settings.data_dir.join("journal"))
         };
-        let opening = seam_work::blocking(move || replay(config));
+        let opening = seamlog_work::blocking(move || replay(config));
         let (journal, image) = opening.await.map_err(io::Error::other)??;
         Ok(LogStore {
             journal,
@@ -81,7 +81,7 @@ impl LogStore {
         })
     }
 
-    pub fn usage(&self) -> seam_journal::JournalUsage {
+    pub fn usage(&self) -> seamlog_journal::JournalUsage {
         self.journal.usage()
     }
 
@@ -111,7 +111,7 @@ impl LogStore {
     /// Flushes and closes the journal. A failure is only logged.
     pub async fn close(&self) {
         let journal = self.journal.clone();
-        let why = match seam_work::blocking(move || journal.shutdown()).await {
+        let why = match seamlog_work::blocking(move || journal.shutdown()).await {
             Ok(Ok(())) => return,
             Ok(Err(why)) => why.to_string(),
             Err(why) => why.to_string(),
@@ -258,7 +258,7 @@ impl RaftLogStorage<Types> for LogStore {
         self.image.write().apply(base, lsn.0, 0)?;
         // Older records may be deleted only when the base that replaces them is durable.
         let (journal, below) = (self.journal.clone(), self.image().release_below());
-        seam_work::spawn(async move {
+        seamlog_work::spawn(async move {
             if let (Ok(Ok(_)), Some(below)) = (durable.await, below) {
                 journal.release(Lsn(below));
             }

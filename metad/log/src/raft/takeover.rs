@@ -17,7 +17,7 @@ use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::TransferLeaderRequest;
-use seam_wire::members::MemberAddr;
+use seamlog_wire::members::MemberAddr;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

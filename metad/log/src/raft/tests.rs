@@ -40,7 +40,7 @@ impl StoreBuilder<Types, LogStore, RaftMachine, TempDir> for Builder {
         settings.storage.journal_file_bytes = 2 << 20;
         settings.data_dir = dir.path().to_owned();
         let store = LogStore::open(&settings, 0).await.unwrap();
-        let file = SnapshotFile::new(seam_journal::open_dir(dir.path()).unwrap());
+        let file = SnapshotFile::new(seamlog_journal::open_dir(dir.path()).unwrap());
         let machine = RaftMachine::open(Box::<Count>::default(), file).unwrap();
         Ok((dir, store, machine))
     }

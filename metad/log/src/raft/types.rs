@@ -2,8 +2,8 @@
 //! are openraft's own structs, so a change in them needs a new message version.
 
 use bytes::Bytes;
-use seam_grpc::RaftMessage;
-use seam_wire::members::MemberAddr;
+use seamlog_grpc::RaftMessage;
+use seamlog_wire::members::MemberAddr;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -61,13 +61,13 @@ pub type VoteResponse = openraft::raft::VoteResponse<Types>;
 
 /// Encodes a message to another member.
 pub fn encode(value: &impl Serialize) -> RaftMessage {
-    let body = seam_wire::codec::encode(value);
+    let body = seamlog_wire::codec::encode(value);
     RaftMessage { body: body.into() }
 }
 
 /// Decodes a message from another member. Fails with `InvalidArgument`.
 pub fn decode<T: DeserializeOwned>(message: &RaftMessage) -> Result<T, Status> {
-    seam_wire::codec::decode(&message.body).map_err(|why| {
+    seamlog_wire::codec::decode(&message.body).map_err(|why| {
         let text = format!("cannot parse a Raft message: {why}; all members must run one version");
         Status::invalid_argument(text)
     })

@@ -92,12 +92,12 @@ impl StateMachine for Recorder {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        seam_wire::codec::encode(&self.0.lock().commands)
+        seamlog_wire::codec::encode(&self.0.lock().commands)
     }
 
     fn restore(&mut self, index: u64, snapshot: &[u8]) -> Result<(), RestoreError> {
         let mut state = self.0.lock();
-        state.commands = seam_wire::codec::decode(snapshot).unwrap();
+        state.commands = seamlog_wire::codec::decode(snapshot).unwrap();
         state.restored_index = index;
         Ok(())
     }

@@ -6,9 +6,9 @@
 use super::{Group, MAX_MEMBERS, MAX_RANGES};
 use crate::entry::{Action, FORMAT_OF_0_3, GroupEntry};
 use crate::kafka::MAX_NAME_BYTES;
-use seam_wire::batch::{self, BatchHeader, Codec};
-use seam_wire::topic::MAX_NAME_LEN;
-use seam_wire::{ErrorCode, WireError};
+use seamlog_wire::batch::{self, BatchHeader, Codec};
+use seamlog_wire::topic::MAX_NAME_LEN;
+use seamlog_wire::{ErrorCode, WireError};
 
 // The SDK's batches stay well below these two limits, which bound the work of decoding.
 const MAX_BATCH_BYTES: usize = 2 << 20;
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
     use crate::entry::{MemberId, Subscription, Writer};
     use crate::kafka::{KafkaChange, Round};
-    use seam_wire::{Offset, TopicId};
+    use seamlog_wire::{Offset, TopicId};
 
     fn topic() -> Subscription {
         Subscription {

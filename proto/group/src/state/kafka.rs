@@ -11,9 +11,9 @@ use crate::kafka::{
     DELETION, KafkaChange, KafkaMember, MAX_NAME_BYTES, MAX_ROUND_BYTES, RangeCommit, Round,
     TopicCommits,
 };
-use seam_wire::traps::{self, Trap};
-use seam_wire::txn::Origin;
-use seam_wire::{Offset, TopicId, codec};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::txn::Origin;
+use seamlog_wire::{Offset, TopicId, codec};
 use serde::{Deserialize, Serialize};
 
 /// The most bytes that the metadata of all commits may take. With the limits on the round, the

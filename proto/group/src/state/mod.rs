@@ -21,7 +21,7 @@ pub use ownership::RangeOwnership;
 use super::assign::{assign, assigned_count};
 use super::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
 use kafka::KafkaState;
-use seam_wire::{Offset, ProducerId, TopicId};
+use seamlog_wire::{Offset, ProducerId, TopicId};
 use serde::{Deserialize, Serialize};
 use slots::GroupSlot;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +32,7 @@ pub const MAX_MEMBERS: usize = 512;
 /// range, or 16,000 ranges. Members remove deleted topics before they add one.
 const MAX_TOPIC_BYTES: usize = 800_000;
 /// The most ranges of one topic.
-pub const MAX_RANGES: u32 = seam_wire::topic::MAX_RANGES;
+pub const MAX_RANGES: u32 = seamlog_wire::topic::MAX_RANGES;
 /// The longest [`MemberInfo::label`].
 pub const MAX_LABEL_BYTES: usize = 128;
 

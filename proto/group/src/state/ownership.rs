@@ -1,7 +1,7 @@
 //! One range in a group's state.
 
 use crate::entry::MemberId;
-use seam_wire::Offset;
+use seamlog_wire::Offset;
 
 /// The ownership and the committed offset of one range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub struct RangeOwnership {
     pub committed: Option<Offset>,
 }
 
-seam_wire::stored_as_row!(RangeOwnership: owner, next_owner, term, handover_generation, committed);
+seamlog_wire::stored_as_row!(RangeOwnership: owner, next_owner, term, handover_generation, committed);
 
 impl RangeOwnership {
     /// Returns the member that owns the range once any pending hand-over is complete.

@@ -9,10 +9,10 @@
 use super::topics::snapshot_bytes;
 use super::{FoldOutcome, Group, MAX_TOPIC_BYTES};
 use crate::kafka::{PendingCommits, TopicCommits};
-use seam_wire::txn::{
+use seamlog_wire::txn::{
     LastRequest, MAX_OPEN_SLOTS, Marker, Outcome, ProducerState, Slot, Timeliness,
 };
-use seam_wire::{Offset, ProducerId, TopicId};
+use seamlog_wire::{Offset, ProducerId, TopicId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -222,7 +222,7 @@ mod tests {
     use super::*;
     use crate::entry::{Action, GroupEntry, MemberId, Subscription, Writer};
     use crate::kafka::{KafkaChange, RangeCommit};
-    use seam_wire::txn::{Ending, Instance, Origin};
+    use seamlog_wire::txn::{Ending, Instance, Origin};
 
     fn topic() -> Subscription {
         Subscription {

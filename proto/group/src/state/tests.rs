@@ -6,7 +6,7 @@ use crate::admin::{GroupAnswer, Reset, Silence};
 use crate::entry::{Action, GroupEntry, MemberId, Subscription, Writer};
 use crate::kafka::{KafkaChange, KafkaMember, MAX_ROUND_BYTES, RangeCommit, Round, TopicCommits};
 use crate::replay::{LogRecord, Replay};
-use seam_wire::{Offset, TopicId};
+use seamlog_wire::{Offset, TopicId};
 
 fn fold(group: &mut Group, entry: &GroupEntry) -> FoldOutcome {
     let bytes = entry.encode();

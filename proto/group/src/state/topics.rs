@@ -2,7 +2,7 @@
 
 use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, RangeOwnership, TopicState};
 use crate::entry::{GroupEntry, Subscription};
-use seam_wire::{Offset, TopicId};
+use seamlog_wire::{Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 

@@ -16,7 +16,7 @@ use std::io::{self, IoSlice};
 use std::sync::{Arc, Weak};
 
 use parking_lot::{Mutex, MutexGuard};
-use seam_wire::mix::SplitMix64;
+use seamlog_wire::mix::SplitMix64;
 
 use crate::disk::{Disk, DiskFile, FileStamp};
 

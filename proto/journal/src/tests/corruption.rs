@@ -222,7 +222,7 @@ fn golden_journal() {
     let disk = SimDisk::new(1);
     two_files(&disk);
     let file = disk.contents(&file_name(2)).unwrap();
-    seam_golden::Golden::new("journal")
+    seamlog_golden::Golden::new("journal")
         .bytes("file header", &file[..HEADER_BYTES])
         .bytes("group", &file[BLOCK_BYTES as usize..][..HEADER_BYTES + 104])
         .check();

@@ -6,7 +6,7 @@ use crate::queue::Queue;
 use crate::sim::SimDisk;
 use crate::write_loop::WriteLoop;
 use crate::{CompleteWhen, JournalConfig};
-use seam_work::{Next, Work};
+use seamlog_work::{Next, Work};
 use std::sync::Arc;
 
 /// Regression: the writer ran out of files, and completed nothing for a second while it made one.

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use crate::{open, small, write};
 use bytes::Bytes;
-use seam_journal::sim::SimDisk;
-use seam_journal::{
+use seamlog_journal::sim::SimDisk;
+use seamlog_journal::{
     CompleteWhen, Disk, Journal, JournalConfig, JournalError, Lsn, OpenError, RealDisk,
 };
 

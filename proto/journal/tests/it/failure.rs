@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::mpsc;
 
 use crate::{small, write};
-use seam_journal::sim::{Fault, SimDisk};
-use seam_journal::{CompleteWhen, Disk, Journal, JournalError, Lsn};
+use seamlog_journal::sim::{Fault, SimDisk};
+use seamlog_journal::{CompleteWhen, Disk, Journal, JournalError, Lsn};
 
 fn open(disk: &SimDisk) -> Journal {
     crate::open(Arc::new(disk.clone())).0

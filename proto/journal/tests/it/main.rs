@@ -6,7 +6,7 @@ mod conformance;
 mod failure;
 mod trash;
 
-use seam_journal::{CompleteWhen, Disk, Journal, JournalConfig, JournalError, Lsn, OpenReport};
+use seamlog_journal::{CompleteWhen, Disk, Journal, JournalConfig, JournalError, Lsn, OpenReport};
 use std::sync::{Arc, mpsc};
 
 /// Returns settings with 64 KiB files.

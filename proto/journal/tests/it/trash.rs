@@ -2,8 +2,8 @@
 
 use crate::until;
 use parking_lot::Mutex;
-use seam_journal::sim::{Fault, SimDisk};
-use seam_journal::{Disk, DiskFile, FileStamp, RealDisk, Trash};
+use seamlog_journal::sim::{Fault, SimDisk};
+use seamlog_journal::{Disk, DiskFile, FileStamp, RealDisk, Trash};
 use std::fs::{self, File};
 use std::io::{self, IoSlice};
 use std::path::PathBuf;

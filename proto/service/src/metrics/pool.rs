@@ -1,7 +1,7 @@
 //! Shows the pools that principals share as metrics.
 
 use super::{Registry, raise_to};
-use seam_transport::pool::Pool;
+use seamlog_transport::pool::Pool;
 use std::sync::Arc;
 
 impl Registry {

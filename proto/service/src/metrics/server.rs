@@ -9,8 +9,8 @@ use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use hyper::server::conn::http1;
 use hyper_util::{rt::TokioIo, service::TowerToHyperService};
-use seam_transport::handshake_slots::HandshakeSlots;
-use seam_transport::net::{HAS_SOCKETS, TcpListener};
+use seamlog_transport::handshake_slots::HandshakeSlots;
+use seamlog_transport::net::{HAS_SOCKETS, TcpListener};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -66,7 +66,7 @@ pub async fn serve_health(
 ) -> io::Result<MetricsServer> {
     if !HAS_SOCKETS {
         // The simulator has no sockets, and nobody scrapes it.
-        let (local_addr, task) = (addr, seam_work::spawn(async {}));
+        let (local_addr, task) = (addr, seamlog_work::spawn(async {}));
         return Ok(MetricsServer { local_addr, task });
     }
     let explain = |error: io::Error| {
@@ -103,7 +103,7 @@ fn spawn_server(
             "/status",
             get(async move || ([(CONTENT_TYPE, "application/json")], status())),
         );
-    seam_work::spawn(accept_loop(listener, routes))
+    seamlog_work::spawn(accept_loop(listener, routes))
 }
 
 fn page_of(verdict: Result<String, String>) -> (StatusCode, String) {

@@ -1,8 +1,8 @@
 //! Shows the transport's counts of certificate reloads and failed handshakes as metrics.
 
 use super::{Registry, raise_to};
-use seam_transport::CertWatch;
-use seam_transport::handshake::HandshakeFailures;
+use seamlog_transport::CertWatch;
+use seamlog_transport::handshake::HandshakeFailures;
 use std::sync::Arc;
 
 crate::metric_struct! {

@@ -1,7 +1,7 @@
 //! Shows the size of the UDP receive buffers, and the datagrams that did not fit, as metrics.
 
 use super::{Registry, raise_to};
-use seam_transport::net::buffers;
+use seamlog_transport::net::buffers;
 
 crate::metric_struct! {
     struct UdpMetrics {

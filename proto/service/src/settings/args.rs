@@ -55,7 +55,7 @@ impl SettingsArgs {
                 crate::start::exit_on_signal_until_started()?;
             }
             if logged.as_ref() != Some(&why) {
-                seam_transport::telemetry::log_early(|| {
+                seamlog_transport::telemetry::log_early(|| {
                     tracing::warn!(%why, "this process is waiting for the certificate");
                 })?;
                 logged = Some(why);

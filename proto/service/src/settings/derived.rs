@@ -2,7 +2,7 @@
 //! `zone` and `limits.memory_bytes`. Constant defaults belong to the types of the settings.
 
 use super::{Mistakes, Settings, placeholders};
-use seam_transport::{TlsMaterial, TlsPaths};
+use seamlog_transport::{TlsMaterial, TlsPaths};
 use std::path::Path;
 use toml::{Table, Value};
 

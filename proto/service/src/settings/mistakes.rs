@@ -1,11 +1,11 @@
 //! Collects the mistakes of one settings file, and has the checks that all services share.
 
 use super::{Override, SettingsError, position};
-use seam_transport::grpc::GrpcConfig;
-use seam_transport::meta_client::MetaMember;
-use seam_transport::quic::QuicConfig;
-use seam_transport::{Principal, Role, TlsError, TlsMaterial, TlsPaths};
-use seam_wire::members::MemberAddr;
+use seamlog_transport::grpc::GrpcConfig;
+use seamlog_transport::meta_client::MetaMember;
+use seamlog_transport::quic::QuicConfig;
+use seamlog_transport::{Principal, Role, TlsError, TlsMaterial, TlsPaths};
+use seamlog_wire::members::MemberAddr;
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -74,7 +74,7 @@ impl Mistakes {
         for key in &self.retired {
             let text = format!("{key}: this setting is retired and has no effect; remove it");
             let line = describe((self.origin_of(key), text));
-            seam_transport::telemetry::log_early(|| tracing::warn!("{line}"))?;
+            seamlog_transport::telemetry::log_early(|| tracing::warn!("{line}"))?;
         }
         let lines = Vec::from_iter(self.found.into_iter().map(describe));
         settings

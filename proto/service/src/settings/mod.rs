@@ -13,8 +13,8 @@ pub use mistakes::Mistakes;
 pub use overrides::{Override, insert, parse_value};
 pub use retired::retired_keys;
 
-use seam_transport::config::{ConfigError, position, read};
-use seam_transport::telemetry::TelemetryError;
+use seamlog_transport::config::{ConfigError, position, read};
+use seamlog_transport::telemetry::TelemetryError;
 use serde::de::DeserializeOwned;
 use std::path::Path;
 use thiserror::Error;

@@ -2,7 +2,7 @@
 
 use super::{Settings, placeholders};
 use anyhow::{Context, Result, bail, ensure};
-use seam_wire::units::{parse_bytes, parse_millis};
+use seamlog_wire::units::{parse_bytes, parse_millis};
 use toml::{Table, Value};
 
 /// One `KEY=VALUE`, such as `limits.cache_bytes=16MiB`.

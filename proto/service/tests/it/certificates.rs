@@ -1,9 +1,9 @@
 //! Tests the metrics of a certificate that an operator replaces.
 
 use crate::soon;
-use seam_service::metrics::Registry;
-use seam_transport::pki::DevCa;
-use seam_transport::{CertWatch, Role, TlsMaterial};
+use seamlog_service::metrics::Registry;
+use seamlog_transport::pki::DevCa;
+use seamlog_transport::{CertWatch, Role, TlsMaterial};
 use std::time::{Duration, SystemTime};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);

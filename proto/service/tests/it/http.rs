@@ -1,7 +1,7 @@
 //! Tests `/metrics`, `/healthz`, `/readyz` and `/status` over plain HTTP.
 
 use crate::soon;
-use seam_service::metrics::{Registry, serve_health, serve_metrics};
+use seamlog_service::metrics::{Registry, serve_health, serve_metrics};
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -98,8 +98,8 @@ async fn a_healthy_process_says_whether_it_is_ready() {
         let server = serve_health(any_port(), Registry::new("x"), health, ready, String::new)
             .await
             .unwrap();
-        let answer = seam_service::ready::ask(&server.local_addr().to_string()).await;
+        let answer = seamlog_service::ready::ask(&server.local_addr().to_string()).await;
         assert_eq!(answer.unwrap(), expected);
     }
-    assert!(seam_service::ready::ask("no-port").await.is_err());
+    assert!(seamlog_service::ready::ask("no-port").await.is_err());
 }

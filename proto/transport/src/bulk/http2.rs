@@ -66,7 +66,7 @@ impl Connection {
         let pings = connection.ping_pong().expect("nobody has taken it");
         let ended = watch::Sender::new(None);
         let report = ended.clone();
-        let driver = seam_work::spawn(async move {
+        let driver = seamlog_work::spawn(async move {
             let mut closed = report.subscribe();
             let why = tokio::select! {
                 biased;

@@ -92,7 +92,7 @@ impl IncomingStreams {
                 }
             }
         };
-        let driver = seam_work::spawn(async move {
+        let driver = seamlog_work::spawn(async move {
             tokio::select! {
                 biased;
                 () = accept => {}

@@ -1,6 +1,6 @@
 //! Identifies the sender of a gRPC request and checks its permission.
 
-use seam_wire::access::{Action, Principal, Resource, permit};
+use seamlog_wire::access::{Action, Principal, Resource, permit};
 use std::net::SocketAddr;
 use tonic::{Request, Status};
 

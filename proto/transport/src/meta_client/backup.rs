@@ -2,8 +2,8 @@
 
 use super::{MetaClient, MetaError};
 use futures::future::BoxFuture;
-use seam_grpc::backups_client::BackupsClient;
-use seam_grpc::{BackupPart, BackupRequest};
+use seamlog_grpc::backups_client::BackupsClient;
+use seamlog_grpc::{BackupPart, BackupRequest};
 use tonic::{Request, Streaming};
 
 /// The parts of one backup, in order.

@@ -1,6 +1,6 @@
 //! The settings of the metadata client.
 
-use seam_wire::backoff;
+use seamlog_wire::backoff;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ pub struct MetaClientConfig {
     /// 1.
     pub watch_queue: usize,
     /// What the process tells metad that it runs. Only tests change it.
-    pub release: seam_grpc::Release,
+    pub release: seamlog_grpc::Release,
 }
 
 impl Default for MetaClientConfig {
@@ -52,7 +52,7 @@ impl Default for MetaClientConfig {
             stall_ms: 700,
             first_update_ms: 4_000,
             watch_queue: 256,
-            release: seam_grpc::Release::this(),
+            release: seamlog_grpc::Release::this(),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The errors of a call to metad, and which of them the client retries.
 
-use seam_wire::{Certainty, ErrorCode, WireError};
+use seamlog_wire::{Certainty, ErrorCode, WireError};
 use thiserror::Error;
 use tonic::{Code, Status};
 

@@ -4,10 +4,10 @@
 //! node or a member.
 
 use super::{MetaClient, MetaError, traced};
-use seam_grpc::AdminMessage;
-use seam_wire::access::{Principal, Role};
-use seam_wire::admin::AdminRequest;
-use seam_wire::codec;
+use seamlog_grpc::AdminMessage;
+use seamlog_wire::access::{Principal, Role};
+use seamlog_wire::admin::AdminRequest;
+use seamlog_wire::codec;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::metadata::{MetadataMap, MetadataValue};

@@ -8,7 +8,7 @@ use crate::grpc::Channel;
 use crate::grpc::{ChannelError, GrpcConfig, channel};
 use crate::tls::TlsMaterial;
 use parking_lot::Mutex;
-use seam_wire::members::MemberAddr;
+use seamlog_wire::members::MemberAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use tokio::sync::watch;

@@ -5,8 +5,8 @@
 
 use super::MetaClient;
 use crate::cluster::KnownCluster;
-use seam_wire::identity::HistoryPoint;
-use seam_wire::message::{Body, Form};
+use seamlog_wire::identity::HistoryPoint;
+use seamlog_wire::message::{Body, Form};
 use tokio::sync::watch;
 use tonic::Request;
 use tonic::metadata::MetadataValue;

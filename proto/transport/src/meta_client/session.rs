@@ -4,7 +4,7 @@ use super::config::MetaClientConfig;
 use super::members::Members;
 use super::metadata;
 use crate::grpc::Channel;
-use seam_grpc as rpc;
+use seamlog_grpc as rpc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;

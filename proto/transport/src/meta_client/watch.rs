@@ -5,9 +5,9 @@ use super::config::MetaClientConfig;
 use super::members::Members;
 use super::metadata;
 use futures::FutureExt;
-use seam_grpc::{WatchRequest, WatchUpdate};
-use seam_wire::identity::HistoryPoint;
-use seam_wire::meta::{MetaItem, MetaUpdate};
+use seamlog_grpc::{WatchRequest, WatchUpdate};
+use seamlog_wire::identity::HistoryPoint;
+use seamlog_wire::meta::{MetaItem, MetaUpdate};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -47,7 +47,7 @@ impl MetaWatch {
         };
         MetaWatch {
             updates,
-            task: seam_work::spawn(watch.run()),
+            task: seamlog_work::spawn(watch.run()),
         }
     }
 
@@ -278,7 +278,7 @@ impl WatchLoop {
 #[test]
 fn half_a_snapshot_reaches_nobody_so_no_rule_comes_without_its_exception() {
     let rules = ["allow User:a read topic:*", "deny User:a read topic:wages"];
-    let add = seam_wire::policy::PolicyChange::AddRule;
+    let add = seamlog_wire::policy::PolicyChange::AddRule;
     let rules = rules.map(|it| MetaItem::Policy(add(it.parse().expect("valid"))));
     let part = |version: u64, items: &[MetaItem]| MetaUpdate {
         version,

@@ -61,7 +61,7 @@ impl Acceptor {
     fn start(endpoint: Endpoint, tls: Option<TlsMaterial>, timeout: Duration) -> Acceptor {
         let (sender, accepted) = mpsc::channel(BACKLOG);
         let failures = Arc::new(HandshakeFailures::default());
-        let task = seam_work::spawn(accept_loop(
+        let task = seamlog_work::spawn(accept_loop(
             endpoint,
             tls,
             sender,
@@ -127,7 +127,7 @@ async fn accept_loop(
         let (slot, failures) = (slots.enter(peer), Arc::clone(&failures));
         let opening = handshake(incoming, tls.clone(), sender.clone());
         let (failed, finished) = (Arc::clone(&failed), Arc::clone(&finished));
-        seam_work::spawn(async move {
+        seamlog_work::spawn(async move {
             match slot
                 .hold(tokio::time::timeout(handshake_timeout, opening))
                 .await

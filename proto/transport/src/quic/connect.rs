@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use quinn::{ConnectError as StartError, ConnectionError};
 use rustls::AlertDescription;
-use seam_wire::identity::Levels;
+use seamlog_wire::identity::Levels;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -35,7 +35,7 @@ pub(super) fn dialed(
     let redial: Redial =
         Box::new(move || renew(endpoint.clone(), tls.clone(), addr, role, id).boxed());
     let ended = lease.ended_unrenewed(shown, redial);
-    Ok(Guard(seam_work::spawn(close_after(
+    Ok(Guard(seamlog_work::spawn(close_after(
         connection.clone(),
         ended,
     ))))
@@ -81,7 +81,7 @@ pub(super) async fn admit(
 
 /// Guards an accepted connection until it is closed.
 pub(super) fn accepted(connection: Connection, lease: Lease) {
-    seam_work::spawn(close_after(connection, async move { lease.ended().await }));
+    seamlog_work::spawn(close_after(connection, async move { lease.ended().await }));
 }
 
 async fn close_after(connection: Connection, ended: impl Future<Output = Distrust>) {

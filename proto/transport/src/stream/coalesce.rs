@@ -2,7 +2,7 @@
 //! pass without a copy.
 
 use bytes::{Bytes, BytesMut};
-use seam_wire::frame::EncodedFrame;
+use seamlog_wire::frame::EncodedFrame;
 
 /// Pieces up to this size are copied.
 const COPY_BYTES: usize = 2 << 10;

@@ -1,7 +1,7 @@
 //! What can go wrong with a stream of frames.
 
 use quinn::{ConnectionError, ReadError, WriteError};
-use seam_wire::frame::FrameError;
+use seamlog_wire::frame::FrameError;
 use thiserror::Error;
 
 /// Why a stream cannot continue. Only `Connection` affects the other streams of its connection.

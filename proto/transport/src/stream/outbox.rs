@@ -9,7 +9,7 @@ use crate::pool::{Share, Tally};
 use crate::quic::SendStream;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use seam_wire::frame::EncodedFrame;
+use seamlog_wire::frame::EncodedFrame;
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use crate::bulk;
 use crate::quic::{RecvStream, code};
 use bytes::{Bytes, BytesMut};
 use quinn::VarInt;
-use seam_wire::frame::{self, Frame, FrameError, FrameHeader, HEADER_LEN, Message};
+use seamlog_wire::frame::{self, Frame, FrameError, FrameHeader, HEADER_LEN, Message};
 
 /// The size of the buffer that small frames share, and all that an idle stream holds. A larger
 /// frame gets a buffer of exactly its size, so that its payload keeps no other memory alive.

@@ -4,7 +4,7 @@ use super::outbox::{Offered, Outbox, WriterLimits};
 use super::{StreamError, TrySendError};
 use crate::pool::Share;
 use crate::quic::{SendStream, code};
-use seam_wire::frame::{Frame, Message};
+use seamlog_wire::frame::{Frame, Message};
 use std::marker::PhantomData;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -52,7 +52,7 @@ pub fn spawn_writer_with<M: Message>(stream: SendStream, limits: WriterLimits) -
     let (stopped, outbox) = (stream.stopped(), Arc::new(Outbox::new(stream, limits)));
     let ((owner, mut wake_ups), (report, outcome)) = (mpsc::channel(1), watch::channel(None));
     let owned = CloseOnDrop(Arc::clone(&outbox));
-    seam_work::spawn(async move {
+    seamlog_work::spawn(async move {
         let result = write_until_dropped(&owned.0, &mut wake_ups, stopped).await;
         // Report first: a sender looks for the error as soon as it sees the channel close.
         report.send_replace(Some(result));

@@ -6,7 +6,7 @@ use crate::bulk;
 use crate::pool::Held;
 use crate::quic::SendStream;
 use quinn::VarInt;
-use seam_wire::frame::{EncodedFrame, Frame, Message};
+use seamlog_wire::frame::{EncodedFrame, Frame, Message};
 use std::time::Duration;
 
 /// The most bytes of a payload that leave in one piece. Megabytes at once would hold up the other

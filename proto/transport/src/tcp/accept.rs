@@ -44,7 +44,7 @@ impl TlsListener {
     /// `killed` is dropped.
     pub fn start(self, killed: watch::Receiver<()>) -> mpsc::Receiver<VerifiedConnection> {
         let (sender, accepted) = mpsc::channel(BACKLOG);
-        seam_work::spawn(accept_loop(self, killed, sender));
+        seamlog_work::spawn(accept_loop(self, killed, sender));
         accepted
     }
 }
@@ -74,7 +74,7 @@ async fn accept_loop(
         let TlsListener {
             protocol, timeout, ..
         } = server;
-        seam_work::spawn(async move {
+        seamlog_work::spawn(async move {
             let opening = async {
                 if let Some(stream) = handshake(tcp, addr, &tls, &clients, killed).await? {
                     drop(sender.send(stream).await);

@@ -2,7 +2,7 @@
 
 use super::spans::{remote, sampled};
 use opentelemetry::trace::TraceContextExt;
-use seam_wire::TraceContext;
+use seamlog_wire::TraceContext;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;

@@ -6,7 +6,7 @@ use opentelemetry::trace::{
     Span, SpanContext, SpanId, TraceContextExt, TraceFlags, TraceId, TraceState, Tracer,
 };
 use opentelemetry::{Context, KeyValue};
-use seam_wire::TraceContext;
+use seamlog_wire::TraceContext;
 use std::sync::OnceLock;
 use std::time::{Instant, SystemTime};
 

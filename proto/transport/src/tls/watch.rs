@@ -90,7 +90,7 @@ impl CertWatch {
         loop {
             polls.tick().await;
             let (current, to_read) = (self.current.upgrade()?, paths.clone());
-            let read = seam_work::blocking(move || PemFiles::read(&to_read));
+            let read = seamlog_work::blocking(move || PemFiles::read(&to_read));
             let files = read.await.ok()?.map_err(|error| error.to_string());
             if files.as_ref() == Ok(&current.load().files) {
                 (previous, refused) = (None, None);

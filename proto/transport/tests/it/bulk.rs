@@ -2,15 +2,15 @@
 
 use crate::world::{PATIENCE, World, any_port, eventually, expect_append, read, soon};
 use bytes::Bytes;
-use seam_transport::bulk::{ConnectError, Connection, Dialer, IncomingStreams, Listener};
-use seam_transport::cluster::KnownCluster;
-use seam_transport::handshake::HandshakeFailures;
-use seam_transport::quic::{self, Acceptor, Greeter, QuicConfig};
-use seam_transport::stream::{FrameReader, FrameWriter};
-use seam_transport::{CertWatch, Role, TlsMaterial};
-use seam_wire::frame::Frame;
-use seam_wire::identity::ClusterId;
-use seam_wire::msg::ToSegd;
+use seamlog_transport::bulk::{ConnectError, Connection, Dialer, IncomingStreams, Listener};
+use seamlog_transport::cluster::KnownCluster;
+use seamlog_transport::handshake::HandshakeFailures;
+use seamlog_transport::quic::{self, Acceptor, Greeter, QuicConfig};
+use seamlog_transport::stream::{FrameReader, FrameWriter};
+use seamlog_transport::{CertWatch, Role, TlsMaterial};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::identity::ClusterId;
+use seamlog_wire::msg::ToSegd;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,12 +2,12 @@
 
 use crate::world::{PATIENCE, Pair, eventually, expect_append, pair, read, soon};
 use bytes::Bytes;
-use seam_transport::pool::Pool;
-use seam_transport::quic::{QuicConfig, code};
-use seam_transport::stream::{FrameReader, FrameWriter, StreamError, open_bi, open_uni};
-use seam_wire::frame::{EncodedFrame, Frame, FrameError, HEADER_LEN, MAX_PAYLOAD_BYTES};
-use seam_wire::msg::{FromSegd, ToSegd};
-use seam_wire::{Epoch, Offset, RangeId, SegmentId, TraceContext};
+use seamlog_transport::pool::Pool;
+use seamlog_transport::quic::{QuicConfig, code};
+use seamlog_transport::stream::{FrameReader, FrameWriter, StreamError, open_bi, open_uni};
+use seamlog_wire::frame::{EncodedFrame, Frame, FrameError, HEADER_LEN, MAX_PAYLOAD_BYTES};
+use seamlog_wire::msg::{FromSegd, ToSegd};
+use seamlog_wire::{Epoch, Offset, RangeId, SegmentId, TraceContext};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;

@@ -1,12 +1,12 @@
 //! Tests that a QUIC connection serves only one cluster, and no service that does not greet.
 
 use crate::world::{PATIENCE, World, any_port, soon};
-use seam_transport::cluster::KnownCluster;
-use seam_transport::quic::{self, Acceptor, ConnectError, Connection, Greeter, QuicConfig};
-use seam_transport::stream::FrameWriter;
-use seam_transport::{Role, TlsMaterial};
-use seam_wire::frame::Frame;
-use seam_wire::identity::{ClusterId, Hello, Levels};
+use seamlog_transport::cluster::KnownCluster;
+use seamlog_transport::quic::{self, Acceptor, ConnectError, Connection, Greeter, QuicConfig};
+use seamlog_transport::stream::FrameWriter;
+use seamlog_transport::{Role, TlsMaterial};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::identity::{ClusterId, Hello, Levels};
 
 fn cluster(id: u64) -> KnownCluster {
     let known = KnownCluster::default();
@@ -153,7 +153,7 @@ async fn both_ends_name_their_levels_and_release_0_2_names_none() {
         Some(Levels::UNNAMED)
     );
 
-    let (none, known) = (KnownCluster::default(), seam_wire::codec::NEWEST_LEVEL);
+    let (none, known) = (KnownCluster::default(), seamlog_wire::codec::NEWEST_LEVEL);
     let new = quic::connect_from_new_sockets(&none, &tls, &config, &addr, name, PATIENCE);
     assert_eq!(new.await.unwrap().2, Levels { known, cluster: 7 });
     assert_eq!(heard.recv().await, Some(Levels { known, cluster: 0 }));

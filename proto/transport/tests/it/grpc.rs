@@ -5,10 +5,10 @@ use crate::world::{World, any_port, eventually, soon};
 use axum::Extension;
 use axum::http::{Request, StatusCode};
 use axum::routing::any;
-use seam_transport::grpc::{GrpcConfig, GrpcServer, Peer, authorize, channel, root_cause};
-use seam_transport::handshake::HandshakeFailures;
-use seam_transport::{Role, TlsMaterial, TlsPaths};
-use seam_wire::access::Action;
+use seamlog_transport::grpc::{GrpcConfig, GrpcServer, Peer, authorize, channel, root_cause};
+use seamlog_transport::handshake::HandshakeFailures;
+use seamlog_transport::{Role, TlsMaterial, TlsPaths};
+use seamlog_wire::access::Action;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
@@ -140,8 +140,9 @@ async fn only_verified_callers_get_through_and_the_rest_disturb_nobody() {
 async fn nobody_comes_in_without_a_certificate(world: &World, server: &Server) {
     use tokio::io::AsyncReadExt;
     let before = server.failures.count();
-    let connector =
-        tokio_rustls::TlsConnector::from(Arc::new(world.nameless(seam_transport::tls::ALPN_GRPC)));
+    let connector = tokio_rustls::TlsConnector::from(Arc::new(
+        world.nameless(seamlog_transport::tls::ALPN_GRPC),
+    ));
     let tcp = tokio::net::TcpStream::connect(&server.addr).await.unwrap();
     if let Ok(mut tls) = connector.connect("metad-1".try_into().unwrap(), tcp).await {
         soon("the server hangs up", tls.read_u8())

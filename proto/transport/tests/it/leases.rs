@@ -3,11 +3,11 @@
 use crate::grpc;
 use crate::world::{PATIENCE, World, any_port, crosses, eventually, soon};
 use quinn::{Connection, ConnectionError};
-use seam_transport::grpc::GrpcConfig;
-use seam_transport::quic::{
+use seamlog_transport::grpc::GrpcConfig;
+use seamlog_transport::quic::{
     self, Acceptor, ConnectError, Dialer, Greeter, Guard, QuicConfig, code,
 };
-use seam_transport::{CertWatch, Role, TlsError, TlsMaterial, TlsPaths};
+use seamlog_transport::{CertWatch, Role, TlsError, TlsMaterial, TlsPaths};
 use std::fs;
 use std::time::{Duration, SystemTime};
 use tokio::task::JoinHandle;

@@ -3,9 +3,9 @@
 use crate::world::{PATIENCE, World, any_port, crosses, dial, eventually, pair, soon};
 use quinn::Endpoint;
 use quinn::crypto::rustls::QuicClientConfig;
-use seam_transport::quic::{self, Acceptor, ConnectError, QuicConfig, peer_principal};
-use seam_transport::stream::{StreamError, open_bi, open_uni};
-use seam_transport::{Role, TlsMaterial, TlsPaths};
+use seamlog_transport::quic::{self, Acceptor, ConnectError, QuicConfig, peer_principal};
+use seamlog_transport::stream::{StreamError, open_bi, open_uni};
+use seamlog_transport::{Role, TlsMaterial, TlsPaths};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -67,7 +67,7 @@ async fn only_verified_peers_get_in_and_the_rest_disturb_nobody() {
     let config = QuicConfig::default();
     let mut nameless = Endpoint::client(any_port()).unwrap();
     let crypto =
-        QuicClientConfig::try_from(world.nameless(seam_transport::tls::ALPN_QUIC)).unwrap();
+        QuicClientConfig::try_from(world.nameless(seamlog_transport::tls::ALPN_QUIC)).unwrap();
     nameless.set_default_client_config(quinn::ClientConfig::new(Arc::new(crypto)));
     server.turns_away(&nameless).await;
     for tls in [world.foreigner(), world.expired()] {

@@ -2,11 +2,11 @@
 
 use crate::world::{World, any_port, eventually};
 use axum::routing::any;
-use seam_transport::Role;
-use seam_transport::grpc::{GrpcConfig, GrpcServer};
-use seam_transport::meta_client::{MetaClient, MetaClientConfig, MetaMember};
-use seam_wire::report::Report;
-use seam_wire::{Incarnation, NodeId, SegmentId};
+use seamlog_transport::Role;
+use seamlog_transport::grpc::{GrpcConfig, GrpcServer};
+use seamlog_transport::meta_client::{MetaClient, MetaClientConfig, MetaMember};
+use seamlog_wire::report::Report;
+use seamlog_wire::{Incarnation, NodeId, SegmentId};
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};

@@ -3,10 +3,10 @@
 use crate::grpc;
 use crate::world::{any_port, crosses, dial, eventually, soon, yesterday};
 use quinn::Endpoint;
-use seam_transport::grpc::GrpcConfig;
-use seam_transport::pki::DevCa;
-use seam_transport::quic::{self, Acceptor, QuicConfig};
-use seam_transport::{CertWatch, Role, TlsMaterial, TlsPaths};
+use seamlog_transport::grpc::GrpcConfig;
+use seamlog_transport::pki::DevCa;
+use seamlog_transport::quic::{self, Acceptor, QuicConfig};
+use seamlog_transport::{CertWatch, Role, TlsMaterial, TlsPaths};
 use std::fs;
 use std::path::Path;
 use std::time::Duration;

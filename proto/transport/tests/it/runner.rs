@@ -1,8 +1,8 @@
 //! Tests that the runner's alarm follows a machine's deadlines.
 
 use crate::world::soon;
-use seam_transport::{clock::Clock, runner::Runner};
-use seam_wire::{Machine, Tick};
+use seamlog_transport::{clock::Clock, runner::Runner};
+use seamlog_wire::{Machine, Tick};
 
 /// Takes its next deadline as the input, and repeats it as an effect when it settles.
 struct Sleeper(Option<Tick>);

@@ -2,14 +2,14 @@
 
 use crate::world::{PATIENCE, Pair, expect_append, pair, read, soon};
 use bytes::Bytes;
-use seam_transport::pool::Pool;
-use seam_transport::quic::{QuicConfig, code};
-use seam_transport::stream::{
+use seamlog_transport::pool::Pool;
+use seamlog_transport::quic::{QuicConfig, code};
+use seamlog_transport::stream::{
     FrameReader, FrameSender, StreamError, TrySendError, WriterLimits, open_uni, spawn_writer,
     spawn_writer_with,
 };
-use seam_wire::frame::Frame;
-use seam_wire::msg::ToSegd;
+use seamlog_wire::frame::Frame;
+use seamlog_wire::msg::ToSegd;
 
 const WINDOW: u64 = 64 << 10;
 

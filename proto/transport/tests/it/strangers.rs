@@ -2,9 +2,9 @@
 
 use crate::grpc;
 use crate::world::{World, any_port, dial, eventually, soon};
-use seam_transport::Role;
-use seam_transport::grpc::GrpcConfig;
-use seam_transport::quic::{self, Acceptor, QuicConfig};
+use seamlog_transport::Role;
+use seamlog_transport::grpc::GrpcConfig;
+use seamlog_transport::quic::{self, Acceptor, QuicConfig};
 use std::time::Duration;
 use tokio::net::{TcpStream, UdpSocket};
 

@@ -1,11 +1,11 @@
 //! Certificates, connections and bounded waits for the tests.
 
 use quinn::{Connection, Endpoint};
-use seam_transport::pki::DevCa;
-use seam_transport::quic::{self, Acceptor, QuicConfig};
-use seam_transport::stream::{FrameReader, StreamError};
-use seam_transport::{Role, TlsMaterial, TlsPaths, provider};
-use seam_wire::{frame::Frame, msg::ToSegd};
+use seamlog_transport::pki::DevCa;
+use seamlog_transport::quic::{self, Acceptor, QuicConfig};
+use seamlog_transport::stream::{FrameReader, StreamError};
+use seamlog_transport::{Role, TlsMaterial, TlsPaths, provider};
+use seamlog_wire::{frame::Frame, msg::ToSegd};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant, SystemTime};
 use tempfile::TempDir;

@@ -1,5 +1,5 @@
 //! Encodes and decodes frames, which carry a message of [`crate::msg`] and its payload on a QUIC
-//! stream. `seam-transport` does the I/O.
+//! stream. `seamlog-transport` does the I/O.
 //!
 //! A header of 72 bytes, little-endian, then the message, then the payload as it is:
 //!

@@ -4,8 +4,8 @@
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use seam_wire::batch::*;
-use seam_wire::{Offset, ProducerId};
+use seamlog_wire::batch::*;
+use seamlog_wire::{Offset, ProducerId};
 
 /// The names and values of a record's headers.
 pub type Headers = Vec<(String, Bytes)>;

@@ -1,7 +1,7 @@
 //! Tells which offsets of a range are in the bucket. No answer walks a whole chain.
 
 use super::Chains;
-use seam_wire::{Offset, RangeId, SegmentId};
+use seamlog_wire::{Offset, RangeId, SegmentId};
 
 impl Chains {
     /// Returns the offset from which the nodes' disks have all records of `range`, or `None` if it

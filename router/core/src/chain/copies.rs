@@ -4,10 +4,10 @@
 //! page, and adds what the watch says about the head's nodes, because the watch is quicker.
 
 use super::{Chains, Changes};
-use seam_wire::meta::{SegmentSpec, TopicView};
-use seam_wire::routers::{DegradedRange, RangePage};
-use seam_wire::traps::{self, Trap};
-use seam_wire::{NodeId, RangeId};
+use seamlog_wire::meta::{SegmentSpec, TopicView};
+use seamlog_wire::routers::{DegradedRange, RangePage};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{NodeId, RangeId};
 
 /// The state of one range's copies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

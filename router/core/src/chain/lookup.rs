@@ -1,11 +1,13 @@
 //! Read-only queries on the router's copy of the metadata.
 
 use super::{Chains, deleted_error};
-use seam_wire::bucket::ObjectName;
-use seam_wire::meta::{NodeState, NodeView, SegmentView, TopicView};
-use seam_wire::mix::SplitMix64;
-use seam_wire::msg::Decision;
-use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, TopicId, TraceContext, WireError};
+use seamlog_wire::bucket::ObjectName;
+use seamlog_wire::meta::{NodeState, NodeView, SegmentView, TopicView};
+use seamlog_wire::mix::SplitMix64;
+use seamlog_wire::msg::Decision;
+use seamlog_wire::{
+    ErrorCode, NodeId, Offset, RangeId, SegmentId, TopicId, TraceContext, WireError,
+};
 
 impl Chains {
     /// Returns the topic that has `name` now. If the client names an `id`, the topic must have it.

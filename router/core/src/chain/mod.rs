@@ -12,9 +12,9 @@ mod range;
 pub use copies::RangeCopies;
 
 use range::RangeIndex;
-use seam_wire::meta::{MetaItem, MetaUpdate, NodeView, SegmentState, SegmentView, TopicView};
-use seam_wire::routers::{DegradedRange, RouterView};
-use seam_wire::{ErrorCode, NodeId, RangeId, SegmentId, TopicId, WireError};
+use seamlog_wire::meta::{MetaItem, MetaUpdate, NodeView, SegmentState, SegmentView, TopicView};
+use seamlog_wire::routers::{DegradedRange, RouterView};
+use seamlog_wire::{ErrorCode, NodeId, RangeId, SegmentId, TopicId, WireError};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What one update changed, so that the shell wakes only the affected tasks.
@@ -49,7 +49,7 @@ pub struct Chains {
     /// metad's leader heard no node when it wrote the latest page.
     hears_no_node: bool,
     /// The cluster's defaults for new topics.
-    pub topic_defaults: seam_wire::topic::TopicOptions,
+    pub topic_defaults: seamlog_wire::topic::TopicOptions,
     /// All topics, deleted ones included.
     topics: BTreeMap<TopicId, TopicView>,
     /// The ids of the topics that are not deleted.

@@ -1,7 +1,7 @@
 //! Tells whether a range has too few nodes left to commit anything.
 
 use super::Chains;
-use seam_wire::{NodeId, SegmentId};
+use seamlog_wire::{NodeId, SegmentId};
 
 impl Chains {
     /// Returns true if `head` can neither commit nor be replaced until a node returns. Returns

@@ -1,7 +1,7 @@
 //! Indexes the segments of one range by start offset and by state.
 
-use seam_wire::meta::{SegmentState, SegmentView};
-use seam_wire::{Offset, SegmentId, TopicId};
+use seamlog_wire::meta::{SegmentState, SegmentView};
+use seamlog_wire::{Offset, SegmentId, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug, Default)]

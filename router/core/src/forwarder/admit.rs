@@ -1,8 +1,8 @@
 //! Decides whether the forwarder queues a client's append or refuses it.
 
 use super::{ClientAppend, Context, ProducerSeq, RangeForwarder};
-use seam_wire::batch::is_sequence_after;
-use seam_wire::{ErrorCode, WireError};
+use seamlog_wire::batch::is_sequence_after;
+use seamlog_wire::{ErrorCode, WireError};
 
 /// Remembers that a client's batch was refused as `Overloaded`.
 ///

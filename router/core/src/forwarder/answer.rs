@@ -2,8 +2,8 @@
 
 use super::stream::UpstreamState;
 use super::{BatchId, Context, Effect, RangeForwarder, Sequencing, UpstreamId};
-use seam_wire::msg::FromSegd;
-use seam_wire::{Certainty, WireError};
+use seamlog_wire::msg::FromSegd;
+use seamlog_wire::{Certainty, WireError};
 
 impl RangeForwarder {
     /// Acks, fails or requeues batches as `msg` says. Follows `Moved` to the new head, and treats

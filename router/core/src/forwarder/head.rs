@@ -4,7 +4,7 @@
 use super::stream::{Upstream, UpstreamState};
 use super::{Context, Effect, RangeForwarder};
 use crate::chain::Chains;
-use seam_wire::{Certainty, SegmentId};
+use seamlog_wire::{Certainty, SegmentId};
 
 /// The most `Moved` messages that are followed beyond metad's head. A longer chain is a loop.
 const MAX_UNRECORDED_MOVES: usize = 64;

@@ -1,8 +1,8 @@
 //! The unanswered batches of a range, indexed by arrival and by deadline.
 
 use super::{ClientAppend, ClientStream, UpstreamId};
-use seam_wire::Tick;
-use seam_wire::batch::ProducerStamp;
+use seamlog_wire::Tick;
+use seamlog_wire::batch::ProducerStamp;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Numbers the batches in the order of their arrival.

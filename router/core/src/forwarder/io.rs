@@ -1,9 +1,9 @@
 //! What a [`RangeForwarder`](super::RangeForwarder) exchanges with its shell.
 
 use bytes::Bytes;
-use seam_wire::batch::ProducerStamp;
-use seam_wire::msg::FromSegd;
-use seam_wire::{NodeId, Offset, ProducerId, SegmentId, Tick, TraceContext, WireError};
+use seamlog_wire::batch::ProducerStamp;
+use seamlog_wire::msg::FromSegd;
+use seamlog_wire::{NodeId, Offset, ProducerId, SegmentId, Tick, TraceContext, WireError};
 
 /// Identifies one client's produce stream. The shell assigns the numbers and never reuses one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -24,8 +24,8 @@ use crate::Chains;
 use admit::RefusedBatch;
 use inflight::{BatchId, Inflight};
 use numbering::Numbering;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{Certainty, ErrorCode, Machine, NodeId, RangeId, SegmentId, Tick, WireError};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{Certainty, ErrorCode, Machine, NodeId, RangeId, SegmentId, Tick, WireError};
 use std::collections::BTreeMap;
 use stream::{ReopenBackoff, Upstream};
 

@@ -5,7 +5,7 @@
 //! and double it, so all its batches wait, in order and until their deadlines.
 
 use super::{ClientStream, Context, RangeForwarder};
-use seam_wire::{ErrorCode, WireError};
+use seamlog_wire::{ErrorCode, WireError};
 use std::collections::BTreeSet;
 
 impl RangeForwarder {

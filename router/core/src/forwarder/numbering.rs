@@ -6,10 +6,10 @@
 
 use super::inflight::{BatchId, Inflight, InflightBatch};
 use super::{Context, RangeForwarder};
-use seam_wire::batch::{ProducerStamp, sequence_after};
-use seam_wire::producer_id::router_stamp;
-use seam_wire::table::REMEMBERED_ROUTER_BATCHES;
-use seam_wire::{Certainty, ErrorCode, Tick, WireError, backoff};
+use seamlog_wire::batch::{ProducerStamp, sequence_after};
+use seamlog_wire::producer_id::router_stamp;
+use seamlog_wire::table::REMEMBERED_ROUTER_BATCHES;
+use seamlog_wire::{Certainty, ErrorCode, Tick, WireError, backoff};
 use std::collections::VecDeque;
 
 #[derive(Clone, Debug, Default)]

@@ -1,8 +1,8 @@
 //! Opens, feeds and ends upstreams: the append streams to the primaries of segments.
 
 use super::{BatchId, Context, Effect, RangeForwarder, Sequencing, UpstreamId};
-use seam_wire::traps::{self, Trap};
-use seam_wire::{Certainty, ErrorCode, SegmentId, Tick, WireError, backoff};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{Certainty, ErrorCode, SegmentId, Tick, WireError, backoff};
 use std::collections::VecDeque;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

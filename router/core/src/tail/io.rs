@@ -1,8 +1,8 @@
 //! What a [`TailRelay`](super::TailRelay) exchanges with its shell.
 
 use bytes::Bytes;
-use seam_wire::msg::{FromSegd, TailMode};
-use seam_wire::{NodeId, Offset, SegmentId, WireError};
+use seamlog_wire::msg::{FromSegd, TailMode};
+use seamlog_wire::{NodeId, Offset, SegmentId, WireError};
 
 /// Identifies a read stream from the router to one replica. A relay never reuses a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -49,7 +49,7 @@ impl Default for RelaySettings {
 impl RelaySettings {
     /// Returns the wait after `failures` earlier failures in a row.
     pub(super) fn backoff_us(&self, failures: u32) -> u64 {
-        seam_wire::backoff(self.retry_min_us, self.retry_max_us, failures)
+        seamlog_wire::backoff(self.retry_min_us, self.retry_max_us, failures)
     }
 }
 

@@ -17,8 +17,8 @@ pub use io::*;
 pub use window::TailWindow;
 
 use crate::Chains;
-use seam_wire::msg::TailMode;
-use seam_wire::{Machine, NodeId, Offset, RangeId, SegmentId, Tick, WireError};
+use seamlog_wire::msg::TailMode;
+use seamlog_wire::{Machine, NodeId, Offset, RangeId, SegmentId, Tick, WireError};
 use silence::SilenceTimer;
 use std::collections::BTreeMap;
 use successors::Successor;

@@ -4,8 +4,8 @@
 //! stream still holds, and delivers each record once (invariant R6).
 
 use super::{Context, RelayState, SourceReplica, TailRelay, TailStream};
-use seam_wire::Tick;
-use seam_wire::msg::TailMode;
+use seamlog_wire::Tick;
+use seamlog_wire::msg::TailMode;
 
 impl TailRelay {
     /// Returns the mode of the streams that the relay opens now. It starts as live.

@@ -1,8 +1,8 @@
 //! Checks that the batches from a replica continue a tail without a gap.
 
 use bytes::Bytes;
-use seam_wire::Offset;
-use seam_wire::batch::BatchHeader;
+use seamlog_wire::Offset;
+use seamlog_wire::batch::BatchHeader;
 
 /// Returns the whole batches of `payload` that overlap the offsets `from..until`, without copying,
 /// and the offset after them. `until: None` sets no end. The bytes are empty if no batch overlaps.

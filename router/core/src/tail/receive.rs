@@ -3,8 +3,8 @@
 use super::payload::undelivered_batches;
 use super::{Context, Effect, TailRelay, TailStream};
 use bytes::Bytes;
-use seam_wire::msg::FromSegd;
-use seam_wire::{ErrorCode, Offset, WireError};
+use seamlog_wire::msg::FromSegd;
+use seamlog_wire::{ErrorCode, Offset, WireError};
 
 impl TailRelay {
     /// Delivers records, moves on at a segment's end, or leaves a faulty replica. Fails the tail if

@@ -2,8 +2,8 @@
 
 use super::{Context, Effect, RelayState, SilenceTimer, SourceReplica, TailRelay, TailStream};
 use crate::chain::Chains;
-use seam_wire::msg::TailMode;
-use seam_wire::{Certainty, ErrorCode, NodeId, Offset, SegmentId, WireError};
+use seamlog_wire::msg::TailMode;
+use seamlog_wire::{Certainty, ErrorCode, NodeId, Offset, SegmentId, WireError};
 
 /// The relay believes `OffsetOutOfRange` after this many rounds over all replicas.
 const OUT_OF_RANGE_ROUNDS: u32 = 2;

@@ -4,7 +4,7 @@
 //! normal, so the relay first asks the primary whether more is committed.
 
 use super::{Context, Effect, RelaySettings, RelayState, TailRelay};
-use seam_wire::{ErrorCode, Offset, SegmentId, Tick, WireError};
+use seamlog_wire::{ErrorCode, Offset, SegmentId, Tick, WireError};
 
 /// What the relay knows about the silence on the stream that it reads.
 #[derive(Clone, Copy, Debug)]

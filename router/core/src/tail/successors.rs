@@ -2,8 +2,8 @@
 
 use super::{Context, Effect, RelaySettings, RelayState, SourceReplica, TailRelay, TailStream};
 use bytes::Bytes;
-use seam_wire::msg::{FromSegd, TailMode};
-use seam_wire::{SegmentId, Tick};
+use seamlog_wire::msg::{FromSegd, TailMode};
+use seamlog_wire::{SegmentId, Tick};
 
 /// The relay's stream to one candidate.
 #[derive(Clone, Debug, Default)]

@@ -3,8 +3,8 @@
 //! The window follows the relay's speed. One fast reader thus fills a long link, while a thousand
 //! slow ones hold little each.
 
-use seam_wire::Tick;
-use seam_wire::msg::MIN_TAIL_CREDIT_BYTES;
+use seamlog_wire::Tick;
+use seamlog_wire::msg::MIN_TAIL_CREDIT_BYTES;
 
 /// A stream gets new credit when half of the window is left, and a node needs that half to send.
 const MIN_BYTES: u64 = 2 * MIN_TAIL_CREDIT_BYTES;

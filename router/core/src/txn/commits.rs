@@ -5,7 +5,7 @@
 //! routers that lack them still agree on every transaction.
 
 use bytes::Bytes;
-use seam_wire::txn::Instance;
+use seamlog_wire::txn::Instance;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -103,7 +103,7 @@ impl Commits {
 #[test]
 fn the_principal_with_the_most_commits_loses_its_oldest() {
     let instance = |id| Instance {
-        id: seam_wire::ProducerId(id),
+        id: seamlog_wire::ProducerId(id),
         epoch: 0,
     };
     let of = |name: &'static str, ids: std::ops::Range<u64>| {

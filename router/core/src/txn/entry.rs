@@ -1,8 +1,8 @@
 //! The entries of the coordinator's log, and the answers that the fold gives to them.
 
 use super::Transactions;
-use seam_wire::txn::{Instance, Origin, Outcome};
-use seam_wire::{Offset, ProducerId, TopicId};
+use seamlog_wire::txn::{Instance, Origin, Outcome};
+use seamlog_wire::{Offset, ProducerId, TopicId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -10,8 +10,10 @@
 //! | `commits` | which commits of forgotten ids a client may still repeat |
 //! | `replay` | where a reader of the log starts, and when a snapshot is due |
 //! | `schedule` | when a router fires a timeout, or sends the markers of another router |
+//! | `driver` | what a router appends, when it answers, and for how long it follows a range |
 
 mod commits;
+mod driver;
 mod entry;
 mod replay;
 mod room;
@@ -20,13 +22,14 @@ mod state;
 #[cfg(test)]
 mod tests;
 
+pub use driver::{Append, Driver, MarkerWork};
 pub use entry::{Answer, Entry, Participants, Request, TopicRanges, Verdict};
 pub use replay::Replay;
 pub use schedule::{Due, Schedule};
 pub use state::{Decided, IdState, Transaction, Transactions};
 
-use seam_wire::ProducerId;
-use seam_wire::mix::{Fnv, SplitMix64};
+use seamlog_wire::ProducerId;
+use seamlog_wire::mix::{Fnv, SplitMix64};
 
 /// The number of ranges of the log. It decides where an id lives, so it must never change.
 pub const LOG_RANGES: u32 = 16;

@@ -6,9 +6,9 @@
 use super::entry::{Entry, Verdict};
 use super::state::Transactions;
 use bytes::Bytes;
-use seam_wire::Offset;
-use seam_wire::batch::BATCH_HEADER_LEN;
-use seam_wire::codec::{self, CodecError};
+use seamlog_wire::Offset;
+use seamlog_wire::batch::BATCH_HEADER_LEN;
+use seamlog_wire::codec::{self, CodecError};
 use std::collections::VecDeque;
 use std::ops::Range;
 

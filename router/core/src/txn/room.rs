@@ -6,8 +6,8 @@
 
 use super::entry::{Answer, Participants, Request, Verdict};
 use super::state::{IdState, Transactions};
-use seam_wire::ProducerId;
-use seam_wire::txn::Outcome;
+use seamlog_wire::ProducerId;
+use seamlog_wire::txn::Outcome;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 

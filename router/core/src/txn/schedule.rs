@@ -6,7 +6,7 @@
 
 use super::entry::Entry;
 use super::state::Transactions;
-use seam_wire::Tick;
+use seamlog_wire::Tick;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A router leaves the markers to the router that has written the decision for this long.

@@ -7,11 +7,11 @@
 use super::commits::Commits;
 use super::entry::{Answer, Entry, Participants, Request, Verdict};
 use super::room::Room;
-use seam_wire::traps::{self, Trap};
-use seam_wire::txn::{
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::txn::{
     Ending, Instance, LastRequest, Marker, Origin, Outcome, Status, Timeliness, TransactionInfo,
 };
-use seam_wire::{Offset, ProducerId};
+use seamlog_wire::{Offset, ProducerId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

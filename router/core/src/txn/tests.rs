@@ -2,8 +2,8 @@
 
 use super::room::MAX_BYTES;
 use super::*;
-use seam_wire::txn::{Instance, Origin, Outcome};
-use seam_wire::{Offset, Tick, TopicId, codec};
+use seamlog_wire::txn::{Instance, Origin, Outcome};
+use seamlog_wire::{Offset, Tick, TopicId, codec};
 use std::collections::BTreeSet;
 
 const FIRST: Origin = Origin::Connection(1);
@@ -235,7 +235,7 @@ fn small_records_bring_a_snapshot_before_retention_takes_the_last() {
     log.push(codec::store(&Entry::Snapshot { at, state }));
     let (probe, mut log_bytes) = (codec::store(&Entry::Probe), 0);
     while log.replay.due_snapshot().is_none() {
-        log_bytes += seam_wire::batch::BATCH_HEADER_LEN + probe.len();
+        log_bytes += seamlog_wire::batch::BATCH_HEADER_LEN + probe.len();
         log.push(probe.clone());
     }
     assert!(log_bytes + MAX_BYTES < 6 << 20, "{log_bytes}");
@@ -285,7 +285,7 @@ fn a_router_that_takes_over_does_not_start_the_timeout_again() {
 #[test]
 fn golden_transactions() {
     assert_eq!(["", "a", "orders-1"].map(index_of), [0, 7, 6]);
-    seam_golden::Golden::new("transactions")
+    seamlog_golden::Golden::new("transactions")
         .stored::<Entry>("Entry")
         .check();
 }
@@ -335,4 +335,55 @@ fn a_commit_can_be_repeated_for_seven_days_after_other_ids_have_taken_the_room()
             assert_eq!(answer == Answer::Applied, is_known, "{answer:?}");
         }
     }
+}
+
+/// Opens a transaction of "a", and returns a driver that has just read its commit back.
+fn driver_after_a_commit(log: &mut Log) -> Driver<&'static str> {
+    let by = log.start("p", "a");
+    log.add("a", by, FIRST, 1);
+    let mut driver = Driver::new(Tick(0), Schedule::default(), 2);
+    let end = Request::End {
+        by,
+        origin: FIRST,
+        outcome: Outcome::Commit,
+    };
+    let entry = driver.entry_for(log.state(), "a".to_owned(), end, None);
+    let append = driver.next_append(Tick(0), vec![entry]).expect("it is due");
+    log.push(codec::store(&append.requests[0]));
+    let work = driver.follow(Tick(0), log.state(), &append);
+    assert_eq!(work.start.len(), 1, "it sends its own markers at once");
+    driver
+}
+
+#[test]
+fn an_answer_waits_for_the_markers_and_their_done_for_company() {
+    let at = |ms| Tick(0).after_ms(ms);
+    let mut log = Log::default();
+    let mut driver = driver_after_a_commit(&mut log);
+    driver.hold(1, "waits");
+    driver.hold(1, "has left");
+    assert_eq!(driver.release(|it| *it == "has left"), ["has left"]);
+    let again = driver.follow(at(1), log.state(), &Append::default());
+    assert!(again.start.is_empty() && again.stop.is_empty());
+
+    driver.on_markers_committed(at(10), "a".to_owned(), 1);
+    assert_eq!(driver.release(|_| false), ["waits"]);
+    assert_eq!(driver.next_deadline(at(10)), at(210));
+    assert!(driver.next_append(at(209), Vec::new()).is_none());
+    let append = driver.next_append(at(210), Vec::new()).expect("it is due");
+    log.push(codec::store(&append.done[0]));
+    assert_eq!(driver.follow(at(211), log.state(), &append).stop, [1]);
+}
+
+#[test]
+fn a_router_follows_a_range_until_the_transactions_of_its_requests_are_done() {
+    let at = |ms| Tick(0).after_ms(ms);
+    let mut log = Log::default();
+    let mut driver = driver_after_a_commit(&mut log);
+    assert!(!driver.is_idle(at(1_000_000)));
+    log.done(1);
+    driver.follow(at(5), log.state(), &Append::default());
+    driver.note_activity(at(5), 4);
+    assert_eq!(driver.next_deadline(at(5)), at(60_005));
+    assert!(!driver.is_idle(at(60_004)) && driver.is_idle(at(60_005)));
 }

@@ -2,9 +2,9 @@
 
 use crate::support::*;
 use router_core::Chains;
-use seam_wire::error::ErrorCode;
-use seam_wire::meta::{MetaItem, MetaUpdate, NodeState, SegmentState};
-use seam_wire::{NodeId, Offset, RangeId, SegmentId};
+use seamlog_wire::error::ErrorCode;
+use seamlog_wire::meta::{MetaItem, MetaUpdate, NodeState, SegmentState};
+use seamlog_wire::{NodeId, Offset, RangeId, SegmentId};
 
 #[test]
 fn offsets_are_located_past_empty_segments() {

@@ -1,9 +1,9 @@
 //! Tests what a router says about the copies of a range.
 
 use crate::support::*;
-use seam_wire::meta::{MetaItem, NodeState};
-use seam_wire::routers::{DegradedRange, RangePage};
-use seam_wire::{NodeId, RangeId, SegmentId};
+use seamlog_wire::meta::{MetaItem, NodeState};
+use seamlog_wire::routers::{DegradedRange, RangePage};
+use seamlog_wire::{NodeId, RangeId, SegmentId};
 
 fn page(good_copies: u8, stuck: Option<u64>) -> RangePage {
     let degraded = vec![DegradedRange {

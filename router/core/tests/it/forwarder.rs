@@ -3,10 +3,10 @@
 use crate::forwarder_model::World;
 use proptest::{collection::vec, prelude::*};
 use router_core::forwarder::{ClientStream, Input, Sequencing, UpstreamId};
-use seam_wire::meta::NodeState;
-use seam_wire::msg::FromSegd;
-use seam_wire::table::REMEMBERED_ROUTER_BATCHES;
-use seam_wire::{Certainty, ErrorCode, SegmentId};
+use seamlog_wire::meta::NodeState;
+use seamlog_wire::msg::FromSegd;
+use seamlog_wire::table::REMEMBERED_ROUTER_BATCHES;
+use seamlog_wire::{Certainty, ErrorCode, SegmentId};
 
 const HOUR_US: u64 = 3_600_000_000;
 /// The upstream to the first segment.

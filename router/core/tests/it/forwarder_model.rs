@@ -5,9 +5,9 @@ use crate::support::*;
 use bytes::Bytes;
 use router_core::Chains;
 use router_core::forwarder::*;
-use seam_wire::meta::{MetaItem, NodeState, SegmentState};
-use seam_wire::msg::FromSegd;
-use seam_wire::{Certainty, ErrorCode, Machine, Offset, ProducerId, SegmentId, WireError};
+use seamlog_wire::meta::{MetaItem, NodeState, SegmentState};
+use seamlog_wire::msg::FromSegd;
+use seamlog_wire::{Certainty, ErrorCode, Machine, Offset, ProducerId, SegmentId, WireError};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A batch of one record: append number `seq` of client stream `client`.
@@ -224,8 +224,8 @@ impl World {
                 _ => self.sequencing,
             },
             payload,
-            received: seam_wire::Tick(self.now),
-            deadline: seam_wire::Tick(self.now + self.deadline_us),
+            received: seamlog_wire::Tick(self.now),
+            deadline: seamlog_wire::Tick(self.now + self.deadline_us),
             trace: None,
         }));
         seq
@@ -265,7 +265,7 @@ impl World {
 
     /// Tells the router that both followers of the first segment are in `state`.
     pub fn set_followers(&mut self, state: NodeState) {
-        self.chains.away = [11, 12].map(seam_wire::NodeId).into();
+        self.chains.away = [11, 12].map(seamlog_wire::NodeId).into();
         apply(&mut self.chains, [11, 12].map(|id| node(id, state)));
         self.feed(Input::ChainChanged);
     }
@@ -401,7 +401,7 @@ impl World {
                     next: SegmentId(next),
                     start: Offset(seg.start + seg.entries.len() as u64),
                     accepted_through: stream.accepted_through.filter(|_| !seg.dead),
-                    primary: (!seg.dead).then_some(seam_wire::NodeId(next as u32 * 10)),
+                    primary: (!seg.dead).then_some(seamlog_wire::NodeId(next as u32 * 10)),
                 });
             }
         }

@@ -3,10 +3,10 @@
 use crate::support::*;
 use router_core::Chains;
 use router_core::tail::{Effect, Input, RelaySettings, TailRelay};
-use seam_wire::bucket::Object;
-use seam_wire::meta::{MetaItem, NodeState};
-use seam_wire::msg::FromSegd;
-use seam_wire::{ErrorCode, Machine, NodeId, Offset, WireError};
+use seamlog_wire::bucket::Object;
+use seamlog_wire::meta::{MetaItem, NodeState};
+use seamlog_wire::msg::FromSegd;
+use seamlog_wire::{ErrorCode, Machine, NodeId, Offset, WireError};
 use std::collections::BTreeSet;
 
 /// Follows the range from offset 2 while each stream `breaks` or else stays silent. Returns the

@@ -2,8 +2,8 @@
 
 use crate::support::*;
 use router_core::Chains;
-use seam_wire::SegmentId;
-use seam_wire::meta::{MetaItem, NodeState};
+use seamlog_wire::SegmentId;
+use seamlog_wire::meta::{MetaItem, NodeState};
 
 #[test]
 fn a_range_lacks_its_quorum_only_if_it_can_neither_commit_nor_move() {

@@ -2,13 +2,15 @@
 
 use bytes::Bytes;
 use router_core::Chains;
-use seam_wire::batch::{BatchBuilder, Compression, stamped};
-use seam_wire::meta::{
+use seamlog_wire::batch::{BatchBuilder, Compression, stamped};
+use seamlog_wire::meta::{
     BeginRight, MetaItem, MetaUpdate, NodeState, NodeView, Recovery, SegmentSpec, SegmentState,
     SegmentView, TopicView,
 };
-use seam_wire::topic::TopicConfig;
-use seam_wire::{Epoch, Incarnation, Machine, NodeId, Offset, RangeId, SegmentId, Tick, TopicId};
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::{
+    Epoch, Incarnation, Machine, NodeId, Offset, RangeId, SegmentId, Tick, TopicId,
+};
 
 pub const RANGE: RangeId = RangeId(7);
 pub const TOPIC: TopicId = TopicId(1);

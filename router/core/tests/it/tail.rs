@@ -5,8 +5,8 @@ use crate::tail_model::{World, relay};
 use proptest::test_runner::FileFailurePersistence::WithSource;
 use proptest::{collection::vec, prelude::*};
 use router_core::tail::{Effect, Input, TailStream};
-use seam_wire::meta::NodeState;
-use seam_wire::{ErrorCode, Machine, Offset, WireError};
+use seamlog_wire::meta::NodeState;
+use seamlog_wire::{ErrorCode, Machine, Offset, WireError};
 
 proptest! {
     #![proptest_config(ProptestConfig {

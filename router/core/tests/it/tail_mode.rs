@@ -3,7 +3,7 @@
 
 use crate::tail_model::World;
 use router_core::tail::{Input, RelaySettings};
-use seam_wire::msg::TailMode::{self, CatchUp, Live};
+use seamlog_wire::msg::TailMode::{self, CatchUp, Live};
 
 impl World {
     fn modes(&self) -> Vec<TailMode> {

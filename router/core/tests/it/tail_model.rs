@@ -5,10 +5,10 @@ use crate::support::*;
 use bytes::Bytes;
 use router_core::Chains;
 use router_core::tail::*;
-use seam_wire::batch::headers;
-use seam_wire::meta::{MetaItem, SegmentState};
-use seam_wire::msg::{FromSegd, TailMode};
-use seam_wire::{ErrorCode, Machine, Offset, SegmentId, WireError};
+use seamlog_wire::batch::headers;
+use seamlog_wire::meta::{MetaItem, SegmentState};
+use seamlog_wire::msg::{FromSegd, TailMode};
+use seamlog_wire::{ErrorCode, Machine, Offset, SegmentId, WireError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 #[derive(Default)]

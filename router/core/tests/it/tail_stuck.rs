@@ -5,8 +5,8 @@ use crate::tail_model::relay;
 use bytes::Bytes;
 use router_core::Chains;
 use router_core::tail::*;
-use seam_wire::msg::FromSegd;
-use seam_wire::{Machine, NodeId, Offset, SegmentId};
+use seamlog_wire::msg::FromSegd;
+use seamlog_wire::{Machine, NodeId, Offset, SegmentId};
 
 const SEGMENT: SegmentId = SegmentId(1);
 const ASK: Effect = Effect::AskEnd {
@@ -21,7 +21,7 @@ fn reopen(segment: u32) -> [Effect; 2] {
         segment: SegmentId(segment.into()),
         node: NodeId(segment * 10),
         from: Some(Offset(5)),
-        mode: seam_wire::msg::TailMode::Live,
+        mode: seamlog_wire::msg::TailMode::Live,
     };
     let stream = TailStream(0);
     [Effect::Close { stream }, open]

@@ -3,9 +3,9 @@
 use crate::support::*;
 use router_core::Chains;
 use router_core::withdrawals::Withdrawals;
-use seam_wire::NodeId;
-use seam_wire::meta::MetaItem;
-use seam_wire::routers::Upstream;
+use seamlog_wire::NodeId;
+use seamlog_wire::meta::MetaItem;
+use seamlog_wire::routers::Upstream;
 
 const METAD: u32 = 0;
 const LOG: &str = "seam.group.g";

@@ -4,8 +4,8 @@ use crate::support::*;
 use crate::tail_model::relay;
 use router_core::Chains;
 use router_core::tail::{Effect, Input};
-use seam_wire::NodeId;
-use seam_wire::meta::{MetaItem, MetaUpdate, NodeState, SegmentState};
+use seamlog_wire::NodeId;
+use seamlog_wire::meta::{MetaItem, MetaUpdate, NodeState, SegmentState};
 
 /// Returns metadata in which only node 11 shares the router's zone. It comes as a snapshot.
 fn with_near_node(first: SegmentState) -> Chains {

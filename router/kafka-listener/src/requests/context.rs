@@ -3,7 +3,7 @@
 use crate::config::KafkaConfig;
 use router_service::kafka_groups::Groups;
 use router_service::{Session, TxnCoordinator};
-use seam_wire::txn::Origin;
+use seamlog_wire::txn::Origin;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub struct Context {
     /// Names the connection in the logs of transactions and groups.
     pub origin: Origin,
     /// When the connection began, after its handshake.
-    pub connected: seam_wire::Tick,
+    pub connected: seamlog_wire::Tick,
     pub peer: SocketAddr,
     /// The version of the request and of its answer.
     pub version: i16,

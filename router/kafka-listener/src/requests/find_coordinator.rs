@@ -2,15 +2,15 @@
 
 use super::context::Context;
 use crate::refusal::{Refusal, require};
-use kafka_core::leaders::Brokers;
-use kafka_core::txn::failure_of;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
-use seam_wire::routers::RouterView;
+use router_kafka_core::leaders::Brokers;
+use router_kafka_core::txn::failure_of;
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::routers::RouterView;
 use tokio::task::coop::consume_budget;
 
 /// The values of `key_type`.

@@ -2,16 +2,16 @@
 //! far the bucket reaches.
 
 use crate::charges::each_item;
-use kafka_core::fetch::isolation_of;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, TopicName};
+use router_kafka_core::fetch::isolation_of;
 use router_service::{Paid, RangeName, Session, TimedOffset};
-use seam_wire::topic::validate_user_name;
-use seam_wire::txn::Isolation;
-use seam_wire::{ErrorCode, Offset, WireError};
+use seamlog_wire::topic::validate_user_name;
+use seamlog_wire::txn::Isolation;
+use seamlog_wire::{ErrorCode, Offset, WireError};
 use std::collections::BTreeMap;
 
 // The timestamps with a special meaning.

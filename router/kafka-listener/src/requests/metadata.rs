@@ -9,8 +9,6 @@ use super::rights::authorized_operations;
 use super::topics::new_topic;
 use crate::refusal::require;
 use futures::future::join_all;
-use kafka_core::leaders::Brokers;
-use kafka_core::steering::zone_in;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -22,12 +20,14 @@ use kafka_protocol::messages::{
     TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
+use router_kafka_core::leaders::Brokers;
+use router_kafka_core::steering::zone_in;
 use router_service::Session;
-use seam_wire::ErrorCode;
-use seam_wire::access::Resource;
-use seam_wire::meta::TopicView;
-use seam_wire::policy::Operation;
-use seam_wire::topic::{is_internal, validate_name};
+use seamlog_wire::ErrorCode;
+use seamlog_wire::access::Resource;
+use seamlog_wire::meta::TopicView;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::topic::{is_internal, validate_name};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::task::coop::consume_budget;

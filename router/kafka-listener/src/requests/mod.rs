@@ -23,10 +23,10 @@ use crate::frames::Response;
 use crate::metrics::KafkaMetrics;
 use fetch::Fetches;
 use futures::future::BoxFuture;
-use kafka_core::apis::{self, Request};
 use kafka_protocol::messages::RequestHeader;
 use policy::{acls, quotas, users};
 use produce::Producing;
+use router_kafka_core::apis::{self, Request};
 use std::future::ready;
 use steer::Steer;
 

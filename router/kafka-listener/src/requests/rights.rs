@@ -1,9 +1,9 @@
 //! Tells a client what it may do, so that a console can offer only that.
 
-use kafka_core::acls::Numbered;
+use router_kafka_core::acls::Numbered;
 use router_service::Session;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation::{
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation::{
     Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs, IdempotentWrite,
     Read, Write,
 };

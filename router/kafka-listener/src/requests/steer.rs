@@ -2,11 +2,11 @@
 
 use super::context::Context;
 use crate::metrics::SteeringMetrics;
-use kafka_core::produce::Failure;
-use kafka_core::steering::{Elsewhere, HOLD_MS, Steering};
 use kafka_protocol::ResponseError;
+use router_kafka_core::produce::Failure;
+use router_kafka_core::steering::{Elsewhere, HOLD_MS, Steering};
 use router_service::Session;
-use seam_wire::RangeId;
+use seamlog_wire::RangeId;
 use std::time::Duration;
 
 pub struct Steer {

@@ -12,12 +12,12 @@ use crate::tenants::shares::off_thread;
 use crate::tenants::unpack::UnpackError;
 use bytes::Bytes;
 use router_core::forwarder::{ClientAppend, ClientStream, Input, ProducerSeq, Sequencing};
-use seam_group::state::admit_batch;
-use seam_wire::batch::{BatchError, BatchHeader};
-use seam_wire::policy::Operation;
-use seam_wire::producer_id::is_router;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{ErrorCode, Offset, RangeId, SegmentId, TraceContext, WireError};
+use seamlog_group::state::admit_batch;
+use seamlog_wire::batch::{BatchError, BatchHeader};
+use seamlog_wire::policy::Operation;
+use seamlog_wire::producer_id::is_router;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{ErrorCode, Offset, RangeId, SegmentId, TraceContext, WireError};
 use std::sync::Arc;
 
 /// The largest batch for a group's log that a network thread decodes.

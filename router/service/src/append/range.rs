@@ -17,16 +17,16 @@ use parking_lot::Mutex;
 use router_core::forwarder::{
     ClientAppend, ClientStream, Effect, Input, RangeForwarder, Sequencing, UpstreamId,
 };
-use seam_transport::clock::unix_ms;
-use seam_transport::pool::Share;
-use seam_transport::runner::Runner;
-use seam_wire::batch::{BatchHeader, has_transactions};
-use seam_wire::frame::Frame;
-use seam_wire::gauges::AckSecond;
-use seam_wire::msg::ToSegd;
-use seam_wire::topic::Timestamps;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{Offset, RangeId, SegmentId, TraceContext, WireError};
+use seamlog_transport::clock::unix_ms;
+use seamlog_transport::pool::Share;
+use seamlog_transport::runner::Runner;
+use seamlog_wire::batch::{BatchHeader, has_transactions};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::gauges::AckSecond;
+use seamlog_wire::msg::ToSegd;
+use seamlog_wire::topic::Timestamps;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{Offset, RangeId, SegmentId, TraceContext, WireError};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -149,7 +149,7 @@ impl ActiveRange {
             room: Notify::new(),
             closed: CancellationToken::new(),
         });
-        seam_work::spawn(range.clone().run());
+        seamlog_work::spawn(range.clone().run());
         range
     }
 

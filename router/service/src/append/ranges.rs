@@ -4,7 +4,7 @@ use super::range::{ActiveRange, AnswerSink, RangeStatus};
 use crate::cluster::state::Cluster;
 use parking_lot::Mutex;
 use router_core::forwarder::ClientStream;
-use seam_wire::RangeId;
+use seamlog_wire::RangeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,6 +1,6 @@
 //! Keeps how long one range's acks took, for the last seconds that had any (ADR 75).
 
-use seam_wire::gauges::{ACK_SECONDS, AckSecond};
+use seamlog_wire::gauges::{ACK_SECONDS, AckSecond};
 use std::collections::VecDeque;
 
 /// Holds at most [`ACK_SECONDS`] entries, in the order of their first acks.

@@ -1,7 +1,7 @@
 //! Records the router's spans in the traces of sampled appends.
 
 use router_core::forwarder::{ClientAppend, ClientStream};
-use seam_transport::telemetry::OpenSpan;
+use seamlog_transport::telemetry::OpenSpan;
 use std::collections::HashMap;
 use tokio::time::Instant;
 

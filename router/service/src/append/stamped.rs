@@ -1,7 +1,7 @@
 //! Writes the router's own producer stamp into a copy of a client's batch.
 
 use bytes::Bytes;
-use seam_wire::batch::{ProducerStamp, stamp_producer};
+use seamlog_wire::batch::{ProducerStamp, stamp_producer};
 
 struct Stamped {
     copy: Vec<u8>,

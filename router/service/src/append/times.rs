@@ -1,8 +1,8 @@
 //! Gives the batches of a range the time of their append, if its topic asks for that (ADR 85).
 
 use bytes::Bytes;
-use seam_wire::Offset;
-use seam_wire::batch::{BatchHeader, with_append_time};
+use seamlog_wire::Offset;
+use seamlog_wire::batch::{BatchHeader, with_append_time};
 use std::collections::BTreeMap;
 
 /// How many acknowledged batches keep their time for a retry.

@@ -5,13 +5,13 @@ use crate::cluster::state::Cluster;
 use crate::process::error::unavailable;
 use crate::process::traces::record_span;
 use router_core::forwarder::{Input, UpstreamId};
-use seam_transport::stream::{
+use seamlog_transport::stream::{
     FrameSender, StreamError, TrySendError, WriterLimits, spawn_writer_with,
 };
-use seam_wire::frame::Frame;
-use seam_wire::message::Form;
-use seam_wire::msg::{FromSegd, ToSegd};
-use seam_wire::{TraceContext, WireError};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::message::Form;
+use seamlog_wire::msg::{FromSegd, ToSegd};
+use seamlog_wire::{TraceContext, WireError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -63,7 +63,7 @@ impl UpstreamSender {
     ) -> Self {
         let overflow = CancellationToken::new();
         let overflowed = overflow.clone();
-        let reader = seam_work::spawn(async move {
+        let reader = seamlog_work::spawn(async move {
             let reading = read_answers(&cluster, &range, up, primary);
             if let Some(Err(error)) = overflowed.run_until_cancelled(reading).await {
                 let ReplicaAddress { segment, node, .. } = primary;

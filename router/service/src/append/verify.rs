@@ -6,13 +6,13 @@ use super::range::ActiveRange;
 use crate::tenants::quotas::bytes_worth;
 use crate::tenants::unpack::{UnpackError, unpack};
 use bytes::Bytes;
-use seam_service::memory_limit::MemoryLimit;
-use seam_service::throttle::Throttle;
-use seam_transport::pool::Share;
-use seam_wire::batch::{
+use seamlog_service::memory_limit::MemoryLimit;
+use seamlog_service::throttle::Throttle;
+use seamlog_transport::pool::Share;
+use seamlog_wire::batch::{
     self, BATCH_HEADER_LEN, BatchError, BatchHeader, BatchLimits, Codec, ProducerStamp,
 };
-use seam_wire::topic::Timestamps;
+use seamlog_wire::topic::Timestamps;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -150,11 +150,15 @@ async fn run<T: Send + 'static>(
 mod tests {
     use super::*;
     use futures::FutureExt;
-    use seam_transport::pool::Pool;
-    use seam_wire::batch::{BatchBuilder, Compression};
+    use seamlog_transport::pool::Pool;
+    use seamlog_wire::batch::{BatchBuilder, Compression};
 
     fn plenty() -> MemoryLimit {
-        MemoryLimit::start(1 << 40, "", &seam_service::metrics::Registry::new("test"))
+        MemoryLimit::start(
+            1 << 40,
+            "",
+            &seamlog_service::metrics::Registry::new("test"),
+        )
     }
 
     async fn verify_zeros(bytes: usize, threads: &Arc<Share>) {
@@ -165,7 +169,7 @@ mod tests {
         let payload = builder.build().expect("it has a record");
         let check: Check<BatchHeader> =
             |payload, limits, size| batch::verify_measured(payload, limits, size);
-        let unlimited = seam_service::throttle::Throttles::new(0).of(&"any".into(), None);
+        let unlimited = seamlog_service::throttle::Throttles::new(0).of(&"any".into(), None);
         let memory = plenty();
         let verified = run(
             check,
@@ -199,7 +203,7 @@ mod tests {
             Ok(())
         };
         let (user, limits) = ("any".into(), BatchLimits::default());
-        let throttle = seam_service::throttle::Throttles::new(0).of(&user, Some(1));
+        let throttle = seamlog_service::throttle::Throttles::new(0).of(&user, Some(1));
         let (payload, threads) = (vec![0; BATCH_HEADER_LEN].into(), Pool::new(1).share(&user));
         let memory = plenty();
         let verified = run(

@@ -1,8 +1,8 @@
 //! Tells metad for which groups' logs clients wait, so that it recovers those first (ADR 87).
 
 use parking_lot::Mutex;
-use seam_transport::meta_client::MetaClient;
-use seam_wire::RangeId;
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_wire::RangeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

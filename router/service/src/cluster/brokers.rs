@@ -5,17 +5,17 @@
 //! check-ins.
 
 use super::peers::Peer;
-use kafka_core::history::BrokerHistory;
-use kafka_core::leaders::Brokers;
 use parking_lot::{Mutex, RwLock};
 use router_core::withdrawals::Withdrawals;
-use seam_transport::clock::Clock;
-use seam_transport::cluster::KnownCluster;
-use seam_transport::meta_client::MetaClient;
-use seam_wire::RangeId;
-use seam_wire::admin::request::RegisterRouter;
-use seam_wire::routers::{Contacts, RelayedRouter, RouterRegistration, RouterView};
-use seam_wire::traps::{self, Trap};
+use router_kafka_core::history::BrokerHistory;
+use router_kafka_core::leaders::Brokers;
+use seamlog_transport::clock::Clock;
+use seamlog_transport::cluster::KnownCluster;
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_wire::RangeId;
+use seamlog_wire::admin::request::RegisterRouter;
+use seamlog_wire::routers::{Contacts, RelayedRouter, RouterRegistration, RouterView};
+use seamlog_wire::traps::{self, Trap};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

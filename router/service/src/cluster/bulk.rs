@@ -3,10 +3,10 @@
 
 use crate::process::error::unavailable;
 use crate::process::state::Process;
-use seam_transport::stream::{FrameReader, FrameWriter};
-use seam_transport::{bulk, quic};
-use seam_wire::WireError;
-use seam_wire::meta::NodeView;
+use seamlog_transport::stream::{FrameReader, FrameWriter};
+use seamlog_transport::{bulk, quic};
+use seamlog_wire::WireError;
+use seamlog_wire::meta::NodeView;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -41,7 +41,7 @@ impl BulkLink {
         process: &Process,
     ) -> BulkLink {
         let (sender, state) = watch::channel(State::default());
-        let dial = seam_work::task(dial(dialer.clone(), node.clone(), quic, sender));
+        let dial = seamlog_work::task(dial(dialer.clone(), node.clone(), quic, sender));
         let _dialer = AbortOnDropHandle::new(process.runtimes.background.spawn(dial));
         BulkLink { state, _dialer }
     }

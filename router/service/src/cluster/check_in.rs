@@ -10,9 +10,9 @@ use super::pings::ping;
 use super::state::Cluster;
 use router_core::contacts::{Losses, ROUND_MS, SILENT_ROUNDS};
 use router_core::withdrawals::Withdrawals;
-use seam_transport::meta_client::MetaClient;
-use seam_wire::admin::request::CheckInRouter;
-use seam_wire::routers::{CheckIn, Contacts, CutFrom, RouterCut, RouterView, Upstream};
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_wire::admin::request::CheckInRouter;
+use seamlog_wire::routers::{CheckIn, Contacts, CutFrom, RouterCut, RouterView, Upstream};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,7 +67,7 @@ fn ping_quiet_nodes(cluster: &Arc<Cluster>, pings: &mut JoinSet<()>) {
     for set in sets {
         for node in set(cluster).end_round() {
             let cluster = cluster.clone();
-            pings.spawn(seam_work::task(async move {
+            pings.spawn(seamlog_work::task(async move {
                 let _ = timeout(ROUND, ping(set(&cluster), node)).await;
             }));
         }

@@ -7,7 +7,7 @@
 //! then on it is what the head has last told, and may lag.
 
 use parking_lot::Mutex;
-use seam_wire::{Offset, RangeId};
+use seamlog_wire::{Offset, RangeId};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Weak};

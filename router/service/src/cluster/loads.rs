@@ -3,7 +3,7 @@
 use crate::process::busy::SWEEP_INTERVAL;
 use crate::process::state::Process;
 use parking_lot::Mutex;
-use seam_wire::routers::RouterLoad;
+use seamlog_wire::routers::RouterLoad;
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;

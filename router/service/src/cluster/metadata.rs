@@ -4,9 +4,9 @@
 use crate::process::metrics::RouterMetrics;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use router_core::{Chains, Changes};
-use seam_wire::meta::MetaUpdate;
-use seam_wire::routers::RangePage;
-use seam_wire::{NodeId, RangeId};
+use seamlog_wire::meta::MetaUpdate;
+use seamlog_wire::routers::RangePage;
+use seamlog_wire::{NodeId, RangeId};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::watch;
 

@@ -10,14 +10,14 @@ use crate::process::error::unavailable;
 use crate::process::state::Process;
 use parking_lot::Mutex;
 use router_core::contacts::AckWatch;
-use seam_transport::quic::{Connection, Dialer, SendStream};
-use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
-use seam_transport::{bulk, quic};
-use seam_wire::frame::Frame;
-use seam_wire::message::Form;
-use seam_wire::meta::NodeView;
-use seam_wire::msg::ToSegd;
-use seam_wire::{NodeId, WireError};
+use seamlog_transport::quic::{Connection, Dialer, SendStream};
+use seamlog_transport::stream::{FrameReader, FrameWriter, open_bi};
+use seamlog_transport::{bulk, quic};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::message::Form;
+use seamlog_wire::meta::NodeView;
+use seamlog_wire::msg::ToSegd;
+use seamlog_wire::{NodeId, WireError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -237,7 +237,7 @@ impl NodeConnections {
                     bulk: self.bulk_dialer.as_ref().map(start_bulk),
                     connection,
                     acks: AckWatch::default(),
-                    _dialer: AbortOnDropHandle::new(seam_work::spawn(dialer)),
+                    _dialer: AbortOnDropHandle::new(seamlog_work::spawn(dialer)),
                 };
                 links.insert(node.id, link);
             }

@@ -1,7 +1,7 @@
 //! Collects the ranges in which the router has met an open transaction, for the search for strays.
 
 use parking_lot::Mutex;
-use seam_wire::{Offset, RangeId};
+use seamlog_wire::{Offset, RangeId};
 use std::collections::BTreeMap;
 use tokio::sync::Notify;
 

@@ -1,6 +1,6 @@
 //! What a router has heard of another: heartbeats, or else check-ins that metad relays (ADR 86).
 
-use seam_wire::routers::Contacts;
+use seamlog_wire::routers::Contacts;
 use std::time::Duration;
 use tokio::time::Instant;
 

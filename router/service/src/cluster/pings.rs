@@ -4,10 +4,10 @@
 use super::nodes::NodeConnections;
 use super::state::Cluster;
 use router_core::reach::Reach;
-use seam_transport::meta_client::MetaClient;
-use seam_wire::NodeId;
-use seam_wire::frame::Frame;
-use seam_wire::msg::{FromSegd, ToSegd};
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_wire::NodeId;
+use seamlog_wire::frame::Frame;
+use seamlog_wire::msg::{FromSegd, ToSegd};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

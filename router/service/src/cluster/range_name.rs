@@ -1,6 +1,6 @@
 //! How a client names a range.
 
-use seam_wire::TopicId;
+use seamlog_wire::TopicId;
 
 /// A range as a client names it.
 #[derive(Clone)]

@@ -3,12 +3,12 @@
 use super::nodes::NodeConnections;
 use super::state::Cluster;
 use crate::process::error::unavailable;
-use seam_transport::stream::FrameReader;
-use seam_wire::frame::Frame;
-use seam_wire::gauges::HeadGauge;
-use seam_wire::msg::{Decision, FromSegd, TimeHint, ToSegd};
-use seam_wire::txn::ProducerState;
-use seam_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, WireError};
+use seamlog_transport::stream::FrameReader;
+use seamlog_wire::frame::Frame;
+use seamlog_wire::gauges::HeadGauge;
+use seamlog_wire::msg::{Decision, FromSegd, TimeHint, ToSegd};
+use seamlog_wire::txn::ProducerState;
+use seamlog_wire::{ErrorCode, NodeId, Offset, RangeId, SegmentId, WireError};
 use std::ops::Range;
 
 /// Names the replica of `segment` on `node`.

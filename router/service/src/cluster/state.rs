@@ -8,11 +8,11 @@ use super::metadata::MetadataCache;
 use super::nodes::NodeConnections;
 use super::open_ranges::OpenRanges;
 use crate::process::state::Process;
-use seam_transport::cluster::KnownCluster;
-use seam_transport::meta_client::MetaClient;
-use seam_wire::RangeId;
-use seam_wire::meta::MetaUpdate;
-use seam_wire::topic::{is_group_log, is_internal};
+use seamlog_transport::cluster::KnownCluster;
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_wire::RangeId;
+use seamlog_wire::meta::MetaUpdate;
+use seamlog_wire::topic::{is_group_log, is_internal};
 use std::sync::{Arc, OnceLock};
 
 pub struct Cluster {

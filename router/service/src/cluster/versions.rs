@@ -3,7 +3,7 @@
 //! A Kafka client changes a topic at one router, and reads it back at any other (ADR 88). Each
 //! heartbeat names its sender's version, and a router sends one at once when a topic changes.
 
-use seam_wire::meta::{MetaItem, MetaUpdate, SegmentState};
+use seamlog_wire::meta::{MetaItem, MetaUpdate, SegmentState};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -128,7 +128,7 @@ async fn a_change_waits_for_each_connected_router_but_only_once_in_vain() {
     use futures::FutureExt;
     let versions = Versions::default();
     let change = |version| {
-        let (range, floor) = (seam_wire::RangeId(1), seam_wire::Offset(1));
+        let (range, floor) = (seamlog_wire::RangeId(1), seamlog_wire::Offset(1));
         let items = vec![MetaItem::Floor { range, floor }];
         versions.follow(
             MetaUpdate {

@@ -11,12 +11,12 @@ use crate::state_log::STEP_LIMIT;
 use crate::tenants::charges::Paid;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use seam_group::admin::{GroupAction, GroupAnswer, GroupRequest, LogId, Reset, Silence};
-use seam_group::state::FoldOutcome;
-use seam_group::view::GroupView;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
-use seam_wire::{ErrorCode, WireError};
+use seamlog_group::admin::{GroupAction, GroupAnswer, GroupRequest, LogId, Reset, Silence};
+use seamlog_group::state::FoldOutcome;
+use seamlog_group::view::GroupView;
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::{ErrorCode, WireError};
 use tokio::time::Instant;
 
 /// A decoded request takes at most this many times its bytes.

@@ -6,14 +6,14 @@ use super::failure::GroupLogError;
 use super::log::GroupLog;
 use crate::session::handle::Session;
 use crate::state_log::STEP_LIMIT;
-use seam_group::admin::LogId;
-use seam_group::kafka::{KafkaChange, Round};
-use seam_group::log::is_hashed;
-use seam_group::state::FoldOutcome;
-use seam_wire::admin::TopicInfo;
-use seam_wire::admin::request::{DeleteGroupLog, DescribeHeads};
-use seam_wire::traps::{self, Trap};
-use seam_wire::{ErrorCode, WireError};
+use seamlog_group::admin::LogId;
+use seamlog_group::kafka::{KafkaChange, Round};
+use seamlog_group::log::is_hashed;
+use seamlog_group::state::FoldOutcome;
+use seamlog_wire::admin::TopicInfo;
+use seamlog_wire::admin::request::{DeleteGroupLog, DescribeHeads};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{ErrorCode, WireError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -54,7 +54,7 @@ impl GroupLog {
         };
         let removed = author.remove_log(&id).await;
         if removed.is_err() {
-            seam_work::spawn(async move {
+            seamlog_work::spawn(async move {
                 while !session.stop().is_cancelled() && session.remove_log(&id).await.is_err() {
                     sleep(RETRY_PAUSE).await;
                 }

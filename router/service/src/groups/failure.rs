@@ -1,7 +1,7 @@
 //! When and how the work on a group's log fails.
 
 use crate::process::error::unavailable;
-use seam_wire::{ErrorCode, WireError};
+use seamlog_wire::{ErrorCode, WireError};
 
 /// Why a coordinator cannot go on with a log. It must drop its state and open the log again.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -2,11 +2,11 @@
 
 use crate::process::error::unavailable;
 use crate::state_log::Fold;
-use seam_group::entry::{Action, GroupEntry};
-use seam_group::log::{SNAPSHOT_BYTES, SNAPSHOT_RECORDS};
-use seam_group::replay::{LogRecord, Replay};
-use seam_group::state::{FoldOutcome, Group};
-use seam_wire::{Offset, WireError};
+use seamlog_group::entry::{Action, GroupEntry};
+use seamlog_group::log::{SNAPSHOT_BYTES, SNAPSHOT_RECORDS};
+use seamlog_group::replay::{LogRecord, Replay};
+use seamlog_group::state::{FoldOutcome, Group};
+use seamlog_wire::{Offset, WireError};
 use std::ops::Range;
 
 impl Fold for Replay {

@@ -6,10 +6,10 @@
 use super::failure::GroupLogError;
 use super::log::GroupLog;
 use parking_lot::Mutex;
-use seam_group::entry::GroupEntry;
-use seam_wire::SegmentId;
-use seam_wire::admin::TopicInfo;
-use seam_wire::traps::{self, Trap};
+use seamlog_group::entry::GroupEntry;
+use seamlog_wire::SegmentId;
+use seamlog_wire::admin::TopicInfo;
+use seamlog_wire::traps::{self, Trap};
 use std::time::Duration;
 use tokio::time::Instant;
 

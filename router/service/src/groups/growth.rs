@@ -5,10 +5,10 @@
 
 use crate::session::handle::Session;
 use router_core::Chains;
-use seam_group::entry::Subscription;
-use seam_group::kafka::{KafkaChange, PendingCommits, RangeCommit, Round, TopicCommits};
-use seam_group::state::Group;
-use seam_wire::topic::MAX_RANGES;
+use seamlog_group::entry::Subscription;
+use seamlog_group::kafka::{KafkaChange, PendingCommits, RangeCommit, Round, TopicCommits};
+use seamlog_group::state::Group;
+use seamlog_wire::topic::MAX_RANGES;
 use std::collections::BTreeMap;
 
 /// Notes the members' topics in each round of `changes`. Returns the commits in added ranges, which

@@ -10,14 +10,14 @@ use crate::cluster::offsets;
 use crate::session::handle::Session;
 use crate::state_log::StateLog;
 use futures::future::BoxFuture;
-use seam_group::admin::LogId;
-use seam_group::entry::{GroupEntry, Writer};
-use seam_group::kafka::KafkaChange;
-use seam_group::log::is_plain_name;
-use seam_group::replay::Replay;
-use seam_group::state::{FoldOutcome, Group};
-use seam_transport::clock::unix_ms;
-use seam_wire::{ErrorCode, RangeId, WireError};
+use seamlog_group::admin::LogId;
+use seamlog_group::entry::{GroupEntry, Writer};
+use seamlog_group::kafka::KafkaChange;
+use seamlog_group::log::is_plain_name;
+use seamlog_group::replay::Replay;
+use seamlog_group::state::{FoldOutcome, Group};
+use seamlog_transport::clock::unix_ms;
+use seamlog_wire::{ErrorCode, RangeId, WireError};
 use std::time::Duration;
 
 /// [`GroupLog::follow`] returns after it has folded this many bytes.

@@ -3,13 +3,13 @@
 
 use crate::session::handle::Session;
 use crate::state_log::STEP_LIMIT;
-use seam_group::ensure::KAFKA_EXPIRE_MS;
-use seam_group::entry::{GroupEntry, Subscription};
-use seam_group::kafka::{KafkaChange, TopicCommits};
-use seam_group::log::as_safe_as;
-use seam_group::state::Group;
-use seam_wire::RangeId;
-use seam_wire::admin::request::AlterTopic;
+use seamlog_group::ensure::KAFKA_EXPIRE_MS;
+use seamlog_group::entry::{GroupEntry, Subscription};
+use seamlog_group::kafka::{KafkaChange, TopicCommits};
+use seamlog_group::log::as_safe_as;
+use seamlog_group::state::Group;
+use seamlog_wire::RangeId;
+use seamlog_wire::admin::request::AlterTopic;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -75,7 +75,7 @@ impl Upkeep {
         };
         self.raised_at = Some(Instant::now());
         let (session, log) = (self.session.clone(), request.name.clone());
-        seam_work::spawn(async move {
+        seamlog_work::spawn(async move {
             if let Err(error) = session.admin(request.into(), STEP_LIMIT).await {
                 tracing::warn!(%log, %error, "cannot give a group as many copies as its topics");
             }

@@ -4,7 +4,7 @@
 //! or carries less between two sweeps. A client that moves therefore shows at once at both routers.
 
 use parking_lot::Mutex;
-use seam_service::metrics::Gauge;
+use seamlog_service::metrics::Gauge;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -84,7 +84,7 @@ impl Drop for Activity {
 
 #[test]
 fn a_connection_counts_from_its_first_bytes_until_it_is_quiet_or_closed() {
-    let registry = seam_service::metrics::Registry::new("router");
+    let registry = seamlog_service::metrics::Registry::new("router");
     let all = BusyConnections::new(registry.gauge_with("busy", "Busy", &[]));
     let [steady, closing, quiet, light] = [(); 4].map(|()| all.track());
     for activity in [&steady, &steady, &closing, &quiet] {

@@ -1,6 +1,6 @@
 //! The error for a failure that may pass.
 
-use seam_wire::{ErrorCode, WireError};
+use seamlog_wire::{ErrorCode, WireError};
 
 /// Returns a retryable `Unavailable` error with `cause` as its text.
 pub fn unavailable(cause: impl ToString) -> WireError {

@@ -1,8 +1,8 @@
 //! The section `[limits]` of `router.toml`, and what follows from it.
 
 use router_core::{ForwarderSettings, RelaySettings};
-use seam_transport::net::IS_SIMULATED;
-use seam_wire::batch::{BatchLimits, MAX_BATCH_BYTES, MAX_UNCOMPRESSED_BYTES};
+use seamlog_transport::net::IS_SIMULATED;
+use seamlog_wire::batch::{BatchLimits, MAX_BATCH_BYTES, MAX_UNCOMPRESSED_BYTES};
 use serde::Deserialize;
 use std::time::Duration;
 

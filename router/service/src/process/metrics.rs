@@ -3,14 +3,14 @@
 use parking_lot::Mutex;
 use router_core::forwarder::ForwarderCounters;
 use router_core::tail::RelayCounters;
-use seam_service::metrics::{Counter, Registry};
-use seam_wire::ErrorCode;
+use seamlog_service::metrics::{Counter, Registry};
+use seamlog_wire::ErrorCode;
 use std::collections::BTreeSet;
 
 /// The router logs the first bad frame of at most this many peers. It counts all of them.
 const MAX_LOGGED_PEERS: usize = 1024;
 
-seam_service::metric_struct! {
+seamlog_service::metric_struct! {
     /// The metrics without labels.
     pub struct RouterMetrics {
         /// Open produce streams of clients.

@@ -2,12 +2,12 @@
 //! once, so an append pays only for atomic additions.
 
 use parking_lot::Mutex;
-use seam_service::metrics::{OTHER, Registry};
-use seam_wire::topic::is_internal;
+use seamlog_service::metrics::{OTHER, Registry};
+use seamlog_wire::topic::is_internal;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-seam_service::metric_struct! {
+seamlog_service::metric_struct! {
     /// The metrics with the label `topic`.
     pub struct TopicMetrics {
         /// Time from the arrival of a batch at this router to its ack.

@@ -1,7 +1,7 @@
 //! Records the router's spans in the traces of rolls.
 
-use seam_transport::telemetry::OpenSpan;
-use seam_wire::{SegmentId, TraceContext};
+use seamlog_transport::telemetry::OpenSpan;
+use seamlog_wire::{SegmentId, TraceContext};
 use tokio::time::Instant;
 
 /// Records a span about `segment` from `since` until now, and returns its context. Records nothing

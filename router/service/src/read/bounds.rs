@@ -6,10 +6,10 @@ use crate::cluster::state::Cluster;
 use crate::process::error::unavailable;
 use crate::tenants::client::Client;
 use router_core::Chains;
-use seam_wire::admin::{RangeInfo, request};
-use seam_wire::msg::TailFrom;
-use seam_wire::txn::Isolation;
-use seam_wire::{ErrorCode, Offset, RangeId, SegmentId, WireError};
+use seamlog_wire::admin::{RangeInfo, request};
+use seamlog_wire::msg::TailFrom;
+use seamlog_wire::txn::Isolation;
+use seamlog_wire::{ErrorCode, Offset, RangeId, SegmentId, WireError};
 use std::sync::Arc;
 
 /// The offsets that a tail delivers.

@@ -12,15 +12,15 @@ use crate::tenants::client::Client;
 use crate::tenants::grant::Grant;
 use crate::tenants::quotas::REQUEST_BYTES;
 use bytes::Bytes;
-use kafka_core::fetch::Progress;
 use parking_lot::Mutex;
-use seam_service::memory_limit::MemoryLimit;
-use seam_transport::pool::Held;
-use seam_wire::batch::{self, BatchHeader, without_empty};
-use seam_wire::msg::TailFrom;
-use seam_wire::policy::Operation;
-use seam_wire::txn::Isolation;
-use seam_wire::{Offset, RangeId, WireError};
+use router_kafka_core::fetch::Progress;
+use seamlog_service::memory_limit::MemoryLimit;
+use seamlog_transport::pool::Held;
+use seamlog_wire::batch::{self, BatchHeader, without_empty};
+use seamlog_wire::msg::TailFrom;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::txn::Isolation;
+use seamlog_wire::{Offset, RangeId, WireError};
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -95,11 +95,12 @@ impl Cursor {
             room: Notify::new(),
             news,
         });
-        let task = seam_work::spawn(
-            shared
-                .clone()
-                .run(reads.clone(), client.clone(), name, from),
-        );
+        let task = seamlog_work::spawn(shared.clone().run(
+            reads.clone(),
+            client.clone(),
+            name,
+            from,
+        ));
         Ok(Cursor {
             range,
             next: from,
@@ -391,7 +392,7 @@ impl Shared {
             return;
         };
         let (cluster, range) = (self.cluster.clone(), self.range);
-        seam_work::spawn(async move {
+        seamlog_work::spawn(async move {
             let _ = offsets::latest(&cluster, range).await;
             sleep(END_PAUSE).await;
             drop(turn);

@@ -9,12 +9,12 @@ use crate::cluster::state::Cluster;
 use crate::process::error::unavailable;
 use crate::process::traces::record_span;
 use router_core::tail::{Effect, Input, TailRelay, TailStream, TailWindow};
-use seam_transport::pool::{Held, Share};
-use seam_transport::runner::Runner;
-use seam_transport::stream::{FrameReader, FrameWriter};
-use seam_wire::frame::Frame;
-use seam_wire::msg::{FromSegd, TailMode, ToSegd};
-use seam_wire::{NodeId, Offset, RangeId, TraceContext, WireError, batch};
+use seamlog_transport::pool::{Held, Share};
+use seamlog_transport::runner::Runner;
+use seamlog_transport::stream::{FrameReader, FrameWriter};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::msg::{FromSegd, TailMode, ToSegd};
+use seamlog_wire::{NodeId, Offset, RangeId, TraceContext, WireError, batch};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -122,7 +122,7 @@ impl RelayLoop {
     /// Starts a task in the runtime of the relay's mode. `reserved` covers the first message.
     fn spawn(self: Box<Self>, reserved: Option<Held>) {
         let runtime = runtime_of(&self.cluster, self.runner.machine.mode()).clone();
-        runtime.spawn(seam_work::task(self.run_feed(reserved)));
+        runtime.spawn(seamlog_work::task(self.run_feed(reserved)));
     }
 
     async fn run_feed(mut self: Box<Self>, reserved: Option<Held>) {

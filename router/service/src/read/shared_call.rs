@@ -27,7 +27,7 @@ impl<T: Clone + Send + 'static> SharedCalls<T> {
         let mut waiting = self.0.lock();
         if !waiting.contains_key(&key) {
             let (calls, key) = (self.clone(), key.clone());
-            seam_work::spawn(async move {
+            seamlog_work::spawn(async move {
                 while let Some(askers) = calls.take_askers(&key) {
                     let answer = call().await;
                     for asker in askers {

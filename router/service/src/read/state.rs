@@ -4,7 +4,7 @@ use super::feeds::Feeds;
 use super::shared_call::SharedCalls;
 use super::times::index::TimeIndexes;
 use crate::cluster::state::Cluster;
-use seam_wire::admin::TopicInfo;
+use seamlog_wire::admin::TopicInfo;
 use std::sync::Arc;
 
 pub struct Reads {

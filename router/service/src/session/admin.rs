@@ -6,11 +6,11 @@
 use super::handle::Session;
 use crate::process::error::unavailable;
 use futures::future::BoxFuture;
-use seam_grpc::{AdminMessage, StatusRequest};
-use seam_transport::meta_client::{MetaClient, MetaError};
-use seam_wire::admin::AdminRequest;
-use seam_wire::codec::NEWEST_LEVEL;
-use seam_wire::{ErrorCode, WireError};
+use seamlog_grpc::{AdminMessage, StatusRequest};
+use seamlog_transport::meta_client::{MetaClient, MetaError};
+use seamlog_wire::admin::AdminRequest;
+use seamlog_wire::codec::NEWEST_LEVEL;
+use seamlog_wire::{ErrorCode, WireError};
 use std::time::Duration;
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout};
@@ -24,7 +24,7 @@ pub struct AdminAnswer<'s> {
 
 impl Session {
     /// Has metad's leader carry out `request` for this client, and tries for about `limit`. The
-    /// answer unpacks to the type that `seam_wire::admin::request` pairs with the request.
+    /// answer unpacks to the type that `seamlog_wire::admin::request` pairs with the request.
     ///
     /// Fails with metad's refusal, with `Overloaded` if the call got no turn, or with
     /// `DeadlineExceeded`. The error says whether metad may have carried out the request.

@@ -6,11 +6,11 @@ use crate::cluster::replica::ReplicaAddress;
 use crate::cluster::state::Cluster;
 use crate::tenants::charges::Paid;
 use futures::future::BoxFuture;
-use seam_wire::access::Resource;
-use seam_wire::gauges::{AckReport, HeadGauge, RangeSpan, sum_by_second};
-use seam_wire::policy::Operation;
-use seam_wire::routers::RouterLoad;
-use seam_wire::{RangeId, WireError};
+use seamlog_wire::access::Resource;
+use seamlog_wire::gauges::{AckReport, HeadGauge, RangeSpan, sum_by_second};
+use seamlog_wire::policy::Operation;
+use seamlog_wire::routers::RouterLoad;
+use seamlog_wire::{RangeId, WireError};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -36,7 +36,7 @@ impl Session {
 
     /// Sums up this router's recent acks for the ranges in `span`, whoever has produced.
     pub fn ack_latency(&self, span: &RangeSpan) -> Result<AckReport, WireError> {
-        let unix_ms = seam_transport::clock::unix_ms();
+        let unix_ms = seamlog_transport::clock::unix_ms();
         let ids = self.resolve_span(span)?.into_iter();
         let active = ids.filter_map(|id| self.ranges.get(id));
         let seconds = sum_by_second(active.flat_map(|it| it.recent_acks(unix_ms)).collect());

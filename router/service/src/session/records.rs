@@ -11,10 +11,10 @@ use crate::read::times::scan::TimedOffset;
 use crate::read::times::search::Search;
 use crate::tenants::charges::Paid;
 use futures::future::BoxFuture;
-use seam_wire::msg::{TailFrom, TimeKind};
-use seam_wire::policy::Operation;
-use seam_wire::txn::{Isolation, ProducerState};
-use seam_wire::{Offset, RangeId, SegmentId, WireError};
+use seamlog_wire::msg::{TailFrom, TimeKind};
+use seamlog_wire::policy::Operation;
+use seamlog_wire::txn::{Isolation, ProducerState};
+use seamlog_wire::{Offset, RangeId, SegmentId, WireError};
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -6,9 +6,9 @@ use crate::cluster::state::Cluster;
 use crate::read::state::Reads;
 use crate::tenants::client::{Client, Login};
 use crate::tenants::state::Tenants;
-use seam_service::audit::Source;
-use seam_wire::access::{Action, Denied, Principal, Resource, permit};
-use seam_wire::policy::{Policy, User};
+use seamlog_service::audit::Source;
+use seamlog_wire::access::{Action, Denied, Principal, Resource, permit};
+use seamlog_wire::policy::{Policy, User};
 use std::net::SocketAddr;
 use std::sync::Arc;
 

@@ -3,9 +3,9 @@
 use super::handle::Session;
 use crate::cluster::replica::ReplicaAddress;
 use futures::future::BoxFuture;
-use seam_wire::admin::RangeInfo;
-use seam_wire::admin::request::DescribeHeads;
-use seam_wire::{NodeId, RangeId, SegmentId, WireError};
+use seamlog_wire::admin::RangeInfo;
+use seamlog_wire::admin::request::DescribeHeads;
+use seamlog_wire::{NodeId, RangeId, SegmentId, WireError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::timeout;

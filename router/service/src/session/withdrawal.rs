@@ -4,7 +4,7 @@
 use super::handle::Session;
 use crate::cluster::range_name::RangeName;
 use futures::future::BoxFuture;
-use seam_wire::traps::{self, Trap};
+use seamlog_wire::traps::{self, Trap};
 use std::time::Duration;
 
 /// A client that has opened this many ranges counts as using all.

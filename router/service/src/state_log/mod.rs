@@ -12,9 +12,9 @@ use crate::process::error::unavailable;
 use crate::read::feeds::SMALL_BYTES;
 use crate::session::handle::Session;
 use own_log::{LogItem, OwnLog};
-use seam_group::log::{SNAPSHOT_BYTES, recent_start};
-use seam_group::replay::LogRecord;
-use seam_wire::{Offset, RangeId, WireError};
+use seamlog_group::log::{SNAPSHOT_BYTES, recent_start};
+use seamlog_group::replay::LogRecord;
+use seamlog_wire::{Offset, RangeId, WireError};
 use std::ops::Range;
 use std::time::Duration;
 use std::vec::IntoIter;
@@ -225,14 +225,14 @@ async fn fold_all<F: Fold>(
 mod tests {
     use super::*;
     use futures::FutureExt;
-    use seam_group::entry::GroupEntry;
-    use seam_group::replay::Replay;
+    use seamlog_group::entry::GroupEntry;
+    use seamlog_group::replay::Replay;
 
     #[tokio::test]
     async fn a_fold_pauses_after_each_costly_entry_and_a_cancelled_one_loses_none() {
         let entry = GroupEntry::Forget { topics: vec![] }.encode();
         let batch = batch_of(&[entry.clone(), entry.clone(), entry], None).expect("they fit");
-        let all = seam_wire::batch::records(&batch).expect("the entries are valid");
+        let all = seamlog_wire::batch::records(&batch).expect("the entries are valid");
         let mut items = Vec::from_iter(all.into_iter().map(LogItem::Record)).into_iter();
         let mut replay = Replay::new();
         for next in 1..=3 {

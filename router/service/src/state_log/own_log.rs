@@ -9,12 +9,12 @@ use crate::read::feeds::{FeedItem, FeedReader, Feeds, Position};
 use crate::read::relay::join_feed;
 use bytes::Bytes;
 use router_core::forwarder::{ClientAppend, Input, ProducerSeq, Sequencing};
-use seam_transport::clock::unix_ms;
-use seam_transport::pool::Share;
-use seam_wire::batch::{
+use seamlog_transport::clock::unix_ms;
+use seamlog_transport::pool::Share;
+use seamlog_wire::batch::{
     self, BatchBuilder, BatchHeader, BatchLimits, Compression, DecodedRecord, ProducerStamp,
 };
-use seam_wire::{Offset, ProducerId, RangeId, WireError};
+use seamlog_wire::{Offset, ProducerId, RangeId, WireError};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;

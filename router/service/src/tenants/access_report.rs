@@ -5,9 +5,9 @@
 
 use super::policy_cache::PolicyCache;
 use super::state::Tenants;
-use seam_transport::meta_client::MetaClient;
-use seam_wire::admin::request::ReportAccess;
-use seam_wire::policy::{Mode, REPORT_EVERY_MS, RouterReport};
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_wire::admin::request::ReportAccess;
+use seamlog_wire::policy::{Mode, REPORT_EVERY_MS, RouterReport};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -51,8 +51,8 @@ fn recheck_if_due(access: &PolicyCache, rechecked_at: &mut Instant, now: Instant
 
 #[test]
 fn only_in_warn_open_streams_ask_again_each_hour() {
-    use seam_wire::meta::{MetaItem, MetaUpdate};
-    use seam_wire::policy::PolicyChange;
+    use seamlog_wire::meta::{MetaItem, MetaUpdate};
+    use seamlog_wire::policy::PolicyChange;
     for (mode, rechecks) in [(Mode::Warn, 24), (Mode::Enforce, 0)] {
         let (access, start) = (PolicyCache::default(), Instant::now());
         access.follow(&MetaUpdate {

@@ -3,7 +3,7 @@
 use super::client::Client;
 use super::meter::Meter;
 use super::quotas::{REQUEST_BYTES, Traffic};
-use seam_transport::pool::Share;
+use seamlog_transport::pool::Share;
 use std::sync::Arc;
 
 /// Shows that a client has paid for one call. A session's reads and look-ups at nodes take one, so

@@ -7,9 +7,9 @@
 
 use super::pools::Pools;
 use crate::process::state::Process;
-use seam_service::memory_limit::Marks;
-use seam_transport::pool::Bar;
-use seam_wire::access::Principal;
+use seamlog_service::memory_limit::Marks;
+use seamlog_transport::pool::Bar;
+use seamlog_wire::access::Principal;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -8,11 +8,11 @@ use super::pools::Pools;
 use super::quotas::Traffic;
 use crate::cluster::metadata::MetadataCache;
 use crate::cluster::range_name::RangeName;
-use seam_transport::pool::Share;
-use seam_wire::access::Resource;
-use seam_wire::policy::{Mode, Operation};
-use seam_wire::topic::is_internal;
-use seam_wire::{ErrorCode, ProducerId, RangeId, WireError};
+use seamlog_transport::pool::Share;
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::{Mode, Operation};
+use seamlog_wire::topic::is_internal;
+use seamlog_wire::{ErrorCode, ProducerId, RangeId, WireError};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 impl Client {

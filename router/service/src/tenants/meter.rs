@@ -5,8 +5,8 @@
 use super::quotas::Traffic;
 use super::state::Tenants;
 use crate::process::state::Process;
-use seam_service::throttle::{Throttle, Turn};
-use seam_transport::pool::Share;
+use seamlog_service::throttle::{Throttle, Turn};
+use seamlog_transport::pool::Share;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;

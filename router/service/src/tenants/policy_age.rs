@@ -5,9 +5,9 @@
 
 use super::policy_cache::PolicyCache;
 use super::state::Tenants;
-use seam_transport::meta_client::MetaClient;
-use seam_wire::admin::request::PolicyVersion;
-use seam_wire::policy::Mode;
+use seamlog_transport::meta_client::MetaClient;
+use seamlog_wire::admin::request::PolicyVersion;
+use seamlog_wire::policy::Mode;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};

@@ -6,10 +6,10 @@ use super::quotas::Quotas;
 use crate::process::error::unavailable;
 use crate::process::limits::RouterLimits;
 use parking_lot::{RwLock, RwLockReadGuard};
-use seam_service::audit::Audit;
-use seam_wire::WireError;
-use seam_wire::meta::MetaUpdate;
-use seam_wire::policy::Policy;
+use seamlog_service::audit::Audit;
+use seamlog_wire::WireError;
+use seamlog_wire::meta::MetaUpdate;
+use seamlog_wire::policy::Policy;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::watch;
 

@@ -1,8 +1,8 @@
 //! Lists what the clients of a router share, and how much of it one principal may hold (ADR 69).
 
 use crate::process::limits::RouterLimits;
-use seam_service::metrics::Registry;
-use seam_transport::pool::{Pool, Share};
+use seamlog_service::metrics::Registry;
+use seamlog_transport::pool::{Pool, Share};
 use std::sync::Arc;
 
 /// The most calls that a router has at metad for one principal.

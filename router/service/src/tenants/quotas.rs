@@ -1,7 +1,7 @@
 //! The byte rates of all principals at this router (ADR 73). Each router counts by itself.
 
-use seam_service::throttle::{Throttle, Throttles};
-use seam_wire::policy::Policy;
+use seamlog_service::throttle::{Throttle, Throttles};
+use seamlog_wire::policy::Policy;
 use std::sync::Arc;
 use tokio::time::Instant;
 

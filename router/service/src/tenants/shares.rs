@@ -3,8 +3,8 @@
 use super::client::Client;
 use super::eviction;
 use super::pools::Pools;
-use seam_transport::pool::{Held, Share};
-use seam_wire::{ErrorCode, WireError};
+use seamlog_transport::pool::{Held, Share};
+use seamlog_wire::{ErrorCode, WireError};
 use std::sync::Arc;
 
 impl Client {
@@ -83,7 +83,7 @@ pub async fn off_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
     let turn = threads.take(1).await;
-    let done = seam_work::blocking(move || {
+    let done = seamlog_work::blocking(move || {
         let _turn = turn;
         work()
     });

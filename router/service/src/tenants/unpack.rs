@@ -4,10 +4,10 @@
 
 use super::shares::off_thread;
 use crate::process::error::unavailable;
-use seam_service::memory_limit::MemoryLimit;
-use seam_transport::pool::Share;
-use seam_wire::batch::{BatchError, BatchLimits, DECOMPRESSED_BYTES, FURTHER_HEADERS};
-use seam_wire::{ErrorCode, WireError};
+use seamlog_service::memory_limit::MemoryLimit;
+use seamlog_transport::pool::Share;
+use seamlog_wire::batch::{BatchError, BatchLimits, DECOMPRESSED_BYTES, FURTHER_HEADERS};
+use seamlog_wire::{ErrorCode, WireError};
 use std::sync::Arc;
 
 /// A batch may always expand to this size, so that usual batches pass while memory is short.
@@ -85,7 +85,7 @@ fn within<T>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_wire::batch::{self, BatchBuilder, Compression};
+    use seamlog_wire::batch::{self, BatchBuilder, Compression};
 
     #[test]
     fn only_a_limit_that_the_room_has_lowered_makes_the_client_try_later() {

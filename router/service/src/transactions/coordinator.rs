@@ -12,9 +12,9 @@ use crate::session::handle::Session;
 use crate::state_log::STEP_LIMIT;
 use parking_lot::Mutex;
 use router_core::txn::{Answer, Entry, LOG_RANGES, Transactions};
-use seam_transport::clock::unix_ms;
-use seam_wire::admin::request::AlterTopic;
-use seam_wire::{ErrorCode, RangeId, Tick, WireError};
+use seamlog_transport::clock::unix_ms;
+use seamlog_wire::admin::request::AlterTopic;
+use seamlog_wire::{ErrorCode, RangeId, Tick, WireError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,6 +50,14 @@ fn is_time(last: &Mutex<Option<Instant>>) -> bool {
 
 fn slow_log() -> WireError {
     unavailable("the log of transactions is slow; see `seam status`")
+}
+
+/// Wraps `read` for a range's task, and returns the receiver of its result.
+fn inspection<T: Send + 'static>(
+    read: impl FnOnce(&Transactions) -> T + Send + 'static,
+) -> (Inspect, oneshot::Receiver<T>) {
+    let (sender, found) = oneshot::channel();
+    (Box::new(|state| drop(sender.send(read(state)))), found)
 }
 
 impl TxnCoordinator {
@@ -134,8 +142,7 @@ impl TxnCoordinator {
         index: u32,
         read: impl FnOnce(&Transactions) -> T + Send + 'static,
     ) -> Result<T, WireError> {
-        let (sender, found) = oneshot::channel();
-        let inspect: Inspect = Box::new(|state| drop(sender.send(read(state))));
+        let (inspect, found) = inspection(read);
         let probe = timeout(
             STEP_LIMIT,
             self.submit(index, Entry::Probe, None, Some(inspect)),
@@ -150,8 +157,7 @@ impl TxnCoordinator {
         index: u32,
         read: impl FnOnce(&Transactions) -> T + Send + 'static,
     ) -> Result<T, WireError> {
-        let (sender, found) = oneshot::channel();
-        let inspect: Inspect = Box::new(|state| drop(sender.send(read(state))));
+        let (inspect, found) = inspection(read);
         self.send(log::find(&self.own, index)?, Job::Peek(inspect))?;
         let found = timeout(STEP_LIMIT, found).await.ok();
         found.and_then(Result::ok).ok_or_else(slow_log)
@@ -161,7 +167,7 @@ impl TxnCoordinator {
         let mut inboxes = self.inboxes.lock();
         let inbox = inboxes.entry(range).or_insert_with(|| {
             let (sender, inbox) = mpsc::channel(INBOX_JOBS);
-            seam_work::spawn(self.clone().serve(range, inbox));
+            seamlog_work::spawn(self.clone().serve(range, inbox));
             sender
         });
         inbox.try_send(job).map_err(|_| {
@@ -195,7 +201,7 @@ impl TxnCoordinator {
     pub(super) fn raise_copies(self: &Arc<Self>, request: AlterTopic) {
         if is_time(&self.raised_at) {
             let coordinator = self.clone();
-            seam_work::spawn(async move {
+            seamlog_work::spawn(async move {
                 if let Err(error) = coordinator.own.call_metad(request, STEP_LIMIT).await {
                     coordinator.warn("cannot give the log of transactions more copies", &error);
                 }

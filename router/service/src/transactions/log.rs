@@ -4,12 +4,12 @@ use crate::process::error::unavailable;
 use crate::session::handle::Session;
 use crate::state_log::{Fold, STEP_LIMIT};
 use router_core::txn::{LOG_RANGES, Participants, Replay, Verdict};
-use seam_group::log::config_like;
-use seam_group::replay::LogRecord;
-use seam_wire::admin::request::{AlterTopic, CreateTopic, DescribeHeads};
-use seam_wire::topic::TopicConfig;
-use seam_wire::txn::LOG_TOPIC;
-use seam_wire::{ErrorCode, Offset, RangeId, WireError};
+use seamlog_group::log::config_like;
+use seamlog_group::replay::LogRecord;
+use seamlog_wire::admin::request::{AlterTopic, CreateTopic, DescribeHeads};
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::txn::LOG_TOPIC;
+use seamlog_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::ops::Range;
 use tokio::time::Instant;
 
@@ -78,7 +78,7 @@ pub fn needed_raise(own: &Session, participants: &Participants) -> Option<AlterT
     let replicas = topics.map(|it| it.config.replicas).max()?.min(MAX_REPLICAS);
     (replicas > present).then(|| AlterTopic {
         name: LOG_TOPIC.to_owned(),
-        patch: seam_wire::topic::AlterTopic {
+        patch: seamlog_wire::topic::AlterTopic {
             replicas: Some(replicas),
             ack_quorum: Some(replicas / 2 + 1),
             ..Default::default()

@@ -8,11 +8,11 @@ use crate::state_log::{STEP_LIMIT, append_once, batch_of};
 use futures::StreamExt;
 use router_core::forwarder::ProducerSeq;
 use router_core::txn::Decided;
-use seam_group::entry::GroupEntry;
-use seam_group::log::SNAPSHOT_RECORDS;
-use seam_wire::admin::request::DescribeHeads;
-use seam_wire::txn::Marker;
-use seam_wire::{ErrorCode, RangeId, TopicId, WireError, backoff, batch};
+use seamlog_group::entry::GroupEntry;
+use seamlog_group::log::SNAPSHOT_RECORDS;
+use seamlog_wire::admin::request::DescribeHeads;
+use seamlog_wire::txn::Marker;
+use seamlog_wire::{ErrorCode, RangeId, TopicId, WireError, backoff, batch};
 use std::time::Duration;
 
 /// The most markers of one transaction that are on their way at once.
@@ -82,7 +82,7 @@ pub async fn send(own: &Session, range: RangeId, marker: &Marker) -> Result<(), 
     let offset = append_once(&own.ranges, range, entry, producer, STEP_LIMIT).await?;
     if is_group && offset.0 % SNAPSHOT_RECORDS == SNAPSHOT_RECORDS - 1 {
         let own = own.clone();
-        seam_work::spawn(async move {
+        seamlog_work::spawn(async move {
             if let Err(error) = own.snapshot_group(range).await {
                 tracing::warn!(%range, %error, "cannot write the snapshot of a group");
             }

@@ -9,12 +9,12 @@ use crate::tenants::charges::Paid;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use router_core::txn::{Answer, Entry};
-use seam_group::entry::Subscription;
-use seam_group::kafka::{PendingCommits, RangeCommit, TopicCommits};
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
-use seam_wire::txn::{Origin, Outcome, TransactionName, TxnAnswer, TxnRequest};
-use seam_wire::{ErrorCode, Offset, WireError, codec};
+use seamlog_group::entry::Subscription;
+use seamlog_group::kafka::{PendingCommits, RangeCommit, TopicCommits};
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::txn::{Origin, Outcome, TransactionName, TxnAnswer, TxnRequest};
+use seamlog_wire::{ErrorCode, Offset, WireError, codec};
 use std::sync::Arc;
 
 /// A decoded request takes at most this many times its bytes.

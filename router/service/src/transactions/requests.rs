@@ -11,13 +11,13 @@ use router_core::txn::{
     Answer, Entry, IdState, LOG_RANGES, MAX_TIMEOUT_MS, Participants, Request, TopicRanges,
     Transactions, draw_producer, index_of,
 };
-use seam_group::kafka::MAX_NAME_BYTES;
-use seam_wire::access::Resource;
-use seam_wire::meta::TopicView;
-use seam_wire::policy::Operation;
-use seam_wire::topic::{TopicConfig, is_internal};
-use seam_wire::txn::{Instance, Origin, Outcome, TransactionInfo};
-use seam_wire::{ErrorCode, RangeId, Tick, WireError, codec};
+use seamlog_group::kafka::MAX_NAME_BYTES;
+use seamlog_wire::access::Resource;
+use seamlog_wire::meta::TopicView;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::topic::{TopicConfig, is_internal};
+use seamlog_wire::txn::{Instance, Origin, Outcome, TransactionInfo};
+use seamlog_wire::{ErrorCode, RangeId, Tick, WireError, codec};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::timeout;

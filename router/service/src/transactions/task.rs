@@ -1,26 +1,22 @@
-//! Drives one range of the log of transactions.
+//! The task of one range of the log of transactions: the shell around a [`Driver`].
 //!
-//! The task appends all waiting entries together, and answers after it has read them back. Markers
-//! leave only for a decision that it has read (invariant T2). After any failure it ends, and the
-//! next task starts from the log.
+//! The task appends all waiting entries together, and answers after it has read them back. After
+//! any failure it ends, and the next task starts from the log.
 
 use super::markers;
 use crate::session::handle::Session;
 use crate::state_log::StateLog;
 use parking_lot::Mutex;
-use router_core::txn::{Answer, Due, Entry, Replay, Request, Schedule, Transactions};
-use seam_transport::clock::unix_ms;
-use seam_wire::traps::{self, Trap};
-use seam_wire::txn::Outcome;
-use seam_wire::{RangeId, Tick, WireError, codec};
-use std::collections::{BTreeMap, BTreeSet};
+use router_core::txn::{
+    Answer, Append, Decided, Driver, Entry, Replay, Request, Schedule, Transactions, Verdict,
+};
+use seamlog_transport::clock::unix_ms;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::txn::Outcome;
+use seamlog_wire::{RangeId, Tick, WireError, codec};
+use std::collections::BTreeMap;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
-
-/// A `Done` waits this long for another entry to share its append.
-const DONE_WAIT_MS: u64 = 200;
-/// How long the task stays after its last job.
-const LINGER_MS: u64 = 60_000;
 
 /// What the router's gauges show of each followed range.
 pub type Gauges = Mutex<BTreeMap<RangeId, RangeGauges>>;
@@ -52,19 +48,29 @@ pub struct Ask {
     pub reply: Reply,
 }
 
+/// A request whose entry is in the next append.
+struct Caller {
+    inspect: Option<Inspect>,
+    reply: Reply,
+}
+
 pub struct Task<'a> {
     own: &'a Session,
     log: StateLog<Replay>,
-    schedule: Schedule,
-    /// The tasks that send markers. Each returns the `Done` of its transaction.
+    driver: Driver<(Answer, Reply)>,
+    /// The tasks that send markers. Each returns the id and the number of its transaction.
     senders: JoinSet<(String, u64)>,
-    /// The decided transactions that this router finishes, by number. `None` once all is acked.
-    finishing: BTreeMap<u64, Option<AbortHandle>>,
-    /// The answers that wait for the markers of a transaction, with its number.
-    waiting: Vec<(u64, Answer, Reply)>,
-    /// The entries that lead the next append, and when that is due at the latest.
-    done: Vec<Entry>,
-    done_by: Option<Tick>,
+    /// Stops those tasks, by the transaction's number.
+    aborts: BTreeMap<u64, AbortHandle>,
+}
+
+fn state_of(log: &StateLog<Replay>) -> &Transactions {
+    log.fold.folded().expect("`read` has found it").0
+}
+
+/// Returns a number above those of all transactions so far.
+fn next_number(log: &StateLog<Replay>) -> u64 {
+    log.fold.folded().map_or(0, |(_, next)| next.0)
 }
 
 impl<'a> Task<'a> {
@@ -75,173 +81,146 @@ impl<'a> Task<'a> {
         inbox: &mut mpsc::Receiver<Job>,
         gauges: &Gauges,
     ) -> Result<(), WireError> {
+        let clock = own.clock();
         let log = StateLog::<Replay>::read(own, range).await?;
-        let (state, _) = log.fold.folded().expect("`read` has found it");
+        let schedule = Schedule::take_over(clock.now(), unix_ms() as i64, state_of(&log));
         let mut task = Task {
             own,
-            schedule: Schedule::take_over(own.clock().now(), unix_ms() as i64, state),
+            driver: Driver::new(clock.now(), schedule, next_number(&log)),
             log,
             senders: JoinSet::new(),
-            finishing: BTreeMap::new(),
-            waiting: Vec::new(),
-            done: Vec::new(),
-            done_by: None,
+            aborts: BTreeMap::new(),
         };
-        let (clock, mut jobs, mut due) = (own.clock(), Vec::new(), Due::default());
-        let (mut idle_at, mut duty_below) = (clock.now().after_ms(LINGER_MS), task.next_number());
+        let mut jobs = Vec::new();
         loop {
-            let has_jobs = !jobs.is_empty();
-            due = task.step(std::mem::take(&mut jobs), due.expiries).await?;
-            if has_jobs {
-                (idle_at, duty_below) = (clock.now().after_ms(LINGER_MS), task.next_number());
-            }
+            task.step(std::mem::take(&mut jobs)).await?;
             task.update(gauges);
-            let has_duty = task.schedule.oldest().is_some_and(|it| it < duty_below);
-            if !has_duty && idle_at <= clock.now() {
+            if task.driver.is_idle(clock.now()) {
                 return Ok(());
             }
-            let at_once = (!due.expiries.is_empty()).then_some(Tick(0));
-            let times = [
-                at_once,
-                due.next,
-                task.done_by,
-                (!has_duty).then_some(idle_at),
-            ];
-            let wake_at = times.into_iter().flatten().min();
-            let wake_at = wake_at.unwrap_or(clock.now().after_ms(LINGER_MS));
+            let wake_at = clock.instant(task.driver.next_deadline(clock.now()));
             tokio::select! {
                 biased;
                 Some(sent) = task.senders.join_next() => {
-                    sent.into_iter().for_each(|it| task.on_sent(it));
+                    if let Ok((id, number)) = sent {
+                        task.driver.on_markers_committed(clock.now(), id, number);
+                        task.send_released();
+                    }
                 }
                 _ = inbox.recv_many(&mut jobs, usize::MAX) => {}
                 followed = task.log.fold_next() => followed?,
-                () = tokio::time::sleep_until(clock.instant(wake_at)) => {}
+                () = tokio::time::sleep_until(wake_at) => {}
             }
         }
     }
 
-    fn state(&self) -> &Transactions {
-        self.log.fold.folded().expect("`read` has found it").0
+    /// Appends what the jobs and the driver ask for, and acts on the state after it.
+    async fn step(&mut self, jobs: Vec<Job>) -> Result<(), WireError> {
+        let clock = self.own.clock();
+        let has_jobs = !jobs.is_empty();
+        let (requests, callers) = jobs.into_iter().filter_map(|job| self.take(job)).unzip();
+        let append = self.driver.next_append(clock.now(), requests);
+        if let Some(append) = &append {
+            self.append(append, callers).await?;
+        }
+        let appended = append.unwrap_or_default();
+        let work = self
+            .driver
+            .follow(clock.now(), state_of(&self.log), &appended);
+        for (id, decided) in work.start {
+            self.send_markers(id, decided);
+        }
+        for sender in work.stop.iter().filter_map(|it| self.aborts.remove(it)) {
+            sender.abort();
+        }
+        self.send_released();
+        if has_jobs {
+            self.driver
+                .note_activity(clock.now(), next_number(&self.log));
+        }
+        Ok(())
     }
 
-    /// Returns a number above those of all transactions so far.
-    fn next_number(&self) -> u64 {
-        self.log.fold.folded().map_or(0, |(_, next)| next.0)
-    }
-
-    fn update(&self, gauges: &Gauges) {
-        let starts = self.state().busy().filter_map(|(_, it)| {
-            let decided = it.decided.as_deref().map(|it| &it.transaction);
-            Some(decided.or(it.open.as_deref())?.started_ms)
-        });
-        let own = RangeGauges {
-            oldest_ms: starts.min(),
-            commits_used_percent: self.state().commits_used_percent(),
+    /// Returns the entry of a job whose client still waits. Serves any other job at once.
+    fn take(&self, job: Job) -> Option<(Entry, Caller)> {
+        let state = state_of(&self.log);
+        let mut ask = match job {
+            Job::Ask(ask) if !ask.reply.is_closed() => ask,
+            Job::Ask(_) | Job::Stay => return None,
+            Job::Peek(inspect) => {
+                inspect(state);
+                return None;
+            }
         };
-        gauges.lock().insert(self.log.range(), own);
-    }
-
-    fn on_sent(&mut self, (id, number): (String, u64)) {
-        if let Some(sender) = self.finishing.get_mut(&number) {
-            *sender = None;
-            self.done.push(Entry::Done { id, number });
-            let by = self.own.clock().now().after_ms(DONE_WAIT_MS);
-            self.done_by.get_or_insert(by);
-            self.answer_waiting();
-        }
-    }
-
-    fn entry_for(&self, asked: Entry, connected: Option<Tick>) -> Entry {
-        let predates = |open| connected.is_some_and(|at| self.schedule.was_open_before(open, at));
-        match asked {
-            Entry::Request { id, request, .. } => self.state().entry_for(id, request, predates),
+        let entry = match ask.entry {
+            Entry::Request { id, request, .. } => {
+                if matches!(request, Request::End { .. }) && traps::active(Trap::EndAnsweredEarly) {
+                    let reply = std::mem::replace(&mut ask.reply, oneshot::channel().0);
+                    let _ = reply.send(Answer::Applied);
+                }
+                self.driver.entry_for(state, id, request, ask.connected)
+            }
             other => other,
-        }
+        };
+        let Ask { inspect, reply, .. } = *ask;
+        Some((entry, Caller { inspect, reply }))
     }
 
-    async fn step(&mut self, jobs: Vec<Job>, expiries: Vec<Entry>) -> Result<Due, WireError> {
-        let (expired, mut entries, mut asks) = (expiries.len(), expiries, Vec::new());
-        for job in jobs {
-            match job {
-                Job::Ask(mut ask) if !ask.reply.is_closed() => {
-                    if let Entry::Request { request, .. } = &ask.entry
-                        && matches!(request, Request::End { .. })
-                        && traps::active(Trap::EndAnsweredEarly)
-                    {
-                        let reply = std::mem::replace(&mut ask.reply, oneshot::channel().0);
-                        let _ = reply.send(Answer::Applied);
-                    }
-                    entries.push(self.entry_for(ask.entry, ask.connected));
-                    asks.push((ask.inspect, ask.reply));
-                }
-                Job::Peek(inspect) => inspect(self.state()),
-                Job::Ask(_) | Job::Stay => {}
+    /// Appends the entries and reads them back. `callers` has one item for each request.
+    async fn append(&mut self, append: &Append, callers: Vec<Caller>) -> Result<(), WireError> {
+        let values = append.entries().map(codec::store).collect();
+        let verdicts = self.log.append(values).await?;
+        let mut verdicts = verdicts.into_iter().skip(append.done.len());
+        for (expiry, verdict) in append.expiries.iter().zip(&mut verdicts) {
+            if verdict.answer == Answer::Applied {
+                let id = format!("{:.128}", expiry.id().unwrap_or_default());
+                tracing::info!(id, "a transaction has timed out, and aborts");
+                self.own.cluster.process.metrics.transactions_expired.inc();
             }
         }
-        let own = BTreeSet::from_iter(entries.iter().filter_map(|it| Some(it.id()?.to_owned())));
-        if !entries.is_empty() || self.done_by.is_some_and(|by| by <= self.own.clock().now()) {
-            let done = std::mem::take(&mut self.done);
-            self.done_by = None;
-            let values = Vec::from_iter(done.iter().chain(&entries).map(codec::store));
-            let mut verdicts = self.log.append(values).await?.into_iter().skip(done.len());
-            for (entry, verdict) in entries[..expired].iter().zip(&mut verdicts) {
-                if verdict.answer == Answer::Applied {
-                    let id = format!("{:.128}", entry.id().unwrap_or_default());
-                    tracing::info!(id, "a transaction has timed out, and aborts");
-                    self.own.cluster.process.metrics.transactions_expired.inc();
-                }
+        for (caller, Verdict { answer, after }) in callers.into_iter().zip(verdicts) {
+            if let Some(inspect) = caller.inspect {
+                inspect(state_of(&self.log));
             }
-            for ((inspect, reply), verdict) in asks.into_iter().zip(verdicts) {
-                inspect
-                    .into_iter()
-                    .for_each(|inspect| inspect(self.state()));
-                match verdict.after {
-                    Some(number) => self.waiting.push((number, verdict.answer, reply)),
-                    None => _ = reply.send(verdict.answer),
-                }
+            match after {
+                Some(number) => self.driver.hold(number, (answer, caller.reply)),
+                None => _ = caller.reply.send(answer),
             }
         }
-        let (state, _) = self.log.fold.folded().expect("`read` has found it");
-        let due = self.schedule.follow(self.own.clock().now(), state, &own);
-        due.to_finish.iter().for_each(|id| self.finish(id));
-        let is_over = |number: &u64, _: &mut _| !self.schedule.is_unfinished(*number);
-        for (_, sender) in self.finishing.extract_if(.., is_over) {
-            sender.iter().for_each(AbortHandle::abort);
-        }
-        self.answer_waiting();
-        Ok(due)
+        Ok(())
     }
 
-    /// Sends the markers of the decided transaction of `id`, unless the router has done so.
-    fn finish(&mut self, id: &str) {
-        let decided = self.state().ids()[id].decided.as_deref();
-        let decided = decided.expect("the schedule has found it");
-        let number = decided.transaction.number;
-        if self.finishing.contains_key(&number) {
-            return;
-        }
+    fn send_markers(&mut self, id: String, decided: Decided) {
         let metrics = &self.own.cluster.process.metrics;
         match decided.outcome {
             Outcome::Commit => metrics.transactions_committed.inc(),
             Outcome::Abort => metrics.transactions_aborted.inc(),
         };
-        let (own, id, decided) = (self.own.clone(), id.to_owned(), decided.clone());
+        let own = self.own.clone();
+        let number = decided.transaction.number;
         let sender = self.senders.spawn(async move {
             markers::send_all(&own, &decided).await;
             (id, number)
         });
-        self.finishing.insert(number, Some(sender));
+        self.aborts.insert(number, sender);
     }
 
-    fn answer_waiting(&mut self) {
-        let (schedule, finishing) = (&self.schedule, &self.finishing);
-        let is_due = |(number, _, reply): &mut (u64, Answer, Reply)| {
-            let is_acked = matches!(finishing.get(number), Some(None));
-            is_acked || !schedule.is_unfinished(*number) || reply.is_closed()
-        };
-        for (_, answer, reply) in self.waiting.extract_if(.., is_due) {
+    fn send_released(&mut self) {
+        for (answer, reply) in self.driver.release(|(_, reply)| reply.is_closed()) {
             let _ = reply.send(answer);
         }
+    }
+
+    fn update(&self, gauges: &Gauges) {
+        let state = state_of(&self.log);
+        let starts = state.busy().filter_map(|(_, it)| {
+            let decided = it.decided.as_deref().map(|it| &it.transaction);
+            Some(decided.or(it.open.as_deref())?.started_ms)
+        });
+        let own = RangeGauges {
+            oldest_ms: starts.min(),
+            commits_used_percent: state.commits_used_percent(),
+        };
+        gauges.lock().insert(self.log.range(), own);
     }
 }

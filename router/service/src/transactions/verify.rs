@@ -7,10 +7,10 @@
 use super::coordinator::TxnCoordinator;
 use crate::session::handle::Session;
 use router_core::txn::{Answer, IdState, Transactions, index_of};
-use seam_wire::WireError;
-use seam_wire::codec::LEVEL_OF_0_4;
-use seam_wire::policy::Operation;
-use seam_wire::txn::Instance;
+use seamlog_wire::WireError;
+use seamlog_wire::codec::LEVEL_OF_0_4;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::txn::Instance;
 use std::sync::Arc;
 
 /// A transactional write: its producer, its topic, and the index of its range.
@@ -55,7 +55,7 @@ impl TxnCoordinator {
         by: Instance,
         group: &str,
     ) -> Result<Result<Option<u64>, Answer>, WireError> {
-        let log = seam_group::log::topic_of(group);
+        let log = seamlog_group::log::topic_of(group);
         let write = (by, log.as_str(), 0);
         let number = self
             .verify(client, id, &[write])

@@ -4,9 +4,9 @@ use super::client::KafkaClient;
 use crate::world::{World, tls, wait_for};
 use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest};
 use router::{KafkaAuth, KafkaTls, RouterConfig};
-use seam_service::settings::load_settings;
-use seam_transport::pki::DevCa;
-use seam_transport::{Role, TlsMaterial, TlsPaths};
+use seamlog_service::settings::load_settings;
+use seamlog_transport::pki::DevCa;
+use seamlog_transport::{Role, TlsMaterial, TlsPaths};
 use std::path::Path;
 
 async fn start(auth: KafkaAuth, tls: Option<KafkaTls>) -> World {

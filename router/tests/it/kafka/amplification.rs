@@ -9,8 +9,8 @@ use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::{
     ApiVersionsRequest, DescribeGroupsRequest, JoinGroupRequest, SyncGroupRequest,
 };
-use seam_wire::meta::{MetaItem, TopicView};
-use seam_wire::{RangeId, TopicId};
+use seamlog_wire::meta::{MetaItem, TopicView};
+use seamlog_wire::{RangeId, TopicId};
 
 /// Makes a group whose one static member has a large assignment, and returns that member's join.
 async fn large_group(world: &World, client: &mut KafkaClient) -> JoinGroupRequest {
@@ -52,7 +52,7 @@ async fn the_copies_in_unfinished_answers_stay_within_a_share() {
     // This group's log has no segment, so each answer waits for it while it holds a copy.
     let log = TopicView {
         id: TopicId(2),
-        name: seam_group::log::topic_of("stuck"),
+        name: seamlog_group::log::topic_of("stuck"),
         config: Default::default(),
         ranges: vec![RangeId(8)],
         deleted: false,

@@ -11,8 +11,8 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest, TopicName};
-use seam_wire::meta::{MetaItem, SegmentState, TopicView};
-use seam_wire::{NodeId, Offset, RangeId, TopicId};
+use seamlog_wire::meta::{MetaItem, SegmentState, TopicView};
+use seamlog_wire::{NodeId, Offset, RangeId, TopicId};
 
 async fn list_offset(client: &mut KafkaClient, timestamp: i64) -> i64 {
     let partition = ListOffsetsPartition::default().with_timestamp(timestamp);

@@ -4,7 +4,7 @@ use crate::world::{TIMEOUT, World, wait_for};
 use bytes::Bytes;
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
-use seam_transport::TlsMaterial;
+use seamlog_transport::TlsMaterial;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -40,7 +40,7 @@ impl World {
 
     /// Connects with TLS, and shows no certificate.
     pub async fn kafka_stranger(&self) -> KafkaClient {
-        let config = ClientConfig::builder_with_provider(seam_transport::provider())
+        let config = ClientConfig::builder_with_provider(seamlog_transport::provider())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_root_certificates(self.roots())
@@ -51,7 +51,7 @@ impl World {
     /// Returns the settings of a client that has only TLS 1.2.
     pub fn tls_1_2(&self, tls: &TlsMaterial) -> Arc<ClientConfig> {
         let config =
-            ClientConfig::builder_with_provider(seam_transport::crypto::provider_with_tls12())
+            ClientConfig::builder_with_provider(seamlog_transport::crypto::provider_with_tls12())
                 .with_protocol_versions(&[&version::TLS12])
                 .unwrap()
                 .with_root_certificates(self.roots())

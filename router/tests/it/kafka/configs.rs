@@ -5,7 +5,7 @@ use crate::world::World;
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::protocol::StrBytes;
-use seam_wire::topic::Cleanup;
+use seamlog_wire::topic::Cleanup;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;

@@ -12,11 +12,11 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use kafka_protocol::records::{Record, RecordBatchDecoder, TimestampType};
-use seam_transport::clock::unix_ms;
-use seam_wire::batch::{BatchBuilder, LOSS_GAP, with_arrival};
-use seam_wire::meta::{MetaItem, TopicView};
-use seam_wire::topic::{Timestamps, TopicConfig};
-use seam_wire::{Offset, RangeId, TopicId};
+use seamlog_transport::clock::unix_ms;
+use seamlog_wire::batch::{BatchBuilder, LOSS_GAP, with_arrival};
+use seamlog_wire::meta::{MetaItem, TopicView};
+use seamlog_wire::topic::{Timestamps, TopicConfig};
+use seamlog_wire::{Offset, RangeId, TopicId};
 
 fn topic() -> TopicName {
     TopicName(StrBytes::from_static_str("t"))

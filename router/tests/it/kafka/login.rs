@@ -13,10 +13,10 @@ use kafka_protocol::messages::{
 };
 use ring::{digest, hmac, pbkdf2};
 use router::KafkaAuth;
-use seam_transport::Role;
-use seam_transport::scram::new_user;
-use seam_wire::meta::MetaItem;
-use seam_wire::policy::{Mode, PolicyChange, ScramHash};
+use seamlog_transport::Role;
+use seamlog_transport::scram::new_user;
+use seamlog_wire::meta::MetaItem;
+use seamlog_wire::policy::{Mode, PolicyChange, ScramHash};
 
 /// Starts a router on which only the user `ann`, with the password `secret`, may use the topic.
 async fn start() -> World {

@@ -5,14 +5,14 @@ use super::connection::long_fetch;
 use super::produce::{only, request};
 use crate::client::batch;
 use crate::world::{World, wait_for};
-use kafka_core::apis::APIS;
 use kafka_protocol::messages::{self as kafka, ApiKey, BrokerId, GroupId, TopicName};
 use kafka_protocol::protocol::{Request, StrBytes};
-use seam_wire::batch::{BatchBuilder, Compression};
-use seam_wire::meta::{MetaItem, TopicView};
-use seam_wire::policy::PolicyChange::{AddRule, RemoveRule, SetMode};
-use seam_wire::policy::{Mode, PolicyChange, Rule};
-use seam_wire::{ProducerId, RangeId, TopicId};
+use router_kafka_core::apis::APIS;
+use seamlog_wire::batch::{BatchBuilder, Compression};
+use seamlog_wire::meta::{MetaItem, TopicView};
+use seamlog_wire::policy::PolicyChange::{AddRule, RemoveRule, SetMode};
+use seamlog_wire::policy::{Mode, PolicyChange, Rule};
+use seamlog_wire::{ProducerId, RangeId, TopicId};
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
@@ -332,7 +332,7 @@ async fn a_waiting_fetch_ends_with_its_rule() {
 pub async fn join_of_new(world: &World, group: &'static str) -> kafka::JoinGroupRequest {
     let log = TopicView {
         id: TopicId(1),
-        name: seam_group::log::topic_of(group),
+        name: seamlog_group::log::topic_of(group),
         config: Default::default(),
         ranges: vec![RangeId(7)],
         deleted: false,

@@ -8,7 +8,7 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
 use kafka_protocol::protocol::StrBytes;
-use seam_wire::topic::Cleanup;
+use seamlog_wire::topic::Cleanup;
 
 const VERSION: i16 = 9;
 

@@ -4,10 +4,10 @@ use super::produce::{only, request};
 use crate::client::batch;
 use crate::world::{World, wait_for};
 use kafka_protocol::messages::ProduceRequest;
-use seam_wire::batch::stamp_producer;
-use seam_wire::meta::{MetaItem, NodeState, NodeView};
-use seam_wire::producer_id::router_stamp;
-use seam_wire::{Certainty, Incarnation, NodeId};
+use seamlog_wire::batch::stamp_producer;
+use seamlog_wire::meta::{MetaItem, NodeState, NodeView};
+use seamlog_wire::producer_id::router_stamp;
+use seamlog_wire::{Certainty, Incarnation, NodeId};
 
 const VERSION: i16 = 9;
 

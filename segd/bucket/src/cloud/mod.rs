@@ -63,7 +63,7 @@ impl Cloud {
     {
         let (sender, answer) = oneshot::channel();
         let call = call(Arc::clone(&self.client));
-        let task = seam_work::task(async move { drop(sender.send(call.await)) });
+        let task = seamlog_work::task(async move { drop(sender.send(call.await)) });
         let task = AbortOnDropHandle::new(self.handle.spawn(task));
         Box::pin(async move {
             let _task = task;

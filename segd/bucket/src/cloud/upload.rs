@@ -133,7 +133,7 @@ impl Drop for Upload {
         if let Some(mut open) = self.open.take() {
             // If this fails too, only a lifecycle rule of the bucket removes the parts.
             self.handle
-                .spawn(seam_work::task(async move { drop(open.abort().await) }));
+                .spawn(seamlog_work::task(async move { drop(open.abort().await) }));
         }
     }
 }

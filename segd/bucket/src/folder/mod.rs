@@ -46,7 +46,7 @@ impl Folder {
     ) -> Result<T, StoreError> {
         let permit = Arc::clone(&self.threads).acquire_owned().await;
         let root = Arc::clone(&self.root);
-        let outcome = seam_work::blocking(move || {
+        let outcome = seamlog_work::blocking(move || {
             // A call outlives a caller that gives up, and must count until it ends.
             let _permit = permit;
             call(&root).map_err(|error| explain(&root, verb, &error))

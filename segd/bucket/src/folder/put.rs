@@ -116,6 +116,6 @@ impl Drop for Partial {
             drop(file);
             owner.remove(&own_name)
         };
-        seam_work::spawn(async move { drop(folder.run("delete", remove).await) });
+        seamlog_work::spawn(async move { drop(folder.run("delete", remove).await) });
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Folder, if_present};
 use parking_lot::Mutex;
-use seam_journal::{RealDisk, Trash};
+use seamlog_journal::{RealDisk, Trash};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -34,7 +34,7 @@ impl Folder {
         let disk = RealDisk::open_existing(&self.root.join(subfolder))?;
         let trash = Arc::new(Trash::start(Arc::new(disk))?);
         trashes.insert(subfolder.to_owned(), Arc::downgrade(&trash));
-        seam_work::spawn(keep_while_busy(Arc::clone(&trash)));
+        seamlog_work::spawn(keep_while_busy(Arc::clone(&trash)));
         Ok(trash)
     }
 }

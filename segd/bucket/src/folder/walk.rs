@@ -4,7 +4,7 @@
 use super::put::PARTIAL;
 use super::{Folder, if_present};
 use crate::{Listed, name};
-use seam_journal::Trash;
+use seamlog_journal::Trash;
 use std::fs::{self, DirEntry, ReadDir};
 use std::io;
 use std::path::Path;

@@ -7,10 +7,10 @@
 //! looks for outcomes in the rest of the inputs. A second reading then maps what is decided.
 
 use bytes::Bytes;
-use seam_wire::Offset;
-use seam_wire::batch::{self, BatchError, BatchHeader, EntryKind, RecordKey};
-use seam_wire::compaction::PassRules;
-use seam_wire::txn::Filter;
+use seamlog_wire::Offset;
+use seamlog_wire::batch::{self, BatchError, BatchHeader, EntryKind, RecordKey};
+use seamlog_wire::compaction::PassRules;
+use seamlog_wire::txn::Filter;
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -2,7 +2,7 @@
 //!
 //! First a [`KeyMap`] notes the last offset of each new key. Then a [`Rewriter`] turns the entries
 //! of the inputs into those of the outputs. The result depends only on the entries and on the
-//! [`PassRules`](seam_wire::compaction::PassRules), so all builders get the same.
+//! [`PassRules`](seamlog_wire::compaction::PassRules), so all builders get the same.
 
 mod key_map;
 mod rewriter;

@@ -13,8 +13,8 @@
 use super::KeyMap;
 use crate::traps::{self, Trap};
 use bytes::Bytes;
-use seam_wire::Offset;
-use seam_wire::batch::{self, BatchError, BatchHeader, EntryKind, RecordKey};
+use seamlog_wire::Offset;
+use seamlog_wire::batch::{self, BatchError, BatchHeader, EntryKind, RecordKey};
 use std::ops::Range;
 
 #[derive(Debug)]

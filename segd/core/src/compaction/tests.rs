@@ -2,10 +2,10 @@
 
 use super::*;
 use bytes::Bytes;
-use seam_wire::batch::{self, BatchBuilder, BatchError, Compression, DecodedRecord, EntryKind};
-use seam_wire::compaction::PassRules;
-use seam_wire::mix::SplitMix64;
-use seam_wire::{Offset, ProducerId, txn};
+use seamlog_wire::batch::{self, BatchBuilder, BatchError, Compression, DecodedRecord, EntryKind};
+use seamlog_wire::compaction::PassRules;
+use seamlog_wire::mix::SplitMix64;
+use seamlog_wire::{Offset, ProducerId, txn};
 
 type Outcome<T = ()> = Result<T, BatchError>;
 

@@ -10,9 +10,9 @@
 
 use crate::traps::{self, Trap};
 use bytes::Bytes;
-use seam_wire::batch::{self, BatchHeader};
-use seam_wire::copies::{Digest, Fill, MAX_HOLES};
-use seam_wire::{NodeId, Offset};
+use seamlog_wire::batch::{self, BatchHeader};
+use seamlog_wire::copies::{Digest, Fill, MAX_HOLES};
+use seamlog_wire::{NodeId, Offset};
 use std::ops::Range;
 
 /// What the shell does next for an [`Assembly`].

@@ -2,8 +2,8 @@
 //!
 //! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
 
-use seam_wire::copies::{FailedFill, Fill, Inventory, MAX_HOLES};
-use seam_wire::{SegmentId, Tick};
+use seamlog_wire::copies::{FailedFill, Fill, Inventory, MAX_HOLES};
+use seamlog_wire::{SegmentId, Tick};
 use std::collections::{BTreeSet, VecDeque};
 
 /// The most fills that wait or have an unreported failure. The leader repeats a dropped order.

@@ -13,10 +13,10 @@ use super::{NodeSettings, Outbox};
 use crate::io::{Counter, Effect, StreamId};
 use crate::segment::PeerFrame;
 use bytes::Bytes;
-use seam_wire::identity::Verdict;
-use seam_wire::meta::SegmentView;
-use seam_wire::msg::{Decision, Peer};
-use seam_wire::{Incarnation, NodeId, Offset, SegmentId, Tick, TraceContext};
+use seamlog_wire::identity::Verdict;
+use seamlog_wire::meta::SegmentView;
+use seamlog_wire::msg::{Decision, Peer};
+use seamlog_wire::{Incarnation, NodeId, Offset, SegmentId, Tick, TraceContext};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The most entries in [`SharedQueues::early_opens`]. The lowest segment id is dropped first.

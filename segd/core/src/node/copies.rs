@@ -8,8 +8,8 @@ use super::{Node, Outbox};
 use crate::io::{ClosedCopy, Effect, StoredCopy};
 use crate::segment::{PeerFrame, Segment};
 use crate::traps::{self, Trap};
-use seam_wire::copies::{CopyOrder, CopyState, Digest};
-use seam_wire::{NodeId, Offset, SegmentId};
+use seamlog_wire::copies::{CopyOrder, CopyState, Digest};
+use seamlog_wire::{NodeId, Offset, SegmentId};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]

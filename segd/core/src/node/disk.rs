@@ -3,7 +3,7 @@
 use super::context::Context;
 use super::{Node, Outbox};
 use crate::io::{Durability, Effect, Token, Write};
-use seam_wire::{Epoch, NodeId, Offset, SegmentId};
+use seamlog_wire::{Epoch, NodeId, Offset, SegmentId};
 use std::collections::{BTreeMap, VecDeque};
 
 /// What an unfinished journal write contains. The segment gets it back when the write completes.

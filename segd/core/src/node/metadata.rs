@@ -1,8 +1,8 @@
 //! The node's copy of what metad has published. Segments read it, and only the node changes it.
 
-use seam_wire::meta::SegmentView;
-use seam_wire::msg::Decision;
-use seam_wire::{Incarnation, NodeId, SegmentId, TopicId};
+use seamlog_wire::meta::SegmentView;
+use seamlog_wire::msg::Decision;
+use seamlog_wire::{Incarnation, NodeId, SegmentId, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]

@@ -8,8 +8,8 @@ use super::context::Context;
 use super::timers::Timer;
 use super::usage::shared_interval_us;
 use crate::io::{Effect, ReportId};
-use seam_wire::report::Report;
-use seam_wire::{SegmentId, Tick};
+use seamlog_wire::report::Report;
+use seamlog_wire::{SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The variants of [`Report`] without their data.

@@ -5,8 +5,8 @@
 
 use super::context::Context;
 use super::{Node, Outbox};
-use seam_wire::meta::SegmentSpec;
-use seam_wire::{Epoch, ErrorCode, NodeId, WireError};
+use seamlog_wire::meta::SegmentSpec;
+use seamlog_wire::{Epoch, ErrorCode, NodeId, WireError};
 use std::collections::BTreeSet;
 
 /// Which disks are full.

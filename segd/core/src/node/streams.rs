@@ -2,8 +2,8 @@
 
 use super::context::Context;
 use crate::io::{Effect, StreamId};
-use seam_wire::msg::{Decision, FromSegd};
-use seam_wire::{SegmentId, TraceContext};
+use seamlog_wire::msg::{Decision, FromSegd};
+use seamlog_wire::{SegmentId, TraceContext};
 
 #[derive(Debug)]
 pub(super) struct StreamProgress {

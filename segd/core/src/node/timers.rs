@@ -2,7 +2,7 @@
 
 use super::context::Context;
 use crate::io::ReportId;
-use seam_wire::{NodeId, SegmentId, Tick};
+use seamlog_wire::{NodeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a segment does when the timer fires.

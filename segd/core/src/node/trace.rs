@@ -8,9 +8,9 @@ use super::context::Context;
 use super::metadata::Metadata;
 use super::reports::ReportKind;
 use crate::io::{Effect, Step};
-use seam_wire::msg::Peer;
-use seam_wire::report::Report;
-use seam_wire::{SegmentId, Tick, TraceContext};
+use seamlog_wire::msg::Peer;
+use seamlog_wire::report::Report;
+use seamlog_wire::{SegmentId, Tick, TraceContext};
 
 impl Metadata {
     /// Returns the trace of the roll or recovery in which `segment` is the old segment.

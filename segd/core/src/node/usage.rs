@@ -6,7 +6,7 @@
 //! Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998).
 
 use super::context::Context;
-use seam_wire::RangeId;
+use seamlog_wire::RangeId;
 
 /// Up to this many filling segments or pending rolls need neither spreading nor slower retries.
 const FEW: usize = 32;

@@ -6,14 +6,14 @@
 
 use super::{Node, Outbox};
 use crate::segment::{Segment, Writer};
-use seam_wire::SegmentId;
-use seam_wire::identity::Verdict;
-use seam_wire::meta::{MetaItem, MetaUpdate, NodeState, SegmentState};
+use seamlog_wire::SegmentId;
+use seamlog_wire::identity::Verdict;
+use seamlog_wire::meta::{MetaItem, MetaUpdate, NodeState, SegmentState};
 use std::collections::BTreeSet;
 
 impl Node {
     /// Returns the latest view of a segment, if metad has published one.
-    pub fn view(&self, segment: SegmentId) -> Option<seam_wire::meta::SegmentView> {
+    pub fn view(&self, segment: SegmentId) -> Option<seamlog_wire::meta::SegmentView> {
         self.metadata.views.get(&segment).cloned()
     }
 

@@ -5,7 +5,7 @@
 //! appends wait longer than the calm wait allows, and rises otherwise.
 
 use super::{Class, MAX_PAUSE_US};
-use seam_wire::Tick;
+use seamlog_wire::Tick;
 
 /// The node judges the appends, and sets the limit, after each window of at least this length.
 const WINDOW_US: u64 = 100_000;

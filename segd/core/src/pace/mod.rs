@@ -12,7 +12,7 @@ pub use lane::{Ceilings, Lane};
 use crate::io::Token;
 use lane::Class;
 use limit::Limit;
-use seam_wire::Tick;
+use seamlog_wire::Tick;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The longest pause, however many tasks wait. Routers and fills leave a silent node.

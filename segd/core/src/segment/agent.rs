@@ -16,12 +16,12 @@ use crate::recovery::Agent;
 use crate::replica::WriteRequest;
 use crate::salvage::{Salvage, SalvageStep};
 use crate::traps::{self, Trap};
-use seam_wire::meta::{Recovery, SegmentSpec};
-use seam_wire::msg::{Decision, Peer, ReplicaTail, RollPace};
-use seam_wire::report::{AgentStats, Report};
-use seam_wire::table::TableSnapshot;
-use seam_wire::topic::AckMode;
-use seam_wire::{Epoch, NodeId, Offset, Tick};
+use seamlog_wire::meta::{Recovery, SegmentSpec};
+use seamlog_wire::msg::{Decision, Peer, ReplicaTail, RollPace};
+use seamlog_wire::report::{AgentStats, Report};
+use seamlog_wire::table::TableSnapshot;
+use seamlog_wire::topic::AckMode;
+use seamlog_wire::{Epoch, NodeId, Offset, Tick};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One recovery, in one epoch, with this node as the agent.

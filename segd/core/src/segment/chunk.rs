@@ -1,7 +1,7 @@
 //! Consecutive batches in one buffer: the unit of replication messages and disk reads.
 
 use bytes::Bytes;
-use seam_wire::{Offset, batch};
+use seamlog_wire::{Offset, batch};
 use std::ops::Range;
 
 /// Whole batches, back to back, that hold the offsets `base..next`. It may be empty.

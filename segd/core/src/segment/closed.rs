@@ -11,11 +11,11 @@ use crate::io::{ClosedCopy, Effect, StoredCopy};
 use crate::node::context::Context;
 use crate::replica::RestoredState;
 use crate::table::ProducerTable;
-use seam_wire::copies::CopyState;
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::meta::SegmentState;
-use seam_wire::msg::{Decision, Peer};
-use seam_wire::table::TableSnapshot;
+use seamlog_wire::copies::CopyState;
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::meta::SegmentState;
+use seamlog_wire::msg::{Decision, Peer};
+use seamlog_wire::table::TableSnapshot;
 
 /// The most requests that wait for one footer. The senders of further ones ask again.
 const MAX_WAITING: usize = 16;

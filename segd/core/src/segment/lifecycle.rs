@@ -12,10 +12,10 @@ use crate::node::reports::ReportKind;
 use crate::node::timers::Timer;
 use crate::primary::Primary;
 use crate::traps::{self, Trap};
-use seam_wire::meta::{SegmentState, SegmentView};
-use seam_wire::msg::Decision;
-use seam_wire::report::Report;
-use seam_wire::{Epoch, Offset};
+use seamlog_wire::meta::{SegmentState, SegmentView};
+use seamlog_wire::msg::Decision;
+use seamlog_wire::report::Report;
+use seamlog_wire::{Epoch, Offset};
 
 impl Segment {
     /// Does whatever the segment's current view asks for and has not been done yet.

@@ -10,11 +10,11 @@ use crate::replica::{Accept, Replica, RestoredState, WriteRequest};
 use crate::table::ProducerTable;
 use crate::traps::{self, Trap};
 use bytes::Bytes;
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::meta::SegmentSpec;
-use seam_wire::msg::{Peer, SealEntry};
-use seam_wire::table::TableSnapshot;
-use seam_wire::{Epoch, NodeId, Offset, RangeId, Tick, batch};
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::meta::SegmentSpec;
+use seamlog_wire::msg::{Peer, SealEntry};
+use seamlog_wire::table::TableSnapshot;
+use seamlog_wire::{Epoch, NodeId, Offset, RangeId, Tick, batch};
 
 /// A replica as the shell read it from disk at startup.
 #[derive(Clone, Debug)]

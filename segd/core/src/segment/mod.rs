@@ -35,9 +35,9 @@ use crate::traps::{self, Trap};
 use agent::RecoveryRun;
 use bytes::Bytes;
 use local_replica::LocalReplica;
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::msg::{FromSegd, Peer};
-use seam_wire::{Epoch, NodeId, SegmentId};
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::msg::{FromSegd, Peer};
+use seamlog_wire::{Epoch, NodeId, SegmentId};
 
 /// A message from another node, or from this node to itself.
 #[derive(Debug)]

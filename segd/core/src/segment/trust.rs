@@ -6,10 +6,10 @@
 use super::Segment;
 use crate::io::Effect;
 use crate::node::context::Context;
-use seam_wire::Offset;
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::meta::{SegmentState, SegmentView};
-use seam_wire::report::Report;
+use seamlog_wire::Offset;
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::meta::{SegmentState, SegmentView};
+use seamlog_wire::report::Report;
 
 impl Segment {
     /// Takes the replica out of service unless it holds the whole decided segment.

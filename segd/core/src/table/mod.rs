@@ -11,14 +11,14 @@ pub use reuse::ReuseGuard;
 pub use slots::MarkerCheck;
 
 use crate::traps::{self, Trap};
-use seam_wire::batch::{BatchHeader, is_sequence_after};
-use seam_wire::mix::Fnv;
-use seam_wire::producer_id::is_router;
-use seam_wire::table::{
+use seamlog_wire::batch::{BatchHeader, is_sequence_after};
+use seamlog_wire::mix::Fnv;
+use seamlog_wire::producer_id::is_router;
+use seamlog_wire::table::{
     ProducerEntry, REMEMBERED_BATCHES, REMEMBERED_ROUTER_BATCHES, RememberedBatch, TableSnapshot,
 };
-use seam_wire::txn::Slot;
-use seam_wire::{Offset, ProducerId};
+use seamlog_wire::txn::Slot;
+use seamlog_wire::{Offset, ProducerId};
 use std::collections::BTreeMap;
 
 /// The most producers that a range remembers. The one whose last write is oldest is dropped first,
@@ -336,7 +336,7 @@ mod tests {
     }
 
     fn of_router(router: u64, sequence: i32) -> Claim {
-        let (id, epoch, _) = seam_wire::producer_id::router_stamp(router, 0);
+        let (id, epoch, _) = seamlog_wire::producer_id::router_stamp(router, 0);
         Claim {
             id,
             ..claim(epoch, sequence, 1)

@@ -6,9 +6,9 @@
 
 use super::{MAX_PRODUCERS, ProducerTable, claim};
 use crate::traps::{self, Trap};
-use seam_wire::ProducerId;
-use seam_wire::batch::{BatchHeader, is_sequence_after, retry_checksum};
-use seam_wire::table::{REMEMBERED_BATCHES, RememberedBatch};
+use seamlog_wire::ProducerId;
+use seamlog_wire::batch::{BatchHeader, is_sequence_after, retry_checksum};
+use seamlog_wire::table::{REMEMBERED_BATCHES, RememberedBatch};
 use std::collections::VecDeque;
 
 /// The producers that a primary has seen reuse a sequence. Unlike the table, it does not follow
@@ -72,9 +72,9 @@ impl ProducerTable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seam_wire::Offset;
-    use seam_wire::batch::{self, BatchBuilder};
-    use seam_wire::txn::{Ending, Marker, Outcome};
+    use seamlog_wire::Offset;
+    use seamlog_wire::batch::{self, BatchBuilder};
+    use seamlog_wire::txn::{Ending, Marker, Outcome};
 
     const ID: ProducerId = ProducerId(7);
 

@@ -5,9 +5,9 @@
 
 use super::{ProducerTable, claim};
 use crate::traps::{self, Trap};
-use seam_wire::batch::{BatchHeader, EntryKind};
-use seam_wire::txn::{MAX_OPEN_SLOTS, Marker, Outcome, ProducerState, Slot};
-use seam_wire::{ErrorCode, Offset, ProducerId, WireError};
+use seamlog_wire::batch::{BatchHeader, EntryKind};
+use seamlog_wire::txn::{MAX_OPEN_SLOTS, Marker, Outcome, ProducerState, Slot};
+use seamlog_wire::{ErrorCode, Offset, ProducerId, WireError};
 
 /// What a primary does with a marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,8 +123,8 @@ impl ProducerTable {
 mod tests {
     use super::*;
     use crate::table::{MAX_PRODUCERS, SequenceCheck};
-    use seam_wire::batch::{self, BatchBuilder, BatchError};
-    use seam_wire::txn::Ending;
+    use seamlog_wire::batch::{self, BatchBuilder, BatchError};
+    use seamlog_wire::txn::Ending;
 
     fn at(offset: u64, entry: Result<bytes::Bytes, BatchError>) -> BatchHeader {
         let entry = entry.and_then(|entry| batch::stamped(entry, Offset(offset)));

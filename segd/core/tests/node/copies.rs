@@ -1,7 +1,7 @@
 //! Closed and damaged copies, and orders to delete them.
 
 use crate::rig::*;
-use seam_wire::copies::{CopyOrder, CopyState, Digest};
+use seamlog_wire::copies::{CopyOrder, CopyState, Digest};
 use segd_core::io::{ClosedCopy, StoredCopy};
 
 const DECISION: Decision = Decision {

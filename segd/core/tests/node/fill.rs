@@ -1,9 +1,9 @@
 //! Tests how a copy is put together from sources that are partial, wrong or silent.
 
 use bytes::Bytes;
-use seam_wire::batch::{self, BatchBuilder, BatchHeader, Compression};
-use seam_wire::copies::{Digest, Fill};
-use seam_wire::{NodeId, Offset, SegmentId};
+use seamlog_wire::batch::{self, BatchBuilder, BatchHeader, Compression};
+use seamlog_wire::copies::{Digest, Fill};
+use seamlog_wire::{NodeId, Offset, SegmentId};
 use segd_core::fill::{Assembly, FillStep, source_rankings};
 use std::ops::Range;
 

@@ -1,8 +1,8 @@
 //! Tests the queue and the ceiling of fills.
 
-use seam_wire::bucket::OBJECT_SOURCE;
-use seam_wire::copies::{FailedFill, Fill, Inventory};
-use seam_wire::{NodeId, SegmentId, Tick};
+use seamlog_wire::bucket::OBJECT_SOURCE;
+use seamlog_wire::copies::{FailedFill, Fill, Inventory};
+use seamlog_wire::{NodeId, SegmentId, Tick};
 use segd_core::fill::{FillQueue, step_cost};
 use segd_core::pace::{Ceilings, Lane, Pace};
 

@@ -2,10 +2,10 @@
 //! metad overrules what cut-off nodes had decided.
 
 use crate::rig::*;
-use seam_wire::batch::{self, LOSS_GAP};
-use seam_wire::identity::Lineage;
-use seam_wire::meta::{NodeState, NodeView};
-use seam_wire::msg::SealEntry;
+use seamlog_wire::batch::{self, LOSS_GAP};
+use seamlog_wire::identity::Lineage;
+use seamlog_wire::meta::{NodeState, NodeView};
+use seamlog_wire::msg::SealEntry;
 use segd_core::table::ProducerTable;
 
 const CANNOT_ANSWER: Peer = Peer::CannotAnswer { epoch: EPOCH };

@@ -1,6 +1,6 @@
 //! Tests the pace of background work against a model of a disk.
 
-use seam_wire::Tick;
+use seamlog_wire::Tick;
 use segd_core::io::Token;
 use segd_core::pace::{Ceilings, Lane, MAX_PAUSE_US, Pace};
 use std::ops::Range;

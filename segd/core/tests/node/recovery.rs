@@ -1,8 +1,8 @@
 //! The node as a recovery agent, and as the primary of a recovery's candidate.
 
 use crate::rig::*;
-use seam_wire::batch::{BatchBuilder, Compression, stamped};
-use seam_wire::msg::ReplicaTail;
+use seamlog_wire::batch::{BatchBuilder, Compression, stamped};
+use seamlog_wire::msg::ReplicaTail;
 
 /// While fetched records waited for the agent's disk, every message made it fetch them again.
 #[test]
@@ -64,13 +64,13 @@ fn an_early_begin_is_handled_when_the_segment_becomes_ready() {
 fn after_a_restart_of_the_primary_the_longest_live_replica_sets_the_end() {
     for third_answers in [true, false] {
         let mut rig = Rig::new(vec![on_disk(START, None)]);
-        let primary = seam_wire::meta::NodeView {
+        let primary = seamlog_wire::meta::NodeView {
             id: NodeId(1),
             name: String::new(),
             addr: String::new(),
             zone: String::new(),
             incarnation: Incarnation(INCARNATION.0 + 1),
-            state: seam_wire::meta::NodeState::Live,
+            state: seamlog_wire::meta::NodeState::Live,
         };
         rig.update(false, vec![MetaItem::Node(primary)]);
         rig.see([recovering(false)]);

@@ -1,7 +1,7 @@
 //! The two proofs that let a range with `ack = replicated` go on after crashes.
 
 use crate::rig::*;
-use seam_wire::topic::AckMode::{self, Durable, Replicated};
+use seamlog_wire::topic::AckMode::{self, Durable, Replicated};
 use segd_core::io::Durability::{self, Received, Synced};
 
 fn view(ack: AckMode, state: SegmentState) -> SegmentView {
@@ -55,7 +55,7 @@ fn only_the_first_append_behind_an_idle_mark_waits_for_a_sync() {
 
 #[test]
 fn a_restarted_replica_keeps_an_old_mark_and_makes_none_while_in_doubt() {
-    use seam_wire::batch::{BatchBuilder, Compression, stamped};
+    use seamlog_wire::batch::{BatchBuilder, Compression, stamped};
     assert_eq!(marks(&mut restarted(false), 20), 0);
     assert_eq!(marks(&mut restarted(true), 20), 1);
     let mut batch = BatchBuilder::new(Compression::None, None);

@@ -1,18 +1,18 @@
 //! One node under a fake clock, and short constructors for what it is sent.
 
 pub use bytes::Bytes;
-pub use seam_wire::meta::{BeginRight, MetaItem, SegmentState, SegmentView};
-pub use seam_wire::msg::{Decision, FromSegd, Peer};
-pub use seam_wire::report::Report;
-pub use seam_wire::{Epoch, Incarnation, Machine, NodeId, Offset, RangeId, SegmentId, TopicId};
+pub use seamlog_wire::meta::{BeginRight, MetaItem, SegmentState, SegmentView};
+pub use seamlog_wire::msg::{Decision, FromSegd, Peer};
+pub use seamlog_wire::report::Report;
+pub use seamlog_wire::{Epoch, Incarnation, Machine, NodeId, Offset, RangeId, SegmentId, TopicId};
 pub use segd_core::io::{Effect, Input, StreamId, Write};
 pub use segd_core::node::NodeSettings;
 
-use seam_wire::batch::{BatchBuilder, BatchHeader, Compression};
-use seam_wire::identity::Verdict;
-use seam_wire::meta::{MetaUpdate, Recovery, SegmentSpec};
-use seam_wire::topic::TopicConfig;
-use seam_wire::{ProducerId, Tick};
+use seamlog_wire::batch::{BatchBuilder, BatchHeader, Compression};
+use seamlog_wire::identity::Verdict;
+use seamlog_wire::meta::{MetaUpdate, Recovery, SegmentSpec};
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::{ProducerId, Tick};
 use segd_core::io::Token;
 use segd_core::node::{Node, RestoredReplica};
 use segd_core::primary::Primary;

@@ -1,8 +1,8 @@
 //! Recoveries that need damaged replicas for their quorum.
 
 use crate::rig::*;
-use seam_wire::batch;
-use seam_wire::msg::ReplicaTail;
+use seamlog_wire::batch;
+use seamlog_wire::msg::ReplicaTail;
 use segd_core::node::RestoredReplica;
 
 const TAIL: ReplicaTail = ReplicaTail {

@@ -1,7 +1,7 @@
 //! Commits and the switch at the old primary.
 
 use crate::rig::*;
-use seam_wire::TraceContext;
+use seamlog_wire::TraceContext;
 use segd_core::primary::Phase;
 
 /// Makes [`NEW`] ready with node 4 as its primary. Returns the effects of that node's `Pong`.
@@ -131,7 +131,7 @@ fn moved_does_not_count_held_appends_as_accepted() {
     };
     let mut rig = Rig::start(settings, Some(SegmentId(0)), Vec::new());
     let mut reactive = old(AS_PRIMARY, SegmentState::Planned);
-    reactive.spec.config.anticipation = seam_wire::topic::Anticipation::Off;
+    reactive.spec.config.anticipation = seamlog_wire::topic::Anticipation::Off;
     rig.start_head(reactive);
     // Fill the segment to its ceiling. Two appends are then held, and the third is refused.
     let first_held = (0..1000).find(|seq| rig.append(*seq, 1000).writes(OLD).is_empty());

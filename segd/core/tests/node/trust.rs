@@ -1,7 +1,7 @@
 //! A node that cannot trust its disk, or metad's view.
 
 use crate::rig::*;
-use seam_wire::copies::{CopyOrder, CopyState};
+use seamlog_wire::copies::{CopyOrder, CopyState};
 
 #[test]
 fn an_old_image_answers_no_recovery_before_or_after_its_verdict() {

@@ -1,8 +1,8 @@
 //! How a node creates and deletes replicas as metad's views change.
 
 use crate::rig::*;
-use seam_wire::meta::SegmentState::{Planned, Ready, Reclaimed, Reclaiming, Trimmed};
-use seam_wire::meta::{NodeState, NodeView, TopicView};
+use seamlog_wire::meta::SegmentState::{Planned, Ready, Reclaimed, Reclaiming, Trimmed};
+use seamlog_wire::meta::{NodeState, NodeView, TopicView};
 use segd_core::replica::RestoredState;
 
 /// Returns the snapshot item which says that all segment ids below `next` have been used.

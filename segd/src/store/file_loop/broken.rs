@@ -5,8 +5,8 @@
 //! the journal needs the room first does the damage become permanent.
 
 use super::{FileLoop, FileWrite, SegmentLog};
-use seam_journal::Lsn;
-use seam_wire::SegmentId;
+use seamlog_journal::Lsn;
+use seamlog_wire::SegmentId;
 use std::collections::BTreeMap;
 use std::io;
 

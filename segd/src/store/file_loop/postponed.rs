@@ -4,8 +4,8 @@
 //! The journal keeps their entries, so its limit bounds them. Readers get them from the cache.
 
 use super::{FileLoop, FileTask, FileWrite, STEP_BYTES, SegmentLog};
-use seam_journal::Lsn;
-use seam_wire::SegmentId;
+use seamlog_journal::Lsn;
+use seamlog_wire::SegmentId;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
@@ -46,7 +46,8 @@ impl FileLoop {
             self.postponed.retry_at = Some(self.next_retry());
             tracing::warn!(%error, file = self.path(segment), "writes wait in the journal");
         }
-        self.folder.set_out_of_space(seam_journal::is_full(error));
+        self.folder
+            .set_out_of_space(seamlog_journal::is_full(error));
     }
 
     fn next_retry(&self) -> Instant {

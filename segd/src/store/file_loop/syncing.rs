@@ -5,8 +5,8 @@
 //! full, a *round* syncs all files that have entries up to that moment.
 
 use super::{FileLoop, FileWrite, SegdLimits, SegmentLog, is_shortage};
-use seam_journal::Lsn;
-use seam_wire::SegmentId;
+use seamlog_journal::Lsn;
+use seamlog_wire::SegmentId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -3,10 +3,10 @@
 use crate::rig::raw::{RawClient, definite_code, next_message, stream_error};
 use crate::rig::{Cluster, Load, SMALL, TOPIC, Topic, until};
 use bytes::Bytes;
-use seam_wire::batch::{BatchBuilder, BatchLimits, Compression};
-use seam_wire::frame::{Frame, HEADER_LEN, MAX_PAYLOAD_BYTES};
-use seam_wire::msg::{FromRouter, TailFrom, ToRouter};
 use seamlog::{ConsumeError, ErrorCode, Offset, ReadFrom, Record, TopicConfig};
+use seamlog_wire::batch::{BatchBuilder, BatchLimits, Compression};
+use seamlog_wire::frame::{Frame, HEADER_LEN, MAX_PAYLOAD_BYTES};
+use seamlog_wire::msg::{FromRouter, TailFrom, ToRouter};
 
 const RATE_PER_S: u64 = 200;
 const ROUTER: &str = "router-1";

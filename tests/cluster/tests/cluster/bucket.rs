@@ -98,7 +98,7 @@ fn sized(segment_bytes: u64) -> TopicConfig {
 
 /// Returns `count` lines that do not compress.
 fn lines(count: u64) -> String {
-    let mut random = seam_wire::mix::SplitMix64(count);
+    let mut random = seamlog_wire::mix::SplitMix64(count);
     let line = |n| format!("{n} {:032x}\n", u128::from(random.next_u64()).pow(2));
     (0..count).map(line).collect()
 }

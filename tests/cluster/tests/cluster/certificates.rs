@@ -2,9 +2,9 @@
 //! certificates are rejected afterwards.
 
 use crate::rig::{Cluster, TOPIC, eventually, raw};
-use seam_grpc::{StatusRequest, admin_client::AdminClient};
-use seam_transport::quic;
 use seamlog::Client;
+use seamlog_grpc::{StatusRequest, admin_client::AdminClient};
+use seamlog_transport::quic;
 use std::time::Duration;
 
 const RATE_PER_S: u64 = 300;

@@ -32,7 +32,7 @@ fn script(page: &str, is_root: bool) -> String {
 fn run(script: &str) -> Result<(), String> {
     let sandbox = Cluster::not_started();
     let log = tempfile::NamedTempFile::new().expect("a file");
-    let programs = lab::program_dir().expect("the test has a path");
+    let programs = seam_lab::program_dir().expect("the test has a path");
     let path = format!("{}:{}", programs.display(), env::var("PATH").expect("set"));
     let mut shell = Background::start(
         Command::new("timeout")

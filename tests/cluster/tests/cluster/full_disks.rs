@@ -1,7 +1,7 @@
 //! Every disk of a cluster fills up. The test mounts disks that can fail, so it needs root.
 
 use crate::rig::{Cluster, assert_contains, eventually, until};
-use lab::DiskFault;
+use seam_lab::DiskFault;
 use seamlog::{Record, TopicConfig};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,7 +1,7 @@
 //! `seam group reset --as-of` makes a group repeat its later work, and skip nothing.
 
 use crate::rig::{Cluster, SMALL, assert_contains, until};
-use seam_transport::clock::unix_ms;
+use seamlog_transport::clock::unix_ms;
 use serde_json::json;
 
 /// A batch's arrival time is up to 1.1 s late.

@@ -31,7 +31,7 @@ const PRELUDE: &str = r#"
 
 fn run(script: &str) {
     let dir = tempfile::tempdir().expect("a folder");
-    let programs = lab::program_dir().expect("the test has a path");
+    let programs = seam_lab::program_dir().expect("the test has a path");
     let path = format!("{}:{}", programs.display(), env::var("PATH").expect("set"));
     let output = Command::new("bash")
         .args(["-euo", "pipefail", "-c"])

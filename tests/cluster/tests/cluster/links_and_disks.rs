@@ -4,7 +4,7 @@
 
 use crate::faults::{assert_recovered, verify};
 use crate::rig::{Cluster, NETWORKS, array, assert_contains, short_or_full, until};
-use lab::Direction;
+use seam_lab::Direction;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

@@ -2,7 +2,7 @@
 //! docs/operating/metad-members.md.
 
 use crate::rig::{Cluster, assert_contains};
-use lab::Progress;
+use seam_lab::Progress;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_and_routers_outlive_all_members_in_their_settings() {

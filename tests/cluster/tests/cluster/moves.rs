@@ -59,7 +59,7 @@ async fn new_nodes_get_old_data_and_take_over_from_removed_and_dead_ones() {
         assert!(!cluster.seam("nodes").contains(node));
         let removed = cluster
             .lab
-            .remove_node(node, &lab::Progress::silent())
+            .remove_node(node, &seam_lab::Progress::silent())
             .await;
         removed.expect("deleted");
     }

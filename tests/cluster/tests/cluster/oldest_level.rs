@@ -2,8 +2,8 @@
 
 use crate::rig::{Background, Cluster, assert_contains, until};
 use metad::{Metad, config::MetadConfig};
-use seam_grpc::Release;
-use seam_wire::codec::{FIRST_LEVEL, NEWEST_LEVEL, UPGRADE_FIRST};
+use seamlog_grpc::Release;
+use seamlog_wire::codec::{FIRST_LEVEL, NEWEST_LEVEL, UPGRADE_FIRST};
 use std::{fs, path::PathBuf};
 
 fn settings_file(cluster: &Cluster, name: &str) -> PathBuf {
@@ -17,7 +17,7 @@ pub fn replace_member(cluster: &Cluster) -> MetadConfig {
     MetadConfig {
         data_dir: cluster.scratch().join("first-level"),
         metrics_listen: None,
-        ..seam_service::settings::load_settings(&file).expect("valid")
+        ..seamlog_service::settings::load_settings(&file).expect("valid")
     }
 }
 

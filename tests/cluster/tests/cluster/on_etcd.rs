@@ -61,7 +61,7 @@ async fn a_cluster_refuses_a_restored_etcd_and_is_founded_again_in_an_empty_one(
 
     let config = cluster.lab.root().join("conf/metad-1.toml");
     let found_again = |expected| {
-        let mut metad = Command::new(lab::program_dir().expect("a path").join("metad"));
+        let mut metad = Command::new(seam_lab::program_dir().expect("a path").join("metad"));
         metad.args([
             "--force-new-cluster",
             "--from-node",

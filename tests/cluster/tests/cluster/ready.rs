@@ -1,7 +1,7 @@
 //! What a supervisor relies on: `/readyz`, `seam cluster scale`, and the hand-over at SIGTERM.
 
 use crate::rig::{Cluster, SMALL, SPARE_SLOW_NODES, eventually, primary, read_all};
-use lab::ProcessState;
+use seam_lab::ProcessState;
 use seamlog::TopicConfig;
 
 fn metrics_addr(cluster: &Cluster, name: &str) -> String {

@@ -22,7 +22,7 @@ async fn a_cluster_that_is_killed_whole_comes_back() {
         let mut sealed = topic.chain().await;
         sealed.pop();
         cluster.kill("all");
-        cluster.assert_all(lab::ProcessState::Crashed);
+        cluster.assert_all(seam_lab::ProcessState::Crashed);
         if round == 2 {
             for role in ["metad", "segd", "router"] {
                 cluster.restart(role).await;

@@ -1,7 +1,7 @@
 //! A cluster grows under load. No client sees an error, and the new services take part.
 
 use crate::rig::{Cluster, read_all};
-use lab::{Progress, ScaleTarget};
+use seam_lab::{Progress, ScaleTarget};
 use seamlog::{Client, RangeInfo};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,8 +2,8 @@
 //! processes that are killed, paused, restarted, added and removed.
 
 use crate::rig::{Background, Cluster, SMALL, array, assert_contains, number, text, until};
-use lab::ProcessState;
 use rustix::process::Signal;
+use seam_lab::ProcessState;
 use serde_json::{Value, json};
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{TcpListener, UdpSocket};

@@ -44,11 +44,11 @@ async fn a_long_log_loses_its_old_segments_and_no_commit_even_in_a_restore() {
     assert!(log.chain().await[0].start.is_some_and(|it| it.0 > 0));
 
     let newest = |it: &ClusterHealth| Some(it.bucket.as_ref()?.backups.last()?.name.unix_ms);
-    let since_ms = seam_transport::clock::unix_ms();
+    let since_ms = seamlog_transport::clock::unix_ms();
     find("a backup of the short log", async || {
         roll().await;
         let health = log.client.admin().health().await.ok()?;
-        newest(&health).filter(|ms| *ms > since_ms + lab::BACKUP_MS)
+        newest(&health).filter(|ms| *ms > since_ms + seam_lab::BACKUP_MS)
     })
     .await;
     // No roll follows, so the bucket never gets this commit.

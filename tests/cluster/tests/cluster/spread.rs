@@ -2,7 +2,7 @@
 //! record fails, doubles or changes its place meanwhile.
 
 use crate::rig::{Cluster, Load, SMALL, TOPIC, Topic, array, assert_contains, eventually, number};
-use lab::{Progress, ScaleTarget};
+use seam_lab::{Progress, ScaleTarget};
 use seamlog::{Client, ClientConfig, Peer};
 use std::net::SocketAddr;
 use std::sync::Arc;

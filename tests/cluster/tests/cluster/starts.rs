@@ -38,7 +38,7 @@ fn sigterm_ends_each_service_while_its_start_hangs() {
     let certificate = fs::read(&ca).expect("readable");
     make_pipe();
     for role in roles {
-        let mut command = Command::new(lab::program_dir().expect("a path").join(role));
+        let mut command = Command::new(seam_lab::program_dir().expect("a path").join(role));
         let config = cluster.lab.root().join(format!("conf/{role}-1.toml"));
         command.args(["--set", &format!("tls.ca={}", ca.display())]);
         let mut service = Background::start(command.arg("--config").arg(config));

@@ -4,12 +4,12 @@
 use crate::rig::raw::{anonymous_endpoint, anonymous_tls, endpoint, metad_channel, rejection};
 use crate::rig::{Cluster, Load, SMALL, TIMEOUT, TOPIC, soon, until};
 use quinn::ConnectionError::{ApplicationClosed, ConnectionClosed};
-use seam_grpc::{AdminMessage, RegisterRequest, StatusRequest};
-use seam_grpc::{admin_client::AdminClient, metadata_client::MetadataClient};
-use seam_transport::{Role, TlsPaths, pki::DevCa, quic::code, tls::ALPN_GRPC};
-use seam_transport::{TlsMaterial, cluster::KnownCluster, quic};
-use seam_wire::admin::{AdminChange, AdminRequest};
-use seam_wire::identity::ClusterId;
+use seamlog_grpc::{AdminMessage, RegisterRequest, StatusRequest};
+use seamlog_grpc::{admin_client::AdminClient, metadata_client::MetadataClient};
+use seamlog_transport::{Role, TlsPaths, pki::DevCa, quic::code, tls::ALPN_GRPC};
+use seamlog_transport::{TlsMaterial, cluster::KnownCluster, quic};
+use seamlog_wire::admin::{AdminChange, AdminRequest};
+use seamlog_wire::identity::ClusterId;
 use std::{error::Error, sync::Arc};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
@@ -109,7 +109,7 @@ async fn check_metad(cluster: &Cluster, foreign: &TlsPaths) {
     let ca = DevCa::load(cluster.lab.pki_dir()).expect("the cluster's CA");
     let node = ca.paths("segd-1");
     let drain = AdminRequest::from(AdminChange::DrainNode {
-        node: seam_wire::NodeId(2),
+        node: seamlog_wire::NodeId(2),
         drain: true,
     });
     let answer = admin(&node).call(AdminMessage::pack(&drain)).await;

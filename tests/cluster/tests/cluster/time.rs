@@ -3,8 +3,8 @@
 use crate::rig::kafka::{Connection, Fields};
 use crate::rig::{Cluster, SMALL, TOPIC, send, until};
 use bytes::Buf;
-use seam_transport::clock::unix_ms;
 use seamlog::{Offset, ReadFrom, Record, TopicConfig};
+use seamlog_transport::clock::unix_ms;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,7 +6,7 @@
 //! The benchmark `upgrade` has the goal for the longest ack.
 
 use crate::rig::{Background, Cluster, assert_contains, text, until};
-use seam_wire::codec::NEWEST_LEVEL;
+use seamlog_wire::codec::NEWEST_LEVEL;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
@@ -56,7 +56,7 @@ fn assert_all_run(cluster: &Cluster, programs: &Path) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_lose_nothing_in_an_upgrade_or_on_the_way_back() {
     let cluster = Cluster::not_started();
-    let new = &lab::program_dir().expect("the test has a path");
+    let new = &seam_lab::program_dir().expect("the test has a path");
     let release = env::var_os("SEAM_EARLIER").map(|dir| fs::canonicalize(dir).expect("a folder"));
     let old = &release
         .clone()

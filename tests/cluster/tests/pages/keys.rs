@@ -5,7 +5,7 @@
 use crate::schema::{Kind, fields};
 use metad::config::MetadConfig;
 use router::RouterConfig;
-use seam_service::settings::retired_keys;
+use seamlog_service::settings::retired_keys;
 use segd::SegdConfig;
 use serde_json::Value;
 use std::collections::BTreeMap;

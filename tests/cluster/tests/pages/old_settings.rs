@@ -1,9 +1,9 @@
 //! Checks the promise of the settings page that the files of release 0.2.0 still load.
 #![allow(clippy::unwrap_used)]
 
-use seam_service::settings::{Settings, SettingsError, load_settings};
-use seam_transport::Role;
-use seam_transport::pki::DevCa;
+use seamlog_service::settings::{Settings, SettingsError, load_settings};
+use seamlog_transport::Role;
+use seamlog_transport::pki::DevCa;
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -4,8 +4,8 @@
 
 use crate::keys;
 use crate::schema::fields;
-use seam_wire::roll::RollRecord;
-use seam_wire::topic::{AlterTopic, SettingUnit, TopicConfig};
+use seamlog_wire::roll::RollRecord;
+use seamlog_wire::topic::{AlterTopic, SettingUnit, TopicConfig};
 use std::fs;
 use std::path::Path;
 

@@ -2,10 +2,10 @@
 
 use super::metas::registration;
 use metad_core::{BucketStep, Command, Heartbeat, Input, InventoryPage, Meta, ReplyId, SessionId};
-use seam_wire::bucket::{DatedName, FetchedBackup, KeptBackup};
-use seam_wire::copies::{Digest, Inventory};
-use seam_wire::identity::Lineage;
-use seam_wire::{Incarnation, NodeId};
+use seamlog_wire::bucket::{DatedName, FetchedBackup, KeptBackup};
+use seamlog_wire::copies::{Digest, Inventory};
+use seamlog_wire::identity::Lineage;
+use seamlog_wire::{Incarnation, NodeId};
 
 /// The node that has the copies, and the other one.
 pub const NODES: [NodeId; 2] = [NodeId(1), NodeId(2)];

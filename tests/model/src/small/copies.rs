@@ -14,9 +14,9 @@ use super::explore::{Protocol, only_if};
 use super::leader::{Decisions, Heard, NODES, decide, id_of, index_of};
 use super::metas::{MetaId, Metas, SEGMENT, TOPIC, create_topic, registration, topic_config};
 use metad_core::{Command, CopyStep, Departure, Meta, RollBy, RollDecision};
-use seam_wire::copies::{CopyOrder, CopyState, Digest};
-use seam_wire::meta::NodeState;
-use seam_wire::{Incarnation, NodeId, Offset, SegmentId};
+use seamlog_wire::copies::{CopyOrder, CopyState, Digest};
+use seamlog_wire::meta::NodeState;
+use seamlog_wire::{Incarnation, NodeId, Offset, SegmentId};
 use std::collections::HashMap;
 use std::rc::Rc;
 

@@ -7,8 +7,8 @@
 use super::explore::{Protocol, only_if};
 use super::metas::{MetaId, Metas, SEGMENT, create_topic, registration};
 use metad_core::{Command, Registration};
-use seam_wire::identity::{ClusterId, DiskClaim, HistoryPoint, Verdict};
-use seam_wire::{Incarnation, NodeId};
+use seamlog_wire::identity::{ClusterId, DiskClaim, HistoryPoint, Verdict};
+use seamlog_wire::{Incarnation, NodeId};
 use segd_core::identity::Identity;
 use std::rc::Rc;
 

@@ -8,9 +8,9 @@ use metad_core::{
     Answer, Command, Departure, Effect, Heartbeat, Input, InventoryPage, Meta, Planner,
     PlannerTiming, ReplyId, SessionId,
 };
-use seam_wire::copies::{CopyOrder, CopyState, Inventory};
-use seam_wire::health::HealthState;
-use seam_wire::{Machine, NodeId, Tick};
+use seamlog_wire::copies::{CopyOrder, CopyState, Inventory};
+use seamlog_wire::health::HealthState;
+use seamlog_wire::{Machine, NodeId, Tick};
 
 pub const NODES: usize = 3;
 

@@ -1,8 +1,8 @@
 //! Numbers the states of metad that a model meets, so that its own states stay small.
 
 use metad_core::{Command, Meta, Registration};
-use seam_wire::topic::TopicConfig;
-use seam_wire::{Incarnation, NodeId, SegmentId, TopicId};
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::{Incarnation, NodeId, SegmentId, TopicId};
 use std::collections::HashMap;
 use std::rc::Rc;
 

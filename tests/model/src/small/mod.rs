@@ -25,7 +25,7 @@ mod swaps;
 pub use commits::late_add_and_late_batch;
 pub use explore::SmallReport;
 
-use seam_wire::traps::Trap;
+use seamlog_wire::traps::Trap;
 
 /// A model with its bounds.
 #[derive(Clone, Copy)]

@@ -7,10 +7,10 @@
 use super::explore::{Protocol, only_if};
 use crate::shared::Shared;
 use bytes::Bytes;
-use seam_wire::batch::{self, BatchBuilder, BatchHeader, EntryKind};
-use seam_wire::compaction::PassRules;
-use seam_wire::txn::{Ending, Filter, Marker, Outcome};
-use seam_wire::{Offset, ProducerId};
+use seamlog_wire::batch::{self, BatchBuilder, BatchHeader, EntryKind};
+use seamlog_wire::compaction::PassRules;
+use seamlog_wire::txn::{Ending, Filter, Marker, Outcome};
+use seamlog_wire::{Offset, ProducerId};
 use segd_core::compaction::{KeyMap, Rewriter};
 
 const VALID: &str = "the model writes valid entries";

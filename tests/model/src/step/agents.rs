@@ -4,9 +4,9 @@ use super::Step;
 use crate::layout::{NEW, OLD, SPARE, START};
 use crate::message::{Msg, Records};
 use crate::shared::Shared;
-use seam_wire::meta::BeginRight;
-use seam_wire::msg::{Decision, SealEntry};
-use seam_wire::{Epoch, NodeId, Offset};
+use seamlog_wire::meta::BeginRight;
+use seamlog_wire::msg::{Decision, SealEntry};
+use seamlog_wire::{Epoch, NodeId, Offset};
 use segd_core::recovery::Agent;
 use segd_core::traps::Trap;
 

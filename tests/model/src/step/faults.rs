@@ -5,8 +5,8 @@ use crate::layout::{OLD, PRIMARY_NODE, START, epochs};
 use crate::message::Msg;
 use crate::shared::Shared;
 use crate::state::OldPrimary;
-use seam_wire::NodeId;
-use seam_wire::msg::SealEntry;
+use seamlog_wire::NodeId;
+use seamlog_wire::msg::SealEntry;
 use segd_core::primary::Primary;
 use segd_core::traps::Trap;
 

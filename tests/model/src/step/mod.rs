@@ -16,8 +16,8 @@ use super::layout::{Layout, NEW, OLD, epochs};
 use super::message::Msg;
 use super::state::ModelState;
 use metad_core::Command;
-use seam_wire::msg::Decision;
-use seam_wire::{Epoch, NodeId, Offset, SegmentId};
+use seamlog_wire::msg::Decision;
+use seamlog_wire::{Epoch, NodeId, Offset, SegmentId};
 use segd_core::traps::Trap;
 
 /// The recipient of a message.

@@ -7,9 +7,9 @@ use crate::layout::{OLD, PRIMARY_NODE, SPARE, START};
 use crate::message::{Msg, Records};
 use crate::shared::Shared;
 use crate::state::OldPrimary;
-use seam_wire::meta::BeginRight;
-use seam_wire::msg::Decision;
-use seam_wire::{Epoch, Offset};
+use seamlog_wire::meta::BeginRight;
+use seamlog_wire::msg::Decision;
+use seamlog_wire::{Epoch, Offset};
 use segd_core::primary::Phase;
 use segd_core::traps::Trap;
 

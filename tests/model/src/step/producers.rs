@@ -5,7 +5,7 @@ use super::Step;
 use crate::ghost::Breach;
 use crate::layout::{NEW, OLD, START, boundary, slot};
 use crate::message::Records;
-use seam_wire::{Offset, ProducerId, SegmentId};
+use seamlog_wire::{Offset, ProducerId, SegmentId};
 use segd_core::table::{Claim, ProducerTable, SequenceCheck};
 use segd_core::traps::Trap;
 

@@ -6,8 +6,8 @@ use crate::layout::{OLD, PRIMARY_NODE, START};
 use crate::message::Msg;
 use crate::shared::Shared;
 use crate::site::{Completion, Site};
-use seam_wire::msg::SealEntry;
-use seam_wire::{Epoch, NodeId};
+use seamlog_wire::msg::SealEntry;
+use seamlog_wire::{Epoch, NodeId};
 use segd_core::replica::{Stored, WriteRequest};
 
 impl Step<'_> {

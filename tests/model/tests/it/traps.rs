@@ -3,7 +3,7 @@
 //! A trap applies to a whole process, so each test runs itself again in a child process.
 
 use model::{TRAP_BOUND, TrapCase, Until, check, check_liveness};
-use seam_wire::traps::Trap;
+use seamlog_wire::traps::Trap;
 use std::env;
 use std::process::Command;
 

@@ -2,8 +2,8 @@
 
 use super::{sleep_us, with};
 use crate::world::process::Proc;
-use seam_journal::sim::{SimDisk, machine};
-use seam_transport::memory::CURRENT_HOST;
+use seamlog_journal::sim::{SimDisk, machine};
+use seamlog_transport::memory::CURRENT_HOST;
 use std::path::PathBuf;
 
 /// The longest sync. A slower disk counts as failed, which is another fault.
@@ -31,7 +31,7 @@ pub fn set_disk_slowdown(who: Proc, factor: u64) {
 
 /// Makes journal syncs and blocking calls take the time that the plan says.
 pub(super) fn install_latency() {
-    seam_work::simulated::set_delay(|blocks| {
+    seamlog_work::simulated::set_delay(|blocks| {
         Some(Box::pin(sleep_us(blocks.then(draw_latency_us)?)))
     });
 }

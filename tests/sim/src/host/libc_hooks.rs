@@ -7,7 +7,7 @@
 
 #![allow(unsafe_code)] // Safe code cannot replace functions of the C library.
 
-use seam_wire::mix::SplitMix64;
+use seamlog_wire::mix::SplitMix64;
 use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_uint, c_void};
 use std::task::{Poll, Waker};

@@ -13,7 +13,7 @@ mod process;
 pub use disks::{data_dir, each_disk, set_disk_slowdown, wipe_disk};
 pub use net::{NetCounters, addr, break_connections, counters, cut, heal, is_cut, tls, uncut};
 pub use process::{crash, current, pause, resume, set_probe, set_wall_clock, spawn, start};
-pub use seam_transport::memory::Seen;
+pub use seamlog_transport::memory::Seen;
 
 use crate::world::plan::Plan;
 use serde::Serialize;
@@ -70,7 +70,7 @@ where
     F: Future<Output = T> + 'static,
 {
     isolate::in_child(|| {
-        libc_hooks::RANDOM.set(seam_wire::mix::SplitMix64(plan.seed));
+        libc_hooks::RANDOM.set(seamlog_wire::mix::SplitMix64(plan.seed));
         libc_hooks::CLOCK_US.set(Some(0));
         CLUSTER.set(Some(Cluster {
             plan: plan.clone(),

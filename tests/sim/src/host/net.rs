@@ -7,8 +7,8 @@ use super::{Cluster, now_us, with};
 use crate::world::plan::Plan;
 use crate::world::process::Proc;
 use crate::world::rng::{Rng, lane_between};
-use seam_transport::TlsPaths;
-use seam_transport::memory::{Link, OUTBOX, Packet};
+use seamlog_transport::TlsPaths;
+use seamlog_transport::memory::{Link, OUTBOX, Packet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@ use super::{Cluster, Seen, now_us, with};
 use crate::world::plan::{Drift, Plan};
 use crate::world::process::Proc;
 use crate::world::rng::{Rng, lane};
-use seam_transport::memory::{CURRENT_HOST, PROBE};
+use seamlog_transport::memory::{CURRENT_HOST, PROBE};
 use std::any::Any;
 use std::rc::Rc;
 use tokio::runtime::{Builder, Runtime};
@@ -111,7 +111,7 @@ impl Cluster {
 pub(super) fn run_until_idle() {
     loop {
         let crashed = with(|cluster| std::mem::take(&mut cluster.crashed));
-        seam_work::simulated::crash(|| drop(crashed));
+        seamlog_work::simulated::crash(|| drop(crashed));
         with(Cluster::send_outbox);
         let Some(eventfd) = WOKEN.with_borrow(|woken| woken.first().copied()) else {
             return;

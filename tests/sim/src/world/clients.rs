@@ -9,8 +9,8 @@ use super::settle::Stage;
 use super::trace::trace;
 use super::{MS, TOPIC, World, operator, plan, world};
 use crate::host;
-use seam_wire::{Certainty, Offset};
 use seamlog::{Client, ClientConfig, ConsumeError, ConsumedRecord, ReadFrom, SendHandle};
+use seamlog_wire::{Certainty, Offset};
 use std::time::Duration;
 use tokio::task::JoinSet;
 

@@ -6,8 +6,8 @@ use super::oracle::RecordId;
 use super::plan::Plan;
 use super::rng::Rng;
 use super::{MS, TOPIC, World, plan};
-use seam_wire::topic::{AlterTopic, Cleanup, TopicConfig};
 use seamlog::{Client, Record};
+use seamlog_wire::topic::{AlterTopic, Cleanup, TopicConfig};
 use serde::{Deserialize, Serialize};
 
 /// With this memory limit a key map holds 31 keys.

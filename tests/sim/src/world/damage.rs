@@ -8,9 +8,9 @@ use super::process::{Proc, id_of, index_of};
 use super::servers::{crash, draw, node_dir};
 use super::trace::trace;
 use super::{MS, World, plan, world};
-use seam_journal::Disk;
-use seam_wire::SegmentId;
-use seam_wire::meta::SegmentView;
+use seamlog_journal::Disk;
+use seamlog_wire::SegmentId;
+use seamlog_wire::meta::SegmentView;
 use segd::store::file_name;
 
 /// Harms each segment file of the node with index `n` with a chance of `percent`, whether its
@@ -145,7 +145,7 @@ impl World {
         let mut views: Vec<_> = self.sealed().collect();
         views.retain(|view| {
             let digest = self.meta.digest(view.spec.id);
-            digest.is_some_and(|digest| digest != seam_wire::copies::Digest::EMPTY)
+            digest.is_some_and(|digest| digest != seamlog_wire::copies::Digest::EMPTY)
                 && view
                     .holders
                     .iter()

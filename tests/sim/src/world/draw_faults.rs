@@ -6,7 +6,7 @@ use super::fault::{Fault, Moment, Triggered};
 use super::plan::{Drift, Plan};
 use super::process::Proc;
 use super::rng::Rng;
-use seam_wire::topic::AckMode;
+use seamlog_wire::topic::AckMode;
 
 /// Adds crashes, pauses, partitions, slowdowns, broken connections and an unreliable network. Each
 /// kind is present in only some seeds.

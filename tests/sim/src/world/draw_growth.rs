@@ -8,7 +8,7 @@ use super::fault::{Fault, Moment, Triggered};
 use super::plan::{FaultMode, Plan, WarmUp};
 use super::process::Proc;
 use super::rng::Rng;
-use seam_wire::topic::{AckMode, Anticipation, Placement};
+use seamlog_wire::topic::{AckMode, Anticipation, Placement};
 
 /// The plan's load begins at this time, a little before the first heads are old enough to move.
 const WARM_UP_US: u64 = 5_300 * MS;

@@ -3,12 +3,12 @@
 use super::process::index_of;
 use super::servers::node_dir;
 use bytes::Bytes;
-use seam_journal::Disk;
-use seam_wire::batch::BatchHeader;
-use seam_wire::copies::Digest;
-use seam_wire::envelope::{self, EnvelopeKind};
-use seam_wire::meta::SegmentView;
-use seam_wire::{NodeId, Offset, SegmentId};
+use seamlog_journal::Disk;
+use seamlog_wire::batch::BatchHeader;
+use seamlog_wire::copies::Digest;
+use seamlog_wire::envelope::{self, EnvelopeKind};
+use seamlog_wire::meta::SegmentView;
+use seamlog_wire::{NodeId, Offset, SegmentId};
 use segd::store::{FileKind, file_name, segment_of};
 use std::ops::Range;
 

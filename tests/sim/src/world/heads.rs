@@ -6,9 +6,9 @@ use super::coverage::Situation;
 use super::fault::Moment;
 use super::process::Proc;
 use metad_core::{Command, Meta, RollBy};
-use seam_wire::meta::RollReason;
-use seam_wire::roll::RollCause;
-use seam_wire::{NodeId, RangeId};
+use seamlog_wire::meta::RollReason;
+use seamlog_wire::roll::RollCause;
+use seamlog_wire::{NodeId, RangeId};
 use serde::{Deserialize, Serialize};
 
 /// A segment that has become the head of its range.

@@ -6,8 +6,8 @@ use super::coverage::Situation;
 use super::files::{digest_on, sealed_offsets, segments_on, sound_batches};
 use super::process::id_of;
 use super::servers::node_dir;
-use seam_journal::{Disk, Trash};
-use seam_wire::meta::SegmentView;
+use seamlog_journal::{Disk, Trash};
+use seamlog_wire::meta::SegmentView;
 use std::collections::BTreeMap;
 
 impl World {

@@ -10,10 +10,10 @@ use super::settle::Stage;
 use super::trace::trace;
 use super::{MS, World, after, damage, log, maintenance, plan, swaps, world};
 use crate::host;
-use seam_journal::Disk;
-use seam_journal::sim::{Fault as DiskFault, SimDisk};
-use seam_wire::NodeId;
-use seam_wire::meta::{SegmentState, SegmentView};
+use seamlog_journal::Disk;
+use seamlog_journal::sim::{Fault as DiskFault, SimDisk};
+use seamlog_wire::NodeId;
+use seamlog_wire::meta::{SegmentState, SegmentView};
 use segd_core::io::Counter;
 use segd_core::primary::Phase;
 

@@ -6,7 +6,7 @@ use super::process::Proc;
 use super::servers::{crash, node_dir};
 use super::{MS, world};
 use crate::host;
-use seam_journal::sim::Tampering;
+use seamlog_journal::sim::Tampering;
 
 /// How long a running node may take to notice, with all its pauses and slow syncs.
 const NOTICE_US: u64 = 10_000 * MS;

@@ -10,11 +10,11 @@ use super::process::{Proc, id_of};
 use super::servers::{crash, draw, replace_disk};
 use super::{MS, TOPIC, after, plan, world};
 use crate::host;
-use seam_wire::health::{CheckAnswer, CheckFor};
-use seam_wire::loss::LossConsent;
-use seam_wire::meta::SegmentView;
-use seam_wire::topic::AlterTopic;
 use seamlog::{Client, ConsumeError, ReadFrom};
+use seamlog_wire::health::{CheckAnswer, CheckFor};
+use seamlog_wire::loss::LossConsent;
+use seamlog_wire::meta::SegmentView;
+use seamlog_wire::topic::AlterTopic;
 use std::time::Duration;
 
 /// The pause before the operator repeats a request.

@@ -102,7 +102,7 @@ impl SimLog {
             ..MetaLimits::default()
         });
         if plan.upgrade_at_us.is_some() {
-            let (number, release) = (seam_wire::codec::OLDEST_LEVEL, String::new());
+            let (number, release) = (seamlog_wire::codec::OLDEST_LEVEL, String::new());
             meta.apply(&Command::RaiseLevel(FormatLevel { number, release }));
             // A leader raises the level by itself only in a cluster that has had no term.
             meta.apply(&Command::BeginTerm { tag: plan.seed });

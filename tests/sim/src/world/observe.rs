@@ -6,12 +6,12 @@ use super::coverage::Situation;
 use super::process::Proc;
 use metad_core::{Command, Outcome, RollBy};
 use router_core::tail::{self, TailRelay};
-use seam_journal::{Disk, Trash};
-use seam_wire::meta::{BeginRight, MetaItem, NodeState, SegmentState, SegmentView};
-use seam_wire::msg::Peer;
-use seam_wire::msg::{FromSegd, TailMode};
-use seam_wire::topic::AckMode;
-use seam_wire::{NodeId, Offset, SegmentId};
+use seamlog_journal::{Disk, Trash};
+use seamlog_wire::meta::{BeginRight, MetaItem, NodeState, SegmentState, SegmentView};
+use seamlog_wire::msg::Peer;
+use seamlog_wire::msg::{FromSegd, TailMode};
+use seamlog_wire::topic::AckMode;
+use seamlog_wire::{NodeId, Offset, SegmentId};
 use segd_core::primary::Phase;
 
 impl World {

@@ -118,7 +118,7 @@ async fn drain(client: Client, node: u32, during: std::ops::Range<u64>) {
     sleep_until(during.end).await;
     // The request above may take effect late, and a dead node comes back still drained.
     loop {
-        if world(|world| world.is_draining(seam_wire::NodeId(node))) {
+        if world(|world| world.is_draining(seamlog_wire::NodeId(node))) {
             let _ = client.admin().drain_node(node, false).await;
         }
         host::sleep_us(200 * MS).await;

@@ -11,7 +11,7 @@ use super::kafka::{self, plan::KafkaPlan};
 use super::process::Proc;
 use super::rng::Rng;
 use super::{draw_episodes, draw_faults, draw_growth};
-use seam_wire::topic::{AckMode, Anticipation, Placement, TopicConfig};
+use seamlog_wire::topic::{AckMode, Anticipation, Placement, TopicConfig};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -11,12 +11,12 @@ use super::trace::trace;
 use super::{MS, World, after};
 use crate::host::{self, Seen};
 use metad_core::{Answer, Command};
-use seam_wire::identity::Verdict;
-use seam_wire::meta::MetaItem;
-use seam_wire::msg::{FromSegd, Peer};
-use seam_wire::report::Report;
-use seam_wire::topic::AckMode;
-use seam_wire::{Offset, SegmentId};
+use seamlog_wire::identity::Verdict;
+use seamlog_wire::meta::MetaItem;
+use seamlog_wire::msg::{FromSegd, Peer};
+use seamlog_wire::report::Report;
+use seamlog_wire::topic::AckMode;
+use seamlog_wire::{Offset, SegmentId};
 use segd_core::io::{Counter, Effect, Input};
 use segd_core::node::Node;
 use std::any::Any;
@@ -84,7 +84,7 @@ impl World {
                     producer.assert_invariants();
                 }
                 // Only the core knows where a consumer starts that has received nothing yet.
-                if let Some(tail) = core.downcast_ref::<client_core::tail::Tail>()
+                if let Some(tail) = core.downcast_ref::<seamlog_sdk_core::tail::Tail>()
                     && let Some(index) = n.checked_sub(self.plan.sizes.producers)
                 {
                     let consumer = &mut self.consumers[usize::from(index)];
@@ -326,7 +326,7 @@ impl World {
         if view.is_some_and(|view| sound < view.spec.quorum().recovery()) {
             self.oracle.testimony.note_salvaged(segment);
             // The agent's own replica testifies without a message.
-            if agent.copy_state(segment) == seam_wire::copies::CopyState::Damaged {
+            if agent.copy_state(segment) == seamlog_wire::copies::CopyState::Damaged {
                 self.oracle.testimony.note_witness(segment, agent.id());
             }
         }

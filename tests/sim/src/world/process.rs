@@ -1,6 +1,6 @@
 //! The names of the simulated processes.
 
-use seam_wire::NodeId;
+use seamlog_wire::NodeId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

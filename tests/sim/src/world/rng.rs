@@ -2,7 +2,7 @@
 //! extra draw in one lane does not change any other.
 
 use super::process::Proc;
-use seam_wire::mix::SplitMix64;
+use seamlog_wire::mix::SplitMix64;
 
 /// Returns the lane of a process. It does not depend on the size of the cluster.
 pub fn lane(who: Proc) -> u64 {

@@ -12,7 +12,7 @@ use super::settle::Stage;
 use super::trace::trace;
 use super::{MS, after, clients, kafka, log, plan, world};
 use crate::host;
-use seam_journal::sim::{Fault as DiskFault, SimDisk};
+use seamlog_journal::sim::{Fault as DiskFault, SimDisk};
 use segd_bucket::ObjectStore;
 use segd_core::node::NodeSettings;
 use serde_json::{Value, json};
@@ -157,7 +157,7 @@ pub fn resume(who: Proc) {
 
 /// Returns the subdirectory `name` of node `n`'s data directory: `journal` or `segments`.
 pub fn node_dir(n: u8, name: &str) -> SimDisk {
-    seam_journal::sim::machine::dir(&host::data_dir(Proc::Segd(n)).join(name))
+    seamlog_journal::sim::machine::dir(&host::data_dir(Proc::Segd(n)).join(name))
 }
 
 /// Creates metad's command log, which follows the simulated network and reports to the world.
@@ -244,7 +244,7 @@ async fn run_metad(n: u8) {
             "first_rules": rules,
         });
     }
-    let clock = seam_transport::clock::Clock::new();
+    let clock = seamlog_transport::clock::Clock::new();
     world(|world| world.oracle.health.clocks.insert(n, clock));
     let metad = metad::Metad::start_on(config(who, settings), |state| log().join(n, state));
     let stopped = metad.await.expect("metad starts").run_until(pending());
@@ -324,7 +324,8 @@ async fn run_segd(n: u8) {
     if is_restart && draw(who, |rng| rng.percent(10)) {
         // The node crashes again while it recovers its journal.
         node_dir(n, "journal").fault_after(draw(who, |rng| rng.below(8)), DiskFault::Crash);
-        let _opened = segd::data_dir::try_open(&config, segd::data_dir::BadJournal::Refuse);
+        let _opened =
+            segd::control::data_dir::try_open(&config, segd::control::data_dir::BadJournal::Refuse);
         after(0, move || crash(who, 1));
         return pending().await;
     }

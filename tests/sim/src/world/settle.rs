@@ -8,8 +8,8 @@ use super::files::segments_on;
 use super::servers::replace_disk;
 use super::{World, compaction, inject, log, maintenance, plan, world};
 use crate::host;
-use seam_wire::meta::SegmentState;
-use seam_wire::{NodeId, Offset, RangeId, SegmentId};
+use seamlog_wire::meta::SegmentState;
+use seamlog_wire::{NodeId, Offset, RangeId, SegmentId};
 use segd_core::primary::Phase;
 
 /// A run's message budget for each ack and each delivery. The busiest runs use a quarter of the

@@ -3,8 +3,8 @@
 //! the node really finds on its disk after each restart.
 
 use super::files::is_marked_damaged;
-use seam_wire::copies::CopyState;
-use seam_wire::{Epoch, Incarnation, Offset, SegmentId};
+use seamlog_wire::copies::CopyState;
+use seamlog_wire::{Epoch, Incarnation, Offset, SegmentId};
 use segd_core::io::{Durability, StreamId, Token, Write};
 use segd_core::node::Node;
 use segd_core::primary::Primary;

@@ -10,9 +10,9 @@ use super::shadow::NodeShadow;
 use super::trace::trace;
 use super::{MS, World, plan, world};
 use crate::host;
-use seam_journal::sim::machine::Image;
-use seam_wire::Incarnation;
-use segd::identity;
+use seamlog_journal::sim::machine::Image;
+use seamlog_wire::Incarnation;
+use segd::control::identity;
 use std::path::Path;
 
 /// How long a node is down while its disk is changed.
@@ -79,7 +79,7 @@ pub async fn mount_foreign(n: u8, other_cluster: bool, for_us: u64) {
     let own = Image::of(&path);
     Image::of(&host::data_dir(Proc::Segd(donor))).restore(&path);
     make_room(n);
-    host::each_disk(who, seam_journal::sim::SimDisk::power_cut);
+    host::each_disk(who, seamlog_journal::sim::SimDisk::power_cut);
     if other_cluster {
         (seen.cluster.0, identity.node) = (!seen.cluster.0, id_of(n));
         for folder in ["", "journal"] {

@@ -1,6 +1,6 @@
 //! The text trace of a run. It is off by default, because formatting costs more than simulating.
 
-use seam_wire::mix::Fnv;
+use seamlog_wire::mix::Fnv;
 use std::fmt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,9 +2,9 @@
 
 use super::{Claims, Effect, Member, Positions};
 use crate::group::CommitError;
-use seam_group::entry::{Action, RangeOffset};
-use seam_group::state::FoldOutcome;
-use seam_wire::{Offset, Tick};
+use seamlog_group::entry::{Action, RangeOffset};
+use seamlog_group::state::FoldOutcome;
+use seamlog_wire::{Offset, Tick};
 use std::collections::BTreeMap;
 
 /// The commits that a member has appended. `seq` is the number of one of the member's entries.

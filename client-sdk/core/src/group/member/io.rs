@@ -1,13 +1,13 @@
 //! The settings, inputs and effects of a group [`Member`](super::Member).
 //!
 //! `range` is always an index in the consumed topic. `term` identifies one period in which the
-//! member owns a range: see [`RangeOwnership::term`](seam_group::state::RangeOwnership::term).
+//! member owns a range: see [`RangeOwnership::term`](seamlog_group::state::RangeOwnership::term).
 
 use crate::group::progress::Position;
 use crate::group::{CommitError, GroupError};
-use seam_group::entry::Subscription;
-use seam_group::replay::LogRecord;
-use seam_wire::Offset;
+use seamlog_group::entry::Subscription;
+use seamlog_group::replay::LogRecord;
+use seamlog_wire::Offset;
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub struct MemberSettings {
     pub group: String,
     /// The topic that the member consumes.
     pub subscription: Subscription,
-    /// A name for operators, of at most [`MAX_LABEL_BYTES`](seam_group::state::MAX_LABEL_BYTES).
+    /// A name for operators, of at most [`MAX_LABEL_BYTES`](seamlog_group::state::MAX_LABEL_BYTES).
     pub label: String,
     /// Whether the member replaces an earlier instance with the same label.
     pub is_instance: bool,

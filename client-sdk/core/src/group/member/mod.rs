@@ -17,10 +17,10 @@ use super::GroupError;
 use super::liveness::FailureDetector;
 use commit::Commits;
 use ranges::OwnedRange;
-use seam_group::entry::{Action, GroupEntry, MemberId};
-use seam_group::replay::{Folded, LogRecord, Replay};
-use seam_group::state::{FoldOutcome, Group, RangeOwnership};
-use seam_wire::{Machine, Offset, Tick};
+use seamlog_group::entry::{Action, GroupEntry, MemberId};
+use seamlog_group::replay::{Folded, LogRecord, Replay};
+use seamlog_group::state::{FoldOutcome, Group, RangeOwnership};
+use seamlog_wire::{Machine, Offset, Tick};
 use std::collections::BTreeMap;
 
 /// With this many unconfirmed entries, heartbeats slow down to one for each session timeout.

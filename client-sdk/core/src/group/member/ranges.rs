@@ -1,8 +1,8 @@
 //! Keeps the ranges that the shell reads in line with the group's state, and hands ranges over.
 
 use super::{Effect, Member, Positions};
-use seam_group::entry::Action;
-use seam_wire::{Offset, Tick};
+use seamlog_group::entry::Action;
+use seamlog_wire::{Offset, Tick};
 
 /// A range that the member owns.
 #[derive(Clone, Copy, Debug, Default)]

@@ -9,9 +9,9 @@ use crate::placement::{
 use crate::planner::outbox::Subject;
 use crate::planner::{Context, Nodes, Outbox, Rolls};
 use crate::state::records::SegmentRecord;
-use seam_wire::meta::BeginRight;
-use seam_wire::topic::{Anticipation, Placement};
-use seam_wire::{NodeId, RangeId, SegmentId};
+use seamlog_wire::meta::BeginRight;
+use seamlog_wire::topic::{Anticipation, Placement};
+use seamlog_wire::{NodeId, RangeId, SegmentId};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,7 +4,7 @@
 //! topics buy moves.
 
 use crate::planner::{Context, Nodes};
-use seam_wire::{NodeId, Tick};
+use seamlog_wire::{NodeId, Tick};
 use std::collections::BTreeMap;
 
 /// Each node earns a credit in this time.

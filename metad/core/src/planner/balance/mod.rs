@@ -11,7 +11,7 @@ pub(super) use choice::Move;
 use super::{Context, Nodes, Outbox, Rolls};
 use choice::Chooser;
 use credits::Credits;
-use seam_wire::{RangeId, Tick};
+use seamlog_wire::{RangeId, Tick};
 
 /// The time between two rounds. Sweeps start the rounds, and may come a little early.
 const ROUND_MS: u64 = 900;

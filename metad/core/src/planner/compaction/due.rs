@@ -7,9 +7,9 @@
 use super::erasure::due_erasure;
 use crate::planner::Context;
 use crate::state::records::SegmentRecord;
-use seam_wire::meta::RollReason;
-use seam_wire::topic::{TopicConfig, is_internal};
-use seam_wire::{Offset, RangeId, SegmentId};
+use seamlog_wire::meta::RollReason;
+use seamlog_wire::topic::{TopicConfig, is_internal};
+use seamlog_wire::{Offset, RangeId, SegmentId};
 
 /// A pass is due after this many new segments, whatever their size.
 const DUE_SEGMENTS: usize = 64;

@@ -6,8 +6,8 @@
 
 use super::due::{Need, config};
 use crate::planner::Context;
-use seam_wire::RangeId;
-use seam_wire::topic::MIN_ROLL_AGE_MS;
+use seamlog_wire::RangeId;
+use seamlog_wire::topic::MIN_ROLL_AGE_MS;
 
 /// Returns what the range needs, if its segments have kept deleted records for long enough.
 pub(super) fn due_erasure(cx: Context<'_>, range: RangeId) -> Option<Need> {

@@ -5,14 +5,14 @@
 //! with objects, the outputs must be uploaded too.
 
 use super::Compaction;
-use crate::planner::{Context, Copies, Nodes, Outbox};
+use crate::planner::{Bucket, Context, Copies, Nodes, Outbox};
 use crate::state::compaction::Pass;
 use crate::{Command, CompactionStep, PassFailure};
-use seam_wire::bucket::Object;
-use seam_wire::compaction::{BuildState, Built};
-use seam_wire::copies::{CopyState, Digest};
-use seam_wire::traps::{self, Trap};
-use seam_wire::{NodeId, RangeId, SegmentId};
+use seamlog_wire::bucket::Object;
+use seamlog_wire::compaction::{BuildState, Built};
+use seamlog_wire::copies::{CopyState, Digest};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{NodeId, RangeId, SegmentId};
 
 /// The state keeps this many characters of a builder's reason.
 const MAX_REASON_CHARS: usize = 300;
@@ -24,6 +24,7 @@ impl Compaction {
         cx: Context<'_>,
         nodes: &Nodes,
         copies: &Copies,
+        bucket: &Bucket,
         out: &mut Outbox,
         range: RangeId,
     ) {
@@ -33,7 +34,9 @@ impl Compaction {
             None => self.agreed_result(cx, nodes, copies, running),
         };
         let outcome = outcome.and_then(|built| match built {
-            Some(built) => Ok(objects_of(cx, copies, range)?.map(|objects| (built, objects))),
+            Some(built) => {
+                Ok(objects_of(cx, copies, bucket, range)?.map(|objects| (built, objects)))
+            }
             None => Ok(None),
         });
         let (pass, uptime_ms) = (running.order.pass, cx.uptime_ms());
@@ -145,18 +148,17 @@ impl Compaction {
 fn objects_of(
     cx: Context<'_>,
     copies: &Copies,
+    bucket: &Bucket,
     range: RangeId,
 ) -> Result<Option<Vec<Object>>, PassFailure> {
     if cx.meta.ranges[&range].last_uploaded.is_none() || traps::active(Trap::SwapBeforeUpload) {
         return Ok(Some(Vec::new()));
     }
     let pass = &cx.meta.compaction.passes[&range];
-    let (objects, fails) = (
-        copies.objects_of(pass.outputs()),
-        pass.outputs().any(|id| copies.upload_fails(id)),
-    );
-    let obstacle = copies
-        .bucket_obstacle(cx)
+    let objects = bucket.objects_of(pass.outputs());
+    let fails = pass.outputs().any(|id| bucket.upload_fails(id));
+    let obstacle = bucket
+        .obstacle(cx, copies)
         .or(fails.then_some("the upload keeps failing"));
     match obstacle.filter(|_| objects.is_none()) {
         None => Ok(objects),

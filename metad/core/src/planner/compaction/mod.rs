@@ -1,4 +1,5 @@
-//! This part runs the passes of compaction (ADR 98). It reads the nodes and the copies.
+//! This part runs the passes of compaction (ADR 98). It reads the nodes, the copies and the
+//! bucket.
 //!
 //! A sweep finds the ranges that are `due`, for compaction or for the `erasure` of deleted records.
 //! They wait for their `turns`, and `start` plans a pass when its builders are free. The builders
@@ -16,14 +17,14 @@ mod start;
 mod turns;
 
 use super::rolls::roll_request;
-use super::{Context, Copies, Nodes, Outbox};
+use super::{Bucket, Context, Copies, Nodes, Outbox};
 use crate::Command;
 use crate::state::compaction::Pass;
 use due::{Need, compacted_config, due, ready};
-use seam_wire::compaction::{BuildState, BuilderReport, CompactionInfo};
-use seam_wire::copies::CopyOrder;
-use seam_wire::meta::RollReason;
-use seam_wire::{Incarnation, NodeId, RangeId, Tick};
+use seamlog_wire::compaction::{BuildState, BuilderReport, CompactionInfo};
+use seamlog_wire::copies::CopyOrder;
+use seamlog_wire::meta::RollReason;
+use seamlog_wire::{Incarnation, NodeId, RangeId, Tick};
 use std::collections::BTreeMap;
 use turns::Turns;
 
@@ -87,6 +88,7 @@ impl Compaction {
         cx: Context<'_>,
         nodes: &Nodes,
         copies: &Copies,
+        bucket: &Bucket,
         out: &mut Outbox,
         node: NodeId,
     ) -> Option<CopyOrder> {
@@ -95,7 +97,7 @@ impl Compaction {
         match self.build_state(cx, pass, node) {
             Some(BuildState::Running { .. }) => None,
             Some(BuildState::Built(_) | BuildState::Failed(_)) => {
-                self.finish_pass(cx, nodes, copies, out, range);
+                self.finish_pass(cx, nodes, copies, bucket, out, range);
                 None
             }
             None => {
@@ -120,12 +122,19 @@ impl Compaction {
     }
 
     /// Ends the passes that are finished or have failed, deletes old inputs, and starts new passes.
-    pub fn advance(&mut self, cx: Context<'_>, nodes: &Nodes, copies: &Copies, out: &mut Outbox) {
+    pub fn advance(
+        &mut self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        copies: &Copies,
+        bucket: &Bucket,
+        out: &mut Outbox,
+    ) {
         for range in cx.meta.compaction.passes.keys() {
-            self.finish_pass(cx, nodes, copies, out, *range);
+            self.finish_pass(cx, nodes, copies, bucket, out, *range);
         }
         self.delete_inputs(cx, out);
-        self.start_passes(cx, nodes, copies, out);
+        self.start_passes(cx, nodes, copies, bucket, out);
     }
 
     /// Starts the next passes as soon as `command` has freed some builders.
@@ -134,6 +143,7 @@ impl Compaction {
         cx: Context<'_>,
         nodes: &Nodes,
         copies: &Copies,
+        bucket: &Bucket,
         out: &mut Outbox,
         command: &Command,
     ) {
@@ -143,7 +153,7 @@ impl Compaction {
             ..
         } = command
         {
-            self.start_passes(cx, nodes, copies, out);
+            self.start_passes(cx, nodes, copies, bucket, out);
         }
     }
 

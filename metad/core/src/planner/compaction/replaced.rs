@@ -8,8 +8,8 @@ use super::Compaction;
 use crate::planner::{Context, Outbox};
 use crate::state::compaction::Replaced;
 use crate::{Command, CompactionStep};
-use seam_wire::traps::{self, Trap};
-use seam_wire::{NodeId, RangeId};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{NodeId, RangeId};
 
 /// The inputs of at least the first of these numbers of swaps may wait, and of at most the second.
 const SWAPS: (usize, usize) = (3, 128);

@@ -4,10 +4,10 @@ use super::Compaction;
 use super::due::{Need, divide, horizon, ready};
 use super::replaced::has_room;
 use crate::planner::outbox::Subject;
-use crate::planner::{Context, Copies, Nodes, Outbox};
+use crate::planner::{Bucket, Context, Copies, Nodes, Outbox};
 use crate::{Command, CompactionStep, PassPlan};
-use seam_wire::units::count;
-use seam_wire::{NodeId, SegmentId};
+use seamlog_wire::units::count;
+use seamlog_wire::{NodeId, SegmentId};
 use std::collections::BTreeSet;
 
 /// The leader tries this many ranges at a time.
@@ -26,6 +26,7 @@ impl Compaction {
         cx: Context<'_>,
         nodes: &Nodes,
         copies: &Copies,
+        bucket: &Bucket,
         out: &mut Outbox,
     ) {
         for _ in 0..self.turns.waiting.len().min(MAX_TURNS) {
@@ -44,7 +45,15 @@ impl Compaction {
                 self.turns.end_turn(Some(why.to_owned()));
                 continue;
             }
-            match self.plan(cx, nodes, copies, &busy_nodes(cx, out), &inputs, compacts) {
+            match self.plan(
+                cx,
+                nodes,
+                copies,
+                bucket,
+                &busy_nodes(cx, out),
+                &inputs,
+                compacts,
+            ) {
                 Ok(plan) => {
                     let step = CompactionStep::Plan(plan);
                     out.propose(cx, Command::Compact { range, step });
@@ -67,6 +76,7 @@ impl Compaction {
         cx: Context<'_>,
         nodes: &Nodes,
         copies: &Copies,
+        bucket: &Bucket,
         busy: &BTreeSet<NodeId>,
         inputs: &[SegmentId],
         compacts: bool,
@@ -78,7 +88,7 @@ impl Compaction {
             return Err(Obstacle::Other(why));
         }
         if cx.meta.ranges[&range].last_uploaded.is_some()
-            && let Some(why) = copies.bucket_obstacle(cx)
+            && let Some(why) = bucket.obstacle(cx, copies)
         {
             return Err(Obstacle::Other(why.to_owned()));
         }

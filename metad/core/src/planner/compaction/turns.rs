@@ -1,6 +1,6 @@
 //! The ranges that wait for a pass. The owners of topics take turns, and so do each owner's ranges.
 
-use seam_wire::{RangeId, Tick};
+use seamlog_wire::{RangeId, Tick};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A topic's owner, or `None` for all topics without one.

@@ -5,10 +5,10 @@
 
 use super::ledger::{Assessment, Finding, Task};
 use super::survey::{NodeCopy, Survey};
-use seam_wire::Tick;
-use seam_wire::copies::CopyState;
-use seam_wire::health::CopyCondition::*;
-use seam_wire::traps::{self, Trap};
+use seamlog_wire::Tick;
+use seamlog_wire::copies::CopyState;
+use seamlog_wire::health::CopyCondition::*;
+use seamlog_wire::traps::{self, Trap};
 
 /// A disk that lacks room keeps the copy of an offloaded segment only this long, so that the tails
 /// on it can move to the bucket.

@@ -3,10 +3,10 @@
 use super::Copies;
 use super::standing::Presence;
 use crate::planner::{Context, Nodes};
-use seam_wire::copies::CopyState;
-use seam_wire::health::CopyCondition::Confirmed;
-use seam_wire::space::SpaceLevel;
-use seam_wire::{NodeId, SegmentId};
+use seamlog_wire::copies::CopyState;
+use seamlog_wire::health::CopyCondition::Confirmed;
+use seamlog_wire::space::SpaceLevel;
+use seamlog_wire::{NodeId, SegmentId};
 
 impl Copies {
     /// Returns whether the node is present, is neither leaving nor reserved, and has room.

@@ -16,12 +16,12 @@ use super::survey::{NodeCopy, Survey};
 use crate::planner::outbox::Subject;
 use crate::planner::{Context, Nodes, Outbox};
 use crate::{Command, CopyChange, CopyStep};
-use seam_wire::copies::Digest;
-use seam_wire::health::CopyCondition::*;
-use seam_wire::{NodeId, Tick};
+use seamlog_wire::copies::Digest;
+use seamlog_wire::health::CopyCondition::*;
+use seamlog_wire::{NodeId, Tick};
 
 /// Limits the size and the work of one log entry. The next sweep proposes the rest.
-pub(super) const MAX_CHANGES: usize = 1024;
+pub const MAX_CHANGES: usize = 1024;
 
 /// The next change that a segment needs.
 #[derive(Clone, Copy)]
@@ -175,6 +175,7 @@ impl Copies {
         nodes: &Nodes,
         out: &mut Outbox,
         heads_move: bool,
+        object_changes: Vec<CopyChange>,
     ) {
         if self.awaits_inventory() || out.is_proposed(&Subject::ChangeCopies) {
             return;
@@ -189,7 +190,7 @@ impl Copies {
             changes.extend(self.rebalance(cx, &mut spread, MAX_CHANGES - changes.len()));
         }
         // An object takes the version of its upload, so it must come before a change of holders.
-        changes.splice(..0, self.object_changes(cx));
+        changes.splice(..0, object_changes);
         if !changes.is_empty() {
             out.propose(cx, Command::ChangeCopies(changes));
         }

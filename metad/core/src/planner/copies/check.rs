@@ -8,10 +8,10 @@ use super::unsealed::unsealed_segments;
 use crate::Meta;
 use crate::location::Location;
 use crate::planner::{Context, Nodes, Rolls};
-use seam_wire::health::CopyCondition::{self, *};
-use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
-use seam_wire::meta::SegmentState;
-use seam_wire::{NodeId, SegmentId};
+use seamlog_wire::health::CopyCondition::{self, *};
+use seamlog_wire::health::{CheckAnswer, CheckFor, NodeCheck};
+use seamlog_wire::meta::SegmentState;
+use seamlog_wire::{NodeId, SegmentId};
 use std::collections::BTreeSet;
 
 impl Survey<'_> {

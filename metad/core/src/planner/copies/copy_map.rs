@@ -1,7 +1,7 @@
 //! A compact map from segments to what one node has of them: about 12 bytes for each copy.
 
-use seam_wire::SegmentId;
-use seam_wire::copies::{CopyState, Digest};
+use seamlog_wire::SegmentId;
+use seamlog_wire::copies::{CopyState, Digest};
 use std::collections::BTreeMap;
 
 /// A [`CopyState`] other than `Absent`, without padding.

@@ -7,8 +7,8 @@ use super::ledger::Finding;
 use super::standing::Presence;
 use crate::planner::{Answer, Context, Outbox};
 use crate::{Command, Departure, Reservation};
-use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
-use seam_wire::{Incarnation, NodeId};
+use seamlog_wire::health::{CheckAnswer, CheckFor, NodeCheck};
+use seamlog_wire::{Incarnation, NodeId};
 
 /// Returns the command that reserves this incarnation of `node` for at most `reservation_ms`.
 pub(in crate::planner) fn reservation_request(

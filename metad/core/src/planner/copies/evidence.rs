@@ -13,9 +13,9 @@ use super::verify::{ORDER_BYTES, ORDER_SEGMENTS};
 use super::{Copies, copies_of};
 use crate::planner::Context;
 use crate::tally::Amount;
-use seam_wire::copies::CopyOrder;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{NodeId, SegmentId, Tick};
+use seamlog_wire::copies::CopyOrder;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{NodeId, SegmentId, Tick};
 
 /// A good holder reads its copy again if the others need this much longer for theirs.
 pub(super) const VALID_MS: u64 = 3_600_000;
@@ -121,6 +121,6 @@ impl Copies {
     pub(super) fn forget_readings(&mut self, id: SegmentId) {
         let readings = self.readings.extract_if(copies_of(id), |_, _| true);
         readings.for_each(drop);
-        self.bucket.forget_reading(id);
+        self.object_readings.remove(&id);
     }
 }

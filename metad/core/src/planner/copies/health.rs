@@ -11,12 +11,12 @@ use super::zones::Crowding;
 use crate::Meta;
 use crate::planner::{Context, Nodes, Outbox, Recoveries, Rolls};
 use crate::tally::Amount;
-use seam_wire::health::CopyCondition::{Damaged, Lagging, Missing, Unknown};
-use seam_wire::health::{
+use seamlog_wire::health::CopyCondition::{Damaged, Lagging, Missing, Unknown};
+use seamlog_wire::health::{
     CopyHealth, HealthState, HolderInfo, NodeCopies, RangeHealth, SegmentCopies,
 };
-use seam_wire::meta::TopicView;
-use seam_wire::{NodeId, RangeId, SegmentId, Tick};
+use seamlog_wire::meta::TopicView;
+use seamlog_wire::{NodeId, RangeId, SegmentId, Tick};
 use std::collections::BTreeMap;
 
 /// A measured rate counts after this many fills. Before that, most bytes are in unfinished ones.
@@ -84,7 +84,7 @@ impl Copies {
         let is_stuck = ranges
             .iter()
             .any(|id| recoveries.stuck(cx, nodes, out, *id).is_some());
-        health.state = if self.is_counting() || self.awaits_first_bucket_report(cx) {
+        health.state = if self.is_counting() {
             HealthState::Unknown
         } else if is_stuck
             || health.crowded_without_room > 0

@@ -11,12 +11,12 @@ use super::survey::Survey;
 use crate::planner::requests::{find_heads, invalid, unavailable};
 use crate::planner::{Context, Nodes};
 use crate::{AcceptedHoles, Command, SegmentHoles};
-use seam_wire::batch::{self, BatchHeader};
-use seam_wire::copies::{Digest, MAX_HOLES};
-use seam_wire::loss::{LossConsent, SealedLoss, SegmentLoss};
-use seam_wire::mix::Fnv;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{NodeId, Offset, WireError};
+use seamlog_wire::batch::{self, BatchHeader};
+use seamlog_wire::copies::{Digest, MAX_HOLES};
+use seamlog_wire::loss::{LossConsent, SealedLoss, SegmentLoss};
+use seamlog_wire::mix::Fnv;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{NodeId, Offset, WireError};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -54,9 +54,9 @@ impl Copies {
         let (mut loss, segments) = self.find_holes(cx, topic, index)?;
         loss.absent
             .retain(|name| !consent.also_absent.contains(name));
-        let why = if topic == seam_wire::txn::LOG_TOPIC {
+        let why = if topic == seamlog_wire::txn::LOG_TOPIC {
             "the log of transactions cannot have holes; use `seam topic delete seam.txn`".to_owned()
-        } else if seam_wire::topic::is_internal(topic) {
+        } else if seamlog_wire::topic::is_internal(topic) {
             // Members that have read the lost entries would disagree with those that skip them.
             "a group's log cannot have holes; use `seam group delete --force`".to_owned()
         } else if segments.is_empty() || loss.code != consent.code {

@@ -8,9 +8,9 @@ use super::orders::{FillOrder, FillProgress};
 use super::{Copies, copies_of};
 use crate::planner::requests::{invalid, unavailable};
 use crate::planner::{Context, SessionId};
-use seam_wire::copies::{CopyState, Inventory, MAX_INVENTORY_COPIES};
-use seam_wire::traps::{self, Trap};
-use seam_wire::{Incarnation, NodeId, SegmentId, Tick, WireError};
+use seamlog_wire::copies::{CopyState, Inventory, MAX_INVENTORY_COPIES};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{Incarnation, NodeId, SegmentId, Tick, WireError};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An inventory may have this many more entries than the cluster has segments. Beyond that, the
@@ -152,7 +152,6 @@ impl Copies {
     /// Forgets the node's list of copies, its spares, its readings and its failed fills.
     pub(super) fn forget_inventory(&mut self, node: NodeId) {
         self.inventories.remove(&node);
-        self.bucket.forget(node);
         self.spares.retain(|(_, on), _| *on != node);
         self.readings.retain(|(_, on), _| *on != node);
         self.failures.retain(|(_, on), _| *on != node);

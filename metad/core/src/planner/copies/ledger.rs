@@ -5,7 +5,7 @@
 
 use crate::location::{HostId, ZoneId};
 use crate::tally::{Amount, Tally};
-use seam_wire::{NodeId, RangeId, SegmentId, Tick};
+use seamlog_wire::{NodeId, RangeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One fact about a sealed segment. An under-replicated segment has exactly one of the first four.

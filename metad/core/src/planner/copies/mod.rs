@@ -5,7 +5,7 @@
 //! it has. A `survey` compares the two for one segment, and `assess` turns it into findings. The
 //! `ledger` sums the findings for `health` and `check`, and queues them for `orders` and `changes`.
 //! Drops and deletions also wait for `evidence`: a reading of the copies that stay. The
-//! `bucket` takes the place of the holders of old segments.
+//! `objects` in the bucket take the place of the holders of old segments.
 //!
 //! A segment is assessed again when its record or one of its copies changes, or when a wait ends.
 //! Only a change of a node's `standing` or of a replica count starts a scan of all segments, which
@@ -15,17 +15,18 @@
 //! A holder is a node that should have a copy. In a fill, it fetches the records from other nodes.
 
 mod assess;
-mod bucket;
 mod builders;
 mod changes;
 mod check;
 mod copy_map;
 mod departures;
 mod evidence;
+mod for_bucket;
 mod health;
 mod holes;
 mod inventory;
 mod ledger;
+mod objects;
 mod orders;
 mod orphans;
 mod rebalance;
@@ -37,20 +38,20 @@ mod unsealed;
 mod verify;
 mod zones;
 
-pub use bucket::BucketSettings;
-pub(super) use bucket::{group_roll_age_ms, settings_of_group, sweep_group};
+pub(super) use changes::MAX_CHANGES;
 pub(super) use departures::{departure_answer, reservation_request};
 pub use inventory::InventoryPage;
+pub(super) use objects::ObjectEvent;
 pub use settings::RepairSettings;
 
 use super::{Context, Nodes, Outbox, Rolls};
 use crate::location::ZoneId;
-use crate::{Command, RollBy};
+use crate::{Command, CopyChange, RollBy};
 use inventory::NodeInventory;
 use ledger::Ledger;
 use orders::FillFailure;
 use rebalance::Rebalancing;
-use seam_wire::{NodeId, SegmentId, Tick};
+use seamlog_wire::{NodeId, SegmentId, Tick};
 use standing::Standing;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -85,6 +86,8 @@ pub(super) struct Copies {
     failures: BTreeMap<(SegmentId, NodeId), FillFailure>,
     /// The readings of the segments that wait for a drop or a deletion.
     readings: BTreeMap<(SegmentId, NodeId), evidence::Reading>,
+    /// The latest reading of each object for which a deletion or a repair waits.
+    object_readings: BTreeMap<SegmentId, objects::ObjectReading>,
     ledger: Ledger,
     /// The segments whose findings may be out of date.
     dirty: BTreeSet<SegmentId>,
@@ -95,7 +98,6 @@ pub(super) struct Copies {
     /// When the next step may run. `None` if the last step left no work.
     next_step: Option<Tick>,
     rebalancing: Rebalancing,
-    bucket: bucket::BucketWork,
     /// The readings that checks have started, by the node that is to be wiped.
     verifications: BTreeMap<NodeId, verify::Verification>,
     /// Number of fills that succeeded since the shell last asked.
@@ -111,7 +113,7 @@ fn copies_of(id: SegmentId) -> RangeInclusive<(SegmentId, NodeId)> {
 
 impl Copies {
     /// Returns whether a node may be about to list its copies. The leader then plans nothing.
-    fn awaits_inventory(&self) -> bool {
+    pub fn awaits_inventory(&self) -> bool {
         self.standings.values().any(Standing::is_unknown)
     }
 
@@ -213,14 +215,22 @@ impl Copies {
     }
 
     /// Does the periodic work: proposes digests, changes of holders, and departures of nodes.
-    /// While `heads_move` for load, no copy moves only to even out the disks.
-    pub fn sweep(&mut self, cx: Context<'_>, nodes: &Nodes, out: &mut Outbox, heads_move: bool) {
+    /// While `heads_move` for load, no copy moves only to even out the disks. `object_changes`
+    /// go into the same command.
+    pub fn sweep(
+        &mut self,
+        cx: Context<'_>,
+        nodes: &Nodes,
+        out: &mut Outbox,
+        heads_move: bool,
+        object_changes: Vec<CopyChange>,
+    ) {
         let catch_up_ms = cx.timing.repair.catch_up_ms;
         self.sealed_at
             .retain(|_, at| cx.now < at.after_ms(catch_up_ms));
         self.behind_at_seal
             .retain(|(id, _)| self.sealed_at.contains_key(id));
         self.propose_departures(cx, out);
-        self.propose_copy_changes(cx, nodes, out, heads_move);
+        self.propose_copy_changes(cx, nodes, out, heads_move, object_changes);
     }
 }

@@ -9,8 +9,8 @@ use super::ledger::Task;
 use super::{Copies, copies_of};
 use crate::planner::{Context, Nodes};
 use crate::state::records::SegmentRecord;
-use seam_wire::copies::{CopyOrder, CopyState, FailedFill, Fill};
-use seam_wire::{NodeId, SegmentId, Tick, backoff};
+use seamlog_wire::copies::{CopyOrder, CopyState, FailedFill, Fill};
+use seamlog_wire::{NodeId, SegmentId, Tick, backoff};
 use std::collections::BTreeSet;
 
 /// A node gets no further fills while those that wait on it have this size. This bounds the wait
@@ -104,6 +104,7 @@ impl Copies {
         nodes: &Nodes,
         node: NodeId,
         filling: &BTreeSet<SegmentId>,
+        reaches_bucket: bool,
     ) -> Vec<CopyOrder> {
         let inventory = self.inventory_mut(node);
         inventory.ordered.retain(|id, _| filling.contains(id));
@@ -113,7 +114,7 @@ impl Copies {
             .collect();
         if !self.awaits_inventory() {
             orders.extend(self.due_deletions(cx, nodes, node));
-            orders.extend(self.due_fills(cx, node, filling));
+            orders.extend(self.due_fills(cx, node, filling, reaches_bucket));
             orders.extend(self.due_verification(cx, node));
             orders.extend(self.due_reading(cx, node));
         }
@@ -164,13 +165,14 @@ impl Copies {
         cx: Context<'_>,
         node: NodeId,
         filling: &BTreeSet<SegmentId>,
+        reaches_bucket: bool,
     ) -> Vec<CopyOrder> {
         let ordered = &self.inventories[&node].ordered;
         let is_download = |id: &SegmentId| ordered.get(id).is_some_and(|it| it.is_download);
         let (downloads, others) = filling.iter().copied().partition(is_download);
         let has_room = |count, bytes| count < MIN_QUEUED_FILLS || bytes < MAX_QUEUED_BYTES;
         let mut orders = self.next_fills(cx, node, Task::Fill(node), others, has_room);
-        if self.bucket.is_reached_by(node) {
+        if reaches_bucket {
             let (small_count, small_bytes) = SMALL_DOWNLOADS;
             let has_room =
                 |count, bytes| count < DOWNLOADS || (count < small_count && bytes < small_bytes);

@@ -4,8 +4,8 @@
 use super::Copies;
 use crate::Meta;
 use crate::state::losses::Shortening;
-use seam_wire::admin::NodeOrphans;
-use seam_wire::meta::NodeView;
+use seamlog_wire::admin::NodeOrphans;
+use seamlog_wire::meta::NodeView;
 use std::collections::BTreeSet;
 
 /// The most ids that the answer names for one node.

@@ -8,7 +8,7 @@ use super::ledger::Finding;
 use super::spread::Spread;
 use crate::planner::Context;
 use crate::{CopyChange, CopyStep};
-use seam_wire::{NodeId, SegmentId, Tick};
+use seamlog_wire::{NodeId, SegmentId, Tick};
 use std::collections::BTreeSet;
 
 /// One sweep weighs at most this many pairs of a segment and a node.

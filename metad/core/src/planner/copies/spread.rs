@@ -7,8 +7,8 @@
 use super::Copies;
 use crate::location::{Location, Neighbours};
 use crate::planner::{Context, Nodes};
-use seam_wire::NodeId;
-use seam_wire::space::SpaceLevel;
+use seamlog_wire::NodeId;
+use seamlog_wire::space::SpaceLevel;
 use std::collections::BTreeMap;
 
 /// Disks that differ by no more than this count as even, so that no copy moves back and forth.

@@ -7,8 +7,8 @@ use super::spread::has_room_to_spread;
 use super::zones::zones_of_nodes;
 use crate::location::{Location, ZoneId};
 use crate::planner::{Context, Nodes, SessionId};
-use seam_wire::NodeId;
-use seam_wire::space::SpaceLevel;
+use seamlog_wire::NodeId;
+use seamlog_wire::space::SpaceLevel;
 use std::collections::BTreeMap;
 
 /// While only heartbeats arrive and change nothing, all standings are computed again after this

@@ -11,10 +11,10 @@ use super::standing::Standing;
 use super::{Copies, copies_of};
 use crate::planner::Context;
 use crate::state::records::SegmentRecord;
-use seam_wire::bucket::OBJECT_SOURCE;
-use seam_wire::copies::{CopyState, Digest};
-use seam_wire::health::CopyCondition::{self, *};
-use seam_wire::{NodeId, SegmentId, Tick};
+use seamlog_wire::bucket::OBJECT_SOURCE;
+use seamlog_wire::copies::{CopyState, Digest};
+use seamlog_wire::health::CopyCondition::{self, *};
+use seamlog_wire::{NodeId, SegmentId, Tick};
 
 /// What one node has, or should have, of a segment.
 #[derive(Clone, Copy)]

@@ -4,9 +4,9 @@
 use super::Copies;
 use crate::Meta;
 use crate::planner::{Context, Rolls};
-use seam_wire::copies::CopyState;
-use seam_wire::health::CopyCondition::{self, *};
-use seam_wire::{NodeId, SegmentId};
+use seamlog_wire::copies::CopyState;
+use seamlog_wire::health::CopyCondition::{self, *};
+use seamlog_wire::{NodeId, SegmentId};
 
 /// Iterates over all heads and their planned or ready candidates.
 pub(super) fn unsealed_segments(meta: &Meta) -> impl Iterator<Item = SegmentId> {

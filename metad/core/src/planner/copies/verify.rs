@@ -6,9 +6,9 @@
 
 use super::Copies;
 use crate::planner::{Context, Nodes, Rolls, SessionId};
-use seam_wire::copies::{CopyOrder, CopyState};
-use seam_wire::health::{CheckAnswer, CheckFor, NodeCheck};
-use seam_wire::{NodeId, SegmentId, Tick};
+use seamlog_wire::copies::{CopyOrder, CopyState};
+use seamlog_wire::health::{CheckAnswer, CheckFor, NodeCheck};
+use seamlog_wire::{NodeId, SegmentId, Tick};
 use std::collections::BTreeMap;
 
 /// A verification outlives the last question by this time, plus the time that it had run by then.

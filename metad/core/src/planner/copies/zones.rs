@@ -14,7 +14,7 @@ use crate::Meta;
 use crate::location::{Layout, Location, ZoneId};
 use crate::planner::rolls::could_spread;
 use crate::planner::{Context, Nodes, Outbox};
-use seam_wire::{NodeId, SegmentId};
+use seamlog_wire::{NodeId, SegmentId};
 use std::collections::BTreeMap;
 
 /// Returns each registered node with its zone.

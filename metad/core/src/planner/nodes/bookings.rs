@@ -6,7 +6,7 @@
 
 use crate::placement::{Booked, IDLE_RATE};
 use crate::planner::Context;
-use seam_wire::{NodeId, RangeId, SegmentId, Tick};
+use seamlog_wire::{NodeId, RangeId, SegmentId, Tick};
 use std::collections::BTreeMap;
 
 /// The time over which a rate is averaged.

@@ -6,8 +6,8 @@
 
 use super::Nodes;
 use crate::planner::Context;
-use seam_wire::load::{LoadInfo, LoadReport, MAX_REPORTED_RANGES, SATURATED_PERCENT};
-use seam_wire::{NodeId, Tick};
+use seamlog_wire::load::{LoadInfo, LoadReport, MAX_REPORTED_RANGES, SATURATED_PERCENT};
+use seamlog_wire::{NodeId, Tick};
 
 /// A report counts for this long. A silent node is not an idle one.
 const FRESH_MS: u64 = 4000;

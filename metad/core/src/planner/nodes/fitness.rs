@@ -8,11 +8,11 @@ use crate::placement::{
 use crate::planner::{Context, Outbox};
 use crate::state::records::{NodeRecord, SegmentRecord};
 use crate::topic_placement::place_ranges;
-use seam_wire::health::CheckFor;
-use seam_wire::load::LoadInfo;
-use seam_wire::meta::{NodeState, NodeView};
-use seam_wire::topic::TopicConfig;
-use seam_wire::{NodeId, RangeId, SegmentId};
+use seamlog_wire::health::CheckFor;
+use seamlog_wire::load::LoadInfo;
+use seamlog_wire::meta::{NodeState, NodeView};
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::{NodeId, RangeId, SegmentId};
 use std::collections::BTreeMap;
 
 /// A node as operators see it: its committed view and its latest heartbeat.
@@ -26,7 +26,7 @@ pub struct NodeReport {
     /// Free disk space. `None` if this member has received no heartbeat from the node.
     pub free_bytes: Option<u64>,
     /// What the latest heartbeat said about the room on the disk.
-    pub space: seam_wire::space::SpaceReport,
+    pub space: seamlog_wire::space::SpaceReport,
     /// The node's write rate, or 0 without a recent heartbeat.
     pub write_bytes_per_s: u64,
     /// `None` without a recent report of the node's load.

@@ -4,7 +4,7 @@
 use super::Nodes;
 use crate::location::HostId;
 use crate::planner::Context;
-use seam_wire::{Incarnation, NodeId};
+use seamlog_wire::{Incarnation, NodeId};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]

@@ -4,8 +4,8 @@
 use super::Nodes;
 use crate::planner::{Context, Heartbeat, Outbox};
 use crate::{Command, Meta};
-use seam_wire::traps::{self, Trap};
-use seam_wire::{Incarnation, NodeId, Tick};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{Incarnation, NodeId, Tick};
 use std::collections::BTreeMap;
 
 /// The journal ends that heartbeats have reported and that the log has not committed yet.

@@ -13,8 +13,8 @@ use super::capacity::LoadHistory;
 use super::stutter::StutterScore;
 use crate::Command;
 use crate::planner::{Answer, Context, Heartbeat, Outbox, ReplyId, SessionId};
-use seam_wire::meta::NodeState;
-use seam_wire::{Incarnation, NodeId, Tick};
+use seamlog_wire::meta::NodeState;
+use seamlog_wire::{Incarnation, NodeId, Tick};
 
 /// The newest session of a node.
 #[derive(Clone, Copy, Debug, Default)]

@@ -18,7 +18,7 @@ pub use fitness::NodeReport;
 use super::{Context, Outbox};
 use crate::Meta;
 use liveness::NodeLiveness;
-use seam_wire::{Incarnation, NodeId, RangeId, Tick};
+use seamlog_wire::{Incarnation, NodeId, RangeId, Tick};
 use std::collections::BTreeMap;
 
 /// What this leader has observed of the nodes.

@@ -4,7 +4,7 @@
 use super::Nodes;
 use crate::planner::Context;
 use crate::{HistoryMismatch, Refusal, Registration};
-use seam_wire::{NodeId, Tick};
+use seamlog_wire::{NodeId, Tick};
 
 /// How long a refusal counts. A running node tries again every second.
 const REFUSAL_MS: u64 = 5_000;

@@ -10,9 +10,9 @@ use crate::planner::outbox::Waiter;
 use crate::planner::requests::unavailable;
 use crate::planner::{Answer, Context, Outbox, ReplyId};
 use crate::{Command, Registration};
-use seam_wire::NodeId;
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::identity::Admission;
+use seamlog_wire::NodeId;
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::identity::Admission;
 
 impl Nodes {
     /// Proposes the registration, and answers `reply` when it is applied. Refuses immediately if id

@@ -6,9 +6,9 @@ use super::Nodes;
 use crate::placement::is_tight;
 use crate::planner::{Context, Outbox};
 use crate::state::records::SegmentRecord;
-use seam_wire::space::{SpaceLevel, TopicBytes};
-use seam_wire::topic::TopicConfig;
-use seam_wire::{ErrorCode, NodeId, WireError};
+use seamlog_wire::space::{SpaceLevel, TopicBytes};
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::{ErrorCode, NodeId, WireError};
 
 impl Nodes {
     /// Returns the level in the node's latest heartbeat; `Ok` before the first.

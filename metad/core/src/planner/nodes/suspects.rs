@@ -13,7 +13,7 @@ use super::Nodes;
 use super::liveness::NodeLiveness;
 use crate::planner::{Context, Outbox};
 use crate::state::records::SegmentRecord;
-use seam_wire::{Incarnation, NodeId, SegmentId, Tick};
+use seamlog_wire::{Incarnation, NodeId, SegmentId, Tick};
 use std::collections::BTreeMap;
 
 /// A node that reports an overload may stall this many times as long as others.

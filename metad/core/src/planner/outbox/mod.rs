@@ -8,7 +8,7 @@ pub(super) use proposals::{Subject, Waiter};
 use super::schedule::Schedule;
 use super::{Answer, Context, Effect, ReplyId, Step};
 use proposals::{Proposals, RollCall};
-use seam_wire::{SegmentId, Tick};
+use seamlog_wire::{SegmentId, Tick};
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -8,9 +8,9 @@ use super::Outbox;
 use crate::planner::copies::departure_answer;
 use crate::planner::{Answer, Context, Effect, ProposalId, ReplyId};
 use crate::{BucketStep, Command, Outcome, PlannerTiming};
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::identity::Admission;
-use seam_wire::{NodeId, Offset, RangeId, SegmentId, Tick, TopicId};
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::identity::Admission;
+use seamlog_wire::{NodeId, Offset, RangeId, SegmentId, Tick, TopicId};
 use std::collections::BTreeMap;
 
 /// What a proposal changes. A variant without a comment stands for the [`Command`] of the same

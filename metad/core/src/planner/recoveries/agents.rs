@@ -7,10 +7,10 @@ use super::Recoveries;
 use crate::planner::outbox::{Provision, Subject};
 use crate::planner::{Context, Nodes, Outbox};
 use crate::{Appointment, Command, RecoveryCause, RecoveryStats};
-use seam_wire::meta::Recovery;
-use seam_wire::report::AgentStats;
-use seam_wire::topic::AckMode;
-use seam_wire::{Epoch, NodeId, SegmentId, Tick};
+use seamlog_wire::meta::Recovery;
+use seamlog_wire::report::AgentStats;
+use seamlog_wire::topic::AckMode;
+use seamlog_wire::{Epoch, NodeId, SegmentId, Tick};
 
 /// A `Stalled` report that is not repeated expires after this multiple of `recovery_patience_ms`.
 const STALL_EXPIRY_FACTOR: u64 = 3;

@@ -6,9 +6,9 @@ use crate::limits::RETURN_WAIT_MS;
 use crate::planner::outbox::Waiter;
 use crate::planner::requests::{invalid, unavailable};
 use crate::planner::{Answer, Context, Nodes, Outbox, ReplyId};
-use seam_wire::error::WireError;
-use seam_wire::topic::AckMode;
-use seam_wire::{NodeId, RangeId, SegmentId};
+use seamlog_wire::error::WireError;
+use seamlog_wire::topic::AckMode;
+use seamlog_wire::{NodeId, RangeId, SegmentId};
 
 impl Recoveries {
     /// Answers [`crate::Planner::stuck`].

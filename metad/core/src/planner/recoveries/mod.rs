@@ -8,7 +8,7 @@ mod turns;
 use super::{Context, Nodes, Outbox};
 use crate::{Command, RollDecision};
 use agents::{AgentTimes, Detection};
-use seam_wire::{Epoch, NodeId, RangeId, SegmentId, Tick};
+use seamlog_wire::{Epoch, NodeId, RangeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A head on an overloaded node is recovered only once it has been reported stalled for this long.

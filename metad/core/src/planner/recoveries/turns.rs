@@ -6,9 +6,9 @@
 use super::Recoveries;
 use crate::Command;
 use crate::planner::{Context, Outbox};
-use seam_wire::topic::is_group_log;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{RangeId, SegmentId};
+use seamlog_wire::topic::is_group_log;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{RangeId, SegmentId};
 
 impl Recoveries {
     /// Counts the ranges whose recovery waits because too many others are running.

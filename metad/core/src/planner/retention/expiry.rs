@@ -7,8 +7,8 @@
 use crate::Command;
 use crate::planner::Context;
 use crate::planner::rolls::roll_request;
-use seam_wire::RangeId;
-use seam_wire::meta::RollReason;
+use seamlog_wire::RangeId;
+use seamlog_wire::meta::RollReason;
 
 /// With this many rolls in each period, a topic expires at most half a period late.
 const ROLLS_PER_PERIOD: u64 = 4;

@@ -5,7 +5,7 @@ mod expiry;
 mod trim;
 
 use super::{Context, Outbox};
-use seam_wire::RangeId;
+use seamlog_wire::RangeId;
 
 /// Proposes the trim, the roll and the deletion that are due for `range`.
 pub(super) fn sweep(cx: Context<'_>, out: &mut Outbox, range: RangeId) {

@@ -8,10 +8,10 @@
 use crate::Command;
 use crate::planner::Context;
 use crate::planner::rolls::roll_request;
-use seam_wire::meta::RollReason;
-use seam_wire::topic::MIN_ROLL_AGE_MS;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{RangeId, backoff};
+use seamlog_wire::meta::RollReason;
+use seamlog_wire::topic::MIN_ROLL_AGE_MS;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{RangeId, backoff};
 
 /// Limits the work of one log entry. The next sweep trims the rest.
 const MAX_SEGMENTS_PER_TRIM: usize = 64;

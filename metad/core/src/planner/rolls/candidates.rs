@@ -5,9 +5,9 @@ use super::Rolls;
 use crate::Command;
 use crate::planner::outbox::{Provision, Subject};
 use crate::planner::{Context, Nodes, Outbox};
-use seam_wire::meta::BeginRight;
-use seam_wire::topic::TopicConfig;
-use seam_wire::{RangeId, SegmentId, Tick, TraceContext};
+use seamlog_wire::meta::BeginRight;
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::{RangeId, SegmentId, Tick, TraceContext};
 
 /// While the log works on this many openings, a first segment that is only late gets no rival.
 const OPENINGS_AT_ONCE: usize = 16;

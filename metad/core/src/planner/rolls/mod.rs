@@ -15,8 +15,8 @@ use super::balance::Move;
 use super::{Context, Copies, Nodes, Outbox};
 use crate::{Command, Meta};
 use progress::CandidateTimes;
-use seam_wire::meta::RollReason;
-use seam_wire::{RangeId, SegmentId, Tick};
+use seamlog_wire::meta::RollReason;
+use seamlog_wire::{RangeId, SegmentId, Tick};
 use std::collections::BTreeMap;
 
 /// What this leader knows about the rolls that are under way.

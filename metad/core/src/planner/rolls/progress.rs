@@ -5,7 +5,7 @@
 use super::Rolls;
 use crate::OpeningStats;
 use crate::planner::{Context, Outbox};
-use seam_wire::{SegmentId, Tick};
+use seamlog_wire::{SegmentId, Tick};
 
 /// The leader's timer and measurements for one candidate.
 #[derive(Clone, Copy, Debug)]

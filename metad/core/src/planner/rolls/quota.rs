@@ -5,9 +5,9 @@
 
 use super::Rolls;
 use crate::planner::Context;
-use seam_wire::meta::RollReason;
-use seam_wire::token_bucket::TokenBucket;
-use seam_wire::{SegmentId, Tick};
+use seamlog_wire::meta::RollReason;
+use seamlog_wire::token_bucket::TokenBucket;
+use seamlog_wire::{SegmentId, Tick};
 use std::collections::BTreeMap;
 
 /// After a pause, the rolls of this time may start at once.

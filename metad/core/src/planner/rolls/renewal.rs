@@ -5,8 +5,8 @@
 use super::{Rolls, roll_request};
 use crate::Command;
 use crate::planner::{Context, Copies, Nodes, Outbox};
-use seam_wire::meta::{BeginRight, RollReason};
-use seam_wire::{SegmentId, Tick};
+use seamlog_wire::meta::{BeginRight, RollReason};
+use seamlog_wire::{SegmentId, Tick};
 
 impl Rolls {
     /// Proposes to roll head `id` and to release its candidates, each if it has lost a replica, has

@@ -7,8 +7,8 @@ use super::Rolls;
 use crate::Command;
 use crate::planner::outbox::Subject;
 use crate::planner::{Context, Outbox};
-use seam_wire::report::GateStats;
-use seam_wire::{SegmentId, Tick};
+use seamlog_wire::report::GateStats;
+use seamlog_wire::{SegmentId, Tick};
 use std::collections::BTreeMap;
 
 /// After a `RecordTimings`, new reports gather for this long.

@@ -6,7 +6,7 @@
 
 use super::Rolls;
 use crate::planner::Context;
-use seam_wire::{NodeId, RangeId, SegmentId, Tick};
+use seamlog_wire::{NodeId, RangeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The rolls of one node's primaries, by old segment.

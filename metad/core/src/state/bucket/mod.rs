@@ -9,8 +9,8 @@ pub use restore::{RestorePoint, Restored, backup_reuse_ms};
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
-use seam_wire::bucket::{DatedName, KeptBackup};
-use seam_wire::{RangeId, SegmentId};
+use seamlog_wire::bucket::{DatedName, KeptBackup};
+use seamlog_wire::{RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -59,7 +59,7 @@ pub(crate) struct BucketRecord {
     /// The cluster has recorded a backup at some time, so it may have objects.
     pub is_used: bool,
     /// An operator has given up the objects of the orphans below this id.
-    #[serde(default, skip_serializing_if = "seam_wire::codec::is_default")]
+    #[serde(default, skip_serializing_if = "seamlog_wire::codec::is_default")]
     pub orphans_deleted_below: SegmentId,
     /// The segments that restores have made heads, each with the versions of the objects that the
     /// old cluster may have uploaded for it. Those objects are orphans too.
@@ -150,7 +150,7 @@ fn the_kept_backups_reach_a_day_back_in_steps_of_an_hour() {
     const MINUTE_MS: u64 = 60_000;
     let mut record = BucketRecord::default();
     for minute in 1..3 * 24 * 60 {
-        let mut backup: KeptBackup = seam_golden::sample();
+        let mut backup: KeptBackup = seamlog_golden::sample();
         (backup.name.version, backup.uptime_ms) = (minute, minute * MINUTE_MS);
         record.record_backup(backup, 24 * 60 * MINUTE_MS);
         let minutes = Vec::from_iter(record.backups.iter().map(|it| it.name.version));

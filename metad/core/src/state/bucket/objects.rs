@@ -9,12 +9,12 @@ use crate::Outcome;
 use crate::state::records::SegmentRecord;
 use crate::state::{CommandResult, Meta};
 use crate::tally::{Amount, Tally};
-use seam_wire::bucket::{
+use seamlog_wire::bucket::{
     BucketUse, GarbageAnswer, GarbageQuestion, MAX_SUSPECTS, Object, ObjectName, OrphanObjects,
     TopicBucket,
 };
-use seam_wire::traps::{self, Trap};
-use seam_wire::{RangeId, SegmentId, TopicId};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{RangeId, SegmentId, TopicId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

@@ -7,12 +7,12 @@
 use super::ReadOnly;
 use crate::Refusal;
 use crate::state::Meta;
-use seam_wire::bucket::{FetchedBackup, KeptBackup};
-use seam_wire::codec::LEVEL_OF_0_4;
-use seam_wire::identity::Lineage;
-use seam_wire::meta::SegmentState;
-use seam_wire::topic::{is_group_log, is_internal};
-use seam_wire::{RangeId, SegmentId, TopicId};
+use seamlog_wire::bucket::{FetchedBackup, KeptBackup};
+use seamlog_wire::codec::LEVEL_OF_0_4;
+use seamlog_wire::identity::Lineage;
+use seamlog_wire::meta::SegmentState;
+use seamlog_wire::topic::{is_group_log, is_internal};
+use seamlog_wire::{RangeId, SegmentId, TopicId};
 
 /// The search for a range's oldest records without an object skips at most this many empty
 /// segments.

@@ -12,9 +12,9 @@ pub use plan::PassPlan;
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
-use seam_wire::bucket::Object;
-use seam_wire::compaction::{Build, Built};
-use seam_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId};
+use seamlog_wire::bucket::Object;
+use seamlog_wire::compaction::{Build, Built};
+use seamlog_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -7,9 +7,9 @@ use super::Pass;
 use crate::state::records::SegmentRecord;
 use crate::state::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seam_wire::compaction::{Build, BuildInput, PassRules};
-use seam_wire::meta::{BeginRight, SegmentState};
-use seam_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId};
+use seamlog_wire::compaction::{Build, BuildInput, PassRules};
+use seamlog_wire::meta::{BeginRight, SegmentState};
+use seamlog_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
 
 /// The leader's choices for a pass.

@@ -5,10 +5,10 @@
 use super::{CompactedRange, PassFailure, Replaced};
 use crate::state::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seam_wire::bucket::Object;
-use seam_wire::compaction::Built;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{RangeId, SegmentId, backoff};
+use seamlog_wire::bucket::Object;
+use seamlog_wire::compaction::Built;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{RangeId, SegmentId, backoff};
 
 /// A range remembers this many swaps that kept new tombstones.
 const MAX_TOMBSTONE_MARKS: usize = 16;

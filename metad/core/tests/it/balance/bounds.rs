@@ -1,9 +1,9 @@
 //! What moves no head: noise, a range that is too large, a risk, a tenant, or an operator's no.
 
 use super::*;
-use seam_wire::NodeId;
-use seam_wire::load::LoadReport;
-use seam_wire::mix::SplitMix64;
+use seamlog_wire::NodeId;
+use seamlog_wire::load::LoadReport;
+use seamlog_wire::mix::SplitMix64;
 use std::collections::BTreeSet;
 
 #[test]

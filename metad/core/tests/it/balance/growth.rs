@@ -1,9 +1,9 @@
 //! Heads move to nodes that join or return, and away from a node on which busy ranges have met.
 
 use super::*;
-use seam_wire::NodeId;
-use seam_wire::admin::AdminChange;
-use seam_wire::topic::{Anticipation, Placement};
+use seamlog_wire::NodeId;
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::topic::{Anticipation, Placement};
 
 #[test]
 fn three_nodes_become_nine_within_seconds_and_then_nothing_moves() {
@@ -153,7 +153,7 @@ fn a_large_cluster_settles() {
     add(&mut world, nodes * 3 / 4);
     let mut all = Vec::from_iter((0..topics).flat_map(|_| world.create(ranges(1000), 0.0)));
     // The rates follow Zipf's law. The busiest range is about as large as a node's share.
-    all.sort_by_key(|range| seam_wire::mix::SplitMix64(range.0).next_u64());
+    all.sort_by_key(|range| seamlog_wire::mix::SplitMix64(range.0).next_u64());
     for (rank, range) in (nodes / 4..).zip(all) {
         world
             .demand

@@ -6,8 +6,8 @@ mod unequal;
 mod world;
 
 use crate::common::config_with;
-use seam_wire::RangeId;
-use seam_wire::topic::TopicConfig;
+use seamlog_wire::RangeId;
+use seamlog_wire::topic::TopicConfig;
 use world::{MIB, World};
 
 /// No test's load comes near this power.

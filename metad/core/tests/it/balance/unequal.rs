@@ -1,8 +1,8 @@
 //! Machines of unequal power, of which nobody has told the leader.
 
 use super::*;
-use seam_wire::NodeId;
-use seam_wire::topic::Anticipation;
+use seamlog_wire::NodeId;
+use seamlog_wire::topic::Anticipation;
 
 /// Returns the share of the demand that was served in each second, without and with the balancer.
 fn served(scenario: impl Fn(&mut World)) -> [Vec<f64>; 2] {

@@ -7,14 +7,14 @@
 use crate::common::registration;
 use crate::rig::{sealed_report, soft_mark_report};
 use metad_core::*;
-use seam_wire::admin::AdminChange;
-use seam_wire::codec::LEVEL_OF_0_3;
-use seam_wire::copies::{CopyState, Digest, Inventory};
-use seam_wire::load::LoadReport;
-use seam_wire::meta::{RollReason, SegmentState};
-use seam_wire::report::Report;
-use seam_wire::topic::{Anticipation, TopicConfig};
-use seam_wire::{Incarnation, Machine, NodeId, RangeId, SegmentId, Tick};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::codec::LEVEL_OF_0_3;
+use seamlog_wire::copies::{CopyState, Digest, Inventory};
+use seamlog_wire::load::LoadReport;
+use seamlog_wire::meta::{RollReason, SegmentState};
+use seamlog_wire::report::Report;
+use seamlog_wire::topic::{Anticipation, TopicConfig};
+use seamlog_wire::{Incarnation, Machine, NodeId, RangeId, SegmentId, Tick};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub const MIB: f64 = (1 << 20) as f64;

@@ -3,15 +3,15 @@
 use super::fake_bucket::FakeBucket;
 use super::fleet::{AWAY_MS, FIRST, Fleet, SPARE_MS};
 use metad_core::*;
-use seam_wire::SegmentId;
-use seam_wire::admin::AdminChange;
-use seam_wire::bucket::{FetchedBackup, GarbageQuestion, ObjectName};
-use seam_wire::codec::LEVEL_OF_0_4;
-use seam_wire::health::HealthState;
-use seam_wire::identity::Lineage;
-use seam_wire::meta::SegmentState;
-use seam_wire::topic::{AlterTopic, BucketMode, TopicConfig};
-use seam_wire::units::FOREVER_MS;
+use seamlog_wire::SegmentId;
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::bucket::{FetchedBackup, GarbageQuestion, ObjectName};
+use seamlog_wire::codec::LEVEL_OF_0_4;
+use seamlog_wire::health::HealthState;
+use seamlog_wire::identity::Lineage;
+use seamlog_wire::meta::SegmentState;
+use seamlog_wire::topic::{AlterTopic, BucketMode, TopicConfig};
+use seamlog_wire::units::FOREVER_MS;
 
 const LOCAL_AGE_MS: u64 = 30_000;
 /// A backup, a spare's wait and the readings all fit into this time.

@@ -3,13 +3,13 @@
 use super::bucket::FREED_MS;
 use super::fleet::{FIRST, Fleet};
 use metad_core::*;
-use seam_wire::admin::AdminChange;
-use seam_wire::bucket::{BucketHealth, FetchedBackup, GarbageQuestion, ObjectName};
-use seam_wire::health::HealthState;
-use seam_wire::identity::Lineage;
-use seam_wire::space::SpaceLevel;
-use seam_wire::topic::{AlterDefaults, BucketMode, NewTopic, TopicConfig, TopicOptions};
-use seam_wire::{RangeId, SegmentId, TopicId};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::bucket::{BucketHealth, FetchedBackup, GarbageQuestion, ObjectName};
+use seamlog_wire::health::HealthState;
+use seamlog_wire::identity::Lineage;
+use seamlog_wire::space::SpaceLevel;
+use seamlog_wire::topic::{AlterDefaults, BucketMode, NewTopic, TopicConfig, TopicOptions};
+use seamlog_wire::{RangeId, SegmentId, TopicId};
 
 impl Fleet {
     fn bucket_health(&self) -> BucketHealth {

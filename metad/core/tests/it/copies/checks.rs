@@ -3,11 +3,11 @@
 use super::fleet::*;
 use crate::rig::recovered_report;
 use metad_core::Answer;
-use seam_wire::admin::AdminChange;
-use seam_wire::copies::CopyState;
-use seam_wire::health::CheckAnswer::{self, *};
-use seam_wire::health::CheckFor::{self, *};
-use seam_wire::{Incarnation, NodeId, SegmentId};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::copies::CopyState;
+use seamlog_wire::health::CheckAnswer::{self, *};
+use seamlog_wire::health::CheckFor::{self, *};
+use seamlog_wire::{Incarnation, NodeId, SegmentId};
 
 fn reserve(node: u32, purpose: CheckFor) -> AdminChange {
     AdminChange::CheckNode {

@@ -3,15 +3,15 @@
 use super::fleet::{FIRST, Fleet, SPARE_MS};
 use crate::common::RANGE;
 use metad_core::*;
-use seam_wire::admin::AdminChange;
-use seam_wire::codec::LEVEL_OF_0_3;
-use seam_wire::compaction::{BuildState, Built, CompactionInfo};
-use seam_wire::copies::{CopyState, Digest};
-use seam_wire::health::HealthState;
-use seam_wire::identity::Lineage;
-use seam_wire::topic::{AlterTopic, Cleanup};
-use seam_wire::units::FOREVER_MS;
-use seam_wire::{Offset, SegmentId};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::codec::LEVEL_OF_0_3;
+use seamlog_wire::compaction::{BuildState, Built, CompactionInfo};
+use seamlog_wire::copies::{CopyState, Digest};
+use seamlog_wire::health::HealthState;
+use seamlog_wire::identity::Lineage;
+use seamlog_wire::topic::{AlterTopic, Cleanup};
+use seamlog_wire::units::FOREVER_MS;
+use seamlog_wire::{Offset, SegmentId};
 
 fn raise_level(fleet: &mut Fleet) {
     let (number, release) = (LEVEL_OF_0_3, "0.3.0".into());

@@ -2,10 +2,10 @@
 
 use super::checks::verified_answer;
 use super::fleet::*;
-use seam_wire::NodeId;
-use seam_wire::admin::AdminChange;
-use seam_wire::copies::CopyState;
-use seam_wire::health::CheckAnswer;
+use seamlog_wire::NodeId;
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::copies::CopyState;
+use seamlog_wire::health::CheckAnswer;
 
 /// Lowers the replica count from 3. Returns a holder of the first segment, and a node with a spare.
 fn lowered_to(replicas: u8) -> (Fleet, u32, u32) {

@@ -1,8 +1,8 @@
 //! A bucket for the fleet's nodes. It carries out each job at once, as a node would.
 
 use metad_core::Meta;
-use seam_wire::SegmentId;
-use seam_wire::bucket::{
+use seamlog_wire::SegmentId;
+use seamlog_wire::bucket::{
     BackupListing, BucketReport, BucketTask, DatedName, GarbageQuestion, JobResult, ObjectName,
 };
 use std::collections::BTreeMap;

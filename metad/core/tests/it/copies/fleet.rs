@@ -6,15 +6,15 @@ use super::fake_bucket::FakeBucket;
 use crate::common::registration;
 use crate::rig::{Rig, SEGMENT_BYTES};
 use metad_core::*;
-use seam_wire::admin::AdminChange;
-use seam_wire::bucket::{JobResult, OBJECT_SOURCE, ObjectName};
-use seam_wire::compaction::{Build, BuildState, BuilderReport, Built};
-use seam_wire::copies::{CopyOrder, CopyState, Digest, FailedFill, Fill, Inventory};
-use seam_wire::health::{CopyHealth, HealthState};
-use seam_wire::meta::{SegmentState, SegmentView};
-use seam_wire::report::Report;
-use seam_wire::topic::{AlterTopic, TopicConfig};
-use seam_wire::{Incarnation, NodeId, Offset, SegmentId};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::bucket::{JobResult, OBJECT_SOURCE, ObjectName};
+use seamlog_wire::compaction::{Build, BuildState, BuilderReport, Built};
+use seamlog_wire::copies::{CopyOrder, CopyState, Digest, FailedFill, Fill, Inventory};
+use seamlog_wire::health::{CopyHealth, HealthState};
+use seamlog_wire::meta::{SegmentState, SegmentView};
+use seamlog_wire::report::Report;
+use seamlog_wire::topic::{AlterTopic, TopicConfig};
+use seamlog_wire::{Incarnation, NodeId, Offset, SegmentId};
 use std::collections::BTreeMap;
 
 /// A finished copy with the digest that all intact segments have in these tests.

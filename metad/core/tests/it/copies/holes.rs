@@ -2,9 +2,9 @@
 
 use super::fleet::*;
 use metad_core::Answer;
-use seam_wire::admin::AdminChange;
-use seam_wire::loss::{LossConsent, SealedLoss};
-use seam_wire::{NodeId, Offset};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::loss::{LossConsent, SealedLoss};
+use seamlog_wire::{NodeId, Offset};
 
 impl Fleet {
     /// Returns a cluster whose only copies of its `sealed` segments are on the dead node 3.
@@ -143,7 +143,7 @@ fn a_node_that_joins_after_the_list_was_made_stops_the_loss() {
 
 #[test]
 fn orphans_and_shortened_segments_are_shown_until_an_operator_acknowledges_them() {
-    use seam_wire::report::Report;
+    use seamlog_wire::report::Report;
     let mut fleet = Fleet::new(3, 3, 1);
     let losses = |fleet: &Fleet| fleet.rig.planner.losses(&fleet.rig.meta);
     let end = fleet.rig.view(1).state.decision().unwrap().end;
@@ -164,7 +164,7 @@ fn orphans_and_shortened_segments_are_shown_until_an_operator_acknowledges_them(
     fleet
         .rig
         .meta
-        .found_again(seam_wire::identity::Lineage { number: 1, tag: 1 })
+        .found_again(seamlog_wire::identity::Lineage { number: 1, tag: 1 })
         .unwrap();
     fleet.rig.new_leader();
     fleet.disk(1).copies.insert(newer, GOOD);

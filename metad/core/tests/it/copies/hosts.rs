@@ -2,12 +2,12 @@
 
 use super::fleet::*;
 use metad_core::Input;
-use seam_wire::health::CheckAnswer::{No, Unknown, Yes};
-use seam_wire::health::HealthState::{Healing, Healthy, NeedsOperator};
-use seam_wire::health::NodeCheck;
-use seam_wire::space::SpaceLevel;
-use seam_wire::topic::{Placement, TopicConfig};
-use seam_wire::{Incarnation, NodeId};
+use seamlog_wire::health::CheckAnswer::{No, Unknown, Yes};
+use seamlog_wire::health::HealthState::{Healing, Healthy, NeedsOperator};
+use seamlog_wire::health::NodeCheck;
+use seamlog_wire::space::SpaceLevel;
+use seamlog_wire::topic::{Placement, TopicConfig};
+use seamlog_wire::{Incarnation, NodeId};
 use std::collections::BTreeSet;
 
 /// Starts the next nodes in the zone of node `beside`, one on the host of each letter.

@@ -2,9 +2,9 @@
 
 use super::fleet::Fleet;
 use metad_core::{Answer, Input};
-use seam_wire::NodeId;
-use seam_wire::health::CheckAnswer::{No, Yes};
-use seam_wire::health::NodeCheck;
+use seamlog_wire::NodeId;
+use seamlog_wire::health::CheckAnswer::{No, Yes};
+use seamlog_wire::health::NodeCheck;
 
 fn ask(Fleet { rig, .. }: &mut Fleet, node: u32) -> NodeCheck {
     let reply = rig.reply();

@@ -3,9 +3,9 @@
 use super::fleet::*;
 use crate::common::registration;
 use metad_core::{Answer, Command, Departure, FormatLevel, Meta, Refusal};
-use seam_wire::NodeId;
-use seam_wire::admin::AdminChange;
-use seam_wire::health::HealthState::Healthy;
+use seamlog_wire::NodeId;
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::health::HealthState::Healthy;
 
 fn is_gone(fleet: &Fleet, node: u32) -> bool {
     fleet.rig.meta.node(NodeId(node)).is_none()
@@ -172,7 +172,7 @@ fn a_removed_disk_stays_out_until_it_is_admitted() {
     );
     assert!(matches!(fleet.rig.call(admit()), Answer::Failed(_)));
 
-    let (number, release) = (seam_wire::codec::LEVEL_OF_0_2, String::new());
+    let (number, release) = (seamlog_wire::codec::LEVEL_OF_0_2, String::new());
     let raise = Command::RaiseLevel(FormatLevel { number, release });
     fleet.rig.commit(None, raise);
     assert!(!may_join(&fleet, false) && may_join(&fleet, true));
@@ -189,5 +189,5 @@ fn a_blank_node_hears_that_it_is_filling_until_it_has_all_its_copies() {
     });
     // Segment 9 was the head, which had to roll first.
     let copies = &fleet.disk(2).copies;
-    assert!((1..=9).all(|id| copies.contains_key(&seam_wire::SegmentId(id))));
+    assert!((1..=9).all(|id| copies.contains_key(&seamlog_wire::SegmentId(id))));
 }

@@ -2,9 +2,9 @@
 
 use super::fleet::*;
 use metad_core::{Command, RollBy, RollDecision};
-use seam_wire::copies::{CopyState, Digest};
-use seam_wire::health::HealthState::*;
-use seam_wire::{Incarnation, Machine, NodeId, Offset, RangeId, SegmentId};
+use seamlog_wire::copies::{CopyState, Digest};
+use seamlog_wire::health::HealthState::*;
+use seamlog_wire::{Incarnation, Machine, NodeId, Offset, RangeId, SegmentId};
 
 #[test]
 fn a_node_that_was_down_gets_what_was_sealed_meanwhile() {
@@ -147,7 +147,7 @@ fn failing_fills_back_off_and_then_another_node_takes_over() {
     let health = fleet.health();
     assert_eq!(
         (health.state, health.failing, health.seconds_left),
-        (seam_wire::health::HealthState::NeedsOperator, 1, None)
+        (seamlog_wire::health::HealthState::NeedsOperator, 1, None)
     );
     fleet.heal(4000);
     assert_eq!(fleet.rig.view(1).holders, [2, 3, 4].map(NodeId));

@@ -2,10 +2,10 @@
 
 use super::fleet::*;
 use metad_core::{Command, CopyChange, CopyStep};
-use seam_wire::admin::AdminChange;
-use seam_wire::health::CheckFor;
-use seam_wire::topic::{AlterTopic, TopicConfig};
-use seam_wire::{Incarnation, NodeId, SegmentId};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::health::CheckFor;
+use seamlog_wire::topic::{AlterTopic, TopicConfig};
+use seamlog_wire::{Incarnation, NodeId, SegmentId};
 
 /// Returns a cluster whose first segment has the holders 1 and 2, and a new spare on node 3.
 fn with_spare() -> Fleet {

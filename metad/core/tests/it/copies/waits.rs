@@ -4,11 +4,11 @@ use super::fleet::*;
 use crate::common::{RANGE, registration};
 use crate::rig::Rig;
 use metad_core::{Answer, HistoryMismatch, Input};
-use seam_wire::admin::AdminChange;
-use seam_wire::health::CheckFor::{self, QuickWipe, Stop};
-use seam_wire::health::HealthState::{self, Healing, Healthy, NeedsOperator};
-use seam_wire::space::SpaceLevel;
-use seam_wire::{Incarnation, NodeId};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::health::CheckFor::{self, QuickWipe, Stop};
+use seamlog_wire::health::HealthState::{self, Healing, Healthy, NeedsOperator};
+use seamlog_wire::space::SpaceLevel;
+use seamlog_wire::{Incarnation, NodeId};
 
 fn reserve(fleet: &mut Fleet, node: u32, purpose: CheckFor) {
     let (node, reserve) = (NodeId(node), true);
@@ -30,7 +30,7 @@ fn assert_says(fleet: &Fleet, state: HealthState, text: &str) {
     let waits = fleet.rig.planner.waits(fleet.rig.now, &fleet.rig.meta);
     assert!(waits.iter().any(|it| it.why.contains(text)), "{waits:?}");
     assert_eq!(fleet.health().state, state, "{waits:?}");
-    let has_remedy = |it: &seam_wire::health::Wait| it.ends_by_itself || !it.remedy.is_empty();
+    let has_remedy = |it: &seamlog_wire::health::Wait| it.ends_by_itself || !it.remedy.is_empty();
     assert!(waits.iter().all(has_remedy), "{waits:?}");
 }
 

@@ -2,12 +2,12 @@
 
 use super::fleet::*;
 use crate::rig::{Rig, SEGMENT_BYTES};
-use seam_wire::NodeId;
-use seam_wire::admin::AdminChange;
-use seam_wire::health::CheckAnswer::{No, Yes};
-use seam_wire::health::HealthState::{Healing, Healthy, NeedsOperator};
-use seam_wire::health::{CheckFor, NodeCheck};
-use seam_wire::space::SpaceLevel;
+use seamlog_wire::NodeId;
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::health::CheckAnswer::{No, Yes};
+use seamlog_wire::health::HealthState::{Healing, Healthy, NeedsOperator};
+use seamlog_wire::health::{CheckFor, NodeCheck};
+use seamlog_wire::space::SpaceLevel;
 
 /// Returns a fleet with four sealed segments on the nodes 1, 4 and 5, which are all in `rack-1`.
 fn in_one_zone() -> Fleet {

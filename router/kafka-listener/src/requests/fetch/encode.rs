@@ -5,10 +5,10 @@
 
 use crate::frames::Response;
 use bytes::{BufMut, Bytes};
-use kafka_core::fetch::Answer;
 use kafka_protocol::messages::FetchResponse;
 use kafka_protocol::protocol::Encodable;
-use seam_wire::pieces::{Pieces, SHARED_BYTES};
+use router_kafka_core::fetch::Answer;
+use seamlog_wire::pieces::{Pieces, SHARED_BYTES};
 
 /// From this version on, lengths are varints, and each struct ends with its number of tags.
 const FLEXIBLE_VERSION: i16 = 12;

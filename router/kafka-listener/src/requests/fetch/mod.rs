@@ -7,14 +7,14 @@ use super::steer::Steer;
 use crate::budget::RequestMemory;
 use bytes::Bytes;
 use encode::FetchAnswer;
-use kafka_core::fetch::{self, Answer, Delay, Fetch, Fetcher, Progress, Topic};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::FetchRequest;
+use router_kafka_core::fetch::{self, Answer, Delay, Fetch, Fetcher, Progress, Topic};
 use router_service::{Cursor, Meter, News, RangeName, Session};
-use seam_transport::pool::Held;
-use seam_wire::batch::for_kafka;
-use seam_wire::topic::validate_user_name;
-use seam_wire::{ErrorCode, Offset, WireError};
+use seamlog_transport::pool::Held;
+use seamlog_wire::batch::for_kafka;
+use seamlog_wire::topic::validate_user_name;
+use seamlog_wire::{ErrorCode, Offset, WireError};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,7 +58,7 @@ impl Fetches {
             held: session.keep_empty(),
             meter: session.fetch_meter(),
             delivered,
-            _closer: AbortOnDropHandle::new(seam_work::spawn(closer)),
+            _closer: AbortOnDropHandle::new(seamlog_work::spawn(closer)),
         }
     }
 

@@ -2,8 +2,6 @@
 
 use super::convert::{code, hold, text};
 use crate::requests::context::Context;
-use kafka_core::acls::Numbered;
-use kafka_core::group::{Description, Outcome, metadata_for};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -12,11 +10,13 @@ use kafka_protocol::messages::{
     DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
     GroupId, ListGroupsRequest, ListGroupsResponse,
 };
+use router_kafka_core::acls::Numbered;
+use router_kafka_core::group::{Description, Outcome, metadata_for};
 use router_service::Session;
 use router_service::kafka_groups::{Copied, Reply, Request};
-use seam_transport::pool::Held;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
+use seamlog_transport::pool::Held;
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
 use std::collections::BTreeSet;
 
 /// How many groups one request opens side by side.

@@ -4,8 +4,6 @@
 use super::convert::{code, identity};
 use crate::refusal::{Refusal, require};
 use crate::requests::context::Context;
-use kafka_core::group::Outcome;
-use kafka_core::txn::{failure_of, instance_of, write_error_of};
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -20,13 +18,15 @@ use kafka_protocol::messages::{
     OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
+use router_kafka_core::group::Outcome;
+use router_kafka_core::txn::{failure_of, instance_of, write_error_of};
 use router_service::kafka_groups::Request;
-use seam_group::entry::Subscription;
-use seam_group::kafka::{MAX_METADATA_BYTES, RangeCommit, TopicCommits};
-use seam_wire::Offset;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
-use seam_wire::topic::is_internal;
+use seamlog_group::entry::Subscription;
+use seamlog_group::kafka::{MAX_METADATA_BYTES, RangeCommit, TopicCommits};
+use seamlog_wire::Offset;
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::topic::is_internal;
 use tokio::task::coop::consume_budget;
 
 /// Collects the valid changes that a request makes in one topic, or holds the error for all.

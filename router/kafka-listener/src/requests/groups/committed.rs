@@ -13,9 +13,9 @@ use kafka_protocol::messages::offset_fetch_response::{
 };
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest, OffsetFetchResponse, TopicName};
 use router_service::kafka_groups::{Commits, Request};
-use seam_transport::pool::Held;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
+use seamlog_transport::pool::Held;
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
 use std::collections::BTreeSet;
 use tokio::task::coop::consume_budget;
 

@@ -1,9 +1,9 @@
 //! The conversions that the handlers for groups share.
 
-use kafka_core::group::{Identity, Outcome};
 use kafka_protocol::protocol::StrBytes;
+use router_kafka_core::group::{Identity, Outcome};
 use router_service::kafka_groups::Copied;
-use seam_transport::pool::Held;
+use seamlog_transport::pool::Held;
 
 pub fn code<T>(outcome: &Outcome<T>) -> i16 {
     outcome.as_ref().err().map_or(0, |error| error.code())

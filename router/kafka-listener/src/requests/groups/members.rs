@@ -6,7 +6,6 @@
 use super::convert::{code, identity, text};
 use crate::requests::context::Context;
 use bytes::Bytes;
-use kafka_core::group::{Join, JoinAnswer, Joined, SyncRequest, metadata_for};
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
@@ -14,8 +13,9 @@ use kafka_protocol::messages::{
     HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest,
     LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
 };
+use router_kafka_core::group::{Join, JoinAnswer, Joined, SyncRequest, metadata_for};
 use router_service::kafka_groups::Request;
-use seam_group::kafka::KafkaMember;
+use seamlog_group::kafka::KafkaMember;
 
 /// From this version on, LeaveGroup has a list of members.
 const FIRST_BATCHED_LEAVE: i16 = 3;

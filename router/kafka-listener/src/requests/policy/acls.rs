@@ -3,7 +3,6 @@
 use super::{LIMIT, admit_changes, check_count, commit, refusal_of};
 use crate::refusal::{Refusal, require, status};
 use crate::requests::context::Context;
-use kafka_core::acls;
 use kafka_protocol::ResponseError::InvalidRequest;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -12,10 +11,11 @@ use kafka_protocol::messages::{
     CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse,
     DescribeAclsRequest, DescribeAclsResponse,
 };
+use router_kafka_core::acls;
 use router_service::Session;
-use seam_wire::access::Resource;
-use seam_wire::admin::request::ListRules;
-use seam_wire::policy::{Operation, PolicyChange, Rule, RuleFilter};
+use seamlog_wire::access::Resource;
+use seamlog_wire::admin::request::ListRules;
+use seamlog_wire::policy::{Operation, PolicyChange, Rule, RuleFilter};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -9,10 +9,10 @@ pub mod users;
 use crate::refusal::{Refusal, require};
 use kafka_protocol::ResponseError::{ClusterAuthorizationFailed, InvalidRequest};
 use router_service::Session;
-use seam_wire::access::Resource;
-use seam_wire::admin::request::ChangePolicy;
-use seam_wire::policy::{InvalidPolicy, MAX_CHANGES, Operation, PolicyChange};
-use seam_wire::{ErrorCode, WireError};
+use seamlog_wire::access::Resource;
+use seamlog_wire::admin::request::ChangePolicy;
+use seamlog_wire::policy::{InvalidPolicy, MAX_CHANGES, Operation, PolicyChange};
+use seamlog_wire::{ErrorCode, WireError};
 use std::time::Duration;
 
 /// The time for one request. Clients wait 30 s by default.

@@ -2,15 +2,15 @@
 
 use super::{LIMIT, admit_changes, commit};
 use crate::refusal::{Refusal, forbidden, status};
-use kafka_core::quotas;
 use kafka_protocol::ResponseError::InvalidRequest;
 use kafka_protocol::messages::alter_client_quotas_response::{EntityData, EntryData};
 use kafka_protocol::messages::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, DescribeClientQuotasRequest,
     DescribeClientQuotasResponse,
 };
+use router_kafka_core::quotas;
 use router_service::Session;
-use seam_wire::access::Resource;
+use seamlog_wire::access::Resource;
 
 pub fn describe(
     session: &Session,

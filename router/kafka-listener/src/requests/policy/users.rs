@@ -17,9 +17,9 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use router_service::Session;
-use seam_transport::scram;
-use seam_wire::access::Resource;
-use seam_wire::policy::{Policy, PolicyChange, ScramHash, check_user_name};
+use seamlog_transport::scram;
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::{Policy, PolicyChange, ScramHash, check_user_name};
 use std::collections::BTreeMap;
 
 /// Kafka's number for each mechanism.

@@ -7,7 +7,6 @@ mod verification;
 use super::context::Context;
 use super::steer::Steer;
 use crate::charges::Written;
-use kafka_core::produce::Failure;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::PartitionProduceData;
 use kafka_protocol::messages::produce_response::{
@@ -16,12 +15,13 @@ use kafka_protocol::messages::produce_response::{
 use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use partition::{Ack, Acks, HeadCheck, Partition, Sequenced};
+use router_kafka_core::produce::Failure;
 use router_service::{RangeName, Session};
-use seam_wire::ErrorCode;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
-use seam_wire::topic::validate_user_name;
-use seam_wire::traps::{self, Trap};
+use seamlog_wire::ErrorCode;
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::topic::validate_user_name;
+use seamlog_wire::traps::{self, Trap};
 use std::collections::HashMap;
 use std::sync::Arc;
 use verification::Verification;

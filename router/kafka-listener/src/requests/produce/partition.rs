@@ -1,15 +1,15 @@
 //! One connection's appends to one partition. It pairs each batch with the range's answer.
 
 use bytes::Bytes;
-use kafka_core::produce::{Abandoned, Failure, Resend};
-use kafka_core::resume::{EarlierBatches, LastBatches};
 use kafka_protocol::ResponseError;
 use parking_lot::Mutex;
+use router_kafka_core::produce::{Abandoned, Failure, Resend};
+use router_kafka_core::resume::{EarlierBatches, LastBatches};
 use router_service::{Answer, AnswerSink, Appender, Session, SinkError, WritableRange};
-use seam_transport::pool::Held;
-use seam_wire::batch::{BatchHeader, ProducerStamp};
-use seam_wire::traps::{self, Trap};
-use seam_wire::{Offset, SegmentId};
+use seamlog_transport::pool::Held;
+use seamlog_wire::batch::{BatchHeader, ProducerStamp};
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{Offset, SegmentId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::oneshot;

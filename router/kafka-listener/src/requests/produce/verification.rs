@@ -1,14 +1,14 @@
 //! Verifies the transactional batches of one request with one look at their transaction.
 
 use crate::requests::context::Context;
-use kafka_core::produce::Failure;
-use kafka_core::txn::{not_added, write_error_of};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ProduceRequest;
+use router_kafka_core::produce::Failure;
+use router_kafka_core::txn::{not_added, write_error_of};
 use router_service::VerifiedId;
-use seam_wire::ErrorCode;
-use seam_wire::batch::BatchHeader;
-use seam_wire::txn::Instance;
+use seamlog_wire::ErrorCode;
+use seamlog_wire::batch::BatchHeader;
+use seamlog_wire::txn::Instance;
 
 /// The state of a Produce request's transactional id, or the failure to look it up. It is `None` if
 /// the request names no such id, or has no transactional batch.

@@ -8,7 +8,6 @@ use super::{
 };
 use crate::requests::context::Context;
 use futures::future::join_all;
-use kafka_core::configs::{self, Edit};
 use kafka_protocol::ResponseError::{InvalidConfig, InvalidRequest};
 use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
@@ -18,8 +17,9 @@ use kafka_protocol::messages::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse, alter_configs_response,
 };
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
+use router_kafka_core::configs::{self, Edit};
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
 use std::collections::BTreeMap;
 use tokio::task::coop::consume_budget;
 

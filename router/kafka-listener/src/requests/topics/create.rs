@@ -3,7 +3,6 @@
 use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, new_topic, require, status};
 use crate::requests::context::Context;
 use futures::future::join_all;
-use kafka_core::configs::{self, Edit};
 use kafka_protocol::ResponseError::{
     InvalidConfig, InvalidPartitions, InvalidReplicaAssignment, InvalidReplicationFactor,
     InvalidRequest, InvalidTopicException, TopicAlreadyExists,
@@ -13,9 +12,10 @@ use kafka_protocol::messages::create_topics_response::{
     CreatableTopicConfigs, CreatableTopicResult,
 };
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
-use seam_wire::topic::{
+use router_kafka_core::configs::{self, Edit};
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::topic::{
     MAX_NAME_LEN, MAX_RANGES, TopicConfig, TopicOptions, kafka, validate_user_name,
 };
 use tokio::task::coop::consume_budget;

@@ -8,7 +8,7 @@ use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 use router_service::Session;
-use seam_wire::policy::Operation;
+use seamlog_wire::policy::Operation;
 use tokio::task::coop::consume_budget;
 
 pub async fn serve(cx: &Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {

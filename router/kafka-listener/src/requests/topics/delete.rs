@@ -8,8 +8,8 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, TopicName};
 use router_service::Session;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
 use tokio::task::coop::consume_budget;
 use uuid::Uuid;
 

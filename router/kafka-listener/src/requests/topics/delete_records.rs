@@ -12,9 +12,9 @@ use kafka_protocol::messages::delete_records_response::{
 };
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use router_service::Session;
-use seam_wire::Offset;
-use seam_wire::meta::TopicView;
-use seam_wire::policy::Operation;
+use seamlog_wire::Offset;
+use seamlog_wire::meta::TopicView;
+use seamlog_wire::policy::Operation;
 use std::collections::BTreeMap;
 use tokio::task::coop::consume_budget;
 

@@ -2,15 +2,15 @@
 
 use super::{BROKER_RESOURCE, Refusal, TOPIC_RESOURCE, distinct, find, new_topic, require, status};
 use crate::requests::context::Context;
-use kafka_core::configs::{self, Entry, Source};
 use kafka_protocol::ResponseError::InvalidRequest;
 use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use kafka_protocol::protocol::StrBytes;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
+use router_kafka_core::configs::{self, Entry, Source};
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
 use tokio::task::coop::consume_budget;
 
 pub async fn serve(cx: &Context, request: DescribeConfigsRequest) -> DescribeConfigsResponse {

@@ -4,17 +4,17 @@
 use super::{DEFAULT_TIMEOUT_MS, Deadline, Refusal, TOPICS_AT_ONCE, require};
 use crate::requests::context::Context;
 use futures::future::join_all;
-use kafka_core::leaders::Partition;
 use kafka_protocol::ResponseError::{self, InvalidRequest, RequestTimedOut};
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName};
+use router_kafka_core::leaders::Partition;
 use router_service::Session;
-use seam_wire::ErrorCode;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
+use seamlog_wire::ErrorCode;
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::timeout_at;
 

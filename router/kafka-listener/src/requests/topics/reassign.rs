@@ -6,8 +6,6 @@
 use super::{Deadline, Named, Refusal, TOPICS_AT_ONCE, distinct, find, require, status};
 use crate::requests::context::Context;
 use futures::future::join_all;
-use kafka_core::leaders::Partition;
-use kafka_core::reassign;
 use kafka_protocol::ResponseError::{InvalidReplicaAssignment, InvalidReplicationFactor};
 use kafka_protocol::messages::alter_partition_reassignments_request::ReassignableTopic;
 use kafka_protocol::messages::alter_partition_reassignments_response::{
@@ -21,11 +19,13 @@ use kafka_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
+use router_kafka_core::leaders::Partition;
+use router_kafka_core::reassign;
 use router_service::Session;
-use seam_wire::access::Resource;
-use seam_wire::meta::TopicView;
-use seam_wire::policy::Operation;
-use seam_wire::topic::{AlterTopic, MAX_RANGES};
+use seamlog_wire::access::Resource;
+use seamlog_wire::meta::TopicView;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::topic::{AlterTopic, MAX_RANGES};
 use std::collections::BTreeSet;
 use tokio::task::coop::consume_budget;
 

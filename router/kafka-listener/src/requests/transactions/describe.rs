@@ -2,7 +2,6 @@
 
 use crate::refusal::require;
 use crate::requests::context::Context;
-use kafka_core::txn::{STATES, failure_of, state_name};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
 use kafka_protocol::messages::{
@@ -10,11 +9,12 @@ use kafka_protocol::messages::{
     ListTransactionsResponse, ProducerId, TopicName, TransactionalId, list_transactions_response,
 };
 use kafka_protocol::protocol::StrBytes;
-use seam_transport::clock::unix_ms;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
-use seam_wire::topic::is_internal;
-use seam_wire::txn::TransactionInfo;
+use router_kafka_core::txn::{STATES, failure_of, state_name};
+use seamlog_transport::clock::unix_ms;
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::topic::is_internal;
+use seamlog_wire::txn::TransactionInfo;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::task::coop::consume_budget;
 

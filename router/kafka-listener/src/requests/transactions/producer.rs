@@ -3,7 +3,6 @@
 use crate::config::default_topic;
 use crate::refusal::forbidden;
 use crate::requests::context::Context;
-use kafka_core::txn::{error_of, failure_of, instance_of};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
@@ -14,11 +13,12 @@ use kafka_protocol::messages::{
     InitProducerIdResponse, ProducerId,
 };
 use router_core::txn::Answer;
+use router_kafka_core::txn::{error_of, failure_of, instance_of};
 use router_service::Additions;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
-use seam_wire::txn::{Instance, Outcome};
-use seam_wire::{ErrorCode, WireError};
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::txn::{Instance, Outcome};
+use seamlog_wire::{ErrorCode, WireError};
 use tokio::task::coop::consume_budget;
 
 /// The first versions whose clients know the error for a fenced producer.

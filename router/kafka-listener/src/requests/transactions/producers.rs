@@ -10,10 +10,10 @@ use kafka_protocol::messages::{
     DescribeProducersRequest, DescribeProducersResponse, ProducerId, TopicName,
 };
 use router_service::{Paid, RangeName, Session};
-use seam_transport::pool::Held;
-use seam_wire::WireError;
-use seam_wire::producer_id::is_router;
-use seam_wire::topic::is_internal;
+use seamlog_transport::pool::Held;
+use seamlog_wire::WireError;
+use seamlog_wire::producer_id::is_router;
+use seamlog_wire::topic::is_internal;
 use std::collections::{BTreeMap, BTreeSet};
 
 const UNKNOWN: i32 = -1;

@@ -2,9 +2,9 @@
 
 use super::request::{Commit, Commits};
 use crate::session::handle::Session;
-use kafka_core::group::{Outcome, ResponseError};
-use seam_group::kafka::{RangeCommit, TopicCommits};
-use seam_group::state::{FoldOutcome, Group};
+use router_kafka_core::group::{Outcome, ResponseError};
+use seamlog_group::kafka::{RangeCommit, TopicCommits};
+use seamlog_group::state::{FoldOutcome, Group};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the commits of `group`, without those in deleted topics.

@@ -8,14 +8,14 @@ mod task;
 pub use request::{Commits, Copied, Reply, Request};
 
 use crate::session::handle::Session;
-use kafka_core::group::{Outcome, ResponseError};
 use parking_lot::Mutex;
-use seam_group::kafka::MAX_NAME_BYTES;
-use seam_wire::access::Resource;
-use seam_wire::policy::Operation;
-use seam_wire::topic::TopicConfig;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{ErrorCode, RangeId, WireError};
+use router_kafka_core::group::{Outcome, ResponseError};
+use seamlog_group::kafka::MAX_NAME_BYTES;
+use seamlog_wire::access::Resource;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::topic::TopicConfig;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{ErrorCode, RangeId, WireError};
 use shared::Shared;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -48,7 +48,7 @@ impl Groups {
             hashed_names: Mutex::default(),
         });
         let own = groups.clone();
-        seam_work::spawn(async move {
+        seamlog_work::spawn(async move {
             own.session.stop().run_until_cancelled(own.adopt()).await;
         });
         groups
@@ -135,9 +135,9 @@ impl Groups {
         if is_new {
             let (sender, inbox) = mpsc::channel(INBOX_REQUESTS);
             inboxes.insert(name.to_owned(), sender);
-            self.session
-                .tasks()
-                .spawn(seam_work::task(self.clone().serve(name.to_owned(), inbox)));
+            self.session.tasks().spawn(seamlog_work::task(
+                self.clone().serve(name.to_owned(), inbox),
+            ));
         }
         inboxes[name]
             .try_send((client.clone(), request, held))

@@ -1,15 +1,15 @@
 //! What the handlers of Kafka's requests ask of a group's task.
 
-use kafka_core::group::{
+use router_kafka_core::group::{
     Description, GroupState, Identity, Join, JoinAnswer, Outcome, ResponseError, SyncRequest,
     Synced,
 };
-use seam_group::kafka::TopicCommits;
-use seam_transport::pool::Held;
-use seam_wire::Offset;
-use seam_wire::policy::Operation;
-use seam_wire::traps::{self, Trap};
-use seam_wire::txn::{Instance, Origin};
+use seamlog_group::kafka::TopicCommits;
+use seamlog_transport::pool::Held;
+use seamlog_wire::Offset;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::txn::{Instance, Origin};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::oneshot;
 

@@ -2,7 +2,7 @@
 
 use crate::groups::freshness::Freshness;
 use parking_lot::Mutex;
-use seam_wire::topic::TopicConfig;
+use seamlog_wire::topic::TopicConfig;
 use std::time::Duration;
 use tokio::time::Instant;
 

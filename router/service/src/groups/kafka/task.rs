@@ -9,18 +9,18 @@ use super::shared::Shared;
 use crate::groups::failure::GroupLogError;
 use crate::groups::log::GroupLog;
 use crate::session::handle::Session;
-use kafka_core::group::{
+use router_kafka_core::group::{
     Coordinator, Description, GroupState, JoinAnswer, Outcome, Output, ResponseError, Synced,
 };
-use seam_group::kafka::{
+use seamlog_group::kafka::{
     CONSUMER_PROTOCOL, KafkaChange, KafkaMember, PendingCommits, Round, TopicCommits,
 };
-use seam_group::state::{FoldOutcome, Group};
-use seam_transport::clock::Clock;
-use seam_transport::pool::Held;
-use seam_wire::policy::Operation;
-use seam_wire::traps::{self, Trap};
-use seam_wire::{ErrorCode, Tick};
+use seamlog_group::state::{FoldOutcome, Group};
+use seamlog_transport::clock::Clock;
+use seamlog_transport::pool::Held;
+use seamlog_wire::policy::Operation;
+use seamlog_wire::traps::{self, Trap};
+use seamlog_wire::{ErrorCode, Tick};
 use std::collections::BTreeSet;
 use tokio::sync::mpsc;
 

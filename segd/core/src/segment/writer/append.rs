@@ -15,10 +15,10 @@ use crate::replica::WriteRequest;
 use crate::segment::Chunk;
 use crate::table::{MarkerCheck, SequenceCheck, claim};
 use crate::traps::{self, Trap};
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::msg::FromSegd;
-use seam_wire::txn::Marker;
-use seam_wire::{Epoch, Offset, TraceContext, batch};
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::msg::FromSegd;
+use seamlog_wire::txn::Marker;
+use seamlog_wire::{Epoch, Offset, TraceContext, batch};
 
 impl Writer {
     /// Processes the append now if it can. Holds it back while the segment has not begun, is at its

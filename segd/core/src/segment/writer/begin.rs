@@ -14,13 +14,13 @@ use crate::segment::Chunk;
 use crate::table::ProducerTable;
 use crate::traps::{self, Trap};
 use bytes::Bytes;
-use seam_wire::batch::{self, LOSS_GAP};
-use seam_wire::identity::Lineage;
-use seam_wire::meta::{BeginRight, SegmentSpec, SegmentState};
-use seam_wire::msg::{Peer, RollPace, SealEntry};
-use seam_wire::report::Report;
-use seam_wire::table::TableSnapshot;
-use seam_wire::{Epoch, NodeId, Offset, SegmentId};
+use seamlog_wire::batch::{self, LOSS_GAP};
+use seamlog_wire::identity::Lineage;
+use seamlog_wire::meta::{BeginRight, SegmentSpec, SegmentState};
+use seamlog_wire::msg::{Peer, RollPace, SealEntry};
+use seamlog_wire::report::Report;
+use seamlog_wire::table::TableSnapshot;
+use seamlog_wire::{Epoch, NodeId, Offset, SegmentId};
 
 /// After an accepted loss, the producer table may be lost too. The new primary asks this many times
 /// and then begins with an empty table, so retries of earlier batches are no longer recognized.

@@ -11,9 +11,9 @@ use crate::node::timers::Timer;
 use crate::primary::Primary;
 use crate::segment::Chunk;
 use bytes::BytesMut;
-use seam_wire::msg::{Peer, SealEntry};
-use seam_wire::table::TableSnapshot;
-use seam_wire::{Epoch, NodeId, Offset, TraceContext};
+use seamlog_wire::msg::{Peer, SealEntry};
+use seamlog_wire::table::TableSnapshot;
+use seamlog_wire::{Epoch, NodeId, Offset, TraceContext};
 use std::collections::{BTreeMap, VecDeque};
 
 /// How many times the interval between probes doubles for a follower that makes no progress.

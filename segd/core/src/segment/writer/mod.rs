@@ -22,11 +22,11 @@ use crate::node::usage::Usage;
 use crate::primary::{Phase, Primary};
 use crate::table::ReuseGuard;
 use crate::traps::{self, Trap};
-use seam_wire::meta::{SegmentSpec, SegmentView};
-use seam_wire::msg::{Decision, RollPace};
-use seam_wire::report::Report;
-use seam_wire::txn::ProducerState;
-use seam_wire::{Offset, SegmentId};
+use seamlog_wire::meta::{SegmentSpec, SegmentView};
+use seamlog_wire::msg::{Decision, RollPace};
+use seamlog_wire::report::Report;
+use seamlog_wire::txn::ProducerState;
+use seamlog_wire::{Offset, SegmentId};
 
 /// A segment whose primary is this process.
 #[derive(Debug)]

@@ -15,10 +15,10 @@ use crate::node::timers::Timer;
 use crate::primary::Phase;
 use crate::table::ProducerTable;
 use crate::traps::{self, Trap};
-use seam_wire::meta::{BeginRight, RollReason, SegmentSpec, SegmentState, SegmentView};
-use seam_wire::msg::{Decision, Peer};
-use seam_wire::report::{Report, RollStats};
-use seam_wire::{Offset, SegmentId, Tick};
+use seamlog_wire::meta::{BeginRight, RollReason, SegmentSpec, SegmentState, SegmentView};
+use seamlog_wire::msg::{Decision, Peer};
+use seamlog_wire::report::{Report, RollStats};
+use seamlog_wire::{Offset, SegmentId, Tick};
 use std::collections::BTreeMap;
 
 /// A candidate that leaves this many pings in a row unanswered is not chosen until it answers.

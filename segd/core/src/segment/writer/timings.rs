@@ -4,8 +4,8 @@ use crate::io::Counter;
 use crate::marks::SLOW_BEAT_US;
 use crate::node::context::Context;
 use crate::node::timers::Timer;
-use seam_wire::Tick;
-use seam_wire::report::{GateStats, Report};
+use seamlog_wire::Tick;
+use seamlog_wire::report::{GateStats, Report};
 
 /// When each early event of a segment happened at its primary. `None` if it has not happened.
 #[derive(Debug, Default)]

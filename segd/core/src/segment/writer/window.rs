@@ -3,10 +3,10 @@
 use crate::io::{Counter, StreamId};
 use crate::node::context::Context;
 use bytes::Bytes;
-use seam_wire::batch::BatchHeader;
-use seam_wire::error::{ErrorCode, WireError};
-use seam_wire::msg::FromSegd;
-use seam_wire::{Offset, TraceContext};
+use seamlog_wire::batch::BatchHeader;
+use seamlog_wire::error::{ErrorCode, WireError};
+use seamlog_wire::msg::FromSegd;
+use seamlog_wire::{Offset, TraceContext};
 use std::collections::{BTreeSet, VecDeque};
 
 /// One batch from a router that has no offsets yet.

@@ -5,7 +5,7 @@
 //! role or `all`.
 
 use super::{TIMEOUT, array, assert_contains, find, footprint::Footprint, permit::Permit, threads};
-use lab::{Lab, LabRole, Process, ProcessState, Progress, Signal};
+use seam_lab::{Lab, LabRole, Process, ProcessState, Progress, Signal};
 use seamlog::{Client, ClientConfig};
 use serde_json::Value;
 use std::fs;
@@ -204,7 +204,7 @@ impl Cluster {
         Client::connect(self.settings()).expect("valid settings")
     }
 
-    fn services(&self, pattern: &str) -> Vec<lab::Service> {
+    fn services(&self, pattern: &str) -> Vec<seam_lab::Service> {
         let processes = self.lab.select(pattern).expect("known").into_iter();
         processes.filter_map(|process| process.service).collect()
     }
@@ -276,7 +276,7 @@ impl Drop for Background {
 }
 
 fn programs() -> PathBuf {
-    lab::program_dir().expect("the test has a path")
+    seam_lab::program_dir().expect("the test has a path")
 }
 
 /// Wipes every cluster directly inside `dir`, and returns the errors. Never panics.

@@ -2,7 +2,7 @@
 //! wait panics when its time runs out.
 
 use super::{Cluster, TIMEOUT, TOPIC, Topic, assert_contains, find};
-use lab::CopyAudit;
+use seam_lab::CopyAudit;
 use seamlog::{ClusterHealth, TopicConfig};
 
 impl Cluster {

@@ -38,7 +38,7 @@ pub fn short_or_full<T>(short: T, full: T) -> T {
 
 /// Blocks the thread until `condition` holds.
 pub fn until(what: &str, condition: impl FnMut() -> bool) {
-    let reached = lab::wait_until(TIMEOUT, condition);
+    let reached = seam_lab::wait_until(TIMEOUT, condition);
     assert!(reached, "timed out waiting for {what}");
 }
 

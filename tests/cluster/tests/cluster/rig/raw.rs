@@ -6,13 +6,13 @@ use quinn::{Connection, ConnectionError, Endpoint};
 use rustls::RootCertStore;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
-use seam_transport::grpc::{self, GrpcConfig};
-use seam_transport::quic::{self, QuicConfig};
-use seam_transport::stream::{FrameReader, FrameWriter, open_bi};
-use seam_transport::{TlsMaterial, TlsPaths};
-use seam_wire::error::{Certainty, ErrorCode, WireError};
-use seam_wire::frame::Frame;
-use seam_wire::msg::{FromRouter, ToRouter};
+use seamlog_transport::grpc::{self, GrpcConfig};
+use seamlog_transport::quic::{self, QuicConfig};
+use seamlog_transport::stream::{FrameReader, FrameWriter, open_bi};
+use seamlog_transport::{TlsMaterial, TlsPaths};
+use seamlog_wire::error::{Certainty, ErrorCode, WireError};
+use seamlog_wire::frame::Frame;
+use seamlog_wire::msg::{FromRouter, ToRouter};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ pub fn metad_channel(cluster: &Cluster, paths: &TlsPaths) -> tonic::transport::C
 
 /// Returns a QUIC endpoint that trusts `ca` and presents no certificate.
 pub fn anonymous_endpoint(ca: &Path) -> Endpoint {
-    let crypto = QuicClientConfig::try_from(anonymous_tls(ca, seam_transport::tls::ALPN_QUIC))
+    let crypto = QuicClientConfig::try_from(anonymous_tls(ca, seamlog_transport::tls::ALPN_QUIC))
         .expect("TLS 1.3");
     let mut endpoint =
         Endpoint::client("127.0.0.1:0".parse().expect("an address")).expect("a socket");
@@ -45,7 +45,7 @@ pub fn anonymous_tls(ca: &Path, alpn: &[u8]) -> rustls::ClientConfig {
     roots
         .add(CertificateDer::from_pem_file(ca).expect("readable"))
         .expect("a CA");
-    let builder = rustls::ClientConfig::builder_with_provider(seam_transport::provider());
+    let builder = rustls::ClientConfig::builder_with_provider(seamlog_transport::provider());
     let builder = builder
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect("known");

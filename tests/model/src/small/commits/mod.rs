@@ -15,8 +15,8 @@ use crate::shared::Shared;
 use producer::{Phase, Producer, Wait};
 use range::{Ack, Range, Written};
 use router_core::txn::{Answer, Decided, Entry, IdState, Request, Transactions, Verdict};
-use seam_wire::txn::{Instance, Marker, Outcome};
-use seam_wire::{Offset, TopicId};
+use seamlog_wire::txn::{Instance, Marker, Outcome};
+use seamlog_wire::{Offset, TopicId};
 use std::collections::BTreeSet;
 
 const ID: &str = "id";

@@ -5,7 +5,7 @@ use super::range::{Ack, Written};
 use super::{ID, Message, RANGES_OF, Sender, State, TOPIC};
 use crate::small::explore::only_if;
 use router_core::txn::{Answer, Request, TopicRanges, Verdict, draw_producer};
-use seam_wire::txn::{Instance, Origin, Outcome};
+use seamlog_wire::txn::{Instance, Origin, Outcome};
 
 #[derive(Clone, Copy, Default, Hash, PartialEq, Eq)]
 pub enum Phase {

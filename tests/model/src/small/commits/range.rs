@@ -1,8 +1,8 @@
 //! A range as its primary keeps it: the entries, the real producer table, and the pending acks.
 
-use seam_wire::Offset;
-use seam_wire::batch::{BatchHeader, Codec, EntryKind};
-use seam_wire::txn::{Filter, Instance, Marker, Outcome};
+use seamlog_wire::Offset;
+use seamlog_wire::batch::{BatchHeader, Codec, EntryKind};
+use seamlog_wire::txn::{Filter, Instance, Marker, Outcome};
 use segd_core::table::{MarkerCheck, ProducerTable, ReuseGuard, SequenceCheck, claim};
 
 #[derive(Clone, Copy, Hash, PartialEq, Eq)]

@@ -7,13 +7,14 @@ use crate::small::bucket::{DIGEST, NODES, ROUNDS, heartbeat};
 use crate::small::metas::SEGMENT;
 use metad_core::{
     Answer, BucketStep, Command, CopyChange, CopyStep, Effect, Input, Meta, Planner, PlannerTiming,
-    ReplyId,
+    ProposalId, ReplyId,
 };
-use seam_wire::admin::AdminChange;
-use seam_wire::bucket::{BackupListing, BucketReport, BucketTask, JobResult, ObjectName};
-use seam_wire::copies::{CopyOrder, CopyState, Inventory};
-use seam_wire::{Machine, NodeId, Tick};
+use seamlog_wire::admin::AdminChange;
+use seamlog_wire::bucket::{BackupListing, BucketReport, BucketTask, JobResult, ObjectName};
+use seamlog_wire::copies::{CopyOrder, CopyState, Inventory};
+use seamlog_wire::{Machine, NodeId, Tick};
 use segd_core::object_error::{ObjectError, Verdict};
+use std::collections::BTreeMap;
 
 const SOUND: JobResult = JobResult::Sound {
     footer_at: 0,
@@ -60,79 +61,174 @@ pub struct Decisions {
     pub adopts: bool,
 }
 
+/// Runs a new leader with the state `meta`, and returns what it has decided.
 pub fn decide(meta: &Meta, findings: Findings) -> Decisions {
-    let mut timing = PlannerTiming {
-        sweep_ms: 1,
-        ..PlannerTiming::default()
-    };
-    (timing.repair.spare_ms, timing.repair.rebalance_ms) = (0, 0);
-    let (mut planner, mut decisions) = (Planner::new(timing), Decisions::default());
-    // All backups are dated 0, so an adoption need not wait for the old cluster's next.
-    planner.set_wall_clock(Tick(0), 3_600_000);
-    let mut results: [Vec<(u64, JobResult)>; 2] = Default::default();
-    let mut give = |now, input| {
-        let mut effects = Vec::new();
-        planner.step(now, input, meta, &mut effects);
-        effects
-    };
-    let mut effects = give(Tick(0), Input::BecameLeader);
-    for number in 0..=ROUNDS {
-        let now = Tick(0).after_ms(number);
-        for (n, node) in NODES.into_iter().enumerate() {
-            let has_copy = findings.has_copy && n == 0;
-            let inputs = report(
-                meta,
-                node,
-                number,
-                has_copy,
-                std::mem::take(&mut results[n]),
-            );
-            effects.extend(inputs.into_iter().flat_map(|input| give(now, input)));
-            if (number, n) == (ROUNDS, 1) {
-                let adopt = Input::Admin {
-                    request: AdminChange::AdoptBucket { force: false },
-                    tenant: None,
-                    reply: ReplyId(0),
-                };
-                effects.extend(give(now, adopt));
+    let mut leader = Leader::elect(meta, findings);
+    for round in 0..=ROUNDS {
+        leader.now = Tick(0).after_ms(round);
+        for node in NODES {
+            leader.take_heartbeat(node, round);
+            if round == ROUNDS && node == NODES[1] {
+                leader.ask_for_adoption();
             }
-            for effect in std::mem::take(&mut effects) {
-                if let Effect::Reply { answer, .. } = &effect
-                    && let Answer::Orders(orders) = answer
-                {
-                    let answer = |order| decisions.take_order(meta, findings, node, order);
-                    results[n].extend(orders.iter().filter_map(answer));
-                } else if let Effect::Propose { token, command } = effect {
-                    // The leader proposes its next changes only after the end of these.
-                    if decisions.take_proposal(command) {
-                        effects.extend(give(now, Input::Lost { token }));
-                    }
-                }
+            leader.carry_out_effects(node);
+        }
+    }
+    leader.decisions
+}
+
+/// A planner whose proposals are never applied, and the nodes that answer it.
+struct Leader<'a> {
+    meta: &'a Meta,
+    findings: Findings,
+    planner: Planner,
+    now: Tick,
+    /// The planner's effects that nobody has carried out yet.
+    effects: Vec<Effect>,
+    /// The results of jobs that each node reports with its next heartbeat.
+    results: BTreeMap<NodeId, Vec<(u64, JobResult)>>,
+    decisions: Decisions,
+}
+
+impl<'a> Leader<'a> {
+    /// Starts a planner that waits for nothing.
+    fn elect(meta: &'a Meta, findings: Findings) -> Self {
+        let mut timing = PlannerTiming {
+            sweep_ms: 1,
+            ..PlannerTiming::default()
+        };
+        timing.repair.spare_ms = 0;
+        timing.repair.rebalance_ms = 0;
+        let mut leader = Leader {
+            meta,
+            findings,
+            planner: Planner::new(timing),
+            now: Tick(0),
+            effects: Vec::new(),
+            results: BTreeMap::new(),
+            decisions: Decisions::default(),
+        };
+        // All backups are dated 0, so an adoption need not wait for the old cluster's next.
+        leader.planner.set_wall_clock(Tick(0), 3_600_000);
+        leader.give(Input::BecameLeader);
+        leader
+    }
+
+    fn give(&mut self, input: Input) {
+        self.planner
+            .step(self.now, input, self.meta, &mut self.effects);
+    }
+
+    /// Only the first node can have the segment's copy, which it lists in its first heartbeat.
+    fn take_heartbeat(&mut self, node: NodeId, round: u64) {
+        let lists_copy = self.findings.has_copy && node == NODES[0] && round == 0;
+        let copy = lists_copy.then_some((SEGMENT, CopyState::Closed(DIGEST)));
+        let inventory = Inventory {
+            copies: Vec::from_iter(copy),
+            complete: true,
+            bucket: Some(BucketReport {
+                results: self.results.remove(&node).unwrap_or_default(),
+                ..BucketReport::default()
+            }),
+            ..Inventory::default()
+        };
+        for input in heartbeat(self.meta, node, round, inventory) {
+            self.give(input);
+        }
+    }
+
+    fn ask_for_adoption(&mut self) {
+        self.give(Input::Admin {
+            request: AdminChange::AdoptBucket { force: false },
+            tenant: None,
+            reply: ReplyId(0),
+        });
+    }
+
+    /// Notes the proposals, and has `node` obey the orders that answer its heartbeat.
+    fn carry_out_effects(&mut self, node: NodeId) {
+        for effect in std::mem::take(&mut self.effects) {
+            match effect {
+                Effect::Reply {
+                    answer: Answer::Orders(orders),
+                    ..
+                } => orders.into_iter().for_each(|order| self.obey(node, order)),
+                Effect::Propose { token, command } => self.note_proposal(token, command),
+                _ => {}
             }
         }
     }
-    decisions
-}
 
-/// Returns a node's heartbeat and its inventory.
-fn report(
-    meta: &Meta,
-    node: NodeId,
-    number: u64,
-    has_copy: bool,
-    results: Vec<(u64, JobResult)>,
-) -> [Input; 2] {
-    let copy = (has_copy && number == 0).then_some((SEGMENT, CopyState::Closed(DIGEST)));
-    let inventory = Inventory {
-        copies: Vec::from_iter(copy),
-        complete: true,
-        bucket: Some(BucketReport {
-            results,
-            ..BucketReport::default()
-        }),
-        ..Inventory::default()
-    };
-    heartbeat(meta, node, number, inventory)
+    fn obey(&mut self, node: NodeId, order: CopyOrder) {
+        self.decisions.frees |= matches!(order, CopyOrder::DeleteSpare { .. });
+        if let CopyOrder::Bucket(job) = order
+            && let Some(result) = self.run_job(node, job.task)
+        {
+            self.results.entry(node).or_default().push((job.id, result));
+        }
+    }
+
+    /// Notes the task, and returns its result. A listing for a verification never ends.
+    fn run_job(&mut self, node: NodeId, task: BucketTask) -> Option<JobResult> {
+        let committed = self.meta.segment(SEGMENT).as_ref().and_then(ObjectName::of);
+        let decisions = &mut self.decisions;
+        decisions.writes |= matches!(
+            task,
+            BucketTask::Put { .. } | BucketTask::PutBackup { .. } | BucketTask::Sweep { .. }
+        );
+        Some(match task {
+            BucketTask::Probe { .. } => JobResult::Listed {
+                backups: self.findings.backups,
+                is_public: false,
+            },
+            BucketTask::Put { .. } => JobResult::Put { tag: 0, bytes: 1 },
+            BucketTask::Check { name, .. } if Some(name) == committed => {
+                decisions.audits = true;
+                read_object(self.meta, self.findings)
+            }
+            BucketTask::Check { .. } => {
+                decisions.reader.get_or_insert(node);
+                SOUND
+            }
+            // The model takes the backups. A leader sweeps only once it has seen one recorded.
+            BucketTask::PutBackup { .. } => {
+                JobResult::BackupPut(self.meta.kept_backups().last().map(|it| (it.name, 1)))
+            }
+            BucketTask::CheckBackup { .. } => JobResult::BackupSound,
+            BucketTask::Sweep { oldest_kept } => {
+                decisions.oldest_kept = Some(oldest_kept);
+                JobResult::Swept {
+                    lacks_objects: false,
+                    orphans: Default::default(),
+                }
+            }
+            BucketTask::List => return None,
+        })
+    }
+
+    fn note_proposal(&mut self, token: ProposalId, command: Command) {
+        match command {
+            Command::Bucket(BucketStep::Adopt { .. }) => self.decisions.adopts = true,
+            Command::Bucket(BucketStep::Yield(_)) => self.decisions.proposal = Some(command),
+            Command::ChangeCopies(changes) => {
+                for change in changes.into_iter().filter(|it| it.segment == SEGMENT) {
+                    self.note_change(change);
+                }
+                // The leader proposes its next changes only after the end of these.
+                self.give(Input::Lost { token });
+            }
+            _ => {}
+        }
+    }
+
+    fn note_change(&mut self, change: CopyChange) {
+        if let CopyStep::SetObject(_) = change.step {
+            self.decisions.upload = Some(change);
+        } else {
+            let command = Command::ChangeCopies(vec![change]);
+            self.decisions.proposal.get_or_insert(command);
+        }
+    }
 }
 
 /// Returns what a node reports after it has read the committed object.
@@ -149,73 +245,5 @@ fn read_object(meta: &Meta, findings: Findings) -> JobResult {
         Verdict::Bad => JobResult::Bad(error.to_string()),
         Verdict::BadIfBackupsListed if backups.has(expected) => JobResult::Bad(error.to_string()),
         Verdict::BadIfBackupsListed | Verdict::Unknown => JobResult::Failed(error.to_string()),
-    }
-}
-
-impl Decisions {
-    /// Notes an order to `node`. Returns the id and the result of a job.
-    fn take_order(
-        &mut self,
-        meta: &Meta,
-        findings: Findings,
-        node: NodeId,
-        order: &CopyOrder,
-    ) -> Option<(u64, JobResult)> {
-        self.frees |= matches!(order, CopyOrder::DeleteSpare { .. });
-        let CopyOrder::Bucket(job) = order else {
-            return None;
-        };
-        let committed = meta.segment(SEGMENT).as_ref().and_then(ObjectName::of);
-        let result = match job.task {
-            BucketTask::Probe { .. } => JobResult::Listed {
-                backups: findings.backups,
-                is_public: false,
-            },
-            BucketTask::Put { .. } => JobResult::Put { tag: 0, bytes: 1 },
-            BucketTask::Check { name, .. } if Some(name) == committed => {
-                self.audits = true;
-                read_object(meta, findings)
-            }
-            BucketTask::Check { .. } => {
-                self.reader = self.reader.or(Some(node));
-                SOUND
-            }
-            // The model takes the backups. A leader sweeps only once it has seen one recorded.
-            BucketTask::PutBackup { .. } => {
-                JobResult::BackupPut(meta.kept_backups().last().map(|it| (it.name, 1)))
-            }
-            BucketTask::CheckBackup { .. } => JobResult::BackupSound,
-            BucketTask::Sweep { oldest_kept } => {
-                self.oldest_kept = Some(oldest_kept);
-                JobResult::Swept {
-                    lacks_objects: false,
-                    orphans: Default::default(),
-                }
-            }
-            BucketTask::List => return None,
-        };
-        self.writes |= matches!(
-            result,
-            JobResult::Put { .. } | JobResult::BackupPut(_) | JobResult::Swept { .. }
-        );
-        Some((job.id, result))
-    }
-
-    /// Notes a proposal, and returns whether it changes copies.
-    fn take_proposal(&mut self, command: Command) -> bool {
-        self.adopts |= matches!(command, Command::Bucket(BucketStep::Adopt { .. }));
-        if let Command::Bucket(BucketStep::Yield(_)) = command {
-            self.proposal = Some(command);
-        } else if let Command::ChangeCopies(changes) = command {
-            for change in changes.into_iter().filter(|it| it.segment == SEGMENT) {
-                if let CopyStep::SetObject(_) = change.step {
-                    self.upload = Some(change);
-                } else if self.proposal.is_none() {
-                    self.proposal = Some(Command::ChangeCopies(vec![change]));
-                }
-            }
-            return true;
-        }
-        false
     }
 }

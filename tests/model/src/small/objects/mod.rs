@@ -15,8 +15,8 @@ use super::explore::{Protocol, only_if};
 use super::metas::{MetaId, Metas, SEGMENT};
 use leader::{Decisions, Findings, Get, decide};
 use metad_core::{Command, CopyChange, CopyStep, Meta};
-use seam_wire::bucket::{BackupListing, DatedName, GarbageQuestion, ObjectName};
-use seam_wire::{Offset, RangeId};
+use seamlog_wire::bucket::{BackupListing, DatedName, GarbageQuestion, ObjectName};
+use seamlog_wire::{Offset, RangeId};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 

@@ -3,9 +3,9 @@
 use crate::small::bucket::{DIGEST, NODES};
 use crate::small::metas::{SEGMENT, TOPIC, registration, topic_config};
 use metad_core::{Command, CopyChange, CopyStep, RollBy, RollDecision};
-use seam_wire::meta::NodeState;
-use seam_wire::topic::{BucketMode, TopicConfig};
-use seam_wire::{Incarnation, NodeId, Offset, SegmentId};
+use seamlog_wire::meta::NodeState;
+use seamlog_wire::topic::{BucketMode, TopicConfig};
+use seamlog_wire::{Incarnation, NodeId, Offset, SegmentId};
 
 /// Returns the commands that seal the segment on one node, in a topic with a bucket. A later
 /// segment and the head are on a third node, which is dead and so plays no part.

@@ -5,10 +5,10 @@
 use super::Work;
 use crate::small::bucket::{DIGEST, NODES, ROUNDS, heartbeat};
 use metad_core::{Answer, Command, CopyStep, Effect, Input, Meta, Planner, PlannerTiming};
-use seam_wire::bucket::{BackupListing, BucketReport, BucketTask, JobResult, ObjectName};
-use seam_wire::compaction::{Build, BuildState, BuilderReport, Built};
-use seam_wire::copies::{CopyOrder, CopyState, Inventory};
-use seam_wire::{Machine, SegmentId, Tick};
+use seamlog_wire::bucket::{BackupListing, BucketReport, BucketTask, JobResult, ObjectName};
+use seamlog_wire::compaction::{Build, BuildState, BuilderReport, Built};
+use seamlog_wire::copies::{CopyOrder, CopyState, Inventory};
+use seamlog_wire::{Machine, SegmentId, Tick};
 
 #[derive(Default)]
 pub struct Decisions {

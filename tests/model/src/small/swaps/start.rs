@@ -3,9 +3,9 @@
 use crate::small::bucket::{DIGEST, NODES};
 use crate::small::metas::{SEGMENT, TOPIC, registration, topic_config};
 use metad_core::{Command, CopyChange, CopyStep, FormatLevel, RollBy, RollDecision};
-use seam_wire::codec::LEVEL_OF_0_3;
-use seam_wire::topic::{BucketMode, Cleanup, TopicConfig};
-use seam_wire::{Incarnation, Offset, SegmentId};
+use seamlog_wire::codec::LEVEL_OF_0_3;
+use seamlog_wire::topic::{BucketMode, Cleanup, TopicConfig};
+use seamlog_wire::{Incarnation, Offset, SegmentId};
 
 /// Each sealed segment has this many records.
 const RECORDS: u64 = 2;

@@ -9,9 +9,9 @@ use crate::world::kafka::GROUP_LOG;
 use crate::world::servers::replace_disk;
 use crate::world::settle::wait_for;
 use crate::world::{MS, TOPIC, World, world};
-use seam_wire::bucket::{DatedName, Folder, ObjectName};
-use seam_wire::meta::SegmentView;
-use seam_wire::topic::{AckMode, TopicConfig};
+use seamlog_wire::bucket::{DatedName, Folder, ObjectName};
+use seamlog_wire::meta::SegmentView;
+use seamlog_wire::topic::{AckMode, TopicConfig};
 
 /// Lets the cluster heal, and then makes the bucket hang until [`end_hang`]. Meanwhile a node loses
 /// its disk, if the topic bears that, and the cluster must repair it.

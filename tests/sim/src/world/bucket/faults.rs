@@ -9,7 +9,7 @@ use crate::world::files::digest_on;
 use crate::world::process::id_of;
 use crate::world::trace::trace;
 use bytes::Bytes;
-use seam_wire::meta::SegmentView;
+use seamlog_wire::meta::SegmentView;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

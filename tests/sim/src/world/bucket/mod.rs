@@ -17,10 +17,10 @@ use super::World;
 use super::rng::Rng;
 use bytes::Bytes;
 use faults::BucketFault;
-use seam_wire::SegmentId;
-use seam_wire::bucket::ObjectName;
-use seam_wire::identity::HistoryPoint;
-use seam_wire::meta::SegmentView;
+use seamlog_wire::SegmentId;
+use seamlog_wire::bucket::ObjectName;
+use seamlog_wire::identity::HistoryPoint;
+use seamlog_wire::meta::SegmentView;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What the bucket really holds, and what ails it.

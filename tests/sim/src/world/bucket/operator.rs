@@ -8,8 +8,8 @@ use crate::world::oracle::RecordId;
 use crate::world::settle::Stage;
 use crate::world::trace::trace;
 use crate::world::{MS, TOPIC, World, plan, world};
-use seam_wire::topic::{AlterTopic, BucketMode, TopicConfig};
 use seamlog::{Client, ConsumeError, ConsumedRecord, ReadFrom};
+use seamlog_wire::topic::{AlterTopic, BucketMode, TopicConfig};
 use std::time::Duration;
 
 /// The operator reads a range for this long, and then starts again at the next one's log start.

@@ -5,8 +5,8 @@ use crate::world::MS;
 use crate::world::fault::{Fault, Moment, Triggered};
 use crate::world::plan::{FaultMode, Plan};
 use crate::world::rng::Rng;
-use seam_wire::topic::AckMode;
-use seam_wire::units::FOREVER_MS;
+use seamlog_wire::topic::AckMode;
+use seamlog_wire::units::FOREVER_MS;
 use serde::{Deserialize, Serialize};
 
 /// Lower seeds have a bucket only with `--faults bucket`, because they catch the other traps.

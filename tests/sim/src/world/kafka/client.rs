@@ -17,7 +17,7 @@ use kafka_protocol::messages::{
     TopicName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
-use seam_transport::net::port::{ByteStream, connect};
+use seamlog_transport::net::port::{ByteStream, connect};
 use std::collections::{BTreeMap, btree_map::Entry};
 use std::fmt::Debug;
 use std::io;

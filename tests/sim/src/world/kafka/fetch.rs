@@ -10,7 +10,7 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest};
 use kafka_protocol::records::RecordBatchDecoder;
-use seam_wire::Offset;
+use seamlog_wire::Offset;
 use std::collections::BTreeMap;
 
 const MAX_WAIT_MS: i32 = 60;

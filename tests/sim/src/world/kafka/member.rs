@@ -24,7 +24,7 @@ use kafka_protocol::messages::{
     OffsetFetchRequest, SyncGroupRequest,
 };
 use kafka_protocol::protocol::StrBytes;
-use seam_wire::Offset;
+use seamlog_wire::Offset;
 
 /// The time limit of a session and of a rebalance. A router accepts no shorter session.
 const TIMEOUT_MS: i32 = 1_000;

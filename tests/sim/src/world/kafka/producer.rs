@@ -14,8 +14,8 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
-use seam_wire::batch::{BatchBuilder, Compression};
-use seam_wire::{Offset, ProducerId};
+use seamlog_wire::batch::{BatchBuilder, Compression};
+use seamlog_wire::{Offset, ProducerId};
 
 const VERSION: i16 = 9;
 /// Kafka's limit for an idempotent producer.

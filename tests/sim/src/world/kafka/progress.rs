@@ -9,9 +9,9 @@ use crate::world::oracle::CommitId;
 use crate::world::process::Proc;
 use crate::world::settle::Stage;
 use crate::world::{World, world};
-use seam_group::entry::GroupEntry;
-use seam_wire::{Offset, RangeId, SegmentId};
 use seamlog::{Client, ConsumeError, ReadFrom};
+use seamlog_group::entry::GroupEntry;
+use seamlog_wire::{Offset, RangeId, SegmentId};
 use std::collections::BTreeMap;
 
 #[derive(Default)]

@@ -3,9 +3,9 @@
 use crate::world::World;
 use crate::world::files::sealed_offsets;
 use crate::world::shadow::Extent;
-use seam_wire::meta::SegmentState;
-use seam_wire::topic::AckMode;
-use seam_wire::{NodeId, Offset, SegmentId};
+use seamlog_wire::meta::SegmentState;
+use seamlog_wire::topic::AckMode;
+use seamlog_wire::{NodeId, Offset, SegmentId};
 
 impl World {
     /// Returns the part of its replica that `node` may acknowledge.

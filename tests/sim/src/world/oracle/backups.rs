@@ -4,9 +4,9 @@
 use crate::world::World;
 use crate::world::coverage::Situation;
 use metad_core::Meta;
-use seam_wire::backup;
-use seam_wire::bucket::{DatedName, Folder, ObjectName};
-use seam_wire::identity::Lineage;
+use seamlog_wire::backup;
+use seamlog_wire::bucket::{DatedName, Folder, ObjectName};
+use seamlog_wire::identity::Lineage;
 use std::collections::BTreeSet;
 
 impl World {

@@ -9,8 +9,8 @@ use crate::world::files::sound_batches;
 use crate::world::process::index_of;
 use crate::world::{MS, TOPIC, World, after, maintenance};
 use metad_core::{Applied, Command, CompactionStep, Departure, Meta};
-use seam_wire::meta::{MetaItem, SegmentState, SegmentView};
-use seam_wire::{NodeId, SegmentId};
+use seamlog_wire::meta::{MetaItem, SegmentState, SegmentView};
+use seamlog_wire::{NodeId, SegmentId};
 
 impl World {
     /// Checks a command that has turned the state `before` into the present one, and panics at a

@@ -7,9 +7,9 @@
 //! A commit without a confirmation may apply at any time, or never. An accepted loss in the group's
 //! log may drop the commits that were sent before it. Times are simulated microseconds.
 
-use seam_group::entry::GroupEntry;
-use seam_group::kafka::KafkaChange;
-use seam_wire::Offset;
+use seamlog_group::entry::GroupEntry;
+use seamlog_group::kafka::KafkaChange;
+use seamlog_wire::Offset;
 use std::collections::BTreeSet;
 
 /// Identifies one commit in one partition. It travels as the commit's metadata.

@@ -14,9 +14,9 @@ use crate::world::coverage::Situation;
 use crate::world::files::{digest_on, sealed_offsets};
 use crate::world::process::{id_of, index_of};
 use crate::world::servers::DELETE_ORDER_US;
-use seam_wire::copies::{CopyState, Digest};
-use seam_wire::meta::SegmentView;
-use seam_wire::{Incarnation, NodeId, SegmentId};
+use seamlog_wire::copies::{CopyState, Digest};
+use seamlog_wire::meta::SegmentView;
+use seamlog_wire::{Incarnation, NodeId, SegmentId};
 use segd_core::node::Node;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,9 +1,9 @@
 //! Checks that all processes agree on each segment's start, end and successor, and that a successor
 //! starts at that end (invariants R3 and R5). Only an accepted loss may replace a decision.
 
-use seam_wire::meta::MetaItem;
-use seam_wire::msg::Decision;
-use seam_wire::{Offset, SegmentId};
+use seamlog_wire::meta::MetaItem;
+use seamlog_wire::msg::Decision;
+use seamlog_wire::{Offset, SegmentId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The first start and decision that any process has claimed for each segment.

@@ -5,7 +5,7 @@ use super::RecordId;
 use crate::world::World;
 use crate::world::coverage::Situation;
 use kafka_protocol::records::Record;
-use seam_wire::Offset;
+use seamlog_wire::Offset;
 use std::ops::Range;
 
 impl World {

@@ -12,11 +12,11 @@ use crate::world::servers::{CATCH_UP_MS, INVENTORY_COPIES, QUEUED_FILLS};
 use crate::world::trace::trace;
 use crate::world::{MS, World};
 use metad_core::{Answer, Command, CopyStep, Effect, Input, InventoryPage, Planner};
-use seam_transport::clock::Clock;
-use seam_wire::bucket::{BucketTask, OBJECT_SOURCE};
-use seam_wire::copies::CopyOrder;
-use seam_wire::health::{CopyCondition, CopyHealth, HealthState};
-use seam_wire::{NodeId, SegmentId, Tick};
+use seamlog_transport::clock::Clock;
+use seamlog_wire::bucket::{BucketTask, OBJECT_SOURCE};
+use seamlog_wire::copies::CopyOrder;
+use seamlog_wire::health::{CopyCondition, CopyHealth, HealthState};
+use seamlog_wire::{NodeId, SegmentId, Tick};
 use std::collections::BTreeMap;
 
 /// The shortest time between two questions to the leader.

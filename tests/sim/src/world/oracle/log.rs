@@ -1,7 +1,7 @@
 //! One range's log as the consumers received it: records, and the gaps of accepted losses.
 
 use super::RecordId;
-use seam_wire::Offset;
+use seamlog_wire::Offset;
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default)]

@@ -30,8 +30,8 @@ use decided::Boundaries;
 use promises::Promises;
 use readers::Readers;
 use records::Records;
-use seam_wire::msg::Decision;
-use seam_wire::{Offset, SegmentId};
+use seamlog_wire::msg::Decision;
+use seamlog_wire::{Offset, SegmentId};
 use std::collections::BTreeMap;
 
 /// Returns the longest time that one drifting clock can show while another shows `us`, if one of

@@ -7,10 +7,10 @@ use crate::world::coverage::Situation;
 use crate::world::files::{digest_in, sealed_offsets};
 use bytes::Bytes;
 use metad_core::{Applied, BucketStep, Command, Meta};
-use seam_wire::bucket::{BucketJob, BucketTask, ObjectName};
-use seam_wire::copies::CopyOrder;
-use seam_wire::meta::{MetaItem, SegmentView};
-use seam_wire::{RangeId, SegmentId};
+use seamlog_wire::bucket::{BucketJob, BucketTask, ObjectName};
+use seamlog_wire::copies::CopyOrder;
+use seamlog_wire::meta::{MetaItem, SegmentView};
+use seamlog_wire::{RangeId, SegmentId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What has happened to each name in the bucket.

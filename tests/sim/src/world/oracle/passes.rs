@@ -13,9 +13,9 @@ use crate::world::servers::node_dir;
 use crate::world::{MS, World};
 use bytes::Bytes;
 use metad_core::Meta;
-use seam_wire::batch::{self, BatchHeader, DecodedRecord, EntryKind};
-use seam_wire::copies::Digest;
-use seam_wire::{NodeId, Offset, RangeId, SegmentId, backup};
+use seamlog_wire::batch::{self, BatchHeader, DecodedRecord, EntryKind};
+use seamlog_wire::copies::Digest;
+use seamlog_wire::{NodeId, Offset, RangeId, SegmentId, backup};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 

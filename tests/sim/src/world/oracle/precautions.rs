@@ -4,9 +4,9 @@
 use crate::world::coverage::Situation;
 use crate::world::{MS, TOPIC, World};
 use metad_core::{Command, NodeReport, Planner};
-use seam_wire::health::CheckFor;
-use seam_wire::meta::NodeState;
-use seam_wire::{NodeId, SegmentId, Tick};
+use seamlog_wire::health::CheckFor;
+use seamlog_wire::meta::NodeState;
+use seamlog_wire::{NodeId, SegmentId, Tick};
 
 /// How long an idle leader may leave such a head alone. It exceeds two sweeps.
 const PATIENCE_US: u64 = 450 * MS;

@@ -2,7 +2,7 @@
 //! survive restarts, and must stop acks to lower epochs (invariant R8). Acked records must appear
 //! in later answers to a recovery (invariant R1). `n` is a node's index.
 
-use seam_wire::{Epoch, Offset, SegmentId};
+use seamlog_wire::{Epoch, Offset, SegmentId};
 use std::collections::BTreeMap;
 
 #[derive(Default)]

@@ -3,7 +3,7 @@
 //! deletion, compaction or loss metad has committed. Ranges and consumers are named by their index.
 
 use super::{RecordId, SeenLog};
-use seam_wire::Offset;
+use seamlog_wire::Offset;
 use std::collections::BTreeSet;
 use std::ops::Range;
 

@@ -9,8 +9,8 @@
 
 use super::SeenLog;
 use bytes::Bytes;
-use seam_wire::Offset;
-use seam_wire::batch::LOSS_GAP;
+use seamlog_wire::Offset;
+use seamlog_wire::batch::LOSS_GAP;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The content of a simulated record, which identifies it.

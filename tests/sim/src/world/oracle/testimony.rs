@@ -1,6 +1,6 @@
 //! Checks that damage leaves no range stuck while its records exist (invariant H16).
 
-use seam_wire::{NodeId, Offset, SegmentId};
+use seamlog_wire::{NodeId, Offset, SegmentId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 

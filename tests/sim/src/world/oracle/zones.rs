@@ -7,9 +7,9 @@ use crate::world::files::sealed_offsets;
 use crate::world::servers::CATCH_UP_MS;
 use crate::world::{MS, World};
 use metad_core::Planner;
-use seam_wire::health::{CopyHealth, HealthState};
-use seam_wire::meta::{NodeState, SegmentView};
-use seam_wire::{NodeId, Tick};
+use seamlog_wire::health::{CopyHealth, HealthState};
+use seamlog_wire::meta::{NodeState, SegmentView};
+use seamlog_wire::{NodeId, Tick};
 use std::collections::BTreeSet;
 
 impl World {

@@ -6,8 +6,8 @@ use crate::world::kafka::drills::{OPERATOR, cut};
 use crate::world::process::Proc;
 use crate::world::servers::{crash, draw, pause, replace_disk};
 use crate::world::{MS, log, plan};
-use seam_wire::txn::LOG_TOPIC;
 use seamlog::{Cleanup, Client, TopicConfig};
+use seamlog_wire::txn::LOG_TOPIC;
 
 const FAULTS: usize = 3;
 

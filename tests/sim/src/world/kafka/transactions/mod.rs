@@ -12,14 +12,14 @@ use crate::world::coverage::Situation;
 use crate::world::plan::{FaultMode, Plan};
 use crate::world::rng::Rng;
 use crate::world::{TOPIC, plan, world};
+use loadgen_history::transactions::Fate;
+use loadgen_transactions::{RANGES, TransactionLoad};
 use parking_lot::Mutex;
 use reader::Reader;
-use seam_history::transactions::Fate;
 use seamlog::{Cleanup, Client, TopicConfig};
 use std::cell::Cell;
 use std::time::Duration;
 use tokio::time::timeout;
-use txn_load::{RANGES, TransactionLoad};
 
 const NAME: &str = "txn";
 /// The time limit for each wait after the last fault.

@@ -8,9 +8,9 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::records::RecordBatchDecoder;
-use seam_history::transactions::Part;
+use loadgen_history::transactions::Part;
+use loadgen_transactions::{END, RANGES, read_part};
 use std::convert::Infallible;
-use txn_load::{END, RANGES, read_part};
 
 const READ_COMMITTED: i8 = 1;
 

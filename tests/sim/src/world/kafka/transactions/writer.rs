@@ -25,12 +25,12 @@ use kafka_protocol::messages::{
     TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
+use loadgen_history::transactions::{Attempt, AttemptId, Fate, TransactionHistory};
+use loadgen_transactions::{RANGES, TransactionLoad, WRITERS, part};
 use parking_lot::Mutex;
-use seam_history::transactions::{Attempt, AttemptId, Fate, TransactionHistory};
-use seam_wire::batch::{BatchBuilder, Compression, in_transaction};
+use seamlog_wire::batch::{BatchBuilder, Compression, in_transaction};
 use std::cell::Cell;
 use std::fmt::Debug;
-use txn_load::{RANGES, TransactionLoad, WRITERS, part};
 
 /// Which router a request goes to.
 #[derive(Clone, Copy)]
@@ -282,7 +282,7 @@ impl Writer<'_> {
 
     fn produce_request(&self, partition: u32, record: seamlog::Record) -> ProduceRequest {
         let (id, sequence) = (self.id.0 as u64, self.sequences[partition as usize]);
-        let stamp = (seam_wire::ProducerId(id), self.epoch, sequence);
+        let stamp = (seamlog_wire::ProducerId(id), self.epoch, sequence);
         let mut builder = BatchBuilder::new(Compression::None, Some(stamp));
         let pushed = builder.push(0, record.key.as_deref(), record.value.as_deref(), &[]);
         let batch = pushed.and_then(|_| builder.build()).expect("it is small");

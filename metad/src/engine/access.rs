@@ -1,0 +1,21 @@
+//! What a member keeps for access control, outside the replicated state.
+
+use super::policy_versions::RouterVersions;
+use crate::process::config::AccessConfig;
+use seamlog_service::audit::Audit;
+use std::sync::Arc;
+use tokio::sync::{Mutex, Notify};
+
+/// What a member needs beside the policy in its state.
+#[derive(Default)]
+pub struct Access {
+    pub config: AccessConfig,
+    /// A new cluster without admins stays in the mode `off`. Only the simulator sets this.
+    pub may_stay_off: bool,
+    /// Stops the member: it must found the cluster, and its settings name no admin.
+    pub lacks_admin: Notify,
+    pub audit: Audit,
+    pub routers: RouterVersions,
+    /// Locked while a list of rules is built.
+    pub listing: Arc<Mutex<()>>,
+}

@@ -1,0 +1,283 @@
+//! `seam acl`: adds, removes and lists rules.
+
+use super::change;
+use crate::global::Global;
+use crate::output::{Out, warn};
+use crate::session;
+use crate::units::count;
+use anyhow::{Result, ensure};
+use clap::{Args, Subcommand};
+use seamlog::Admin;
+use seamlog::policy::{
+    Effect, MAX_CHANGES, Operation, PolicyChange, ResourceType, Rule, RuleFilter,
+};
+use serde_json::json;
+use std::collections::BTreeSet;
+
+#[derive(Debug, Subcommand)]
+pub enum AclCommand {
+    /// Add a rule for each operation and resource. See docs/operating/access.md.
+    #[command(after_help = "\
+Examples:
+  seam acl add --principal User:CN=shop --producer --topic orders
+  seam acl add --principal User:CN=billing --consumer --topic orders --group billing
+  seam acl add --principal User:ann --operation create,delete --topic 'ann-*'
+  seam acl add --principal 'User:*' --deny --operation delete --topic orders")]
+    Add(Rules),
+    /// Remove the rules that the same flags have added. Streams that relied on them end.
+    #[command(after_help = "\
+Examples:
+  seam acl remove --principal User:CN=shop --producer --topic orders
+  seam acl remove --principal User:CN=shop --all")]
+    Remove {
+        #[command(flatten)]
+        rules: Rules,
+        /// Remove all rules that allow this principal something; with --deny, all that deny.
+        #[arg(long, conflicts_with_all = ["operation", "producer", "consumer"])]
+        #[arg(conflicts_with_all = ["topic", "group", "transactional_id", "cluster"])]
+        all: bool,
+    },
+    /// Show the rules.
+    #[command(after_help = "Examples:\n  seam acl list\n  seam acl list --topic orders")]
+    List {
+        /// Only the rules that name this principal. Those of User:* apply to it too.
+        #[arg(long)]
+        principal: Option<String>,
+        /// Only the rules that apply to this topic.
+        #[arg(long, conflicts_with = "group")]
+        topic: Option<String>,
+        /// Only the rules that apply to this consumer group.
+        #[arg(long)]
+        group: Option<String>,
+        /// Only the rules that apply to this transactional id.
+        #[arg(long, value_name = "ID", conflicts_with_all = ["topic", "group"])]
+        transactional_id: Option<String>,
+    },
+}
+
+#[derive(Debug, Args)]
+pub struct Rules {
+    /// User:CN=NAME for a certificate, User:NAME for a password, or User:* for everybody.
+    #[arg(long)]
+    principal: String,
+    /// read, write, create, delete, alter, describe, describe-configs, alter-configs or all, with
+    /// commas between them.
+    #[arg(long, value_delimiter = ',')]
+    operation: Vec<Operation>,
+    /// What a producer needs: write on the topics and the transactional ids.
+    #[arg(long, requires = "topic", conflicts_with = "cluster")]
+    producer: bool,
+    /// What a consumer needs: read on the topics and the groups.
+    #[arg(long, requires = "topic", conflicts_with = "cluster")]
+    consumer: bool,
+    /// A topic, a prefix such as 'team-*', or '*' for all. Repeat the flag for several.
+    #[arg(long)]
+    topic: Vec<String>,
+    /// A consumer group, written like --topic.
+    #[arg(long)]
+    group: Vec<String>,
+    /// A transactional id, written like --topic.
+    #[arg(long, value_name = "ID")]
+    transactional_id: Vec<String>,
+    /// The cluster itself.
+    #[arg(long)]
+    cluster: bool,
+    /// Deny the operations. Such a rule wins over all that allow.
+    #[arg(long)]
+    deny: bool,
+}
+
+impl Rules {
+    fn effect(&self) -> Effect {
+        if self.deny {
+            Effect::Deny
+        } else {
+            Effect::Allow
+        }
+    }
+
+    /// Returns the rules that the flags name. Fails if one is invalid, or if a flag would be lost.
+    fn expand(&self) -> Result<Vec<Rule>> {
+        let cluster = Vec::from_iter(self.cluster.then(String::new));
+        let mut rules = BTreeSet::new();
+        for (kind, names) in [
+            (ResourceType::Topic, &self.topic),
+            (ResourceType::Group, &self.group),
+            (ResourceType::TransactionalId, &self.transactional_id),
+            (ResourceType::Cluster, &cluster),
+        ] {
+            let mut operations = self.operation.clone();
+            if self.consumer && kind != ResourceType::TransactionalId {
+                operations.push(Operation::Read);
+            }
+            if self.producer && kind != ResourceType::Group {
+                operations.push(Operation::Write);
+            }
+            ensure!(
+                names.is_empty() || !operations.is_empty(),
+                "no operation applies to the {kind}; add --operation"
+            );
+            for operation in operations {
+                rules.extend(allowing(&self.principal, operation, kind, names)?);
+            }
+        }
+        ensure!(
+            !rules.is_empty(),
+            "add --topic, --group, --transactional-id or --cluster"
+        );
+        let effect = self.effect();
+        Ok(Vec::from_iter(
+            rules.into_iter().map(|rule| Rule { effect, ..rule }),
+        ))
+    }
+
+    /// Returns the named rules, or `all` of the principal. Fails if one does not exist, because the
+    /// operator would take an access for revoked that another rule gives.
+    async fn existing(&self, admin: &Admin, all: bool) -> Result<Vec<Rule>> {
+        let principal = &self.principal;
+        let filter = RuleFilter {
+            principal: Some(principal.clone()),
+            effect: Some(self.effect()),
+            ..RuleFilter::default()
+        };
+        let existing = admin.list_rules(filter).await?;
+        let remedy = "nothing was changed; see `seam acl list`";
+        if all {
+            ensure!(
+                !existing.is_empty(),
+                "{principal} has no such rules, and {remedy}"
+            );
+            return Ok(existing);
+        }
+        let named = self.expand()?;
+        for rule in &named {
+            ensure!(
+                existing.contains(rule),
+                "there is no rule \"{rule}\", and {remedy}"
+            );
+        }
+        Ok(named)
+    }
+}
+
+/// Returns a checked rule for each of the `names`.
+pub fn allowing(
+    principal: &str,
+    operation: Operation,
+    kind: ResourceType,
+    names: &[String],
+) -> Result<Vec<Rule>> {
+    let mut rules = Vec::new();
+    for name in names {
+        let rule = Rule::allow(principal, operation, kind, name);
+        rule.check()?;
+        rules.push(rule);
+    }
+    Ok(rules)
+}
+
+impl AclCommand {
+    pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
+        let admin = session::admin(global).await?;
+        match self {
+            AclCommand::Add(rules) => {
+                let added = rules.expand()?;
+                warn_of_unknown_user(&admin, &rules.principal).await?;
+                apply(&admin, &added, PolicyChange::AddRule, "added", out).await
+            }
+            AclCommand::Remove { rules, all } => {
+                let removed = rules.existing(&admin, all).await?;
+                apply(&admin, &removed, PolicyChange::RemoveRule, "removed", out).await
+            }
+            AclCommand::List {
+                principal,
+                topic,
+                group,
+                transactional_id,
+            } => {
+                let topic = topic.map(|name| (ResourceType::Topic, name));
+                let group = group.map(|name| (ResourceType::Group, name));
+                let id = transactional_id.map(|name| (ResourceType::TransactionalId, name));
+                let (resource_type, name) = topic.or(group).or(id).unzip();
+                let filter = RuleFilter {
+                    principal,
+                    resource_type,
+                    name,
+                    covering: true,
+                    ..RuleFilter::default()
+                };
+                let mut rules = admin.list_rules(filter).await?;
+                rules.sort();
+                out.json_or_line(&rules, lines(&rules) + &count(rules.len() as u64, "rule"))
+            }
+        }
+    }
+}
+
+/// Warns if `principal` needs a password that nobody has. The operator may have left out `CN=`.
+pub async fn warn_of_unknown_user(admin: &Admin, principal: &str) -> Result<()> {
+    if let Some(name) = principal.strip_prefix("User:")
+        && seamlog_wire::policy::check_user_name(name).is_ok()
+        && !admin.list_users().await?.iter().any(|user| user == name)
+    {
+        warn(&[format!(
+            "there is no user {name}; for a certificate, write User:CN={name}"
+        )]);
+    }
+    Ok(())
+}
+
+async fn apply(
+    admin: &Admin,
+    rules: &[Rule],
+    to_change: fn(Rule) -> PolicyChange,
+    verb: &str,
+    out: &mut Out,
+) -> Result<()> {
+    let (mut changed, mut lagging) = (0, Vec::new());
+    for part in rules.chunks(MAX_CHANGES) {
+        let done = change(admin, part.iter().cloned().map(to_change).collect()).await?;
+        changed += u64::from(done.changed);
+        lagging = done.lagging_routers;
+    }
+    let value = json!({ "rules": rules, "changed": changed, "lagging_routers": lagging });
+    out.json_or_line(
+        &value,
+        format!("{}{verb} {}", lines(rules), count(changed, "rule")),
+    )
+}
+
+/// Returns a line for each rule, each with its newline.
+pub fn lines(rules: &[Rule]) -> String {
+    rules.iter().map(|rule| rule.to_string() + "\n").collect()
+}
+
+#[test]
+fn flags_become_rules_and_none_is_lost() {
+    use clap::FromArgMatches;
+    let expand = |flags: &str| {
+        let line = format!("add --principal User:a {flags}");
+        let typed = Rules::augment_args(clap::Command::new("add"));
+        let typed = typed.try_get_matches_from(line.split(' '))?;
+        anyhow::Ok(lines(&Rules::from_arg_matches(&typed)?.expand()?))
+    };
+    assert_eq!(
+        expand("--producer --consumer --topic t-* --group g").expect("valid"),
+        "allow User:a read topic:t-*\nallow User:a read group:g\nallow User:a write topic:t-*\n"
+    );
+    assert_eq!(
+        expand("--producer --topic t --transactional-id x-*").expect("valid"),
+        "allow User:a write topic:t\nallow User:a write transactional-id:x-*\n"
+    );
+    let denied = expand("--deny --operation alter --cluster");
+    assert_eq!(denied.expect("valid"), "deny User:a alter cluster\n");
+    for wrong in [
+        "--topic t",
+        "--operation read",
+        "--producer --topic t --group g",
+        "--consumer --topic t --transactional-id x",
+        "--consumer --topic seam.group.g",
+    ] {
+        assert!(expand(wrong).is_err(), "{wrong}");
+    }
+}
