@@ -77,7 +77,7 @@ services:
     volumes: ["cluster:/cluster:ro", "metad-3:/data"]
 
   # After all volumes are lost, `docker compose run --rm restore` fills that of metad-1 from the
-  # bucket. The other two members may run, because only metad-1 founds a cluster.
+  # bucket. The other two members may run, because only metad-1 bootstraps a cluster.
   restore:
     <<: *program
     profiles: [restore]

@@ -1,5 +1,5 @@
 //! Copies a topic in capital letters, each record exactly once, however often it is killed.
-//! One transaction writes the results and the offsets behind their inputs. Run the example
+//! One transaction writes the results and the offsets after their inputs. Run the example
 //! `produce` first, and then:
 //!
 //! ```sh
@@ -38,10 +38,12 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         consumer.seek(range, ReadFrom::Offset(offset))?;
     }
 
-    // After an error the program ends, and its next run starts behind the last commit.
-    let (mut chunks, mut copied) = (consumer.ready_chunks(RECORDS_PER_TRANSACTION), 0);
+    // After an error the program ends, and its next run starts after the last commit.
+    let mut chunks = consumer.ready_chunks(RECORDS_PER_TRANSACTION);
+    let mut copied = 0;
     while let Some(inputs) = chunks.next().await {
-        let (mut transaction, mut offsets) = (producer.begin().await?, BTreeMap::new());
+        let mut transaction = producer.begin().await?;
+        let mut offsets = BTreeMap::new();
         for input in inputs {
             let input = input?;
             let capitals = input.value.unwrap_or_default().to_ascii_uppercase();

@@ -78,7 +78,7 @@ pub struct Offsets {
     pub earliest: Offset,
     /// The offset after the last committed record.
     pub latest: Offset,
-    /// The stable end: where the oldest open transaction begins, or else `latest`.
+    /// The last stable offset: where the oldest open transaction begins, or else `latest`.
     pub stable: Offset,
 }
 

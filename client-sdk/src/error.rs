@@ -71,7 +71,8 @@ pub(crate) fn require_in<T>(name: &str, value: T, bounds: RangeInclusive<T>) -> 
 where
     T: PartialOrd + Debug,
 {
-    let (min, max) = (bounds.start(), bounds.end());
+    let min = bounds.start();
+    let max = bounds.end();
     let message = format!("{name} must be {min:?} to {max:?}, not {value:?}");
     require(bounds.contains(&value), message)
 }
@@ -150,9 +151,9 @@ pub enum ConsumeError {
         from: Offset,
         start: Offset,
     },
-    /// The log skips the offsets `from..next`, because an operator accepted their loss or founded
-    /// the cluster again. Records at these offsets that were read earlier are no longer in the log.
-    /// The consumer reports this once and continues at `next`.
+    /// The log skips the offsets `from..next`, because an operator accepted their loss or
+    /// bootstrapped the cluster again. Records at these offsets that were read earlier are no
+    /// longer in the log. The consumer reports this once and continues at `next`.
     #[error(
         "range {range}: any records at offsets {from} to {} are lost; an operator has accepted \
          that, or restored the cluster",
@@ -181,9 +182,9 @@ pub enum ConsumeError {
     /// other's certificates. The text names the remedy.
     #[error("not authorized: {0}")]
     NotAuthorized(String),
-    /// The batch at `offset` arrived damaged on every attempt.
-    #[error("range {range}, offset {offset}: the batch is damaged: {detail}")]
-    Damaged {
+    /// The batch at `offset` arrived corrupt on every attempt.
+    #[error("range {range}, offset {offset}: the batch is corrupt: {detail}")]
+    Corrupt {
         range: u32,
         offset: Offset,
         detail: String,
@@ -261,7 +262,9 @@ mod tests {
     /// Regression: the messages named the first offset after the gap as its last one.
     #[test]
     fn the_message_of_a_gap_names_its_last_offset() {
-        let (range, from, next) = (0, Offset(10), Offset(20));
+        let range = 0;
+        let from = Offset(10);
+        let next = Offset(20);
         let start = next;
         for gap in [
             ConsumeError::Trimmed { range, from, start },

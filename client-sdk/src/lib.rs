@@ -111,13 +111,13 @@ pub use seamlog_wire::txn::{Instance, Isolation, Status as TransactionStatus, Tr
 pub use seamlog_wire::{Certainty, ErrorCode, Offset, WireError};
 pub use transaction::{Transaction, TransactionalBuilder, TransactionalProducer, Transactions};
 
-/// Rules, users, quotas and the mode, for [`Admin::change_policy`].
+/// ACLs, users, quotas and the mode, for [`Admin::change_policy`].
 pub mod policy {
     pub use seamlog_transport::scram::{draw_password, new_user};
     pub use seamlog_wire::policy::{
-        AccessInfo, ByteRate, EVERYBODY, Effect, InvalidPolicy, MAX_CHANGES, Mode, Operation,
-        Pattern, PolicyChange, PolicyChanged, Quota, ResourceType, Rule, RuleFilter, ScramHash,
-        User, WouldRefuse,
+        AccessInfo, Acl, AclFilter, ByteRate, EVERYBODY, Effect, InvalidPolicy, MAX_CHANGES, Mode,
+        Operation, Pattern, PolicyChange, PolicyChanged, Quota, ResourceType, ScramHash, User,
+        WouldRefuse,
     };
 }
 

@@ -91,7 +91,8 @@ impl RangeQuery {
         routers: &RouterConnector,
         parse: fn(&FromRouter) -> Option<T>,
     ) -> Result<T, WireError> {
-        let (started, mut avoid) = (Instant::now(), None);
+        let started = Instant::now();
+        let mut avoid = None;
         loop {
             let limit = self
                 .attempt_timeout
@@ -202,7 +203,8 @@ pub(crate) fn range_counts(
             loop {
                 sleep(GROWTH_INTERVAL).await;
                 // A task asks, because a dial that nobody polls would block all other dials.
-                let (via, name) = (Arc::clone(&routers), topic.clone());
+                let via = Arc::clone(&routers);
+                let name = topic.clone();
                 let query = async move { find_at_router(&via, &name, ATTEMPT_TIMEOUT).await };
                 let answer = tokio::spawn(query).await.ok()?;
                 match answer {

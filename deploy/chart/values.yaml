@@ -47,7 +47,7 @@ router:
   settings: {}
   podTemplate: {}
 
-# Each name gets a certificate, and the Secret client-NAME. `seam acl add` gives it its rules.
+# Each name gets a certificate, and the Secret client-NAME. `seam acl add` gives it its ACLs.
 applications: []
 
 kafka:

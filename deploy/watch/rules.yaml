@@ -75,7 +75,7 @@ groups:
     expr: |
       max by (namespace) (seam_metad_copies_healthy) == 0
       and max by (namespace) (seam_metad_leader) == 1
-      unless sum by (namespace) (rate(segd_fill_bytes_total[5m])) > 0
+      unless sum by (namespace) (rate(segd_repair_bytes_total[5m])) > 0
     for: 30m
     labels: {severity: warning}
     annotations:
@@ -99,11 +99,11 @@ groups:
       runbook_url: docs/operating/alerts.md#seamlogrepairfailing
 
   - alert: SeamlogDamageRecurs
-    expr: increase(segd_damage_found_total[1d]) >= 2
+    expr: increase(segd_corruption_found_total[1d]) >= 2
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "{{ $labels.instance }} has found damaged files more than once in a day."
+      summary: "{{ $labels.instance }} has found corrupt files more than once in a day."
       runbook_url: docs/operating/alerts.md#seamlogdamagerecurs
 
   - alert: SeamlogDiskLow
@@ -118,7 +118,7 @@ groups:
   - alert: SeamlogDiskFilling
     expr: |
       segd_disk_full_in_seconds >= 0 < 3 * 86400
-      unless rate(segd_fill_bytes_total[5m]) > 0
+      unless rate(segd_repair_bytes_total[5m]) > 0
     for: 1h
     labels: {severity: warning}
     annotations:
@@ -145,7 +145,7 @@ groups:
     expr: max by (namespace) (seam_metad_bucket_bad_objects) > 0
     labels: {severity: warning}
     annotations:
-      summary: "The bucket has lost or damaged {{ $value }} objects."
+      summary: "The bucket has lost or corrupted {{ $value }} objects."
       runbook_url: docs/operating/alerts.md#seamlogobjectsdamaged
 
   # With the defaults, the loss rises to an hour and a few minutes before each upload.

@@ -31,5 +31,6 @@ def planner():
 @benchmark(minutes=3, pairs=False)
 def acl_decision():
     """One access decision among the most ACLs that are allowed."""
-    took_ns = printed(r"the decision took (\d+) ns", "-p seamlog-wire --lib a_decision_among_the_most")
+    took_ns = printed(r"the decision took (\d+) ns",
+                      "-p seamlog-wire --lib a_decision_among_the_most")
     yield Figure("fastest of 200 decisions", took_ns / 1000, "µs", at_most=10)

@@ -45,7 +45,8 @@ impl<T: Target> Archive<T> {
         let sent = offsets.map(|offset| producer.submit(self.maker.make(0, offset, 0).0));
         let mut acks = sent.buffered(WINDOW);
         while let Some(ack) = acks.next().await {
-            let (offset, expected) = (ack.context("appending to the archive")?, self.records);
+            let offset = ack.context("appending to the archive")?;
+            let expected = self.records;
             ensure!(
                 offset == expected,
                 "record {expected} of the archive got offset {offset}"
@@ -70,7 +71,8 @@ impl<T: Target> Archive<T> {
     /// Reads the topic, and claims that every acked record is there, unchanged and in its place.
     /// The claim also fails if reading does, or if no record was acked.
     pub async fn verify(&self) -> JudgedClaim {
-        let (mut read, acked) = (0, self.records);
+        let mut read = 0;
+        let acked = self.records;
         let compared = async {
             let mut consumer = self.target.consumer(&self.topic, 0, true).await?;
             while read < acked {

@@ -21,7 +21,8 @@ pub fn syncs(dir: &Path, load: &RunConfig, duration_us: u64) -> io::Result<Summa
     let files: Vec<File> = files.collect::<io::Result<_>>()?;
     let window = Window::new(0, duration_us);
     let due_us = Vec::from_iter(due_times(load.rate_per_s, None, window));
-    let (clock, due) = (RunClock::start(), &due_us[..]);
+    let clock = RunClock::start();
+    let due = &due_us[..];
     let replicas: Vec<Vec<u64>> = std::thread::scope(|scope| {
         let start = |file| scope.spawn(move || sync_all(file, due, load.record_bytes, clock));
         let threads = Vec::from_iter(files.iter().map(start)).into_iter();
@@ -48,7 +49,9 @@ fn zeroed_file(dir: &Path) -> io::Result<File> {
 
 /// Writes and syncs all due records together, again and again. Returns when each was synced.
 fn sync_all(file: &File, due_us: &[u64], bytes: u64, clock: RunClock) -> io::Result<Vec<u64>> {
-    let (mut synced_us, mut position, mut group) = (Vec::new(), 0, Vec::new());
+    let mut synced_us = Vec::new();
+    let mut position = 0;
+    let mut group = Vec::new();
     while let Some(&next_us) = due_us.get(synced_us.len()) {
         clock.block_until(next_us);
         let now_us = clock.now_us();

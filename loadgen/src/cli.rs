@@ -33,7 +33,7 @@ pub enum Cli {
     Repair(repair::RepairArgs),
     /// Measure what many tails cost, how fast old records are read, and whether writers notice.
     Reads(reads::ReadsArgs),
-    /// Measure what a noisy tenant, strangers and many rules cost a gentle writer.
+    /// Measure what a noisy tenant, strangers and many ACLs cost a gentle writer.
     Tenants(tenants::TenantsArgs),
     /// Write a file to a topic, read it back, and compare it byte for byte.
     Replay(replay::ReplayArgs),

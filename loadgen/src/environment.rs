@@ -111,7 +111,7 @@ fn cpu_model(cpuinfo: &str) -> String {
     model.map_or_else(|| "unknown".to_owned(), |(_, name)| name.trim().to_owned())
 }
 
-/// The processor time of all cores since the machine started, in clock ticks.
+/// The CPU time of all cores since the machine started, in clock ticks.
 #[derive(Clone, Copy)]
 pub struct ProcessorTicks {
     all: u64,
@@ -129,7 +129,8 @@ impl ProcessorTicks {
         // The eighth figure is the steal time. The later ones repeat parts of the first two.
         let figures = stat.strip_prefix("cpu ")?.split_whitespace().take(8);
         let ticks: Vec<u64> = figures.map_while(|text| text.parse().ok()).collect();
-        let (all, stolen) = (ticks.iter().sum(), *ticks.get(7)?);
+        let all = ticks.iter().sum();
+        let stolen = *ticks.get(7)?;
         Some(ProcessorTicks { all, stolen })
     }
 

@@ -40,7 +40,8 @@ impl OldReaders {
         }
         let client = seamlog::Client::connect(self.lab.client_config()?)?;
         let target = ClusterTarget::new(client, self.producer);
-        let (began, mut bytes) = (Instant::now(), vec![0_u64; self.count as usize]);
+        let began = Instant::now();
+        let mut bytes = vec![0_u64; self.count as usize];
         let parts = (0..self.count).zip(&mut bytes);
         let readers = parts.map(|(part, bytes)| self.repeat(&target, part, bytes));
         tokio::select! {

@@ -57,7 +57,7 @@ pub fn main() -> ExitCode {
 fn run(cli: Cli) -> Result<u8> {
     activity::enable();
     let runtime = match cli {
-        // On two cores, further threads would take processor time from the cluster under test.
+        // On two cores, further threads would take CPU time from the cluster under test.
         Cli::Bench(_) | Cli::Write(_) => seamlog_service::runtime(0),
         // The other commands make calls that block.
         _ => tokio::runtime::Runtime::new(),

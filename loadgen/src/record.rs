@@ -45,7 +45,7 @@ pub enum RecordError {
     #[error("loadgen did not write this record; use a topic that nobody else writes to")]
     Foreign,
     #[error("the content has checksum {found:08x}, but its header states {stated:08x}")]
-    Damaged { stated: u32, found: u32 },
+    Corrupt { stated: u32, found: u32 },
 }
 
 /// Makes record values of one size, at the cost of one copy and one checksum each.
@@ -93,9 +93,10 @@ pub fn decode(payload: &[u8]) -> Result<RecordHeader, RecordError> {
     let Some(mut header) = payload.get(MAGIC.len()..HEADER_BYTES) else {
         return Err(RecordError::Short(payload.len()));
     };
-    let (stated, found) = (header.get_u32_le(), crc32c::crc32c(&payload[8..]));
+    let stated = header.get_u32_le();
+    let found = crc32c::crc32c(&payload[8..]);
     if found != stated {
-        return Err(RecordError::Damaged { stated, found });
+        return Err(RecordError::Corrupt { stated, found });
     }
     Ok(RecordHeader {
         producer: header.get_u32_le(),
@@ -130,9 +131,9 @@ mod tests {
     fn every_flipped_byte_is_seen() {
         let (payload, _) = RecordMaker::new(64).make(1, 2, 3);
         for at in 0..payload.len() {
-            let mut damaged = payload.to_vec();
-            damaged[at] ^= 0x10;
-            assert!(decode(&damaged).is_err(), "byte {at}");
+            let mut corrupt = payload.to_vec();
+            corrupt[at] ^= 0x10;
+            assert!(decode(&corrupt).is_err(), "byte {at}");
         }
     }
 

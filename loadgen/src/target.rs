@@ -42,11 +42,11 @@ pub trait Target: Clone + Send + Sync + 'static {
     /// Opens a producer whose appends return within `deadline`; `None` uses the target's default.
     fn producer(&self, topic: &str, deadline: Option<Duration>) -> impl Call<Self::Producer>;
 
-    /// Opens a consumer at the offset `from`. Without `follow` it ends at the committed end that it
-    /// finds when it opens.
+    /// Opens a consumer at the offset `from`. Without `follow` it ends at the high watermark that
+    /// it finds when it opens.
     fn consumer(&self, topic: &str, from: u64, follow: bool) -> impl Call<Self::Consumer>;
 
-    /// Returns the offsets from the log start to the committed end.
+    /// Returns the offsets from the log start to the high watermark.
     fn offsets(&self, topic: &str) -> impl Call<Range<u64>>;
 
     /// Returns the open and sealed segments, in order.

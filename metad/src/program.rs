@@ -33,9 +33,9 @@ struct Args {
         conflicts_with = "from_node"
     )]
     from_file: Option<std::path::PathBuf>,
-    /// For containers, before each start: if this member would found an empty cluster, restore the
-    /// cluster from its bucket. Otherwise do nothing. Exit in both cases. The other members must
-    /// run. Example: --restore-if-blank -- --bucket s3://NAME
+    /// For containers, before each start: if this member would bootstrap an empty cluster, restore
+    /// the cluster from its bucket. Otherwise do nothing. Exit in both cases. The other members
+    /// must run. Example: --restore-if-blank -- --bucket s3://NAME
     #[arg(long, conflicts_with = "force_new_cluster", requires = "fetch")]
     restore_if_blank: bool,
     /// The flags with which --restore-if-blank runs `segd --fetch-backup`.

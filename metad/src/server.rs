@@ -52,7 +52,7 @@ pub struct Metad {
 }
 
 impl Metad {
-    /// Opens the log and starts serving. Waits for a leader only if the embedded log is damaged:
+    /// Opens the log and starts serving. Waits for a leader only if the embedded log is corrupt:
     /// the member then empties its folder and copies the log.
     ///
     /// # Errors
@@ -61,7 +61,7 @@ impl Metad {
     pub async fn start(config: MetadConfig) -> Result<Metad, StartError> {
         loop {
             let why = match Metad::start_as(config.clone(), Release::this()).await {
-                Err(StartError::Log(LogError::Damaged(why))) => why,
+                Err(StartError::Log(LogError::Corrupt(why))) => why,
                 started => return started,
             };
             let dial = crate::log::dialer(&config, &TlsMaterial::load(&config.tls)?);
@@ -76,7 +76,7 @@ impl Metad {
     }
 
     /// Like [`Metad::start`], for the simulator: the member uses the log that `join` returns for
-    /// its state machine. Without an admin, it founds a cluster that has no rules.
+    /// its state machine. Without an admin, it bootstraps a cluster that has no ACLs.
     pub async fn start_on(
         config: MetadConfig,
 
@@ -110,7 +110,8 @@ impl Metad {
         engine.attach(log.meta());
         let mut tasks = JoinSet::new();
         if config.etcd.is_some() {
-            let (dir, cluster) = (config.data_dir.clone(), engine.cluster.clone());
+            let dir = config.data_dir.clone();
+            let cluster = engine.cluster.clone();
             let is_own = crate::log::cluster_file::check(&dir, cluster.id());
             if let Err(why) = is_own.and_then(|()| engine.check_level()) {
                 engine.log().shutdown().await;
@@ -145,10 +146,12 @@ impl Metad {
         registry.show_certificates(CertWatch::start(&tls, &config.tls));
         let metrics = match config.metrics_listen {
             Some(listen) => {
-                let (engine, name) = (engine.clone(), config.name.clone());
+                let engine = engine.clone();
+                let name = config.name.clone();
                 let status = move || scrape::status_json(&engine, &name);
                 let log = log.clone();
-                let (health, ready) = (|| Ok("ok".to_owned()), move || log.readiness());
+                let health = || Ok("ok".to_owned());
+                let ready = move || log.readiness();
                 let server = serve_health(listen, registry.clone(), health, ready, status).await;
                 Some(server.map_err(StartError::Metrics)?)
             }

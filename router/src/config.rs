@@ -54,7 +54,7 @@ pub struct RouterConfig {
     pub limits: RouterLimits,
     /// The listener for Kafka clients. If unset, there is none.
     pub kafka: Option<KafkaConfig>,
-    /// How the router uses the cluster's rules.
+    /// How the router uses the cluster's ACLs.
     #[serde(default)]
     pub access: RouterAccess,
 }
@@ -64,8 +64,8 @@ pub struct RouterConfig {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct RouterAccess {
-    /// The router closes its clients while metad's leader has not confirmed its rules for this
-    /// long: 1,000 to 86,400,000. With 0 it goes on with its last rules.
+    /// The router closes its clients while metad's leader has not confirmed its ACLs for this
+    /// long: 1,000 to 86,400,000. With 0 it goes on with its last ACLs.
     pub max_age_ms: u64,
 }
 

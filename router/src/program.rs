@@ -38,7 +38,7 @@ async fn serve(config: RouterConfig) -> anyhow::Result<()> {
     seamlog_work::spawn(seamlog_service::ready::announce(server.ready_check()));
     let start_again = tokio::select! {
         () = stop => Ok(false),
-        () = server.founded_again() => Ok(true),
+        () = server.bootstrapped_again() => Ok(true),
         why = server.refused() => Err(anyhow::anyhow!("metad refuses this router: {why}")),
     };
     server.shutdown().await;

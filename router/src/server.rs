@@ -49,14 +49,14 @@ impl Server {
         Ok(server)
     }
 
-    /// Waits until the cluster was founded again. The chains that this router knows are then wrong,
-    /// so the caller must replace it with a new one.
-    pub async fn founded_again(&self) {
+    /// Waits until the cluster was bootstrapped again. The chains that this router knows are then
+    /// wrong, so the caller must replace it with a new one.
+    pub async fn bootstrapped_again(&self) {
         let Some(metad) = self.router.metad() else {
             return std::future::pending().await;
         };
-        let lineage = metad.founded_again().await.lineage;
-        tracing::warn!(%lineage, "the cluster was founded again; starting again");
+        let lineage = metad.bootstrapped_again().await.lineage;
+        tracing::warn!(%lineage, "the cluster was bootstrapped again; starting again");
     }
 
     /// Waits until metad refuses this release, and returns why. The router must then stop.
@@ -142,7 +142,8 @@ impl Server {
         registry.show_udp();
         registry.show_certificates(CertWatch::start(&tls, &config.tls));
         let (shown, checked) = (router.clone(), router.clone());
-        let (health, ready) = (|| Ok("ok".to_owned()), move || checked.readiness());
+        let health = || Ok("ok".to_owned());
+        let ready = move || checked.readiness();
         let describe = move || shown.status();
         let metrics =
             serve_health(config.metrics_listen, registry, health, ready, describe).await?;

@@ -26,7 +26,7 @@ use std::time::Duration;
 struct Args {
     #[command(flatten)]
     settings: Option<SettingsArgs>,
-    /// Start with an empty journal if the journal is missing or damaged. This gives up the node's
+    /// Start with an empty journal if the journal is missing or corrupt. This gives up the node's
     /// replicas of open segments, so ask `seam nodes check NODE --for wipe` first.
     #[arg(long)]
     without_journal: bool,

@@ -17,7 +17,7 @@ use crate::process::health::NodeHealth;
 use crate::process::inbox::{Inbox, NodeEvent};
 use crate::process::metrics::NodeMetrics;
 use crate::process::reach;
-use crate::repair::{Fills, NodeDialers};
+use crate::repair::{NodeDialers, Repairs};
 use crate::serve::context::StreamContext;
 use crate::serve::listen::accept_loop;
 use crate::store::Store;
@@ -70,7 +70,7 @@ pub struct Server {
 
 impl Server {
     /// Reads the data directory, stores a new incarnation, binds the sockets and starts the node's
-    /// tasks. Waits for metad only if the journal is damaged, or the folder's format level is too
+    /// tasks. Waits for metad only if the journal is corrupt, or the folder's format level is too
     /// low. The caller must have checked the settings.
     pub async fn start(config: SegdConfig) -> anyhow::Result<Server> {
         let settings = config.limits.core();
@@ -93,7 +93,8 @@ impl Server {
         } = data_dir::open(&config, &client)
             .await
             .with_context(|| format!("cannot open data_dir {}", config.data_dir.display()))?;
-        let (home, incarnation) = (store.home(), identity.at_start.incarnation);
+        let home = store.home();
+        let incarnation = identity.at_start.incarnation;
         if let Some(seen) = identity.at_start.seen {
             client.note_seen(seen);
         }
@@ -165,7 +166,7 @@ impl Server {
             quic: nodes.clone(),
             foreground: runtimes.foreground,
         };
-        let fills = Fills::new(
+        let repairs = Repairs::new(
             &config,
             sources,
             &store,
@@ -176,7 +177,7 @@ impl Server {
         );
         let compactor = Compactor::new(
             &config.limits,
-            &fills,
+            &repairs,
             &store,
             &inbox,
             &counters,
@@ -187,7 +188,7 @@ impl Server {
             backup: Arc::clone(&meta_backup),
             bucket: bucket.clone(),
             marked: tokio::sync::watch::Sender::new(seamlog_wire::codec::OLDEST_LEVEL),
-            fills: Arc::clone(&fills),
+            repairs: Arc::clone(&repairs),
             compactor: Arc::clone(&compactor),
             client,
             config: config.clone(),
@@ -229,7 +230,7 @@ impl Server {
             queue_room: Arc::new(tokio::sync::Semaphore::new(config.limits.input_bytes())),
             background,
             max_streams: config.quic.max_bidi_streams,
-            fills: Arc::clone(&fills),
+            repairs: Arc::clone(&repairs),
             meta_backup,
             bucket: bucket.clone(),
             health: Arc::clone(&metad.health),
@@ -257,9 +258,9 @@ impl Server {
         let mut tasks = JoinSet::new();
         for task in [
             seamlog_work::task(scrub),
-            seamlog_work::task(Arc::clone(&fills).run_verifications()),
+            seamlog_work::task(Arc::clone(&repairs).run_verifications()),
             seamlog_work::task(compactor.run()),
-            seamlog_work::task(fills.run()),
+            seamlog_work::task(repairs.run()),
             seamlog_work::task(bulk_port),
         ] {
             tasks.spawn_on(task, &runtimes.background);

@@ -1,10 +1,10 @@
-//! Starts on data directories that are foreign, incomplete, damaged or partly rolled back.
+//! Starts on data directories that are foreign, incomplete, corrupt or partly rolled back.
 
 #![allow(clippy::unwrap_used)]
 
 use seamlog_wire::identity::MAX_EARLIER_INCARNATIONS;
 use segd::SegdConfig;
-use segd::control::data_dir::{BadJournal, DamagedJournal, DataDir, try_open};
+use segd::control::data_dir::{BadJournal, CorruptJournal, DataDir, try_open};
 use segd_core::identity::Identity;
 use std::fs;
 use std::os::unix::fs::{FileExt, symlink};
@@ -118,7 +118,9 @@ fn a_first_start_needs_a_journal_volume_that_it_can_write() {
 
 #[test]
 fn a_journal_is_given_up_only_onto_another_volume() {
-    let (folder, first, second) = (Folder::expecting_a_volume(), volume(), volume());
+    let folder = Folder::expecting_a_volume();
+    let first = volume();
+    let second = volume();
     folder.mount(&first);
     folder.start(1, false).unwrap();
     folder.unmount();
@@ -149,7 +151,8 @@ fn a_journal_volume_is_not_replayed_without_its_data() {
 
 #[test]
 fn a_journal_moves_to_a_volume_with_all_its_writes() {
-    let (folder, volume) = (Folder::used(), volume());
+    let folder = Folder::used();
+    let volume = volume();
     for file in fs::read_dir(folder.path("journal")).unwrap() {
         let file = file.unwrap();
         fs::copy(file.path(), volume.path().join(file.file_name())).unwrap();
@@ -184,7 +187,7 @@ fn a_missing_journal_is_given_up_only_on_request() {
 }
 
 #[test]
-fn a_damaged_journal_stays_until_it_may_be_given_up() {
+fn a_corrupt_journal_stays_until_it_may_be_given_up() {
     let folder = Folder::used();
     let path = folder.path("journal/00000001.journal");
     fs::File::options()
@@ -194,7 +197,7 @@ fn a_damaged_journal_stays_until_it_may_be_given_up() {
         .write_all_at(b"rot", 20)
         .unwrap();
     for _ in 0..2 {
-        assert!(folder.start(1, false).unwrap_err().is::<DamagedJournal>());
+        assert!(folder.start(1, false).unwrap_err().is::<CorruptJournal>());
     }
     assert!(!folder.start(1, true).unwrap());
 }
@@ -254,7 +257,8 @@ fn incarnations_rise_whatever_the_clock_says_and_the_registered_one_is_kept() {
     let mut identity = Identity::default();
     identity.begin_incarnation(1000, 0);
     for clock in [5, u64::MAX, 0].repeat(50) {
-        let (last, mut clone) = (identity.incarnation, identity.clone());
+        let last = identity.incarnation;
+        let mut clone = identity.clone();
         identity.begin_incarnation(clock, 0);
         clone.begin_incarnation(0, 1);
         assert!(identity.incarnation > last && identity.incarnation != clone.incarnation);
@@ -285,7 +289,7 @@ fn a_journal_that_may_have_the_only_copy_of_a_record_is_set_aside() {
     }
     assert!(!folder.start_with(1, BadJournal::SetAside).unwrap());
     assert!(folder.start(1, false).unwrap());
-    // The files of a second damaged journal do not replace those of the first.
+    // The files of a second corrupt journal do not replace those of the first.
     fs::remove_file(folder.path("journal/identity")).unwrap();
     assert!(!folder.start_with(1, BadJournal::SetAside).unwrap());
     for path in paths {

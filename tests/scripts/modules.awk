@@ -1,7 +1,7 @@
 # Prints "USER USED" for each path by which one module of a crate names another, for tsort.
 #
 # The input has lines of "FILE:NUMBER: CODE", and `src` is the crate's source folder. Both names are
-# cut to the entries of the folder where they part, so a circle of folders shows like one of files.
+# cut to the entries of the folder where they part, so a cycle of folders shows like one of files.
 # A folder's mod.rs, or the crate's lib.rs, is the entry "mod".
 
 {

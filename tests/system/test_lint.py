@@ -14,8 +14,8 @@ pytestmark = [pytest.mark.short, pytest.mark.reads(".")]
 # Cargo runs one build at a time, so a second worker would only wait.
 compiles = pytest.mark.xdist_group("cargo")
 
-SDK_CRATES = ["seamlog-wire", "seamlog-group", "seamlog-grpc", "seamlog-work", "seamlog-transport", "seamlog-sdk-core",
-              "seamlog"]
+SDK_CRATES = ["seamlog-wire", "seamlog-group", "seamlog-grpc", "seamlog-work",
+              "seamlog-transport", "seamlog-sdk-core", "seamlog"]
 # The features of the last three change the services, so each needs a run of its own.
 CLIPPY = {
     "workspace": "--workspace --all-targets",

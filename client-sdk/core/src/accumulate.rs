@@ -107,8 +107,10 @@ impl<T> Accumulator<T> {
     /// Adds a record; a missing timestamp becomes 0. Fails if the record alone exceeds a limit. It
     /// then drops `waiter` and still closes the open batch.
     pub fn push(&mut self, now: Tick, record: &Record, waiter: T) -> Result<Pushed, BatchError> {
-        let (settings, cost) = (self.settings, cost_of(record));
-        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let settings = self.settings;
+        let cost = cost_of(record);
+        let key = record.key.as_deref();
+        let value = record.value.as_deref();
         let time = record.timestamp_ms.unwrap_or_default();
         let spread_us = (settings.deadline_us / SPREAD_DIVISOR).max(settings.linger_us);
         if self.open_since.is_some_and(|at| now.since(at) <= spread_us)
@@ -403,7 +405,9 @@ mod tests {
         ) {
             let compression = if lz4 { Compression::Lz4 } else { Compression::None };
             let mut acc = Accumulator::new(BatchSettings { compression, ..settings(linger_ms) });
-            let (mut now, mut seen, mut orders) = (0, Vec::new(), Vec::new());
+            let mut now = 0;
+            let mut seen = Vec::new();
+            let mut orders = Vec::new();
             let mut check = |batch: ClosedBatch<(usize, u64)>, now: u64| {
                 let first = batch.waiters[0].1;
                 prop_assert!(now - first <= linger_ms, "waited {} ms of {linger_ms}", now - first);

@@ -22,9 +22,9 @@ pub struct TailSettings {
     pub retry_max_us: u64,
     /// How long to retry while routers do not know the topic or range. Their metadata may lag.
     pub unknown_patience_us: u64,
-    /// The tail fails once it has seen this many holes or damaged batches at the same offset.
+    /// The tail fails once it has seen this many holes or corrupt batches at the same offset.
     pub strikes: u32,
-    /// After this long without a batch, the tail asks for the range's committed end. The interval
+    /// After this long without a batch, the tail asks for the range's high watermark. The interval
     /// doubles up to `silence_max_us` while the range has no new records.
     pub silence_us: u64,
     pub silence_max_us: u64,
@@ -71,8 +71,8 @@ pub enum TailInput {
     /// The stream or its connection broke.
     Broken { detail: String },
     /// A batch failed its checksum or could not be decoded.
-    Damaged { detail: String },
-    /// The answer to `AskEnd`: the committed end, or `None` if the query failed.
+    Corrupt { detail: String },
+    /// The answer to `AskEnd`: the high watermark, or `None` if the query failed.
     EndKnown { end: Option<Offset> },
     /// The router has records, and a quota, an open transaction or the bucket holds them back.
     Throttled,
@@ -85,7 +85,7 @@ pub enum TailInput {
 pub enum TailEffect {
     /// Drop the current stream and open a new one. If `elsewhere` is true, avoid the last router.
     Open { from: TailFrom, elsewhere: bool },
-    /// Ask a router for the range's committed end, and answer with `EndKnown`.
+    /// Ask a router for the range's high watermark, and answer with `EndKnown`.
     AskEnd,
     /// Give the application the records `first..next` of the batch that just arrived.
     Deliver { first: Offset, next: Offset },
@@ -107,8 +107,8 @@ pub enum TailFailure {
     Refused(WireError),
     /// Routers repeatedly skipped from offset `expected` to `found`.
     Hole { expected: Offset, found: Offset },
-    /// The batch at offset `at` repeatedly arrived damaged.
-    Damaged { at: Offset, detail: String },
+    /// The batch at offset `at` repeatedly arrived corrupt.
+    Corrupt { at: Offset, detail: String },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,7 +130,7 @@ enum TailPhase {
 /// The progress of finding out whether a silent stream is idle or stuck. A batch restarts it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SilenceCheck {
-    /// The tail asks for the committed end `wait_us` after `since`.
+    /// The tail asks for the high watermark `wait_us` after `since`.
     Idle { since: Tick, wait_us: u64 },
     /// The tail has asked, after waiting for `waited_us`.
     Asking { waited_us: u64 },
@@ -149,12 +149,12 @@ pub struct Tail {
     next: Option<Offset>,
     /// The reader asked for `Earliest` and has no record yet, so a trim makes it miss nothing.
     at_earliest: bool,
-    /// A router has opened a stream, so `next` is not above the committed end.
+    /// A router has opened a stream, so `next` is not above the high watermark.
     has_opened: bool,
     /// Stream failures since the last batch or trim. The first is retried at once, and each further
     /// one doubles the backoff.
     failures: u32,
-    /// Holes and damaged batches since the last delivery.
+    /// Holes and corrupt batches since the last delivery.
     strikes: u32,
     /// Since when routers answer that the topic or range is unknown. An opened stream clears it.
     unknown_since: Option<Tick>,
@@ -202,9 +202,9 @@ impl Machine for Tail {
                 let error = WireError::retry(ErrorCode::Unavailable, detail);
                 self.retry(now, true, error, out);
             }
-            TailInput::Damaged { detail } => {
+            TailInput::Corrupt { detail } => {
                 let at = expected;
-                self.strike(now, TailFailure::Damaged { at, detail }, out);
+                self.strike(now, TailFailure::Corrupt { at, detail }, out);
             }
             TailInput::EndKnown { end } => self.on_end_known(now, end),
             TailInput::Throttled => {
@@ -360,7 +360,7 @@ impl Tail {
         }
     }
 
-    /// Counts a hole or a damaged batch. One router may be at fault, so the tail tries others
+    /// Counts a hole or a corrupt batch. One router may be at fault, so the tail tries others
     /// first.
     fn strike(&mut self, now: Tick, failure: TailFailure, out: &mut Vec<TailEffect>) {
         self.strikes += 1;

@@ -86,7 +86,8 @@ impl Rig {
     }
 
     fn fail(&mut self, seq: u64, code: ErrorCode) {
-        let (stream, error) = (self.stream, WireError::refused(code, "on purpose"));
+        let stream = self.stream;
+        let error = WireError::refused(code, "on purpose");
         self.input(NOW, Input::Failed { stream, seq, error });
     }
 
@@ -131,7 +132,8 @@ fn behind_a_refused_batch_the_others_start_over() {
 fn a_possibly_written_batch_stays_in_its_epoch() {
     let mut rig = Rig::with_in_flight(2);
     rig.take_sent();
-    let (stream, detail) = (rig.stream, "broken".to_owned());
+    let stream = rig.stream;
+    let detail = "broken".to_owned();
     rig.input(NOW, Input::Broken { stream, detail });
     rig.input(NOW, Input::Tick);
     rig.input(NOW, Input::Opened { stream: rig.stream });
@@ -221,7 +223,8 @@ fn a_full_disk_is_tried_for_five_seconds() {
     let mut rig = Rig::with_in_flight(1);
     for seq in 0..=5 {
         assert!(!rig.machine.is_idle());
-        let (now, stream) = (NOW.after_ms(seq * 1000), rig.stream);
+        let now = NOW.after_ms(seq * 1000);
+        let stream = rig.stream;
         rig.input(now, Input::Tick);
         let error = WireError::retry(ErrorCode::DiskFull, "on purpose");
         rig.input(now, Input::Failed { stream, seq, error });

@@ -38,7 +38,7 @@ impl Segd {
     fn append(&mut self, batch: &Bytes) -> Result<Offset, WireError> {
         let end = Offset(self.log.len() as u64);
         let claim = claim(&BatchHeader::parse(batch).unwrap()).unwrap();
-        match self.table.judge(&claim) {
+        match self.table.check_sequence(&claim) {
             SequenceCheck::New => {
                 self.table.record(&claim, end);
                 self.log.extend(record_numbers(batch));
@@ -100,7 +100,7 @@ enum Fate {
     Normal,
     /// The router refuses this append as overloaded.
     Overloaded,
-    /// The router refuses this append and those behind it as overloaded.
+    /// The router refuses this append and those after it as overloaded.
     OverloadedRun,
     /// The router answers that the outcome is unknown, and a copy may reach segd later.
     Stray,
@@ -360,7 +360,8 @@ impl World {
             Step::Answer(index) => self.answer(index),
             Step::Break { drop_copies } => {
                 if let Some(open) = self.alive() {
-                    let (stream, detail) = (open.id, "broken".to_owned());
+                    let stream = open.id;
+                    let detail = "broken".to_owned();
                     self.kill(stream, drop_copies);
                     self.input(Input::Broken { stream, detail });
                 }
@@ -451,7 +452,7 @@ proptest! {
     }
 }
 
-/// A batch is refused as overloaded and expires before its resend. The batches behind it have time
+/// A batch is refused as overloaded and expires before its resend. The batches after it have time
 /// left and must be written in the next epoch.
 #[test]
 fn a_refused_batch_that_expires_does_not_fail_later_batches() {

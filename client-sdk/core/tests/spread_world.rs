@@ -136,7 +136,8 @@ impl World {
 
     fn step(&mut self) {
         self.now = self.now.after_us(STEP_US);
-        let (now, loads) = (self.now, self.serve());
+        let now = self.now;
+        let loads = self.serve();
         self.reports.push_back(loads.clone());
         if self.reports.len() > LAG_STEPS {
             self.reports.pop_front();
@@ -195,7 +196,8 @@ fn a_thousand_clients_give_a_new_router_its_share_and_not_much_more() {
             assert_eq!(world.run(10), 0);
             world.add_router(capacity);
             world.run(30);
-            let (share, got) = (1_000 / (old + 1), world.counts()[old]);
+            let share = 1_000 / (old + 1);
+            let got = world.counts()[old];
             assert!(got * 4 >= share * 3, "{got} of {share}");
             world.run(30);
             assert_eq!(world.run(60), 0);

@@ -1,4 +1,4 @@
-//! Runs the tail against routers that break, repeat, refuse, damage and skip, and a log that
+//! Runs the tail against routers that break, repeat, refuse, corrupt and skip, and a log that
 //! retention trims. Every offset must be delivered once and in order, or reported once as trimmed.
 
 #![allow(clippy::unwrap_used)]
@@ -22,8 +22,8 @@ enum Step {
     Refuse,
     /// Leave out a batch.
     Skip,
-    /// Serve a damaged batch.
-    Damage,
+    /// Serve a corrupt batch.
+    Corruption,
     /// Retention deletes this many batches.
     Trim(usize),
     /// Advance the time to the tail's next deadline, and tick the tail.
@@ -37,7 +37,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Step::Break),
         1 => Just(Step::Refuse),
         1 => Just(Step::Skip),
-        1 => Just(Step::Damage),
+        1 => Just(Step::Corruption),
         1 => (1usize..4).prop_map(Step::Trim),
         3 => Just(Step::Wait),
     ]
@@ -112,7 +112,8 @@ impl World {
 
     fn batch(&mut self, index: usize) {
         if let (Some(base), Some(next)) = (self.bounds.get(index), self.bounds.get(index + 1)) {
-            let (base, next) = (Offset(*base), Offset(*next));
+            let base = Offset(*base);
+            let next = Offset(*next);
             self.input(TailInput::Batch { base, next });
         }
     }
@@ -146,7 +147,7 @@ impl World {
             Step::Refuse => TailInput::Refused {
                 error: WireError::retry(ErrorCode::Unavailable, "not now"),
             },
-            Step::Damage => TailInput::Damaged {
+            Step::Corruption => TailInput::Corrupt {
                 detail: "crc".to_owned(),
             },
         };
@@ -209,7 +210,7 @@ proptest! {
         let known = world.known();
         prop_assert_eq!(Vec::from_iter(start..start + known.len() as u64), known);
         if world.failed.is_some() {
-            return Ok(()); // Damaged or skipped too often at one place.
+            return Ok(()); // Corrupt or skipped too often at one place.
         }
         // The faults end, and the rest must arrive. The stream is reopened first, because only a
         // later batch would reveal that the last one was skipped.
@@ -379,13 +380,15 @@ fn a_log_start_below_the_next_offset_skips_nothing() {
 
 #[test]
 fn a_missing_copy_is_reported_once_after_a_second_router_confirms_it() {
-    let (from, end) = (Offset(4), Some(Offset(9)));
+    let from = Offset(4);
+    let end = Some(Offset(9));
     let error = WireError::retry(ErrorCode::NoCopy { from, end }, "none");
     let from = TailFrom::Offset(from);
     let mut tail = Tail::new(from, TailSettings::default());
     tail.step(Tick(0), TailInput::Start, &(), &mut Vec::new());
     for (second, is_reported) in [(3, false), (100, false), (103, true), (106, false)] {
-        let (now, mut out) = (Tick(second * 1_000_000), Vec::new());
+        let now = Tick(second * 1_000_000);
+        let mut out = Vec::new();
         tail.step(
             now,
             TailInput::Refused {
@@ -411,7 +414,8 @@ fn a_missing_copy_is_reported_once_after_a_second_router_confirms_it() {
 
 #[test]
 fn routers_that_each_wait_long_for_the_bucket_confirm_it_and_end_a_bounded_read() {
-    let (start, mut out) = (Offset(4), Vec::new());
+    let start = Offset(4);
+    let mut out = Vec::new();
     let code = ErrorCode::NoCopy {
         from: start,
         end: None,
@@ -441,13 +445,13 @@ fn routers_that_each_wait_long_for_the_bucket_confirm_it_and_end_a_bounded_read(
 /// The router may be cut off together with an old primary.
 #[test]
 fn a_tail_that_has_been_open_does_not_believe_an_earlier_end() {
-    let (from, now) = (TailFrom::Offset(Offset(4)), Tick(0));
+    let from = TailFrom::Offset(Offset(4));
+    let now = Tick(0);
     let error = WireError::refused(ErrorCode::OffsetOutOfRange, "the end is 2");
-    let (mut tail, mut out) = (Tail::new(from, TailSettings::default()), Vec::new());
-    let (opened, refused) = (
-        TailInput::Opened { start: Offset(4) },
-        TailInput::Refused { error },
-    );
+    let mut tail = Tail::new(from, TailSettings::default());
+    let mut out = Vec::new();
+    let opened = TailInput::Opened { start: Offset(4) };
+    let refused = TailInput::Refused { error };
     for input in [TailInput::Start, opened, refused, TailInput::Tick] {
         tail.step(now, input, &(), &mut out);
     }

@@ -1,9 +1,9 @@
-//! Reads and changes who may do what: the rules, the users and the mode.
+//! Reads and changes who may do what: the ACLs, the users and the mode.
 
 use super::Admin;
 use crate::error::Error;
 use seamlog_wire::admin::request;
-use seamlog_wire::policy::{AccessInfo, PolicyChange, PolicyChanged, Rule, RuleFilter};
+use seamlog_wire::policy::{AccessInfo, Acl, AclFilter, PolicyChange, PolicyChanged};
 
 impl Admin {
     /// Makes all `changes` or none, and waits up to a second until the routers have them. It is
@@ -14,13 +14,13 @@ impl Admin {
     ///
     /// ```
     /// # seamlog::example::run(async |client, topic| {
-    /// use seamlog::policy::{self, Operation, PolicyChange, ResourceType, Rule};
+    /// use seamlog::policy::{self, Operation, PolicyChange, ResourceType, Acl};
     /// let password = policy::draw_password();
     /// let user = Box::new(policy::new_user("shop", &password));
-    /// let rule = Rule::allow("User:shop", Operation::Write, ResourceType::Topic, topic);
-    /// let changes = vec![PolicyChange::SetUser(user), PolicyChange::AddRule(rule.clone())];
+    /// let acl = Acl::allow("User:shop", Operation::Write, ResourceType::Topic, topic);
+    /// let changes = vec![PolicyChange::SetUser(user), PolicyChange::AddAcl(acl.clone())];
     /// client.admin().change_policy(changes).await?;
-    /// assert!(client.admin().list_rules(Default::default()).await?.contains(&rule));
+    /// assert!(client.admin().list_acls(Default::default()).await?.contains(&acl));
     /// # Ok(()) });
     /// ```
     pub async fn change_policy(&self, changes: Vec<PolicyChange>) -> Result<PolicyChanged, Error> {
@@ -28,9 +28,9 @@ impl Admin {
             .await
     }
 
-    /// Returns the rules that `filter` selects. The default filter selects all.
-    pub async fn list_rules(&self, filter: RuleFilter) -> Result<Vec<Rule>, Error> {
-        self.read("list rules", request::ListRules { filter }).await
+    /// Returns the ACLs that `filter` selects. The default filter selects all.
+    pub async fn list_acls(&self, filter: AclFilter) -> Result<Vec<Acl>, Error> {
+        self.read("list ACLs", request::ListAcls { filter }).await
     }
 
     /// Returns the names of the users who log in with a password.

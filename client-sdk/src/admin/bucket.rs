@@ -5,13 +5,13 @@ use crate::error::Error;
 use seamlog_wire::admin::request;
 
 impl Admin {
-    /// Lets a cluster that was restored or founded again write to its bucket and delete from it.
-    /// Never call it in a drill: the old cluster then stops its uploads. It does not wait for the
-    /// cluster's first backup, which [`BucketHealth::backups`](crate::BucketHealth) shows.
+    /// Lets a cluster that was restored or bootstrapped again write to its bucket and delete from
+    /// it. Never call it in a drill: the old cluster then stops its uploads. It does not wait for
+    /// the cluster's first backup, which [`BucketHealth::backups`](crate::BucketHealth) shows.
     ///
     /// Fails with a retryable error until a node has just listed the bucket, and for good if no
     /// node has a bucket. Without `force` it also fails if the old cluster has written a backup
-    /// since the founding, or if the bucket lacks the cluster's backups. It then also asks for a
+    /// since the restore, or if the bucket lacks the cluster's backups. It then also asks for a
     /// retry until the old cluster's next backup is overdue, which takes about two minutes.
     ///
     /// ```
@@ -66,8 +66,8 @@ impl Admin {
     }
 
     /// Gives up the [`OrphanObjects`](crate::OrphanObjects), which may be the only copy of their
-    /// records. Sweeps delete them after `bucket.keep_ms`. Fails while the cluster only reads the
-    /// bucket. [`Self::verify_bucket`] has an example.
+    /// records. The garbage collector deletes them after `bucket.keep_ms`. Fails while the cluster
+    /// only reads the bucket. [`Self::verify_bucket`] has an example.
     pub async fn delete_orphan_objects(&self) -> Result<(), Error> {
         self.change("delete the orphan objects", request::DeleteOrphanObjects)
             .await

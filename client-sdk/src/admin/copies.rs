@@ -8,7 +8,7 @@ use seamlog_wire::health::{CheckFor, ClusterHealth, NodeCheck};
 
 impl Admin {
     /// Returns how many segments lack copies and why, the affected ranges, all nodes, and how much
-    /// is left to copy. It lists no single segments.
+    /// is left to copy. It does not list individual segments.
     ///
     /// ```
     /// # seamlog::example::run(async |client, _| {

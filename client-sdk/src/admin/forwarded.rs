@@ -107,14 +107,18 @@ pub async fn repeat(
     client: &Client,
     frame_for: &(dyn Fn(u64) -> Frame<ToRouter> + Sync),
 ) -> Result<Bytes, WireError> {
-    let (routers, started) = (client.connector()?, Instant::now());
+    let routers = client.connector()?;
+    let started = Instant::now();
     let margin = MAX_MARGIN.min(client.request_timeout() / 10);
     let total = client.request_timeout() - margin;
-    let (mut avoid, mut unsure, mut last) = (None, false, None);
+    let mut avoid = None;
+    let mut unsure = false;
+    let mut last = None;
     loop {
         let patience = ROUTER_PATIENCE.min(total.saturating_sub(started.elapsed()));
         let frame = frame_for(patience.as_millis() as u64);
-        let (limit, mut used) = (patience + margin, None);
+        let limit = patience + margin;
+        let mut used = None;
         let answer = timeout(limit, routers.exchange(frame, avoid, &mut used)).await;
         // The last attempt may be too short for a router to tell its reason again.
         let earlier = last.take().filter(|_| patience < ROUTER_PATIENCE);

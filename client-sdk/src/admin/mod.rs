@@ -275,8 +275,8 @@ impl Admin {
     }
 
     /// Returns, for each node, the number of segments that it keeps although no topic has them, and
-    /// up to 10,000 of their ids. They remain after the cluster was founded again from an older
-    /// state.
+    /// up to 10,000 of their ids. They remain after the cluster was bootstrapped again from an
+    /// older state.
     pub async fn list_orphans(&self) -> Result<Vec<NodeOrphans>, Error> {
         self.read("list orphans", request::ListOrphans).await
     }
@@ -306,7 +306,8 @@ impl Admin {
         name: &str,
         range_index: Option<u32>,
     ) -> Result<Vec<u64>, Error> {
-        let (what, name) = (format!("roll topic {name:?}"), name.to_owned());
+        let what = format!("roll topic {name:?}");
+        let name = name.to_owned();
         self.change(&what, request::RollTopic { name, range_index })
             .await
     }
@@ -385,7 +386,8 @@ impl Admin {
     /// segments roll away. Does not wait for these rolls. If `drain` is `false`, stops the draining
     /// and cancels a removal of the node, or lets a removed node join again.
     pub async fn drain_node(&self, node: u32, drain: bool) -> Result<(), Error> {
-        let (what, node) = (format!("drain node {node}"), NodeId(node));
+        let what = format!("drain node {node}");
+        let node = NodeId(node);
         self.change(&what, request::DrainNode { node, drain }).await
     }
 
@@ -397,7 +399,8 @@ impl Admin {
 
     /// Like [`Self::roll_history`], but pairs each roll with its trace context, if metad has one.
     pub async fn traced_rolls(&self, name: &str, last: u32) -> Result<Vec<TracedRoll>, Error> {
-        let (what, name) = (format!("roll history of {name:?}"), name.to_owned());
+        let what = format!("roll history of {name:?}");
+        let name = name.to_owned();
         self.read(&what, request::RollHistory { name, last }).await
     }
 
@@ -428,7 +431,8 @@ fn change_error(what: &str, error: MetaError) -> Error {
 
 /// Converts the error of a request that changes nothing.
 fn read_error(what: &str, error: MetaError) -> Error {
-    let (what, detail) = (what.to_owned(), error.to_string());
+    let what = what.to_owned();
+    let detail = error.to_string();
     if let MetaError::Undecodable(_) = error {
         return Error::Protocol { what, detail };
     }

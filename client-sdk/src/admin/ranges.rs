@@ -21,20 +21,21 @@ impl Admin {
         self.change(&what, request::AddRanges { name, total }).await
     }
 
-    /// Asks for passes that compact each range up to its present end, except for the segments that
-    /// the topic's minimal lag protects. Fails if compaction is off for the topic.
+    /// Asks for the compaction of each range up to its present end, except for the segments
+    /// that the topic's minimal lag protects. Fails if compaction is off for the topic.
     ///
     /// It returns at once. A range is done when its [`CompactionInfo`](crate::CompactionInfo) no
     /// longer says `is_requested`.
     pub async fn compact_topic(&self, name: &str) -> Result<(), Error> {
-        let (what, name) = (format!("compact topic {name:?}"), name.to_owned());
+        let what = format!("compact topic {name:?}");
+        let name = name.to_owned();
         self.change(&what, request::CompactTopic { name }).await
     }
 
     /// Deletes the records below the offset `before` in the range with this index, and returns the
     /// new log start. Whole segments leave the disks at once, except the newest sealed one. The
     /// other records leave within about the topic's `max_compaction_lag_ms`.
-    /// Fails with `OffsetOutOfRange` if `before` lies beyond the range's committed end.
+    /// Fails with `OffsetOutOfRange` if `before` lies beyond the range's high watermark.
     pub async fn delete_records(
         &self,
         name: &str,

@@ -32,7 +32,8 @@ enum State {
 impl Handover {
     /// Creates the handover of `stream`, which `connector` has opened.
     pub fn of(connector: &Arc<RouterConnector>, stream: &RouterStream) -> Handover {
-        let (from, mut moved_to) = (stream.router.dial, connector.moved_to.subscribe());
+        let from = stream.router.dial;
+        let mut moved_to = connector.moved_to.subscribe();
         let moved = async move { drop(moved_to.wait_for(|serial| *serial > from.serial).await) };
         Handover {
             connector: connector.clone(),
@@ -73,7 +74,8 @@ async fn open(
     request: ToRouter,
 ) -> Option<(FromRouter, RouterStream)> {
     let router = connector.open_connection().filter(|it| it.dial != from)?;
-    let (dial, mut used) = (router.dial, None);
+    let dial = router.dial;
+    let mut used = None;
     let opening = connector.exchange_with(router, Frame::new(request), &mut used);
     let error = match timeout(ATTEMPT_TIMEOUT, opening).await {
         Ok(Ok((first, stream))) => match first.msg {

@@ -198,7 +198,8 @@ impl RouterConnector {
         let opening = stream::open_bi(&router.quic, self.config.quic.open_timeout());
         let (send, recv) = opening.await.map_err(broken)?;
         *used = Some(router.dial);
-        let (mut writer, mut reader) = (FrameWriter::new(send), FrameReader::new(recv));
+        let mut writer = FrameWriter::new(send);
+        let mut reader = FrameReader::new(recv);
         let request = request.form(Form::Named);
         writer.write(&request).await.map_err(broken)?;
         if !matches!(request.msg, ToRouter::ProduceOpen { .. }) {
@@ -287,10 +288,12 @@ impl RouterConnector {
     /// Tries each listed router once, starting after the one that was dialed last, and then the
     /// learned ones.
     async fn dial(&self, next_dial: &mut usize) -> Result<Arc<RouterConnection>, WireError> {
-        let (listed, learned) = (&self.config.routers, self.learned.lock().clone());
-        let (count, mut failures) = (listed.len() + learned.len(), Vec::new());
+        let listed = &self.config.routers;
+        let learned = self.learned.lock().clone();
+        let count = listed.len() + learned.len();
+        let mut failures = Vec::new();
         for _ in 0..count {
-            // Count first: if the caller gives up, the next caller continues behind this router.
+            // Count first: if the caller gives up, the next caller continues after this router.
             let turn = self.dials.fetch_add(1, Ordering::Relaxed) % count;
             let (index, peer) = match turn.checked_sub(listed.len()) {
                 Some(beyond) => (None, &learned[beyond]),
@@ -334,7 +337,9 @@ impl RouterConnector {
         listed: Option<usize>,
     ) -> Result<Arc<RouterConnection>, ConnectError> {
         let limit = Duration::from_millis(self.config.connect_timeout_ms);
-        let (cluster, tls, config) = (&self.cluster, &self.tls, &self.config.quic);
+        let cluster = &self.cluster;
+        let tls = &self.tls;
+        let config = &self.config.quic;
         let dialing = quic::connect_from_new_sockets(cluster, tls, config, addr, name, limit);
         let (quic, guard, _) = dialing.await?;
         let serial = self.serials.fetch_add(1, Ordering::Relaxed) + 1;

@@ -25,7 +25,8 @@ const FIRST_LOOK_PATIENCE: Duration = Duration::from_millis(500);
 
 /// Looks now and then, for as long as the connection `dial` is open and current.
 pub(super) async fn run(connector: Weak<RouterConnector>, dial: DialNumber) {
-    let (mut last, mut router_zone) = (None::<(Instant, u64)>, None);
+    let mut last = None::<(Instant, u64)>;
+    let mut router_zone = None;
     loop {
         let Some(routers) = connector.upgrade() else {
             return;
@@ -33,7 +34,8 @@ pub(super) async fn run(connector: Weak<RouterConnector>, dial: DialNumber) {
         let Some(router) = routers.open_connection().filter(|it| it.dial == dial) else {
             return;
         };
-        let (now, stats) = (Instant::now(), router.quic.stats());
+        let now = Instant::now();
+        let stats = router.quic.stats();
         let bytes = stats.udp_tx.bytes + stats.udp_rx.bytes;
         let bytes_per_s = last.replace((now, bytes)).map_or(0, |(then, before)| {
             (bytes - before) * 1_000 / (now - then).as_millis().max(1) as u64
@@ -165,7 +167,8 @@ fn routes(config: &ClientConfig, target: &RouterLoad) -> Vec<(Option<usize>, Pee
         let found = entries.filter(|(_, peer)| peer.name == name);
         Vec::from_iter(found.map(|(index, peer)| (Some(index), peer.clone())))
     };
-    let (own, shared) = (named(&target.name), named(Role::Router.as_str()));
+    let own = named(&target.name);
+    let shared = named(Role::Router.as_str());
     if !own.is_empty() {
         return own;
     }

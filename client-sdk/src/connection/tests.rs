@@ -9,10 +9,12 @@ use std::net::UdpSocket;
 
 /// Starts a router of the cluster `id` that only greets, and returns its address.
 fn start_router(tls: &TlsMaterial, id: u64) -> std::net::SocketAddr {
-    let (any, cluster) = ("127.0.0.1:0".parse().unwrap(), KnownCluster::default());
+    let any = "127.0.0.1:0".parse().unwrap();
+    let cluster = KnownCluster::default();
     cluster.learn(Some(ClusterId(id))).unwrap();
     let router = quic::endpoint(any, &tls.with_greetings(), &QuicConfig::default()).unwrap();
-    let (addr, limit) = (router.local_addr().unwrap(), Duration::from_secs(30));
+    let addr = router.local_addr().unwrap();
+    let limit = Duration::from_secs(30);
     let mut acceptor = Acceptor::new(router, limit);
     tokio::spawn(async move {
         while let Some(accepted) = acceptor.accept().await {
@@ -73,7 +75,8 @@ async fn a_client_reconnects_only_to_the_cluster_that_it_reached_first() {
     let mut peers = Vec::new();
     for (name, id) in [("router-1", 1), ("router-2", 2), ("router-3", 1)] {
         let tls = TlsMaterial::load(&ca.issue(name, Role::Router).unwrap()).unwrap();
-        let (name, addr) = (name.to_owned(), start_router(&tls, id).to_string());
+        let name = name.to_owned();
+        let addr = start_router(&tls, id).to_string();
         peers.push(Peer { name, addr });
     }
     let paths = ca.issue("client", Role::Client).unwrap();
@@ -91,7 +94,8 @@ async fn a_client_reconnects_only_to_the_cluster_that_it_reached_first() {
 /// Acts as a load balancer that sends the first two source ports to a dead server, and the third
 /// to `router`.
 async fn balance(front: tokio::net::UdpSocket, router: std::net::SocketAddr) {
-    let (mut sources, mut buffer) = (Vec::new(), vec![0; 1 << 16]);
+    let mut sources = Vec::new();
+    let mut buffer = vec![0; 1 << 16];
     while let Ok((len, from)) = front.recv_from(&mut buffer).await {
         if from != router && !sources.contains(&from) {
             sources.push(from);
@@ -112,7 +116,8 @@ async fn one_dial_gets_past_dead_routers_behind_a_load_balancer() {
     let tls = TlsMaterial::load(&ca.issue("router-3", Role::Router).unwrap()).unwrap();
     let any: std::net::SocketAddr = "127.0.0.1:0".parse().unwrap();
     let front = tokio::net::UdpSocket::bind(any).await.unwrap();
-    let (name, addr) = ("router".to_owned(), front.local_addr().unwrap().to_string());
+    let name = "router".to_owned();
+    let addr = front.local_addr().unwrap().to_string();
     tokio::spawn(balance(front, start_router(&tls, 1)));
 
     let paths = ca.issue("client", Role::Client).unwrap();

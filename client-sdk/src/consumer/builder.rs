@@ -13,7 +13,7 @@ pub enum ReadFrom {
     /// The log start: the oldest record that each range still has.
     #[default]
     Earliest,
-    /// The committed end when reading starts, so that only new records are read.
+    /// The high watermark when reading starts, so that only new records are read.
     Latest,
     /// This offset, in every range that the consumer reads. Below the log start the consumer
     /// reports `Trimmed` and continues; beyond the end it fails.
@@ -98,8 +98,8 @@ impl ConsumerBuilder {
     }
 
     /// Sets whether to wait for new records. Default: true. With false, the consumer stops at the
-    /// committed end that each range had when its stream opened, and fails with `Unavailable` after
-    /// at most twice `request_timeout_ms` without a record.
+    /// high watermark that each range had when its stream opened, and fails with `Unavailable`
+    /// after at most twice `request_timeout_ms` without a record.
     pub fn follow(mut self, follow: bool) -> Self {
         self.follow = follow;
         self
@@ -107,7 +107,7 @@ impl ConsumerBuilder {
 
     /// Sets which records of transactions to read. Default: only those of committed ones. The
     /// consumer then waits at an open transaction, and a range ends for it at the
-    /// [stable end](crate::Offsets::stable).
+    /// [last stable offset](crate::Offsets::stable).
     pub fn isolation(mut self, isolation: Isolation) -> Self {
         self.isolation = isolation;
         self

@@ -61,7 +61,8 @@ impl TopicReader {
 
     fn position(&self, range: u32) -> Result<ReadFrom, Error> {
         self.positions.next.get(&range).copied().ok_or_else(|| {
-            let (topic, remedy) = (&self.source.topic, "build one that reads the range");
+            let topic = &self.source.topic;
+            let remedy = "build one that reads the range";
             Error::Setting(format!(
                 "the consumer has failed, or does not read range {range} of {topic:?}; {remedy}"
             ))

@@ -8,7 +8,7 @@ mod seek;
 mod topic;
 
 pub use builder::{ConsumerBuilder, ReadFrom};
-pub(crate) use seek::{committed_end, resolve};
+pub(crate) use seek::{high_watermark, resolve};
 pub(crate) use topic::TopicReader;
 
 use crate::error::ConsumeError;
@@ -39,9 +39,9 @@ pub struct ConsumedBatch {
 }
 
 impl ConsumedBatch {
-    /// Decodes the records from `first` on. Fails with [`ConsumeError::Damaged`].
+    /// Decodes the records from `first` on. Fails with [`ConsumeError::Corrupt`].
     pub fn records(&self) -> Result<Vec<ConsumedRecord>, ConsumeError> {
-        let records = batch::records(&self.bytes).map_err(|error| ConsumeError::Damaged {
+        let records = batch::records(&self.bytes).map_err(|error| ConsumeError::Corrupt {
             range: self.range,
             offset: self.first,
             detail: error.to_string(),
@@ -121,7 +121,7 @@ impl Stream for BatchConsumer {
 }
 
 /// Reads a topic record by record: each exactly once and, within a range, in order. After a broken
-/// connection it resumes behind the last delivered record. Every error ends the consumer except
+/// connection it resumes after the last delivered record. Every error ends the consumer except
 /// the [passing](ConsumeError::is_passing) ones, which report missed or unavailable records.
 ///
 /// The consumer also implements [`Stream`].

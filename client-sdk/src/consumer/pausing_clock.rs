@@ -43,7 +43,8 @@ impl PausingClock {
             return std::future::pending().await;
         };
         while let left_us @ 1.. = at.since(self.now()) {
-            let (clock, began) = (&mut *self, Instant::now());
+            let clock = &mut *self;
+            let began = Instant::now();
             let due =
                 began + Duration::from_micros(left_us).min(clock.slice.unwrap_or(Duration::MAX));
             let _slice = Slice { clock, began, due };
@@ -76,7 +77,8 @@ mod tests {
     #[tokio::test]
     async fn time_without_polling_does_not_count() {
         let attempt = Duration::from_millis(800);
-        let (clock, begun) = (Clock::new(), Instant::now());
+        let clock = Clock::new();
+        let begun = Instant::now();
         let mut bounded = PausingClock::new(clock, Some(attempt));
         let mut following = PausingClock::new(clock, None);
         let at = Some(clock.now().after_us(micros(attempt)));

@@ -122,10 +122,11 @@ impl RangeReader {
     }
 
     fn step(&mut self, input: TailInput) {
-        let (topic, range) = (&self.source.topic, self.range);
+        let topic = &self.source.topic;
+        let range = self.range;
         match &input {
             TailInput::Broken { detail } => tracing::debug!(%topic, range, detail, "tail broke"),
-            TailInput::Damaged { detail } => tracing::warn!(%topic, range, detail, "damaged batch"),
+            TailInput::Corrupt { detail } => tracing::warn!(%topic, range, detail, "corrupt batch"),
             TailInput::Refused { error } => tracing::debug!(%topic, range, %error, "tail refused"),
             _ => {}
         }
@@ -150,7 +151,7 @@ impl RangeReader {
         let deadline = self.runner.machine.next_deadline();
         loop {
             if let Some(bytes) = self.batches.pop_front() {
-                return self.offer(bytes).unwrap_or_else(|why| self.damaged(&why));
+                return self.offer(bytes).unwrap_or_else(|why| self.corrupt(&why));
             }
             let Some(stream) = &mut self.stream else {
                 self.clock.sleep_until(deadline).await;
@@ -196,7 +197,7 @@ impl RangeReader {
                 }
                 FromRouter::Records { next } => match split_batches(frame.payload, next) {
                     Ok(batches) => self.batches = batches,
-                    Err(why) => return self.damaged(&*why),
+                    Err(why) => return self.corrupt(&*why),
                 },
                 FromRouter::Throttled { waited_ms, .. } => {
                     self.source.counters.throttled_ms.add(waited_ms.into());
@@ -212,7 +213,8 @@ impl RangeReader {
     /// Verifies a batch, decodes it if the consumer wants records, and keeps it for `deliver`.
     fn offer(&mut self, bytes: Bytes) -> Result<TailInput, BatchError> {
         let header = BatchHeader::parse(&bytes)?;
-        let (base, next) = (header.base_offset, header.next_offset());
+        let base = header.base_offset;
+        let next = header.next_offset();
         let records = if self.source.decode && header.kind == EntryKind::Records {
             batch::records(&bytes)?
         } else {
@@ -225,7 +227,8 @@ impl RangeReader {
 
     fn deliver(&mut self, first: Offset) -> ReadEvent {
         let (header, bytes, records) = self.offered.take().expect("a batch was offered");
-        let (from, next) = (header.base_offset, header.next_offset());
+        let from = header.base_offset;
+        let next = header.next_offset();
         match header.kind {
             EntryKind::Records => {}
             EntryKind::Gap => return ReadEvent::Lost { from, next },
@@ -263,7 +266,8 @@ impl RangeReader {
         let avoid = self.last_connection.filter(|_| elsewhere);
         let request = open_request(&self.source, self.range, from);
         let limit = self.silence_limit.unwrap_or(OPEN_TIMEOUT);
-        let (connector, now) = (&self.source.connector, self.clock.now());
+        let connector = &self.source.connector;
+        let now = self.clock.now();
         let opened = tokio::select! {
             biased;
             opened = connector.open_stream(request, avoid, &mut self.last_connection) => opened,
@@ -293,9 +297,9 @@ impl RangeReader {
         TailInput::Broken { detail }
     }
 
-    fn damaged(&self, why: &dyn Error) -> TailInput {
+    fn corrupt(&self, why: &dyn Error) -> TailInput {
         let detail = format!("from {}: {why}", self.router_name());
-        TailInput::Damaged { detail }
+        TailInput::Corrupt { detail }
     }
 
     fn router_name(&self) -> &str {

@@ -21,8 +21,8 @@ pub(crate) async fn resolve(
     repeat(source, range, || ask(source, range, from)).await
 }
 
-/// Returns the range's committed end, even if a transaction is open. Retries as [`resolve`] does.
-pub(crate) async fn committed_end(source: &TopicSource, range: u32) -> Result<Offset, WireError> {
+/// Returns the range's high watermark, even if a transaction is open. Retries as [`resolve`] does.
+pub(crate) async fn high_watermark(source: &TopicSource, range: u32) -> Result<Offset, WireError> {
     let query = source.query(range, source.request_timeout);
     let ask = || query.run(&source.connector).map_ok(|(_, ends)| ends.latest);
     repeat(source, range, ask).await

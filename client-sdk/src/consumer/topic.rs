@@ -32,7 +32,7 @@ pub(crate) struct TopicSource {
     pub topic: Arc<str>,
     /// The topic that had this name when the consumer was built. The consumer reads no other.
     pub found: FoundTopic,
-    /// True: wait for new records and retry forever. False: stop at the committed end, and give up
+    /// True: wait for new records and retry forever. False: stop at the high watermark, and give up
     /// when failures last for `request_timeout`.
     pub follow: bool,
     pub isolation: Isolation,
@@ -103,7 +103,8 @@ impl TopicReader {
     /// Checks `settings`, opens the consumer's own connection and looks the topic up. Adds no
     /// range.
     pub async fn connect(settings: &ConsumerBuilder, decode: bool) -> Result<Self, Error> {
-        let (client, window) = (&settings.client, settings.max_buffer_bytes);
+        let client = &settings.client;
+        let window = settings.max_buffer_bytes;
         let message = format!("max_buffer_bytes must be at least {MIN_BUFFER_BYTES}, not {window}");
         require(window >= MIN_BUFFER_BYTES, message)?;
         let failed = || Error::during(format!("consume {:?}", settings.topic));
@@ -115,7 +116,8 @@ impl TopicReader {
         let connector = if settings.shares_connection {
             Arc::clone(shared)
         } else {
-            let (cluster, counters) = (client.inner.cluster.clone(), client.inner.counters.clone());
+            let cluster = client.inner.cluster.clone();
+            let counters = client.inner.counters.clone();
             RouterConnector::new(cluster, &config, &client.inner.tls, counters)?
         };
         let request_timeout = client.request_timeout();
@@ -252,7 +254,7 @@ fn consume_error(topic: String, range: u32, failure: TailFailure) -> ConsumeErro
             expected,
             found,
         },
-        TailFailure::Damaged { at, detail } => ConsumeError::Damaged {
+        TailFailure::Corrupt { at, detail } => ConsumeError::Corrupt {
             range,
             offset: at,
             detail,

@@ -148,7 +148,8 @@ impl Groups {
         if let Some(found) = found {
             ownerships.resize(found.ranges as usize, Default::default());
         }
-        let (mut ranges, mut can_name) = (Vec::new(), true);
+        let mut ranges = Vec::new();
+        let mut can_name = true;
         for (range, ownership) in (0u32..).zip(ownerships) {
             let ends = match found {
                 Some(_) => Some(self.client.offsets(&topic, range).await?),

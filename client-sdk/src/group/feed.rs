@@ -3,7 +3,7 @@
 
 use super::ownership::{AssignedRange, MemberShared, Permission};
 use super::{GroupEvent, GroupRecord};
-use crate::consumer::{BatchCursor, ReadFrom, TopicReader, committed_end, resolve};
+use crate::consumer::{BatchCursor, ReadFrom, TopicReader, high_watermark, resolve};
 use crate::{ConsumeError, ConsumedRecord};
 use seamlog_sdk_core::group::progress::{Finish, Position};
 use seamlog_wire::msg::TailFrom;
@@ -93,14 +93,16 @@ impl Feed {
 
     fn add_reader(&mut self, range: u32, term: u64, next: Option<Offset>) {
         let from = next.map_or(self.from, ReadFrom::Offset);
-        let (shared, source) = (Arc::clone(&self.shared), Arc::clone(&self.reader.source));
+        let shared = Arc::clone(&self.shared);
+        let source = Arc::clone(&self.reader.source);
         self.reader.add(range, move || {
-            let (shared, source) = (Arc::clone(&shared), Arc::clone(&source));
+            let shared = Arc::clone(&shared);
+            let source = Arc::clone(&source);
             async move {
                 let start = resolve(&source, range, from).await?;
                 // The member commits its start, so a start beyond the end would stop the group.
                 if let (None, ReadFrom::Offset(_)) = (next, from) {
-                    let end = committed_end(&source, range).await?;
+                    let end = high_watermark(&source, range).await?;
                     if start > end {
                         let detail = format!("offset {start} is too high; start at {end} or below");
                         return Err(WireError::refused(ErrorCode::OffsetOutOfRange, detail));
@@ -187,7 +189,8 @@ impl Feed {
                 continue;
             };
             let range = self.chunk.as_ref().expect("it has a record").batch.range;
-            let (now, term) = (self.shared.clock.now(), self.terms[&range]);
+            let now = self.shared.clock.now();
+            let term = self.terms[&range];
             let permission =
                 self.shared
                     .ownership

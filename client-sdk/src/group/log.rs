@@ -68,14 +68,14 @@ pub struct GroupLog<'c> {
 }
 
 impl<'c> GroupLog<'c> {
-    /// Opens the log and folds it up to its current end.
+    /// Opens the log and replays it up to its current end.
     pub async fn read(client: &'c Client, group: &str) -> Result<Self, GroupAdminError> {
         let (mut log, offsets) = Self::open(client, group).await?;
         if let Some(recent) = recent_start(&offsets) {
-            log.fold_all(ReadFrom::Offset(recent), offsets.end).await?;
+            log.apply_all(ReadFrom::Offset(recent), offsets.end).await?;
         }
         if log.replay.group().is_none() {
-            log.fold_all(ReadFrom::Earliest, offsets.end).await?;
+            log.apply_all(ReadFrom::Earliest, offsets.end).await?;
         }
         match log.replay.at_end() {
             Ok(_) => Ok(log),
@@ -97,7 +97,7 @@ impl<'c> GroupLog<'c> {
             return Ok(Group::default());
         }
         if end > offsets.start {
-            log.fold_all(ReadFrom::Earliest, end).await?;
+            log.apply_all(ReadFrom::Earliest, end).await?;
         }
         let why = "its log no longer reaches back to that time; reset it to an offset that it had \
                    surely processed, or to the earliest";
@@ -109,7 +109,8 @@ impl<'c> GroupLog<'c> {
         client: &'c Client,
         group: &str,
     ) -> Result<(Self, Range<Offset>), GroupAdminError> {
-        let (log, group) = (&topic_of(group), group.to_owned());
+        let log = &topic_of(group);
+        let group = group.to_owned();
         let reader = match reader(client, log).await {
             Err(error) if error.code() == Some(ErrorCode::UnknownTopic) => {
                 return Err(GroupAdminError::Unknown { group });
@@ -137,12 +138,12 @@ impl<'c> GroupLog<'c> {
         Ok((log, earliest..latest))
     }
 
-    async fn fold_all(&mut self, from: ReadFrom, end: Offset) -> Result<(), GroupAdminError> {
+    async fn apply_all(&mut self, from: ReadFrom, end: Offset) -> Result<(), GroupAdminError> {
         self.replay = Replay::new();
         self.reader.seek(0, from)?;
         let mut next = Offset(0);
         while next < end {
-            next = self.fold_next(self.deadline()).await?;
+            next = self.apply_next(self.deadline()).await?;
         }
         Ok(())
     }
@@ -157,7 +158,7 @@ impl<'c> GroupLog<'c> {
     }
 
     /// Reads one record or gap entry. Returns the next offset.
-    async fn fold_next(&mut self, by: Instant) -> Result<Offset, GroupAdminError> {
+    async fn apply_next(&mut self, by: Instant) -> Result<Offset, GroupAdminError> {
         let next = timeout_at(by, self.reader.next()).await.map_err(|_| {
             let source = WireError::unknown(ErrorCode::DeadlineExceeded, "no record came in time");
             Error::during(format!("read group {:?}", self.group))(source)
@@ -187,7 +188,8 @@ impl<'c> GroupLog<'c> {
     }
 
     pub fn error(&self, detail: impl ToString) -> GroupAdminError {
-        let (group, detail) = (self.group.clone(), detail.to_string());
+        let group = self.group.clone();
+        let detail = detail.to_string();
         GroupAdminError::Log { group, detail }
     }
 }

@@ -212,7 +212,8 @@ impl MemberLoop {
 
     /// Takes `first` and the records that have arrived with it.
     async fn on_log(&mut self, first: Option<Result<ConsumedRecord, ConsumeError>>) {
-        let (mut records, mut next) = (Vec::new(), Some(first));
+        let mut records = Vec::new();
+        let mut next = Some(first);
         while let Some(Some(Ok(record))) = next {
             records.push(log::record(record));
             let has_room = records.len() < MAX_RECORDS_PER_STEP;

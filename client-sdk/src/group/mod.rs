@@ -104,7 +104,8 @@ impl GroupConsumer {
         max: usize,
     ) -> Option<Result<Vec<ConsumedRecord>, ConsumeError>> {
         let take = |feed: &mut Feed, cx: &mut Context<'_>| {
-            let (mut batch, mut bytes) = (Vec::new(), 0);
+            let mut batch = Vec::new();
+            let mut bytes = 0;
             while batch.len() < max.max(1) && bytes < BATCH_BYTES {
                 let record = match feed.poll_record(cx, Finish::Implied) {
                     Poll::Ready(Some((record, _))) => record,

@@ -80,10 +80,8 @@ impl LogNeeds {
             expire_ms: self.expire_ms,
             session_ms: self.session_ms,
         };
-        let (admin, what) = (
-            self.client.admin(),
-            format!("prepare group {:?}", self.group),
-        );
+        let admin = self.client.admin();
+        let what = format!("prepare group {:?}", self.group);
         admin.change(&what, EnsureGroup { needs }).await
     }
 }
@@ -166,7 +164,8 @@ impl Groups {
             let needs = LogNeeds::copies(&self.client, group, &topic.name);
             return needs.ask(false).await;
         }
-        let (admin, patch) = (self.client.admin(), as_safe_as(&topic.config, &log.config));
+        let admin = self.client.admin();
+        let patch = as_safe_as(&topic.config, &log.config);
         admin.alter_one_topic(what, &log.name, patch).await?;
         Ok(())
     }

@@ -16,7 +16,9 @@ impl Diagnosis {
     /// Asks metad in the background about the range with index `range`. The answer replaces
     /// `reason`; a failed query clears it.
     pub fn refresh(&self, client: &Client, topic: &str, range: u32) {
-        let (admin, topic, reason) = (client.admin(), topic.to_owned(), Arc::clone(&self.reason));
+        let admin = client.admin();
+        let topic = topic.to_owned();
+        let reason = Arc::clone(&self.reason);
         seamlog_work::spawn(async move {
             let topic = admin.describe_heads(&topic).await.into_iter();
             let found = topic.flat_map(|it| it.ranges).find(|it| it.index == range);

@@ -338,7 +338,8 @@ impl Producer {
         mut record: Record,
         waiter: OutcomeReceiver,
     ) -> Result<(), SendError> {
-        let (settings, client) = (&self.shared.settings, &self.shared.settings.client.inner);
+        let settings = &self.shared.settings;
+        let client = &self.shared.settings.client.inner;
         let Some(room) = room else {
             let max = settings.max_buffer_bytes;
             let detail = format!("max_buffer_bytes ({max}) is used up; send slower or raise it");

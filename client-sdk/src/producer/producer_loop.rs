@@ -214,10 +214,8 @@ impl ProducerLoop {
             return;
         }
         let avoid = self.last_connection.filter(|_| elsewhere);
-        let (connector, request) = (
-            self.connector().clone(),
-            open_request(&self.shared, self.range),
-        );
+        let connector = self.connector().clone();
+        let request = open_request(&self.shared, self.range);
         self.opening = Some(Box::pin(async move {
             let mut used = None;
             let result = connector.open_stream(request, avoid, &mut used).await;
@@ -290,7 +288,9 @@ impl ProducerLoop {
         cost: usize,
         result: Result<Offset, SendError>,
     ) {
-        let (done, range, settings) = (Instant::now(), self.range, &self.shared.settings);
+        let done = Instant::now();
+        let range = self.range;
+        let settings = &self.shared.settings;
         self.shared.free(cost);
         let result = result.map_err(|error| self.diagnosis().explain(error, &settings.topic));
         match &result {
@@ -322,7 +322,7 @@ impl ProducerLoop {
         }
     }
 
-    /// Handles `first` and the answers that have already arrived behind it.
+    /// Handles `first` and the answers that have already arrived after it.
     fn on_answers(&mut self, first: ReadResult) {
         self.on_answer(first);
         for _ in 0..ANSWER_BURST {
@@ -401,7 +401,8 @@ impl ProducerLoop {
 
     fn on_broken(&mut self, detail: &str) {
         let open = self.stream.take().expect("only an open stream breaks");
-        let (stream, detail) = (open.id, format!("{}: {detail}", open.router.name));
+        let stream = open.id;
+        let detail = format!("{}: {detail}", open.router.name);
         let topic = &self.shared.settings.topic;
         tracing::debug!(%topic, range = self.range, detail, "produce stream broke");
         self.step(Input::Broken { stream, detail });

@@ -113,7 +113,8 @@ impl<'p> Transaction<'p> {
         let what = || format!("write to {topic:?}, range {range}");
         if !self.added.get(topic).is_some_and(|it| it.contains(&range)) {
             require_range(topic, range, producer.ranges())?;
-            let (to, topic) = (self.owner.name(), topic.to_owned());
+            let to = self.owner.name();
+            let topic = topic.to_owned();
             self.added.entry(topic.clone()).or_default().insert(range);
             self.owner.must_abort = true;
             let request = TxnRequest::Add { to, topic, range };

@@ -152,7 +152,8 @@ impl TransactionalProducer {
     ) -> Result<BTreeMap<u32, Offset>, Error> {
         self.abort().await?;
         let what = format!("read the offsets of group {group:?}");
-        let (group, topic) = (group.to_owned(), topic.to_owned());
+        let group = group.to_owned();
+        let topic = topic.to_owned();
         match ask(
             self.client(),
             &what,
@@ -207,7 +208,8 @@ impl TransactionalProducer {
 
     /// Starts [`Self::abort`] in the background, so that readers need not wait for the next call.
     pub(super) fn abort_soon(&self) {
-        let (settings, instance) = (self.settings.clone(), self.instance);
+        let settings = self.settings.clone();
+        let instance = self.instance;
         let _entered = self.runtime.enter();
         seamlog_work::spawn(async move {
             if let Err(error) = settings.init(Some(instance)).await {

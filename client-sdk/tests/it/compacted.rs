@@ -21,7 +21,8 @@ async fn a_consumer_starts_at_any_offset_and_gets_the_records_that_are_left() {
     let (_cluster, client) = compacted().await;
     for from in [0, 40, 42, 48, 301, 499] {
         let builder = client.consumer(TOPIC).from(ReadFrom::Offset(Offset(from)));
-        let (mut consumer, mut read) = (start_consumer(builder.follow(false)).await, Vec::new());
+        let mut consumer = start_consumer(builder.follow(false)).await;
+        let mut read = Vec::new();
         while let Some(record) = in_time(consumer.next()).await {
             let record = record.unwrap();
             assert_eq!(record.value.unwrap(), number(record.offset.0 as u32));

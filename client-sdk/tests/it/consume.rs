@@ -1,4 +1,4 @@
-//! Consumers deliver each record once and in order, despite broken streams and damaged batches.
+//! Consumers deliver each record once and in order, despite broken streams and corrupt batches.
 
 use crate::double::{Cluster, TOPIC, TailFate};
 use crate::helpers::*;
@@ -22,7 +22,7 @@ async fn each_record_comes_once_and_in_order_whatever_breaks() {
     cluster.on_tail(|count| match count {
         3 | 70 => TailFate::Broken,
         7 => TailFate::Refused,
-        12 => TailFate::Damaged,
+        12 => TailFate::Corrupt,
         20 => TailFate::Skipped,
         25 | 26 => TailFate::Repeated,
         _ => TailFate::Served,
@@ -116,13 +116,13 @@ async fn all_ranges_are_read_and_each_in_its_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_batch_that_is_always_damaged_is_reported_and_not_delivered() {
+async fn a_batch_that_is_always_corrupt_is_reported_and_not_delivered() {
     let cluster = Cluster::start(1, 2).await;
     fill(&cluster, 0, 300).await;
     assert!(cluster.ranges[0].batch_count() > 3);
     cluster.on_tail(|count| match count {
         0 | 1 => TailFate::Served,
-        _ => TailFate::Damaged,
+        _ => TailFate::Corrupt,
     });
     let mut consumer = start_consumer(cluster.client().consumer(TOPIC).range(0)).await;
     let mut next = 0;
@@ -136,7 +136,7 @@ async fn a_batch_that_is_always_damaged_is_reported_and_not_delivered() {
         }
     };
     assert!(
-        matches!(&error, ConsumeError::Damaged { offset, .. } if offset.0 == u64::from(next)),
+        matches!(&error, ConsumeError::Corrupt { offset, .. } if offset.0 == u64::from(next)),
         "{error}"
     );
     assert!(consumer.next().await.is_none());

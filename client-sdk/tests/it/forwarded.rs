@@ -45,15 +45,14 @@ async fn create(script: Vec<Vec<Reply>>) -> Result<TopicInfo, Error> {
     let tls = TlsMaterial::load(&ca.issue("router-1", Role::Router).unwrap()).unwrap();
     let any = "127.0.0.1:0".parse().unwrap();
     let router = quic::endpoint(any, &tls.with_greetings(), &QuicConfig::default()).unwrap();
-    let (name, addr) = (
-        "router".to_owned(),
-        router.local_addr().unwrap().to_string(),
-    );
+    let name = "router".to_owned();
+    let addr = router.local_addr().unwrap().to_string();
     let mut acceptor = Acceptor::new(router, Duration::from_secs(30));
     let script = std::sync::Arc::new(parking_lot::Mutex::new(script.into_iter()));
     tokio::spawn(async move {
         while let Some(accepted) = acceptor.accept().await {
-            let (connection, script) = (accepted.connection, script.clone());
+            let connection = accepted.connection;
+            let script = script.clone();
             let greeter = Greeter::new(Default::default(), &acceptor, Duration::from_secs(30));
             tokio::spawn(async move {
                 greeter.serve_client(&connection, |_| async {}).await;

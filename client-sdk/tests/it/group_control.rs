@@ -146,7 +146,8 @@ async fn events_frame_the_records_of_a_range_that_moves() {
     let Record(record) = event(&mut first).await else {
         panic!("a seek causes no event")
     };
-    let (mut second, old_token) = (join(&client).await, record.fencing_token());
+    let mut second = join(&client).await;
+    let old_token = record.fencing_token();
     assert!(matches!(event(&mut first).await, Revoking { range: 1 }));
     record.ack();
     assert!(matches!(event(&mut first).await, Revoked { range: 1 }));

@@ -101,7 +101,8 @@ async fn members_share_and_a_range_moves_without_a_repeat() {
     fill(&cluster, 0, 400).await;
     let client = cluster.client();
     let build = async || client.consumer(TOPIC).group("g").build().await.unwrap();
-    let (mut taken, mut consumers) = (Vec::new(), vec![build().await]);
+    let mut taken = Vec::new();
+    let mut consumers = vec![build().await];
     settle(&mut consumers, &[4], &mut taken).await;
     consumers.push(build().await);
     settle(&mut consumers, &[2, 2], &mut taken).await;
@@ -201,7 +202,8 @@ async fn the_first_members_start_offsets_are_committed() {
 async fn a_reset_needs_an_idle_group_or_force() {
     let cluster = Cluster::start(RANGES as usize, 1).await;
     fill(&cluster, 0, 10).await;
-    let (client, groups) = (cluster.client(), cluster.client().groups());
+    let client = cluster.client();
+    let groups = cluster.client().groups();
     assert!(matches!(
         groups.describe("g").await,
         Err(GroupAdminError::Unknown { .. })
@@ -281,7 +283,8 @@ async fn describe_hides_the_offsets_of_a_topic_that_was_recreated() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_hears_once_of_a_missing_copy_and_skips_nothing() {
     use seamlog::ConsumeError::{Group, NoCopy};
-    let (earliest, by_time) = (ReadFrom::Earliest, ReadFrom::Timestamp(0));
+    let earliest = ReadFrom::Earliest;
+    let by_time = ReadFrom::Timestamp(0);
     for (from, in_log) in [(earliest, false), (by_time, false), (earliest, true)] {
         let cluster = Cluster::start(1, 1).await;
         let producer = start_producer(cluster.producer()).await;

@@ -25,7 +25,8 @@ pub fn number(n: u32) -> Bytes {
 }
 
 pub fn peer(name: &str, addr: std::net::SocketAddr) -> Peer {
-    let (name, addr) = (name.to_owned(), addr.to_string());
+    let name = name.to_owned();
+    let addr = addr.to_string();
     Peer { name, addr }
 }
 

@@ -61,7 +61,7 @@ def forget_caches(cluster):
     for folder in [".seam/data", "store/data/seam/segments"]:
         for parent, _, names in os.walk(folder):
             for name in names:
-                # A sweep may delete an object meanwhile.
+                # A garbage collection may delete an object meanwhile.
                 with suppress(FileNotFoundError), open(Path(parent, name), "rb") as file:
                     os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 

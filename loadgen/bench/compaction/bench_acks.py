@@ -78,7 +78,7 @@ def during_compaction(cluster, acks):
     with ThreadPoolExecutor() as pool:
         compaction = pool.submit(updates.compact, cluster)
         until("the compaction's start", lambda: compaction.done()
-              or "a pass is at" in cluster.seam(f"topic describe {TOPIC}"))
+              or "a compaction is at" in cluster.seam(f"topic describe {TOPIC}"))
         yield from acks.block("compaction", compaction.running)
         compaction.result()
 

@@ -16,9 +16,9 @@ from tests.system.support.processes import until
 @benchmark(minutes=6, runs=1, needs=["kcat"], keys=Option(10_000_000, "how many keys it writes"))
 def compaction_keys(keys):
     """Nodes of 256 MiB compact ten million keys."""
-    took_s, passes, peak_mib = updates.compact_on_small_nodes(keys)
+    took_s, compactions, peak_mib = updates.compact_on_small_nodes(keys)
     yield Figure("until all keys are compacted", took_s, "s", better=LOWER)
-    yield Figure("passes", passes)
+    yield Figure("compactions", compactions)
     yield Figure("a node's peak", peak_mib, "MiB", at_most=updates.SMALL_NODE_MIB)
 
 

@@ -97,12 +97,12 @@ def read(command, mib, bytes_per_record):
 def repair(cluster, _):
     """Moves one node's copies away. A deletion would make the disk free them meanwhile."""
     node = cluster.processes("segd-3")
-    before = total(node, "segd_fill_bytes_total")
+    before = total(node, "segd_repair_bytes_total")
     segments = cluster.json(f"topic describe {TOPIC}")["ranges"][0]["segments"]
     files = [Path(f".seam/data/segd-3/segments/{it['id']}.log") for it in segments
              if it["state"] == "sealed"]
     lost = [it.rename(f".seam/lost-{it.name}") for it in files]
-    until("the repair's start", lambda: total(node, "segd_fill_bytes_total") > before)
+    until("the repair's start", lambda: total(node, "segd_repair_bytes_total") > before)
     yield lambda: until("the repair", lambda: all(map(Path.exists, files)), TIMEOUT_S)
     for file in lost:
         file.unlink()

@@ -7,7 +7,7 @@ use crate::violation::Source;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The producer number of a delivered record whose content is damaged or not from this run.
+/// The producer number of a delivered record whose content is corrupt or not from this run.
 pub const FOREIGN: u32 = u32::MAX;
 
 /// Everything that clients saw of one range in one run. Nobody else may write to the range.
@@ -103,7 +103,7 @@ pub struct Delivery {
     pub hash: u32,
 }
 
-/// One query for the range's log start and committed end, with its answer.
+/// One query for the range's log start and high watermark, with its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OffsetQuery {
     /// The number of the client that asked.

@@ -85,7 +85,8 @@ impl TransactionHistory {
     }
 
     fn check_reading(&self, reading: &[Part], found: &mut BTreeSet<Breach>) {
-        let (mut read, mut last) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeMap::new());
+        let mut read = BTreeMap::<_, BTreeSet<_>>::new();
+        let mut last = BTreeMap::new();
         for part in reading {
             let place = (part.attempt, part.index);
             if !read.entry(part.attempt).or_default().insert(part.index) {

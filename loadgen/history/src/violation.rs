@@ -75,7 +75,7 @@ impl Check {
             Check::Known => "no unknown or duplicated record",
             Check::Contiguous => "readers get every offset once, in order",
             Check::Committed => "readers see only committed records",
-            Check::Monotone => "the committed end never decreases",
+            Check::Monotone => "the high watermark never decreases",
             Check::Chain => "segments follow without a gap",
             Check::Gaps => "appends return and tails keep up",
         }
@@ -210,7 +210,7 @@ pub enum Violation {
         offset: u64,
         read_us: u64,
     },
-    /// One query returned at `told_us`. A second, sent at `asked_us`, got a lower committed end.
+    /// One query returned at `told_us`. A second, sent at `asked_us`, got a lower high watermark.
     #[error("the end fell from {latest} at {told_us} us to {later_latest} at {asked_us} us")]
     EndFell {
         latest: u64,

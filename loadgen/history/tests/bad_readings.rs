@@ -239,7 +239,8 @@ fn gaps_10_silences_longer_than_their_bound() {
             ..limits()
         },
     );
-    let (calm, in_fault) = (calm.findings.total(), in_fault.findings.total());
+    let calm = calm.findings.total();
+    let in_fault = in_fault.findings.total();
     assert!(
         in_fault > 0 && in_fault < calm,
         "{in_fault} in the fault, {calm} away from it"

@@ -12,7 +12,7 @@ use crate::{clock::RunClock, progress, report::text::duration, rolls::RollLog, t
 use seamlog_wire::units::parse_bytes;
 use tokio::task::spawn_blocking;
 
-/// The open loop's default rate, as a share of the closed loop's throughput. It leaves processor
+/// The open loop's default rate, as a share of the closed loop's throughput. It leaves CPU
 /// time for a generator that shares its cores with the cluster.
 const OPEN_LOOP_SHARE: f64 = 0.25;
 
@@ -25,7 +25,7 @@ Every acked record is read back and compared.
 
 With --bare-s, a bare program then makes the same syncs at the same rate. The open loop's p99.9 may
 be ten times its median, or twice the bare program's p99.9. A miss is inconclusive if the host of a
-virtual machine took more than 5 % of the processor time.
+virtual machine took more than 5 % of the CPU time.
 
 Examples:
   loadgen bench
@@ -68,7 +68,8 @@ pub async fn run(
     args: &BenchArgs,
     machine: Environment,
 ) -> Result<RunReport, CommandError> {
-    let (clock, name) = (RunClock::start(), topic_prefix() + "-bench");
+    let clock = RunClock::start();
+    let name = topic_prefix() + "-bench";
     let config = args.topic.config(args.segment_bytes);
     target.create_topic(&name, &config).await?;
     let mut topic = LoadedTopic::open(target, &name, clock, &args.load).await?;
@@ -115,7 +116,8 @@ pub async fn run(
     let mut bare_syncs = None;
     if let Some(bare_us) = args.bare_s.map(micros) {
         progress::announce("the same syncs by a bare program", Some(bare_us));
-        let (dir, load) = (report.environment.data_dir.clone(), report.config.clone());
+        let dir = report.environment.data_dir.clone();
+        let load = report.config.clone();
         let timed = move || bare::syncs(&dir, &load, bare_us).map_err(CommandError::file(&dir));
         let bare = spawn_blocking(timed).await.expect("it does not panic")?;
         let claim = no_stalls(append.summary(), bare, steal_share);
@@ -151,7 +153,7 @@ fn no_stalls(ours: Summary, bare: Summary, steal_share: Option<f64>) -> JudgedCl
 }
 
 fn stolen(share: f64) -> String {
-    format!("its host took {:.1} % of the processor time", share * 100.0)
+    format!("its host took {:.1} % of the CPU time", share * 100.0)
 }
 
 /// Formats a `bench` report for the terminal. Returns an empty text for any other report.

@@ -63,7 +63,8 @@ pub async fn run(
     lab: Lab,
     machine: Environment,
 ) -> Result<RunReport> {
-    let (clock, config) = (RunClock::start(), args.topic.config(SEGMENT_BYTES));
+    let clock = RunClock::start();
+    let config = args.topic.config(SEGMENT_BYTES);
     let open = async |tails| {
         let name = topic_prefix() + "-tails";
         target.create_topic(&name, &config).await?;
@@ -73,7 +74,8 @@ pub async fn run(
         }
         anyhow::Ok(topic)
     };
-    let (mut single, mut crowd) = (open(1).await?, open(args.tails).await?);
+    let mut single = open(1).await?;
+    let mut crowd = open(args.tails).await?;
     let mut ratios = vec![tails(args, &lab, [&mut crowd, &mut single]).await?];
     let tails_verified = JudgedClaim::verified("tails", crowd.integrity(), crowd.errors.count);
     drop(crowd);

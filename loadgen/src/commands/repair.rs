@@ -71,7 +71,8 @@ pub async fn run(
     lab: Lab,
     machine: Environment,
 ) -> Result<RunReport> {
-    let (clock, admin) = (RunClock::start(), target.client.admin());
+    let clock = RunClock::start();
+    let admin = target.client.admin();
     let config = args.topic.config(args.segment_bytes);
     let mut archive = Archive::create(target, topic_prefix() + "-archive", &config).await?;
     let node = loop {
@@ -179,10 +180,12 @@ impl Victim {
     /// Copies and syncs each segment file. `fs::copy` would not do: it may share blocks instead.
     fn time_plain_copy(&self) -> Result<Duration> {
         let copy = self.lab.data_dir("plain-copy");
-        let (mut buffer, mut took) = (vec![0; 1 << 20], Duration::ZERO);
+        let mut buffer = vec![0; 1 << 20];
+        let mut took = Duration::ZERO;
         for file in self.lab.segment_files(&self.node)? {
             let started = Instant::now();
-            let (mut from, mut to) = (File::open(file.path)?, File::create(&copy)?);
+            let mut from = File::open(file.path)?;
+            let mut to = File::create(&copy)?;
             while let read @ 1.. = from.read(&mut buffer)? {
                 to.write_all(&buffer[..read])?;
             }
@@ -245,7 +248,7 @@ impl Victim {
         let service = self.lab.select(&self.node)?.remove(0).service;
         let page = service.context("it is no node")?.scrape_metrics(PATIENCE)?;
         let (_, rest) = page
-            .split_once("\nsegd_fill_bytes_total ")
+            .split_once("\nsegd_repair_bytes_total ")
             .context("no such metric")?;
         Ok(rest.lines().next().unwrap_or_default().parse()?)
     }
@@ -271,7 +274,8 @@ impl Victim {
     }
 
     async fn await_healthy(&self) -> Result<()> {
-        let (mut last, mut changed) = (None, Instant::now());
+        let mut last = None;
+        let mut changed = Instant::now();
         loop {
             let copies = self.admin.health().await?.copies;
             if copies.state == HealthState::Healthy {

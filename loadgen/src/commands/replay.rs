@@ -156,7 +156,8 @@ pub async fn run(
     args: &ReplayArgs,
     machine: Environment,
 ) -> Result<RunReport, CommandError> {
-    let (clock, input_bytes) = (RunClock::start(), args.input_bytes()?);
+    let clock = RunClock::start();
+    let input_bytes = args.input_bytes()?;
     let topic = args.topic.clone().unwrap_or(topic_prefix() + "-replay");
     let share = (input_bytes / (DEFAULT_ROLLS + 1)).clamp(64 << 10, 64 << 20);
     let config = args.new_topic.config(args.segment_bytes.unwrap_or(share));
@@ -282,8 +283,10 @@ async fn read_back(
     offsets: Range<u64>,
     mut file: Chunks,
 ) -> (Transfer, RollLog) {
-    let (mut received, mut rolls) = (Transfer::default(), RollLog::default());
-    let (clock, mut polled) = (RunClock::start(), Instant::now());
+    let mut received = Transfer::default();
+    let mut rolls = RollLog::default();
+    let clock = RunClock::start();
+    let mut polled = Instant::now();
     for offset in offsets.clone() {
         if let Err(error) = received.receive(&mut consumer, offset, &mut file).await {
             received.errors.add(format!("at offset {offset}: {error}"));
@@ -321,7 +324,8 @@ pub fn render(report: &RunReport) -> String {
     let Some(replay) = &report.replay else {
         return String::new();
     };
-    let (size, speed) = (bytes_rough(replay.input_bytes), report.throughput.mib_per_s);
+    let size = bytes_rough(replay.input_bytes);
+    let speed = report.throughput.mib_per_s;
     let mut out = format!(
         "{size} in {} records over {} rolls, {speed:.2} MiB/s, CRC-32C in {} out {}\n",
         replay.records, replay.rolls, replay.input_crc32c, replay.output_crc32c

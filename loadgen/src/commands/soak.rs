@@ -74,13 +74,16 @@ pub async fn run(
     machine: Environment,
 ) -> anyhow::Result<RunReport> {
     let with_bucket = args.verify.lab_with_bucket(dir)?;
-    let (template, mut kinds) = (args.verify.settings(), args.verify.faults.concat());
+    let template = args.verify.settings();
+    let mut kinds = args.verify.faults.concat();
     if kinds.is_empty() {
         kinds = FaultKind::all().to_vec();
         kinds.retain(|kind| kind.group() != "bucket" || args.verify.bucket);
     }
     let lab = open_lab(dir, &kinds)?;
-    let (seed, count, minutes) = (template.seed, kinds.len(), args.minutes);
+    let seed = template.seed;
+    let count = kinds.len();
+    let minutes = args.minutes;
     println!("seed {seed}: {count} kinds of faults for {minutes} minutes");
     let mut random = SmallRng::seed_from_u64(seed);
     let groups: [Vec<_>; 2] = kinds
@@ -91,8 +94,12 @@ pub async fn run(
     let mut decks = [Vec::new(), Vec::new()];
     let name = format!("{}-archive", template.topic);
     let mut archive = Archive::create(target, name, &template.topic_config).await?;
-    let (started, mut leaks) = (Instant::now(), LeakDetector::default());
-    let (mut round, mut acked, mut rolls, mut faults) = (0, 0, 0, BTreeMap::new());
+    let started = Instant::now();
+    let mut leaks = LeakDetector::default();
+    let mut round = 0;
+    let mut acked = 0;
+    let mut rolls = 0;
+    let mut faults = BTreeMap::new();
     let mut sizes = BucketSizes::default();
     let mut report = loop {
         round += 1;
@@ -117,7 +124,8 @@ pub async fn run(
             // Short pauses stay short, to test victims that return before another node takes over.
             until_survived: false,
         };
-        let (cold, machine) = (with_bucket.as_ref(), machine.clone());
+        let cold = with_bucket.as_ref();
+        let machine = machine.clone();
         let work = args
             .verify
             .run(target, &settings, Some(cluster), cold, machine);
@@ -199,7 +207,8 @@ mod tests {
     fn every_fault_comes_before_any_is_repeated_and_the_seed_fixes_the_order() {
         let all = FaultKind::all();
         let two_decks = |seed| {
-            let (mut random, mut deck) = (SmallRng::seed_from_u64(seed), Vec::new());
+            let mut random = SmallRng::seed_from_u64(seed);
+            let mut deck = Vec::new();
             Vec::from_iter((0..2 * all.len()).map(|_| draw(&mut deck, all, &mut random)))
         };
         for deck in two_decks(7).chunks(all.len()) {

@@ -1,4 +1,4 @@
-//! `loadgen tenants`: measures what a noisy tenant, strangers and many rules cost a gentle writer.
+//! `loadgen tenants`: measures what a noisy tenant, strangers and many ACLs cost a gentle writer.
 
 use super::topic_prefix;
 use crate::cli::{ClusterArgs, LoadArgs, PairArgs, TopicArgs};
@@ -14,7 +14,7 @@ use seam_lab::{Lab, LabRole};
 use seamlog::{Admin, TopicConfig};
 use seamlog_transport::{Role, pki::DevCa};
 use seamlog_wire::policy::{
-    MAX_CHANGES, MAX_RULES, Operation, PolicyChange, Quota, ResourceType, Rule, RuleFilter,
+    Acl, AclFilter, MAX_ACLS, MAX_CHANGES, Operation, PolicyChange, Quota, ResourceType,
 };
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ const SEGMENT_BYTES: u64 = 64 << 20;
 const WINDOW: usize = 256;
 /// The principal of the noisy tenant.
 const NEIGHBOUR: &str = "User:CN=loadgen-neighbour";
-/// Every rule of a run names topics that start so.
+/// Every ACL of a run names topics that start so.
 const PREFIX: &str = "loadgen-tenants-";
 
 const AFTER_HELP: &str = "\
@@ -32,8 +32,8 @@ The run needs a cluster from `seam dev up --router 1`. It measures how fast a se
 write, and gives it a quota of a tenth of that. Then it compares in pairs:
   - a gentle writer's p99 alone, and while that tenant writes at full speed;
   - the same beside compressed zeros, silent sockets, and sockets that announce huge requests;
-  - the throughput of appends with --rules rules, and with only the cluster's own.
-At its end the run removes its rules and its quota.
+  - the throughput of appends with --acls ACLs, and with only the cluster's own.
+At its end the run removes its ACLs and its quota.
 
 Examples:
   loadgen tenants --json tenants.json
@@ -44,10 +44,10 @@ Examples:
 pub struct TenantsArgs {
     #[command(flatten)]
     pub cluster: ClusterArgs,
-    /// The number of rules to which the run fills the cluster's list.
-    #[arg(long, value_name = "N", default_value_t = MAX_RULES as u64)]
-    #[arg(value_parser = clap::value_parser!(u64).range(..=MAX_RULES as u64))]
-    rules: u64,
+    /// The number of ACLs to which the run fills the cluster's list.
+    #[arg(long, alias = "rules", value_name = "N", default_value_t = MAX_ACLS as u64)]
+    #[arg(value_parser = clap::value_parser!(u64).range(..=MAX_ACLS as u64))]
+    acls: u64,
     #[command(flatten)]
     turns: PairArgs,
     #[command(flatten)]
@@ -66,7 +66,8 @@ pub async fn run(
     machine: Environment,
 ) -> Result<RunReport> {
     seamlog_service::descriptors::raise_limit();
-    let (clock, admin) = (RunClock::start(), target.client.admin());
+    let clock = RunClock::start();
+    let admin = target.client.admin();
     let config = TopicConfig {
         retention_bytes: 4 * SEGMENT_BYTES,
         ..args.topic.config(SEGMENT_BYTES)
@@ -77,7 +78,7 @@ pub async fn run(
     target.create_topic(&name, &config).await?;
     let mut topic = LoadedTopic::open(target, &name, clock, &args.load).await?;
     let mut ratios = beside_noise(args, &admin, &neighbour, &mut topic).await?;
-    ratios.push(with_rules(args, &admin, &mut topic).await?);
+    ratios.push(with_acls(args, &admin, &mut topic).await?);
 
     let load = args.load.describe(args.turns.rate, clock);
     let mut report = RunReport::new("tenants", &config, load, machine);
@@ -88,21 +89,17 @@ pub async fn run(
     Ok(report)
 }
 
-/// Removes the rules and the quota of this run, or of one that was killed.
+/// Removes the ACLs and the quota of this run, or of one that was killed.
 pub async fn clean_up(admin: &Admin) -> Result<()> {
-    let mut rules = admin.list_rules(RuleFilter::default()).await?;
-    rules.retain(|rule| rule.name.starts_with(PREFIX));
-    change_rules(admin, &rules, PolicyChange::RemoveRule).await?;
+    let mut acls = admin.list_acls(AclFilter::default()).await?;
+    acls.retain(|acl| acl.name.starts_with(PREFIX));
+    change_acls(admin, &acls, PolicyChange::RemoveAcl).await?;
     admin.set_quota(NEIGHBOUR, Quota::default()).await?;
     Ok(())
 }
 
-async fn change_rules(
-    admin: &Admin,
-    rules: &[Rule],
-    change: fn(Rule) -> PolicyChange,
-) -> Result<()> {
-    for some in rules.chunks(MAX_CHANGES) {
+async fn change_acls(admin: &Admin, acls: &[Acl], change: fn(Acl) -> PolicyChange) -> Result<()> {
+    for some in acls.chunks(MAX_CHANGES) {
         admin
             .change_policy(some.iter().cloned().map(change).collect())
             .await?;
@@ -118,12 +115,10 @@ async fn add_neighbour(
 ) -> Result<Neighbour> {
     let topic = format!("{PREFIX}{:08x}", rand::random::<u32>());
     target.create_topic(&topic, settings).await?;
-    let rule = Rule::allow(NEIGHBOUR, Operation::Write, ResourceType::Topic, &topic);
-    change_rules(&target.client.admin(), &[rule], PolicyChange::AddRule).await?;
-    let (mut config, name) = (
-        lab.client_config()?,
-        NEIGHBOUR.trim_start_matches("User:CN="),
-    );
+    let acl = Acl::allow(NEIGHBOUR, Operation::Write, ResourceType::Topic, &topic);
+    change_acls(&target.client.admin(), &[acl], PolicyChange::AddAcl).await?;
+    let mut config = lab.client_config()?;
+    let name = NEIGHBOUR.trim_start_matches("User:CN=");
     config.tls = DevCa::load(lab.pki_dir())?.issue(name, Role::Client)?;
     config.metad.clear();
     let topology = lab.topology()?;
@@ -190,22 +185,22 @@ async fn beside_noise(
     Ok(ratios)
 }
 
-async fn with_rules(args: &TenantsArgs, admin: &Admin, topic: &mut Topic) -> Result<PairedRatio> {
-    let present = admin.list_rules(RuleFilter::default()).await?.len() as u64;
-    let rules = Vec::from_iter((present..args.rules).map(|number| {
-        // Half of the rules concern the writer, and a third are prefixes.
+async fn with_acls(args: &TenantsArgs, admin: &Admin, topic: &mut Topic) -> Result<PairedRatio> {
+    let present = admin.list_acls(AclFilter::default()).await?.len() as u64;
+    let acls = Vec::from_iter((present..args.acls).map(|number| {
+        // Half of the ACLs concern the writer, and a third are prefixes.
         let principal = ["User:*", NEIGHBOUR][number as usize % 2];
         let name = format!("{PREFIX}{number}{}", ["*", "", ""][number as usize % 3]);
-        Rule::allow(principal, Operation::Write, ResourceType::Topic, &name)
+        Acl::allow(principal, Operation::Write, ResourceType::Topic, &name)
     }));
-    let figures = format!("Acked records, with {} rules : with {present}", args.rules);
+    let figures = format!("Acked records, with {} ACLs : with {present}", args.acls);
     let mut ratio = PairedRatio::new("rules_cost_appends_nothing", figures, Bound::AtLeast(0.95));
-    progress::announce(&format!("appends with {} rules", args.rules), None);
+    progress::announce(&format!("appends with {} ACLs", args.acls), None);
     let duration_us = args.turns.turn(&args.load, SETTLE_US).duration_us;
     for _ in 0..args.turns.pairs {
-        change_rules(admin, &rules, PolicyChange::AddRule).await?;
+        change_acls(admin, &acls, PolicyChange::AddAcl).await?;
         let with = topic.closed_loop(WINDOW, duration_us).await;
-        change_rules(admin, &rules, PolicyChange::RemoveRule).await?;
+        change_acls(admin, &acls, PolicyChange::RemoveAcl).await?;
         let without = topic.closed_loop(WINDOW, duration_us).await;
         let acks = [with, without].map(|block| block.acks_after(SETTLE_US) as f64);
         ratio.pairs.push(acks.into());

@@ -107,12 +107,14 @@ async fn print_moves(clients: &[Client]) -> Result<()> {
 impl Load {
     /// Writes to one range, whose first record is due at `due`.
     async fn write(&self, name: &str, producer: &Producer, mut due: Instant) -> Result<()> {
-        let (mut waiting, mut next) = (FuturesOrdered::new(), 0);
+        let mut waiting = FuturesOrdered::new();
+        let mut next = 0;
         loop {
             let open = !self.input_closed.load(Ordering::Relaxed);
             tokio::select! {
                 () = sleep_until(due), if open && waiting.len() < self.window => {
-                    let (number, sent) = (next, unix_s());
+                    let number = next;
+                    let sent = unix_s();
                     let (value, _) = self.records.make(0, number, 0);
                     let outcome = producer.submit(Record::new(value));
                     waiting.push_back(async move { (number, sent, outcome.await) });

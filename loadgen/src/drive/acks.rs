@@ -36,7 +36,8 @@ impl Observations {
             done_us,
             offset,
         });
-        let (id, hash) = ((record.producer, record.seq), record.hash);
+        let id = (record.producer, record.seq);
+        let hash = record.hash;
         self.records.push_back(SeenRecord { offset, id, hash });
     }
 
@@ -108,7 +109,8 @@ fn a_long_run_never_copies_its_observations() {
         hash: 0,
     };
     let first_addresses = |seen: &Observations| {
-        let (mut samples, mut records) = (seen.samples.iter(), seen.records.iter());
+        let mut samples = seen.samples.iter();
+        let mut records = seen.records.iter();
         let sample = samples.next().map(std::ptr::from_ref);
         (sample, records.next().map(std::ptr::from_ref))
     };

@@ -25,7 +25,8 @@ impl<P: TargetProducer> Generator<P> {
     /// Makes the next record, and returns it with the producer whose turn it is.
     fn next_record(&mut self, due_us: u64) -> (RecordHeader, Bytes, &P) {
         let count = self.producers.len() as u64;
-        let (producer, seq) = ((self.made % count) as u32, self.made / count);
+        let producer = (self.made % count) as u32;
+        let seq = self.made / count;
         self.made += 1;
         let (value, hash) = self.maker.make(producer, seq, due_us);
         let record = RecordHeader {
@@ -45,7 +46,8 @@ impl<P: TargetProducer> Generator<P> {
         schedule_us: impl Iterator<Item = u64>,
         collector: UnboundedSender<(RecordHeader, P::Ack)>,
     ) -> LinkedList<u64> {
-        let (clock, mut delays_us) = (self.clock, LinkedList::new());
+        let clock = self.clock;
+        let mut delays_us = LinkedList::new();
         for due_us in schedule_us {
             clock.block_until(due_us);
             let (record, value, producer) = self.next_record(due_us);
@@ -65,7 +67,8 @@ impl<P: TargetProducer> Generator<P> {
         end_us: u64,
         timeout: Duration,
     ) -> Observations {
-        let (clock, mut acks) = (self.clock, Observations::default());
+        let clock = self.clock;
+        let mut acks = Observations::default();
         let mut in_flight = FuturesUnordered::new();
         loop {
             while in_flight.len() < window && clock.now_us() < end_us {

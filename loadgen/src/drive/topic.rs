@@ -138,7 +138,8 @@ impl<P: TargetProducer> LoadedTopic<P> {
 
     /// Waits until every consumer has the acked records, and returns the block's samples.
     async fn finish_block(&mut self, span: Window, acks: Observations) -> Block {
-        let (mut appends, mut tails) = (Vec::from_iter(acks.samples), Vec::new());
+        let mut appends = Vec::from_iter(acks.samples);
+        let mut tails = Vec::new();
         appends.sort_by_key(|sample| sample.due_us);
         let ends = appends.iter().map(|sample| sample.offset + 1);
         self.end = ends.fold(self.end, u64::max);

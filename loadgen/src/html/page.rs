@@ -86,7 +86,8 @@ fn pictures(report: &RunReport) -> String {
         let heading = |run: &Run| format!("<h3>metadata round trip {} ms</h3>", run.metad_rtt_ms);
         runs.iter().map(|run| heading(run) + &draw(run)).collect()
     };
-    let (latencies, silences) = (timeline::scale(runs), silence::scale(runs));
+    let latencies = timeline::scale(runs);
+    let silences = silence::scale(runs);
     let caption = "Append latency, from the moment a record was due to its ack.";
     let timelines = for_each_run(&|run| figure(timeline::draw(run, latencies), caption));
     let close_ups = for_each_run(&|run| {
@@ -144,7 +145,8 @@ fn tables(report: &RunReport) -> String {
 
 fn table_row(run: &Run, mode: Mode, side: Side) -> String {
     let report = run.modes.get(mode);
-    let (latency, silence) = (report.latency(side), report.silence(side));
+    let latency = report.latency(side);
+    let silence = report.silence(side);
     let (low, high) = silence.median_diff_ci95_us;
     let excess = difference(silence.median_diff_us);
     let cells = [
@@ -158,7 +160,9 @@ fn table_row(run: &Run, mode: Mode, side: Side) -> String {
         mode.if_rolling(escape(&p_value(silence.p_value))),
     ];
     let cells = String::from_iter(cells.map(|cell| format!("<td class='n'>{cell}</td>")));
-    let (ms, colour, mode) = (run.metad_rtt_ms, mode.key(), mode.label());
+    let ms = run.metad_rtt_ms;
+    let colour = mode.key();
+    let mode = mode.label();
     format!("<tr><td>{ms} ms</td><td><b class='{colour}'>{mode}</b></td>{cells}</tr>")
 }
 
@@ -221,8 +225,10 @@ fn method(report: &RunReport) -> String {
 fn environment(report: &RunReport) -> String {
     let (config, machine) = (&report.config, &report.environment);
     let [sync_p50, sync_p99] = [machine.fdatasync_p50_us, machine.fdatasync_p99_us].map(duration);
-    let (cpu, cores) = (&machine.cpu, machine.cores);
-    let (size, placement) = (bytes_rough(config.segment_bytes), &config.placement);
+    let cpu = &machine.cpu;
+    let cores = machine.cores;
+    let size = bytes_rough(config.segment_bytes);
+    let placement = &config.placement;
     let (producers, tails) = (config.producers, config.consumers);
     let (rate, mib) = (report.throughput.records_per_s, report.throughput.mib_per_s);
     let (seconds, seed) = (config.duration_s, config.seed);

@@ -33,7 +33,8 @@ impl Scale {
         let (Some(low), Some(high)) = (values_us.iter().min(), values_us.iter().max()) else {
             return Scale::logarithmic(100.0, 100_000.0);
         };
-        let (low, high) = (*low as f64 / 1.3, *high as f64 * 1.3);
+        let low = *low as f64 / 1.3;
+        let high = *high as f64 * 1.3;
         // Widen a narrow scale, so that nearly equal values do not look far apart.
         if high / low < 30.0 {
             return Scale::logarithmic(low / 2.0, low * 30.0);
@@ -50,7 +51,8 @@ impl Scale {
     /// Returns round values along the axis, ascending. A logarithmic axis has powers of ten, and
     /// their triples if it is short. A linear axis has steps of 1, 2 or 5 times a power of ten.
     pub fn ticks(&self) -> Vec<f64> {
-        let (low, high) = (self.first.min(self.last), self.first.max(self.last));
+        let low = self.first.min(self.last);
+        let high = self.first.max(self.last);
         if self.logarithmic {
             let decades = (high / low).log10();
             let within: &[f64] = if decades > 3.2 { &[1.0] } else { &[1.0, 3.0] };

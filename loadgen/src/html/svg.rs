@@ -50,7 +50,8 @@ impl Svg {
 
     /// Draws a small circle around a point.
     pub fn dot(&mut self, class: &str, Point { x, y }: Point, tooltip: &str) {
-        let (place, title) = (format!(r#"cx="{x:.1}" cy="{y:.1}""#), title(tooltip));
+        let place = format!(r#"cx="{x:.1}" cy="{y:.1}""#);
+        let title = title(tooltip);
         self.0 += &format!(r#"<circle class="{class}" {place} r="3.2">{title}</circle>"#);
     }
 

@@ -51,7 +51,9 @@ pub fn mann_whitney(a: &[u64], b: &[u64]) -> Option<f64> {
         ties += size.powi(3) - size;
         ranked += group.len();
     }
-    let (n_a, n_b, n) = (a.len() as f64, b.len() as f64, all.len() as f64);
+    let n_a = a.len() as f64;
+    let n_b = b.len() as f64;
+    let n = all.len() as f64;
     let u = rank_sum_a - n_a * (n_a + 1.0) / 2.0;
     let variance = n_a * n_b / 12.0 * ((n + 1.0) - ties / (n * (n - 1.0)));
     if variance <= 0.0 {
@@ -77,7 +79,8 @@ impl Difference {
         if a.is_empty() || b.is_empty() {
             return Difference::default();
         }
-        let (a, b) = (sorted(a.to_vec()), sorted(b.to_vec()));
+        let a = sorted(a.to_vec());
+        let b = sorted(b.to_vec());
         let mut rng = StdRng::seed_from_u64(seed);
         let mut draw = |values: &[u64]| {
             let drawn = (0..values.len()).map(|_| values[rng.random_range(0..values.len())]);
@@ -118,7 +121,9 @@ impl Difference {
 fn erfc(x: f64) -> f64 {
     let scale = (-x * x).exp() / std::f64::consts::PI.sqrt();
     if x < 2.0 {
-        let (mut term, mut sum, mut k) = (x, x, 0.0);
+        let mut term = x;
+        let mut sum = x;
+        let mut k = 0.0;
         while term > sum * 1e-16 {
             k += 1.0;
             term *= 2.0 * x * x / (2.0 * k + 1.0);
@@ -176,7 +181,8 @@ mod tests {
 
     #[test]
     fn symmetric_and_all_tied() {
-        let (a, b) = ([3, 9, 4, 4, 7], [4, 5, 11, 12, 4, 6]);
+        let a = [3, 9, 4, 4, 7];
+        let b = [4, 5, 11, 12, 4, 6];
         assert_eq!(mann_whitney(&a, &b), mann_whitney(&b, &a));
         assert_eq!(mann_whitney(&[5; 10], &[5; 20]), Some(1.0));
         assert_eq!(mann_whitney(&[], &[1]), None);

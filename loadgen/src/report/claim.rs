@@ -122,7 +122,8 @@ pub fn render(claims: &[JudgedClaim]) -> String {
     let mut out = "Claims\n".to_owned();
     for claim in claims {
         let at = claim.metad_rtt_ms.map(|ms| format!("[{ms} ms] "));
-        let (status, at) = (claim.status(), at.unwrap_or_default());
+        let status = claim.status();
+        let at = at.unwrap_or_default();
         out += &format!("  {status}  {at}{}: {}\n", claim.name, claim.evidence);
     }
     out + &tally(claims) + ".\n"

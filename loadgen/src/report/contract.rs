@@ -169,7 +169,7 @@ pub struct Bench {
     /// How late the generator's timer fired in the open loop. Its thread has a raised priority, so
     /// this shows when the machine itself stood still.
     pub machine_pauses: Summary,
-    /// The share of the processor time that the host of a virtual machine took during the open
+    /// The share of the CPU time that the host of a virtual machine took during the open
     /// loop, 0 to 1 (*steal time*). `None` if the system does not say.
     pub steal_share: Option<f64>,
     /// The latency of a bare program that makes the same syncs; `None` without `--bare-s`.

@@ -65,7 +65,8 @@ impl CrowdFigures {
     /// share of late records.
     pub fn claims(&self, late_share: f64) -> Vec<JudgedClaim> {
         let compare = |name, ratio: u64, us: fn(&AckFigures) -> u64| {
-            let (rolling, placebo) = (us(&self.with_rolls), us(&self.placebo));
+            let rolling = us(&self.with_rolls);
+            let placebo = us(&self.placebo);
             let limit = (placebo * ratio).max(placebo + SLACK_US);
             let [found, usual, most] = [rolling, placebo, limit].map(duration);
             let evidence = format!("{found} with rolls, {usual} without (limit {most})");

@@ -50,7 +50,8 @@ pub fn claims(run: &Run, file: &ReplayFigures) -> Vec<JudgedClaim> {
 
 /// Returns the counts of all three topics' records, and the number of all clients' errors.
 pub(super) fn totals(run: &Run, file: &ReplayFigures) -> (Integrity, u64) {
-    let (mut records, mut errors) = (Integrity::default(), file.errors_seen_by_application);
+    let mut records = Integrity::default();
+    let mut errors = file.errors_seen_by_application;
     for found in Mode::ALL.map(|mode| run.modes.get(mode)) {
         records = records.combine(found.integrity, u64::saturating_add);
         errors += found.errors_seen_by_application;
@@ -113,7 +114,8 @@ fn is_felt(silence: &Silence) -> bool {
 
 /// Returns why the run may have missed a felt roll, if there is a reason.
 fn noise(judged: &Silence, reactive: &Silence) -> Option<String> {
-    let (rolls, placebos) = (judged.boundary.count, judged.placebo.count);
+    let rolls = judged.boundary.count;
+    let placebos = judged.placebo.count;
     let placebo_us = judged.placebo.p50_us;
     if rolls.min(placebos) < WINDOWS_MIN {
         Some(format!(

@@ -57,7 +57,8 @@ impl TimedRepair {
     }
 
     fn describe(&self) -> String {
-        let (filled, took) = (bytes_rough(self.filled_bytes), duration(self.took_us));
+        let filled = bytes_rough(self.filled_bytes);
+        let took = duration(self.took_us);
         format!(
             "{filled} in {took}, readers {:.0} MiB/s",
             self.read_mib_per_s
@@ -148,7 +149,8 @@ pub fn render(report: &RunReport) -> String {
         ]);
     }
     for pair in &repair.pairs {
-        let (alone, loaded) = (pair.alone.describe(), pair.under_load.describe());
+        let alone = pair.alone.describe();
+        let loaded = pair.under_load.describe();
         out += &format!("Repair alone: {alone}. Under load: {loaded}\n");
     }
     out + &claim::render(&report.claims)

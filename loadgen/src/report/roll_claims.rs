@@ -54,7 +54,8 @@ impl Judge<'_> {
         };
         for run in runs {
             for mode in Mode::ALL {
-                let (name, found) = (format!("verified_{}", mode.key()), run.modes.get(mode));
+                let name = format!("verified_{}", mode.key());
+                let found = run.modes.get(mode);
                 let errors = found.errors_seen_by_application;
                 add(run, JudgedClaim::verified(&name, found.integrity, errors));
             }
@@ -134,7 +135,8 @@ impl Judge<'_> {
 
     fn stall_explained(&self, run: &Run) -> JudgedClaim {
         let stall = &run.modes.reactive.stall;
-        let (measured, traced) = (stall.measured.p50_us, stall.traced.p50_us);
+        let measured = stall.measured.p50_us;
+        let traced = stall.traced.p50_us;
         // The first record is due up to one spacing after the stall begins, which limits precision.
         let spacing_us = 1_000_000 / self.report.config.rate_per_s.max(1);
         let allowed = ((traced as f64 * STALL_TOLERANCE) as u64).max(spacing_us);
@@ -155,7 +157,8 @@ impl Judge<'_> {
             Difference::new(&at_rolls, &mode.placebo_append_us, stats::median, seed)
         };
         let growth = excess(run, BOOTSTRAP_SEED).minus(&excess(base, !BOOTSTRAP_SEED));
-        let (measured, growth) = (growth.is_some(), growth.unwrap_or_default());
+        let measured = growth.is_some();
+        let growth = growth.unwrap_or_default();
         let (grown_us, (low_us, high_us)) = (growth.value(), growth.interval());
         let [before, after] = [base, run].map(|run| {
             let boundary = duration(run.modes.anticipatory.ack_silence_us());

@@ -20,7 +20,8 @@ pub fn per_roll(readings: &[Reading], rolls: u64) -> Usage {
     };
     let scale = (middle.at_s - start.at_s) / (end.at_s - middle.at_s);
     let costs = start.usage.iter().filter_map(|(&name, &first)| {
-        let (second, third) = (*middle.usage.get(name)?, *end.usage.get(name)?);
+        let second = *middle.usage.get(name)?;
+        let third = *end.usage.get(name)?;
         Some((
             name,
             (second - first - (third - second) * scale) / rolls as f64,

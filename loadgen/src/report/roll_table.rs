@@ -9,7 +9,8 @@ use crate::report::{claim, contract::RunReport, roll_claims::SIGNIFICANCE};
 pub fn render(report: &RunReport) -> String {
     let mut out = String::new();
     for run in &report.runs {
-        let (ms, call) = (run.metad_rtt_ms, duration(run.metadata_call_p50_us));
+        let ms = run.metad_rtt_ms;
+        let call = duration(run.metadata_call_p50_us);
         out += &format!("Metadata round trip {ms} ms (a committing metadata call took {call})\n");
         let columns = Mode::ALL.map(|mode| column(report, run, mode));
         for (index, (label, _)) in columns[0].iter().enumerate() {
@@ -45,7 +46,8 @@ fn column(report: &RunReport, run: &Run, mode: Mode) -> Vec<(String, String)> {
     add("", mode.label().to_owned());
     add("rolls measured", found.rolls_measured.to_string());
     for side in Side::BOTH {
-        let (label, split) = (format!("{} p50 / p99", side.name()), found.latency(side));
+        let label = format!("{} p50 / p99", side.name());
+        let split = found.latency(side);
         add(&format!("{label}, steady"), pair(split.steady));
         add(&(label + ", at rolls"), at_rolls(pair(split.boundary)));
     }
@@ -73,7 +75,8 @@ fn column(report: &RunReport, run: &Run, mode: Mode) -> Vec<(String, String)> {
     let counts = |counts: &[u64]| Vec::from_iter(counts.iter().map(u64::to_string)).join(" / ");
     let waits = counts(&[found.rolls_not_ready, found.appends_waited_for_roll]);
     add("successor not ready / appends waited", at_rolls(waits));
-    let (all, acked) = (found.integrity, found.integrity.records_acked);
+    let all = found.integrity;
+    let acked = found.integrity.records_acked;
     let records = counts(&[acked, all.lost, all.duplicated, all.out_of_order, all.gaps]);
     add("acked / lost / dup / disorder / gaps", records);
     cells

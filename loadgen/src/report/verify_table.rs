@@ -72,7 +72,8 @@ fn faults(verify: &Verify) -> String {
         let [next_ack, healthy] = [all.next_ack, all.whole].map(spread);
         out += &row([name, &count, &failed, &next_ack, &healthy]);
     }
-    let (recovery, kills) = (&verify.recovery, verify.recovery.next_ack.count);
+    let recovery = &verify.recovery;
+    let kills = verify.recovery.next_ack.count;
     if kills > 0 {
         let row =
             |name: &str, of: Summary| format!("    {name:<32}{:>6}{:>32}\n", of.count, spread(of));

@@ -146,9 +146,11 @@ impl BucketSizes {
     /// Claims that the last surplus exceeds the peak of the run's first third by at most what three
     /// rounds write.
     pub fn claim(&self) -> JudgedClaim {
-        let (all, round_bytes) = (&self.surplus_bytes, self.first_named_bytes.unwrap_or(0));
+        let all = &self.surplus_bytes;
+        let round_bytes = self.first_named_bytes.unwrap_or(0);
         let early = all.iter().take(all.len().div_ceil(3)).max();
-        let (early, last) = (*early.unwrap_or(&0), *all.last().unwrap_or(&0));
+        let early = *early.unwrap_or(&0);
+        let last = *all.last().unwrap_or(&0);
         let evidence = format!(
             "beside its segments it had up to {} KiB early, and {} KiB after round {}; the first \
              round added {} KiB",
@@ -162,7 +164,7 @@ impl BucketSizes {
     }
 }
 
-/// Sums the files below `dir`, except those that a sweep deletes meanwhile.
+/// Sums the files below `dir`, except those that a garbage collection deletes meanwhile.
 fn size_of_folder(dir: &Path) -> Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(dir).with_context(|| format!("cannot list {dir:?}"))? {

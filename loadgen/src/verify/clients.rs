@@ -69,7 +69,8 @@ impl<T: Target> Clients<T> {
             stop_polling: watch::Sender::new(false),
             tail_goal: watch::Sender::new(None),
         });
-        let (topic, shared) = (&settings.topic, || Arc::clone(&context));
+        let topic = &settings.topic;
+        let shared = || Arc::clone(&context);
         target.create_topic(topic, &settings.topic_config).await?;
         let mut producers = Vec::new();
         for client in 1..=settings.producers {
@@ -90,7 +91,8 @@ impl<T: Target> Clients<T> {
     /// Stops the producers, then the pollers, lets the tails reach the end, and makes the final
     /// read. Returns the history, without its faults.
     pub async fn finish(self) -> History {
-        let (run, mut history) = (&*self.context, History::default());
+        let run = &*self.context;
+        let mut history = History::default();
         run.stop_producers.send_replace(true);
         history.sessions = join(self.producers).await;
         run.stop_polling.send_replace(true);
@@ -100,7 +102,8 @@ impl<T: Target> Clients<T> {
             Ok(chain) => history.chains.push(chain),
             Err(error) => run.add_error(format!("after the load: {error}")),
         }
-        let (mut start, mut end) = (0, run.progress.end());
+        let mut start = 0;
+        let mut end = run.progress.end();
         match poll::offsets_once(run, 0).await {
             Ok(query) => {
                 (start, end) = (query.earliest, end.max(query.latest));

@@ -41,7 +41,9 @@ impl LeakDetector {
     /// Returns one message for each process whose last sample is far above its first.
     pub fn leaks(&self) -> Vec<String> {
         let leaks = self.samples.iter().filter_map(|((_, name), samples)| {
-            let (first, last, count) = (*samples.first()?, *samples.last()?, samples.len());
+            let first = *samples.first()?;
+            let last = *samples.last()?;
+            let count = samples.len();
             let grew = |of: fn(Usage) -> u64| of(last) > of(first) * 3 / 2 + of(ALLOWANCE);
             (grew(|usage| usage.memory_bytes) || grew(|usage| usage.descriptors))
                 .then(|| format!("{name} grew from {first} to {last} in {count} samples"))

@@ -1,6 +1,6 @@
 //! One run of `loadgen verify`. Clients record everything they send and receive across many rolls,
-//! optionally under faults. At the end the run reads the whole topic, and `loadgen-history` checks the
-//! history.
+//! optionally under faults. At the end the run reads the whole topic, and `loadgen-history` checks
+//! the history.
 
 pub mod bucket;
 mod clients;
@@ -148,7 +148,8 @@ async fn inject_faults<T>(
     run: &ClientContext<T>,
     cluster: Option<FaultTarget>,
 ) -> Vec<FaultOutcome> {
-    let (settings, mut all) = (&run.settings, Vec::new());
+    let settings = &run.settings;
+    let mut all = Vec::new();
     let Some(cluster) = cluster else { return all };
     let injector = FaultInjector {
         client: cluster.client,

@@ -24,7 +24,7 @@ pub async fn offsets(run: Arc<ClientContext<impl Target>>, client: u32) -> Vec<O
     answers
 }
 
-/// Queries the log start and the committed end, as client number `client`.
+/// Queries the log start and the high watermark, as client number `client`.
 pub async fn offsets_once(
     run: &ClientContext<impl Target>,
     client: u32,

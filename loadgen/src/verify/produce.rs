@@ -31,7 +31,8 @@ struct AppendRecorder<'a, T> {
 impl<T: Target> AppendRecorder<'_, T> {
     /// Sends the next record, and returns its sequence and its pending ack.
     fn send<P: TargetProducer>(&mut self, producer: &P) -> (u64, P::Ack) {
-        let (client, sequence) = (self.history.client, self.history.appends.len() as u64);
+        let client = self.history.client;
+        let sequence = self.history.appends.len() as u64;
         let invoke_us = self.run.clock.now_us();
         let (value, hash) = self.run.maker.make(client, sequence, invoke_us);
         self.history.appends.push(Append {
@@ -45,7 +46,8 @@ impl<T: Target> AppendRecorder<'_, T> {
     }
 
     fn record_result(&mut self, sequence: u64, result: AppendResult) {
-        let (run, client) = (self.run, self.history.client);
+        let run = self.run;
+        let client = self.history.client;
         let append = &mut self.history.appends[sequence as usize];
         append.return_us = run.clock.now_us();
         append.outcome = match &result {
@@ -89,7 +91,8 @@ pub async fn produce<T: Target>(
     let mut in_flight = FuturesUnordered::new();
     let mut ticks = tokio::time::interval(SEND_PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut due, mut last_us) = (0.0, run.clock.now_us());
+    let mut due = 0.0;
+    let mut last_us = run.clock.now_us();
     let mut give_up = std::pin::pin!(tokio::time::sleep(Duration::MAX));
     let mut stopping = false;
     while !stopping || !in_flight.is_empty() || recorder.unsettled.is_some() {

@@ -24,7 +24,8 @@ pub struct TailGoal {
 /// Runs the tail with the given index (from 0), from offset 0 until its [`TailGoal`] is met. Its
 /// number in the history is `index + 1`. A read error fails the run; a failure to open does not.
 pub async fn tail(run: Arc<ClientContext<impl Target>>, index: u32) -> TailHistory {
-    let (client, mut readings) = (index + 1, Vec::new());
+    let client = index + 1;
+    let mut readings = Vec::new();
     loop {
         let next = readings
             .last()
@@ -55,7 +56,8 @@ async fn follow(
     reading: &mut Reading,
 ) -> Result<(), String> {
     let reopen_at = Instant::now() + REOPEN_PERIOD * index;
-    let (mut next, mut goals) = (reading.from, run.tail_goal.subscribe());
+    let mut next = reading.from;
+    let mut goals = run.tail_goal.subscribe();
     loop {
         let goal = *goals.borrow_and_update();
         if goal.is_some_and(|goal| next >= goal.end) {
@@ -75,12 +77,14 @@ async fn follow(
     }
 }
 
-/// Reads from `offsets.start` to the committed end, and at least to `offsets.end`. Returns early
+/// Reads from `offsets.start` to the high watermark, and at least to `offsets.end`. Returns early
 /// with what it has if no record arrives within the run's `patience`.
 pub async fn final_read(run: &ClientContext<impl Target>, offsets: Range<u64>) -> Reading {
-    let (topic, patience) = (&run.settings.topic, run.settings.patience);
+    let topic = &run.settings.topic;
+    let patience = run.settings.patience;
     let mut reading = Reading::new(offsets.start, run.clock.now_us());
-    let (mut next, mut last_delivery) = (offsets.start, Instant::now());
+    let mut next = offsets.start;
+    let mut last_delivery = Instant::now();
     while last_delivery.elapsed() < patience {
         let attempt = async {
             let mut consumer = run.target.consumer(topic, next, false).await?;

@@ -18,11 +18,13 @@ pub fn judge<T>(
     rolls: &[Roll],
     machine: Environment,
 ) -> RunReport {
-    let (settings, errors) = (&run.settings, run.errors.lock());
+    let settings = &run.settings;
+    let errors = run.errors.lock();
     let mut required = settings.required;
     required.faults_min = settings.faults.len() as u64;
     let verdict = loadgen_history::check(history, &required);
-    let (findings, kept) = (&verdict.findings, verdict.findings.kept());
+    let findings = &verdict.findings;
+    let kept = verdict.findings.kept();
     let count_kept = |is: fn(&&Violation) -> bool| kept.iter().filter(is).count() as u64;
     let faults = fault_rows(history, faults, rolls);
     let acked = history.appends().filter(|(_, a)| a.acked().is_some());
@@ -79,7 +81,8 @@ pub fn judge<T>(
 fn fault_rows(history: &History, faults: &[FaultOutcome], rolls: &[Roll]) -> Vec<FaultRow> {
     let mut rows = Vec::new();
     for fault in faults {
-        let (at_us, until_us) = (fault.time.started_us, fault.healthy_us.unwrap_or(u64::MAX));
+        let at_us = fault.time.started_us;
+        let until_us = fault.healthy_us.unwrap_or(u64::MAX);
         let since = |us: Option<u64>| us.map(|us| us.saturating_sub(at_us));
         let next_ack_us = first_ack_us(&history.sessions, fault.time.effective_us..until_us);
         let offsets = end_at(history, at_us)..=end_at(history, until_us);
@@ -160,7 +163,8 @@ fn metad_crash(faults: &[FaultRow]) -> MetadCrash {
 
 fn claims(verify: &Verify, violations: u64) -> Vec<JudgedClaim> {
     let (acks, records) = (verify.records_acked, verify.records_read);
-    let (rolls, faults) = (verify.rolls, verify.faults.len());
+    let rolls = verify.rolls;
+    let faults = verify.faults.len();
     let checked = format!("{violations} violations in {acks} acks and {records} records");
     let counts = format!("{acks} acks, {rolls} rolls, {faults} faults");
     let counts = verify.vacuous.first().map_or(counts, ToString::to_string);

@@ -31,7 +31,7 @@ pub fn is_log_of(topic: &str, name: &str) -> bool {
 }
 
 /// Runs transactions on a second topic for as long as `run`, and adds their claim to its report.
-/// If `compacts`, passes of compaction rewrite that topic meanwhile.
+/// If `compacts`, compaction rewrites that topic meanwhile.
 pub async fn beside(
     target: &ClusterTarget,
     settings: &VerifySettings,
@@ -60,7 +60,7 @@ pub async fn beside(
     let mut report = load.beside(&history, run).await.map_err(failed)??;
     report.claims.push(claim(&history.lock()));
     if compacts {
-        // A range rests after a pass that a fault has ended.
+        // A range rests after a compaction that a fault has ended.
         let give_up = Instant::now() + settings.patience;
         let mut claim = compaction_claim(target, &load.topic).await?;
         while !claim.holds && Instant::now() < give_up {
@@ -72,7 +72,7 @@ pub async fn beside(
     Ok(report)
 }
 
-/// Claims that passes have rewritten each range of `topic`.
+/// Claims that compactions have rewritten each range of `topic`.
 async fn compaction_claim(target: &ClusterTarget, topic: &str) -> Result<JudgedClaim, TargetError> {
     let described = target.client.admin().describe_topic(topic).await;
     let described = described.map_err(|error| TargetError(error.to_string()))?;

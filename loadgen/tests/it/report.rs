@@ -89,7 +89,8 @@ fn a_run_that_sees_no_stalls_or_too_few_rolls_is_inconclusive() {
     );
     blind.claims = judge(&blind, 30).claims();
     assert!(!blind.all_hold());
-    let (text, page) = (roll_table::render(&blind), html::render(&blind));
+    let text = roll_table::render(&blind);
+    let page = html::render(&blind);
     assert!(
         text.contains("inconclusive  [0 ms] append_roll_not_felt") && text.contains("none fails."),
         "{text}"

@@ -184,7 +184,8 @@ impl TargetProducer for TopicHandle {
     fn submit(&self, value: Bytes) -> Self::Ack {
         let mut topics = self.target.topics.lock();
         let topic = topics.get_mut(&self.topic).expect("the topic was created");
-        let (offset, bytes) = (topic.next_offset, value.len() as u64);
+        let offset = topic.next_offset;
+        let bytes = value.len() as u64;
         let mut records = vec![(offset, value.clone())];
         records.extend(topic.held_back.take());
         match topic.defect.take_if(|(_, at)| *at == offset) {
@@ -193,12 +194,13 @@ impl TargetProducer for TopicHandle {
             Some((Defect::Duplicate, _)) => records.push((offset, value)),
             Some((Defect::Swap, _)) => topic.held_back = records.pop(),
             Some((Defect::Corrupt, _)) => {
-                let mut damaged = value.to_vec();
-                damaged[value.len() - 1] ^= 1;
-                records[0].1 = damaged.into();
+                let mut corrupt = value.to_vec();
+                corrupt[value.len() - 1] ^= 1;
+                records[0].1 = corrupt.into();
             }
             Some((Defect::Refuse, _)) => {
-                let (certainty, detail) = (Certainty::Definite, "refused".to_owned());
+                let certainty = Certainty::Definite;
+                let detail = "refused".to_owned();
                 return Box::pin(async move { Err(AppendError { certainty, detail }) });
             }
         }

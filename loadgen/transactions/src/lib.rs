@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 
 pub const WRITERS: u32 = 3;
 pub const RANGES: u32 = 2;
-/// The value of a plain record behind all transactions. A reader that has it has missed nothing.
+/// The value of a plain record after all transactions. A reader that has it has missed nothing.
 pub const END: &str = "end";
 
 pub struct TransactionLoad {
@@ -108,7 +108,8 @@ impl Run<'_> {
     /// Returns when an attempt that began after the other load has committed.
     async fn write(&self, writer: u32) -> Result<()> {
         let mut random = SmallRng::seed_from_u64(self.load.seed ^ u64::from(writer) << 32);
-        let (mut kept, mut id) = (None, (writer, 0));
+        let mut kept = None;
+        let mut id = (writer, 0);
         loop {
             sleep(self.load.pause).await;
             id.1 += 1;
@@ -134,7 +135,8 @@ impl Run<'_> {
         parts: u32,
         random: &mut SmallRng,
     ) -> Result<Fate, Error> {
-        let (topic, name) = (&self.load.topic, self.load.name_of(id.0));
+        let topic = &self.load.topic;
+        let name = self.load.name_of(id.0);
         let builder = self.load.client.transactional(&name);
         let producer = match kept {
             Some(producer) => producer,
@@ -147,7 +149,8 @@ impl Run<'_> {
                 .insert(id, Attempt { parts, fate });
             fate
         };
-        let (mut fate, ending) = (note(Fate::Aborted), random.random_range(0..10));
+        let mut fate = note(Fate::Aborted);
+        let ending = random.random_range(0..10);
         let mut transaction = producer.begin().await?;
         for index in 0..parts {
             let (range, record) = part(id, index, ending < 3);

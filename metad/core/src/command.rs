@@ -262,12 +262,12 @@ pub enum Command {
     },
     /// Makes all of these changes, or none if they exceed a limit.
     ChangePolicy(Vec<seamlog_wire::policy::PolicyChange>),
-    /// Takes one step of a pass of compaction.
+    /// Takes one step of a compaction.
     Compact {
         range: RangeId,
         step: crate::CompactionStep,
     },
-    /// Asks for passes that compact each range through this segment.
+    /// Asks for the compaction of each range through this segment.
     RequestCompaction(Vec<(RangeId, SegmentId)>),
     /// Records a backup in the bucket, or changes the cluster's use of it.
     Bucket(crate::BucketStep),

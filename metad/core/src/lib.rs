@@ -23,7 +23,9 @@ pub use limits::{MetaLimits, PlannerTiming};
 pub use planner::*;
 pub use refusal::Refusal;
 pub use seamlog_wire::roll::{OpeningStats, RecoveryCause, RecoveryStats, RollRecord};
-pub use state::{AcceptedHoles, CompactionStep, FormatLevel, PassFailure, PassPlan, SegmentHoles};
+pub use state::{
+    AcceptedHoles, CompactionFailure, CompactionPlan, CompactionStep, FormatLevel, SegmentHoles,
+};
 pub use state::{
     Applied, BrokenInvariant, CandidateCounts, CopyChange, CopyStep, Departure, HistoryMismatch,
     Meta, RangeView, Reservation, RestoreError, SealInfo,

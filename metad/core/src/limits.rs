@@ -3,7 +3,7 @@
 use crate::{BucketSettings, RepairSettings};
 use serde::{Deserialize, Serialize};
 
-/// Time for all replicas of a head to return after the cluster was founded again.
+/// Time for all replicas of a head to return after the cluster was bootstrapped again.
 pub(crate) const RETURN_WAIT_MS: u64 = 30_000;
 
 /// Bounds on the size of the replicated state. They are part of its snapshot, so every member must
@@ -67,7 +67,7 @@ pub struct PlannerTiming {
     pub repair: RepairSettings,
     pub bucket: BucketSettings,
     /// The interval at which the leader rechecks ranges and applies their retention.
-    pub sweep_ms: u64,
+    pub tick_ms: u64,
     /// The leader commits the cluster's uptime when the committed one is this far behind.
     pub uptime_commit_ms: u64,
     /// Time for the log to apply a proposal before the leader tells the waiting callers to retry.
@@ -90,7 +90,7 @@ impl Default for PlannerTiming {
             balance: true,
             repair: RepairSettings::default(),
             bucket: BucketSettings::default(),
-            sweep_ms: 1000,
+            tick_ms: 1000,
             uptime_commit_ms: 60_000,
             propose_timeout_ms: 5000,
         }

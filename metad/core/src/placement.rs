@@ -269,7 +269,8 @@ fn pools<'a>(
     let (mut usable, mut others): (Vec<&NodeLoad>, _) =
         nodes.iter().partition(|n| n.fitness == Fitness::Usable);
     others.sort_by_key(|n| (n.fitness, !can_ack(n), n.may_be_wiped, n.booked.replicas));
-    let (mut spare, mut wipes) = (Vec::new(), 0);
+    let mut spare = Vec::new();
+    let mut wipes = 0;
     for node in others {
         wipes += usize::from(node.may_be_wiped);
         if node.may_be_wiped && wipes >= request.config.quorum().ack {
@@ -412,7 +413,8 @@ mod tests {
 
     #[test]
     fn a_busy_range_goes_by_load_and_weight_and_an_idle_one_by_count() {
-        let (config, mut nodes) = (config(Balanced), nodes_in("abcde"));
+        let config = config(Balanced);
+        let mut nodes = nodes_in("abcde");
         add_load(&mut nodes, &[NodeId(1)], 8 << 20);
         for _ in 0..5 {
             add_load(&mut nodes, &[4, 5].map(NodeId), 0);
@@ -456,7 +458,8 @@ mod tests {
 
     #[test]
     fn sticky_leaves_a_node_that_just_failed_to_open_a_candidate() {
-        let (config, prior) = (config(Sticky), [4, 1, 2].map(NodeId));
+        let config = config(Sticky);
+        let prior = [4, 1, 2].map(NodeId);
         let mut request = PlacementRequest::new(&config, &prior);
         request.avoid.push(NodeId(4));
         let replicas = place(&nodes_in("abcde"), &request).expect("enough nodes");
@@ -467,7 +470,8 @@ mod tests {
     fn a_draining_node_stands_in_only_for_the_quorum_and_as_a_follower() {
         for policy in [Balanced, RoundRobin, Sticky] {
             for (suspects, position) in [(&[][..], None), (&[NodeId(2), NodeId(3)][..], Some(1))] {
-                let (config, mut nodes) = (config(policy), nodes_in("aaaa"));
+                let config = config(policy);
+                let mut nodes = nodes_in("aaaa");
                 nodes[0].fitness = Fitness::Draining;
                 let mut request = PlacementRequest::for_quorum(&config, &[NodeId(1)]);
                 request.suspects = suspects;
@@ -479,7 +483,8 @@ mod tests {
 
     #[test]
     fn nodes_that_may_be_wiped_never_form_an_ack_quorum() {
-        let (config, mut nodes) = (config(Balanced), nodes_in("aaaa"));
+        let config = config(Balanced);
+        let mut nodes = nodes_in("aaaa");
         nodes[3].fitness = Fitness::Dead;
         for node in &mut nodes[..2] {
             (node.fitness, node.may_be_wiped) = (Fitness::Draining, true);
@@ -507,7 +512,8 @@ mod tests {
 
     #[test]
     fn a_successor_may_use_a_follower_that_is_dead_or_has_a_failed_disk() {
-        let (config, mut nodes) = (config(Balanced), nodes_in("aaa"));
+        let config = config(Balanced);
+        let mut nodes = nodes_in("aaa");
         let mut request = PlacementRequest::new(&config, &[]);
         request.min_usable = 2;
         nodes[0].fitness = Fitness::Dead;

@@ -10,8 +10,8 @@ use thiserror::Error;
 /// command.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Refusal {
-    #[error("this state never had a leader, so there is no cluster to found again")]
-    NeverFounded,
+    #[error("this state never had a leader, so there is no cluster to bootstrap again")]
+    NeverBootstrapped,
     #[error(
         "{given} must lie above {current}, and be at most {}",
         Lineage::MAX_NUMBER
@@ -124,7 +124,7 @@ pub enum Refusal {
     #[error("the segment has had {current} roll requests, not {given}")]
     StaleRollRequest { current: u32, given: u32 },
     #[error("this step of compaction does not apply: {0}")]
-    StalePass(&'static str),
+    StaleCompaction(&'static str),
 }
 
 impl Refusal {

@@ -18,7 +18,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// lease for another member to win. Runs until it is aborted.
 pub async fn run(shared: Arc<MemberState>) {
     let name = &shared.settings.name;
-    let (mut leadership, mut stores) = (shared.leadership.subscribe(), shared.store.subscribe());
+    let mut leadership = shared.leadership.subscribe();
+    let mut stores = shared.store.subscribe();
     loop {
         let Some(store) = stores.borrow_and_update().clone() else {
             drop(stores.changed().await);
@@ -63,7 +64,8 @@ enum TermEnd {
 
 /// Tries to become the leader, and leads until the term ends.
 async fn campaign(shared: &MemberState, store: &EtcdStore) -> Result<TermEnd, StoreError> {
-    let (name, requested_at) = (shared.settings.name.clone(), Instant::now());
+    let name = shared.settings.name.clone();
+    let requested_at = Instant::now();
     let (lease, ttl) = store.grant_lease(shared.settings.lease).await?;
     let lead = async {
         let term = store.claim(&name, lease).await?;
@@ -94,7 +96,8 @@ async fn hold_lease(
             () = shared.resign.notified() => return TermEnd::Resigned,
             _ = leadership.wait_for(|now| !now.is_leader) => return TermEnd::Lost,
         }
-        let (now, store) = (Instant::now(), shared.store.borrow().clone());
+        let now = Instant::now();
+        let store = shared.store.borrow().clone();
         if let Some(store) = store {
             match timeout(ttl / 4, store.renew(lease)).await {
                 Ok(Ok(true)) => renewed = now,

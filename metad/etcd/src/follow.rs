@@ -205,7 +205,8 @@ impl LogWatcher {
 
     fn apply(&mut self, entry: &KeyValue) {
         let index = unsigned(entry.mod_revision());
-        let (key, bytes) = (entry.key().to_vec(), entry.value().len() as u64);
+        let key = entry.key().to_vec();
+        let bytes = entry.value().len() as u64;
         if index > self.applied {
             let response = self.state.apply(index, entry.value());
             self.applied = index;
@@ -248,7 +249,8 @@ impl LogWatcher {
         let Some(term) = self.shared.term().filter(|term| *term <= applied_revision) else {
             return;
         };
-        let (index, image) = (self.applied, self.state.snapshot());
+        let index = self.applied;
+        let image = self.state.snapshot();
         let keys: Vec<Vec<u8>> = self.entries.iter().map(|entry| entry.key.clone()).collect();
         let store = store.clone();
         self.saving.spawn(async move {

@@ -107,7 +107,8 @@ impl EtcdLog {
         if self.stopping.load(Ordering::Acquire) {
             return Err(ProposeError::ShuttingDown);
         }
-        let (term, store) = (self.shared.term(), self.shared.store.borrow().clone());
+        let term = self.shared.term();
+        let store = self.shared.store.borrow().clone();
         term.zip(store).ok_or_else(|| self.not_leader())
     }
 

@@ -87,7 +87,8 @@ impl MemberState {
     }
 
     fn publish(&self, election: &Election) {
-        let (leader, last_term) = (election.leader.as_ref(), self.leadership.borrow().term);
+        let leader = election.leader.as_ref();
+        let last_term = self.leadership.borrow().term;
         let leadership = Leadership {
             term: leader.map_or(last_term, |leader| leader.term),
             is_leader: leader.is_some_and(|leader| election.own_term == Some(leader.term)),

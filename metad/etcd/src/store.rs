@@ -46,10 +46,10 @@ pub enum StoreError {
     File(String, #[source] io::Error),
     /// The data of the snapshot at this log index has the wrong size or checksum.
     #[error(
-        "the snapshot at {0} in etcd is damaged or incomplete; if no member can read it, stop \
+        "the snapshot at {0} in etcd is corrupt or incomplete; if no member can read it, stop \
          them all and run `metad --force-new-cluster --from-node ADDRESS` on one"
     )]
-    DamagedSnapshot(u64),
+    CorruptSnapshot(u64),
     #[error("etcd sent an unexpected response")]
     Malformed,
     #[error("cannot read the log in etcd: {0}")]
@@ -186,7 +186,8 @@ impl EtcdStore {
         let keys = &self.keys;
         let both = [&keys.leader, &keys.snapshot].map(|key| TxnOp::get(key.as_str(), None));
         let answer = self.txn(Txn::new().and_then(both)).await?;
-        let (now, responses) = (revision_of(&answer)?, answer.op_responses());
+        let now = revision_of(&answer)?;
+        let responses = answer.op_responses();
         let [TxnOpResponse::Get(leader), TxnOpResponse::Get(snapshot)] = &responses[..] else {
             return Err(StoreError::Malformed);
         };
@@ -212,7 +213,7 @@ impl EtcdStore {
         let parts = self.range(&prefix, at, PARTS_PER_READ).await?;
         let image: Vec<u8> = parts.iter().flat_map(KeyValue::value).copied().collect();
         if image.len() as u64 != snapshot.bytes || crc32c::crc32c(&image) != snapshot.crc32c {
-            return Err(StoreError::DamagedSnapshot(snapshot.index));
+            return Err(StoreError::CorruptSnapshot(snapshot.index));
         }
         Ok(image)
     }
@@ -226,7 +227,8 @@ impl EtcdStore {
     /// Reads all keys with `prefix` at revision `at`, with `page` keys in each request.
     async fn range(&self, prefix: &str, at: u64, page: i64) -> Result<Vec<KeyValue>, StoreError> {
         let mut found = Vec::new();
-        let (mut from, end) = (prefix.as_bytes().to_vec(), after(prefix));
+        let mut from = prefix.as_bytes().to_vec();
+        let end = after(prefix);
         loop {
             let options = GetOptions::new()
                 .with_range(end.clone())

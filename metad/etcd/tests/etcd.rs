@@ -84,11 +84,9 @@ fn certificates(dir: &Path) -> (Vec<String>, TlsFiles) {
         std::fs::write(&path, text).unwrap();
         path
     };
-    let (ca, cert, key) = (
-        file("ca.crt", ca.pem()),
-        file("etcd.crt", cert.pem()),
-        file("etcd.key", key.serialize_pem()),
-    );
+    let ca = file("ca.crt", ca.pem());
+    let cert = file("etcd.crt", cert.pem());
+    let key = file("etcd.key", key.serialize_pem());
     let named = [
         ("--trusted-ca-file", &ca),
         ("--cert-file", &cert),

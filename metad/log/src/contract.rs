@@ -35,7 +35,7 @@ pub trait StateMachine: Send + Sync + 'static {
 
 /// The reason why the state machine cannot read a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("cannot read the metadata snapshot: {0}; it is damaged or from a newer version")]
+#[error("cannot read the metadata snapshot: {0}; it is corrupt or from a newer version")]
 pub struct RestoreError(pub String);
 
 /// Who leads, as far as this member knows. Only [`MetaLog::barrier`] proves that it is current.

@@ -41,7 +41,8 @@ impl LogLimits {
         command: &[u8],
         permits: &'a Semaphore,
     ) -> Result<SemaphorePermit<'a>, ProposeError> {
-        let (bytes, limit) = (command.len(), self.command_bytes);
+        let bytes = command.len();
+        let limit = self.command_bytes;
         if bytes > limit {
             return Err(ProposeError::TooLarge { bytes, limit });
         }

@@ -41,7 +41,8 @@ impl BackupsService {
             return bytes.clone();
         }
         let meta = self.engine.state();
-        let (version, snapshot) = (meta.version(), meta.snapshot());
+        let version = meta.version();
+        let snapshot = meta.snapshot();
         let bytes = Bytes::from(backup::encode(version, &snapshot));
         let reuse = Duration::from_millis(metad_core::backup_reuse_ms(bytes.len()));
         *last = Some((bytes.clone(), Instant::now() + reuse));
@@ -57,7 +58,8 @@ impl Backups for BackupsService {
         &self,
         request: Request<BackupRequest>,
     ) -> Result<Response<Self::FetchStream>, Status> {
-        let (engine, newer_than) = (&self.engine, request.get_ref().newer_than);
+        let engine = &self.engine;
+        let newer_than = request.get_ref().newer_than;
         authorize(engine, &request, Action::ActAsNode)?;
         engine
             .log()

@@ -2,7 +2,7 @@
 //! never act on its views or orders (invariant H6).
 //!
 //! A point names one version of a cluster's metadata. A state contains the points that it has
-//! passed through. A lineage is the history from one founding of the cluster on.
+//! passed through. A lineage is the history from one bootstrap of the cluster on.
 
 use crate::api::status::{bad_request, not_leader, read_failed};
 use crate::engine::Engine;
@@ -86,7 +86,7 @@ pub async fn check_watcher(engine: &Engine, seen: Option<HistoryPoint>) -> Resul
         drop(tokio::time::timeout(LAG_WAIT, caught_up).await);
     }
     match mismatch(engine, seen) {
-        None | Some(HistoryMismatch::FoundedAgain(_)) => Ok(()),
+        None | Some(HistoryMismatch::BootstrappedAgain(_)) => Ok(()),
         Some(why @ HistoryMismatch::Behind { .. }) => Err(Status::unavailable(why.to_string())),
         Some(why) => Err(refuse(engine, &why)),
     }

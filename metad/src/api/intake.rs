@@ -79,7 +79,8 @@ async fn receive(
         ))
     };
     let mut held = share.try_take(CALL_BYTES).ok_or_else(full)?;
-    let (mut chunks, mut bytes) = (body.into_data_stream(), Vec::<u8>::new());
+    let mut chunks = body.into_data_stream();
+    let mut bytes = Vec::<u8>::new();
     while let Some(chunk) = chunks.next().await {
         let chunk = chunk.map_err(|error| Status::cancelled(error.to_string()))?;
         let size = bytes.len() + chunk.len();
@@ -117,7 +118,8 @@ pub fn shortened(status: Status) -> Status {
 /// `share` is overdrawn: thousands of small requests may each ask for megabytes.
 async fn count_answer(response: Response, share: Arc<Share>) -> Response {
     let (head, body) = response.into_parts();
-    let (was_overdrawn, _call) = (share.is_overdrawn(), share.force(CALL_BYTES));
+    let was_overdrawn = share.is_overdrawn();
+    let _call = share.force(CALL_BYTES);
     let mut answer = Answer {
         first: None,
         body,

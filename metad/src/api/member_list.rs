@@ -29,7 +29,8 @@ pub fn announce_changes(
     engine: Arc<Engine>,
     updates: impl Stream<Item = Result<WatchUpdate, Status>>,
 ) -> impl Stream<Item = Result<WatchUpdate, Status>> {
-    let (mut sent, mut next_check) = (String::new(), Instant::now());
+    let mut sent = String::new();
+    let mut next_check = Instant::now();
     let leadership = engine.log().leadership();
     updates.map_ok(move |mut update| {
         let known = leadership.borrow().clone();

@@ -12,10 +12,10 @@ pub struct Access {
     pub config: AccessConfig,
     /// A new cluster without admins stays in the mode `off`. Only the simulator sets this.
     pub may_stay_off: bool,
-    /// Stops the member: it must found the cluster, and its settings name no admin.
+    /// Stops the member: it must bootstrap the cluster, and its settings name no admin.
     pub lacks_admin: Notify,
     pub audit: Audit,
     pub routers: RouterVersions,
-    /// Locked while a list of rules is built.
+    /// Locked while a list of ACLs is built.
     pub listing: Arc<Mutex<()>>,
 }

@@ -171,7 +171,8 @@ mod tests {
 
     #[test]
     fn a_huge_update_sends_watchers_to_the_whole_state() {
-        let (hub, next_segment) = (Hub::new(8, usize::MAX), seamlog_wire::SegmentId(1));
+        let hub = Hub::new(8, usize::MAX);
+        let next_segment = seamlog_wire::SegmentId(1);
         hub.publish(
             1,
             vec![MetaItem::Ids { next_segment }; MAX_UPDATE_ITEMS + 1],

@@ -202,7 +202,8 @@ impl Engine {
             self.commit(Command::RaiseLevel(newest)).await?;
         }
         if is_new && self.releases.level.borrow().number >= LEVEL_OF_0_4 {
-            let (set, reset) = (TopicOptions::of_new_cluster(), Default::default());
+            let set = TopicOptions::of_new_cluster();
+            let reset = Default::default();
             let change = Command::AlterTopicDefaults(AlterDefaults { set, reset });
             self.commit(change).await?;
         }
@@ -213,15 +214,15 @@ impl Engine {
         self.commit(Command::BeginTerm { tag }).await
     }
 
-    /// Commits the first rules and `mode`, if the mode is `off`.
+    /// Commits the first ACLs and `mode`, if the mode is `off`.
     pub async fn start_policy(&self, mode: Mode) -> Result<(), ProposeError> {
         if self.lock().meta().policy().mode() != Mode::Off {
             return Ok(());
         }
         let changes = self.access.config.first_changes(mode);
         self.commit(Command::ChangePolicy(changes)).await?;
-        let rules = &self.access.config.first_rules;
-        tracing::info!(target: "audit", %mode, ?rules, "the cluster has got its first rules");
+        let acls = &self.access.config.first_rules;
+        tracing::info!(target: "audit", %mode, ?acls, "the cluster has got its first ACLs");
         Ok(())
     }
 
@@ -275,8 +276,8 @@ impl Engine {
                 }
             }
         }
-        let [filled, failed] = runner.machine.take_fill_counts();
-        self.metrics.repair_copies.inc_by(filled);
+        let [repaired, failed] = runner.machine.take_repair_counts();
+        self.metrics.repair_copies.inc_by(repaired);
         self.metrics.repair_failures.inc_by(failed);
         let leads = runner.machine.leads();
         self.leads
@@ -372,7 +373,7 @@ impl StateMachine for Applier {
 }
 
 /// Logs the applied commands that interest an operator: changes of nodes and recoveries, and also
-/// passes of compaction and moves for load, which it counts.
+/// compactions and moves for load, which it counts.
 fn log_event(command: &Command, outcome: &Outcome, metrics: &MetadMetrics) {
     match command {
         _ if outcome.refusal().is_some() => {}
@@ -402,12 +403,12 @@ fn log_event(command: &Command, outcome: &Outcome, metrics: &MetadMetrics) {
         }
         Command::Compact { range, step } => match step {
             CompactionStep::Swap { built, .. } => {
-                metrics.compaction_passes.inc();
-                tracing::info!(%range, clean = %built.clean, "a pass has compacted a range");
+                metrics.compactions.inc();
+                tracing::info!(%range, clean = %built.clean, "a range is compacted");
             }
             CompactionStep::Fail { failure, .. } => {
                 metrics.compaction_failures.inc();
-                tracing::warn!(%range, why = failure.why, "a pass of compaction has failed");
+                tracing::warn!(%range, why = failure.why, "a compaction has failed");
             }
             CompactionStep::Plan(_) | CompactionStep::DeleteInputs { .. } => {}
         },

@@ -81,7 +81,8 @@ pub fn mismatch(release: &Release, level: &FormatLevel) -> String {
     } else {
         "upgrade one release at a time, and run `seam cluster finish-upgrade` after each".to_owned()
     };
-    let (version, level) = (&release.version, level.number);
+    let version = &release.version;
+    let level = level.number;
     format!("seamlog {version} does not know the cluster's format level {level}: {remedy}")
 }
 
@@ -102,7 +103,8 @@ pub async fn keep_folder_marked(releases: &Releases, dir: PathBuf) {
         Err(error) => return tracing::error!(%error, "cannot note the format level"),
     };
     let mut levels = releases.level.subscribe();
-    let (mut marked, mut failing) = (releases.own.oldest_level, false);
+    let mut marked = releases.own.oldest_level;
+    let mut failing = false;
     loop {
         let risen = levels.wait_for(|level| level.number > marked);
         let risen = tokio::time::timeout(CHECK_FILES_EVERY, risen);

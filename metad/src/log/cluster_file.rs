@@ -1,7 +1,7 @@
 //! The file `cluster`, with which a member remembers whose log it has followed in etcd.
 //!
 //! Endpoints and a prefix say nothing about the log behind them. Without the file, a member with
-//! wrong settings would join another cluster, or found a new one.
+//! wrong settings would join another cluster, or bootstrap a new one.
 
 use crate::process::error::StartError;
 use seamlog_journal::{open_shared_dir, whole};
@@ -50,7 +50,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_member_refuses_an_empty_prefix_and_that_of_another_cluster() {
-        let (dir, cluster) = (tempfile::tempdir().unwrap(), KnownCluster::default());
+        let dir = tempfile::tempdir().unwrap();
+        let cluster = KnownCluster::default();
         check(dir.path(), None).unwrap();
         cluster.learn(Some(ClusterId(1))).unwrap();
         write(dir.path().to_owned(), cluster).await;

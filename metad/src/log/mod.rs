@@ -106,7 +106,8 @@ impl Log {
 
 /// Returns the function with which this member connects to the others.
 pub fn dialer(config: &MetadConfig, tls: &TlsMaterial) -> Dialer {
-    let (tls, grpc) = (tls.clone(), config.grpc.clone());
+    let tls = tls.clone();
+    let grpc = config.grpc.clone();
     Arc::new(move |member| channel(&member.addr, &member.name, &tls, &grpc))
 }
 

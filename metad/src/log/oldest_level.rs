@@ -16,7 +16,8 @@ use seamlog_wire::members::MemberAddr;
 /// Decides whether an embedded log may start in a folder whose mark is too low. It may if another
 /// member or its own entries show that the level has risen.
 pub async fn check_folder(config: &MetadConfig, dial: &Dialer) -> Result<(), StartError> {
-    let (settings, unknown) = (config.log_settings(), KnownCluster::default());
+    let settings = config.log_settings();
+    let unknown = KnownCluster::default();
     let members = settings.members.iter().map(MemberAddr::from);
     let others = Vec::from_iter(members.filter(|member| member.name != config.name));
     let calls = others.iter().map(|it| ask_status(dial, &unknown, it));

@@ -13,19 +13,19 @@ seamlog_service::metric_struct! {
         pub applied: Counter,
         /// Requests refused as invalid or unauthorized
         pub bad_requests: Counter,
-        /// Copies that nodes have filled on this member's orders
+        /// Copies that nodes have repaired on this member's orders
         pub repair_copies: Counter,
-        /// Fills that this member ordered and that failed
+        /// Repairs that this member ordered and that failed
         pub repair_failures: Counter,
         /// Heads that this member, as the leader, moved to nodes with less load
         pub load_moves: Counter,
         /// Moves for load that the leader may still make; 0 on other members
         pub balance_credits: Gauge,
-        /// Passes of compaction that this member, as the leader, swapped in
-        pub compaction_passes: Counter,
-        /// Passes of compaction that this member, as the leader, ended without a swap
+        /// Compactions that this member, as the leader, swapped in
+        pub compactions: Counter,
+        /// Compactions that this member, as the leader, ended without a swap
         pub compaction_failures: Counter,
-        /// Ranges that wait for a pass of compaction; 0 on other members
+        /// Ranges that wait for a compaction; 0 on other members
         pub compactions_waiting: Gauge,
         /// Open watch streams
         pub watchers: Gauge,

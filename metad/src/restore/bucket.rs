@@ -1,5 +1,6 @@
-//! `metad --force-new-cluster --from-file`: starts a lineage from a backup in the bucket, and tells
-//! the operator what has come back (ADR 104).
+//! `metad --force-new-cluster --from-file`: restores the metadata from a backup in the bucket, and
+//! tells the operator what has come back (ADR 104). That starts a new lineage: a history of the
+//! cluster that nodes cannot mistake for the old one.
 
 use anyhow::{Context, Result, ensure};
 use metad_core::{Meta, Restored};
@@ -10,7 +11,8 @@ use seamlog_wire::units::count;
 use seamlog_wire::{backup, codec};
 use std::path::Path;
 
-/// A line names at most this many topics. It names all groups, because each needs a command.
+/// A line names at most this many topics. It names all groups, because the operator must reset
+/// each.
 const MAX_NAMES: usize = 10;
 /// metad dates a seal when it records it, which is after the segment's last append.
 const REWIND_MARGIN_MS: u64 = 60_000;
@@ -37,11 +39,11 @@ pub fn new_lineage(own: &Meta, path: &Path) -> Result<(Lineage, Vec<u8>)> {
     Ok((lineage, meta.snapshot()))
 }
 
-/// Founds the state in `fetched` again, in a lineage with this `tag`. Its number is above that of
-/// all lineages in the bucket.
+/// Bootstraps the state in `fetched` again, in a lineage with this `tag`. Its number is above that
+/// of all lineages in the bucket.
 pub fn restore_from_bucket(fetched: &FetchedBackup, tag: u64) -> Result<(Lineage, Meta, Restored)> {
     let snapshot = backup::snapshot_of(&fetched.backup);
-    let mut meta = Meta::restore(snapshot.context("the backup is damaged: fetch it again")?)?;
+    let mut meta = Meta::restore(snapshot.context("the backup is corrupt: fetch it again")?)?;
     let name = &fetched.name;
     let found = meta
         .history_point()
@@ -52,12 +54,13 @@ pub fn restore_from_bucket(fetched: &FetchedBackup, tag: u64) -> Result<(Lineage
     );
     let number = fetched.newest.lineage.number.saturating_add(1);
     let lineage = Lineage { number, tag };
-    let restored = meta.found_from_bucket(lineage, fetched)?;
+    let restored = meta.bootstrap_from_bucket(lineage, fetched)?;
     Ok((lineage, meta, restored))
 }
 
 fn describe(fetched: &FetchedBackup, restored: &Restored) -> String {
-    let (cluster, taken) = (fetched.name.cluster, time(fetched.name.unix_ms));
+    let cluster = fetched.name.cluster;
+    let taken = time(fetched.name.unix_ms);
     let mut lines = vec![
         format!("Using the backup of {cluster} from {taken}."),
         format!(

@@ -4,7 +4,7 @@
 //! backup from the bucket, and writes it as the start of a new log. It then exits, so that no
 //! restart can repeat it.
 //!
-//! A lineage is the cluster's history from one founding on.
+//! A lineage is the cluster's history from one bootstrap on.
 
 mod bucket;
 mod if_blank;
@@ -28,12 +28,12 @@ pub enum Source {
     /// The member's folder and the nodes. It needs the address of any node if the member has no log
     /// or uses etcd.
     Nodes(Option<String>),
-    /// A file that `segd --fetch-backup` has written. A founding deletes it.
+    /// A file that `segd --fetch-backup` has written. A bootstrap deletes it.
     File(PathBuf),
 }
 
 impl Source {
-    /// Deletes the file of a founding. A second founding from it would not know of the first, and
+    /// Deletes the file of a bootstrap. A second bootstrap from it would not know of the first, and
     /// would use the same offsets.
     fn use_up(&self) {
         let Source::File(path) = self else {
@@ -52,7 +52,7 @@ impl Source {
     }
 }
 
-/// Founds the cluster again and prints what it did.
+/// Bootstraps the cluster again and prints what it did.
 ///
 /// Fails and leaves the log as it is if a member still runs with a log, a node has a leader, or
 /// etcd has a log. So it does if the named node does not answer, no state is found, or the nodes
@@ -72,7 +72,7 @@ pub async fn run(config: &MetadConfig, source: Source) -> Result<()> {
             let (_, state) = new_lineage(Meta::default(), &source, &tls).await?;
             metad_etcd::fill_empty_log(&settings, &state).await?;
             source.use_up();
-            println!("The cluster is founded again in etcd. Start all members as usual.");
+            println!("The cluster is bootstrapped again in etcd. Start all members as usual.");
             return Ok(());
         }
     }
@@ -81,10 +81,13 @@ pub async fn run(config: &MetadConfig, source: Source) -> Result<()> {
         bail!("{name} still runs with a log: stop all members first; nothing was changed");
     }
     let (lineage, state) = new_lineage(replay(&member)?, &source, &tls).await?;
-    member.found_again(lineage.number.into(), &state).await?;
+    member
+        .bootstrap_again(lineage.number.into(), &state)
+        .await?;
     source.use_up();
     println!(
-        "The cluster is founded again. Start {} as usual, and the others with empty data folders.",
+        "The cluster is bootstrapped again. Start {} as usual, and the others with empty data \
+         folders.",
         config.name
     );
     Ok(())
@@ -144,7 +147,7 @@ async fn new_lineage(own: Meta, source: &Source, tls: &TlsMaterial) -> Result<(L
         number,
         tag: rand::random(),
     };
-    meta.found_again(lineage)?;
+    meta.bootstrap_again(lineage)?;
     if !meta.kept_backups().is_empty() {
         println!("The cluster will only read its bucket until you run `seam bucket adopt`.");
     }
@@ -153,7 +156,7 @@ async fn new_lineage(own: Meta, source: &Source, tls: &TlsMaterial) -> Result<(L
 
 fn warn_of_old_policy(meta: &Meta) {
     println!(
-        "Warning: this version has its own rules, users and quotas, and the mode `{}`. Whatever \
+        "Warning: this version has its own ACLs, users and quotas, and the mode `{}`. Whatever \
          was revoked later works again: check `seam acl list` and `seam user list`.",
         meta.policy().mode()
     );

@@ -31,14 +31,15 @@ struct NodeAnswer {
 /// of `meta` and their backups, and what each node has seen. Prints a line for each node.
 ///
 /// Fails if a node has a leader, if this release cannot read an intact backup, or if `first` does
-/// not answer or belongs to another cluster. Skips other such nodes, and damaged backups.
+/// not answer or belongs to another cluster. Skips other such nodes, and corrupt backups.
 pub async fn newest_state(
     mut meta: Meta,
     first: Option<String>,
     tls: &TlsMaterial,
 ) -> Result<(Meta, Vec<HistoryPoint>)> {
     let endpoint = &quic::client_endpoint(tls, &QuicConfig::default())?;
-    let (mut asked, mut seen) = (BTreeSet::new(), Vec::new());
+    let mut asked = BTreeSet::new();
+    let mut seen = Vec::new();
     loop {
         let known = meta
             .nodes()
@@ -77,7 +78,7 @@ fn take_if_newer(meta: &mut Meta, bytes: &[u8]) -> Result<String> {
         return Ok("no newer backup".to_owned());
     }
     let Some(snapshot) = backup::snapshot_of(bytes) else {
-        return Ok("its backup is damaged".to_owned());
+        return Ok("its backup is corrupt".to_owned());
     };
     *meta = Meta::restore(snapshot)?;
     Ok(format!("a backup of version {}", meta.version()))
@@ -87,7 +88,8 @@ fn take_if_newer(meta: &mut Meta, bytes: &[u8]) -> Result<String> {
 async fn ask(endpoint: &Endpoint, addr: &str, have: Option<HistoryPoint>) -> Result<NodeAnswer> {
     let connection = quic::connect(endpoint, addr, Role::Segd.as_str(), TIMEOUT).await?;
     let (send, receive) = open_bi(&connection, TIMEOUT).await?;
-    let (mut writer, mut reader) = (FrameWriter::new(send), FrameReader::new(receive));
+    let mut writer = FrameWriter::new(send);
+    let mut reader = FrameReader::new(receive);
     let newer_than = have.map_or(0, |point| point.version);
     writer
         .write(&Frame::new(BackupMessage::Ask { newer_than }))

@@ -30,7 +30,7 @@ pub struct Cluster {
     /// For a pair of members `(from, to)`: the relay through which `from` must dial `to`. Other
     /// pairs connect directly. Applies to members that start from now on.
     pub detours: BTreeMap<(usize, usize), SocketAddr>,
-    /// The admins and first rules of members that start from now on.
+    /// The admins and first ACLs of members that start from now on.
     pub access: AccessConfig,
     /// The limits for members that start from now on.
     pub limits: LimitsConfig,
@@ -216,7 +216,8 @@ impl Cluster {
         let Some(member) = &self.members[at] else {
             return 0;
         };
-        let (text, prefix) = (member.registry().render(), format!("seam_metad_{name} "));
+        let text = member.registry().render();
+        let prefix = format!("seam_metad_{name} ");
         let value = text.lines().find_map(|line| line.strip_prefix(&prefix));
         value.expect(name).parse().unwrap()
     }
@@ -224,7 +225,8 @@ impl Cluster {
     /// Connects to one member with a certificate for `name` and `role`, without retries or
     /// redirects.
     pub fn channel(&self, at: usize, name: &str, role: Role) -> Channel {
-        let (member, tls) = (&self.member_list()[at], self.tls(name, role));
+        let member = &self.member_list()[at];
+        let tls = self.tls(name, role);
         channel(&member.addr, &member.name, &tls, &GrpcConfig::default()).unwrap()
     }
 
@@ -263,7 +265,8 @@ impl Cluster {
 
             ..MetaClientConfig::default()
         };
-        let (members, tls) = (self.member_list(), self.tls(name, role));
+        let members = self.member_list();
+        let tls = self.tls(name, role);
         MetaClient::new(&members, &tls, &GrpcConfig::default(), config).unwrap()
     }
 }

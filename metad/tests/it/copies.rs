@@ -28,7 +28,8 @@ async fn a_leader_that_is_cut_off_has_no_spare_deleted() {
     nodes.roll(&nodes.create_topic().await).await;
 
     // Node 4 is no holder. It lists its spare in every heartbeat, and so keeps getting the order.
-    let (id, client) = (NodeId(4), cluster.client("segd-4", Role::Segd));
+    let id = NodeId(4);
+    let client = cluster.client("segd-4", Role::Segd);
     let beat = HeartbeatRequest {
         inventory: cluster.inventory.clone(),
         ..heartbeat(id)

@@ -15,10 +15,8 @@ async fn a_leader_short_of_memory_refuses_new_topics_and_names_the_remedy() {
     cluster.limits.memory_bytes = 64 << 20;
     cluster.start_all().await;
     cluster.leader().await;
-    let (name, topic) = (
-        "t".to_owned(),
-        seamlog_wire::topic::TopicConfig::default().into(),
-    );
+    let name = "t".to_owned();
+    let topic = seamlog_wire::topic::TopicConfig::default().into();
     let create = request::CreateTopic { name, topic };
     let client = cluster.client("client", Role::Client);
     let error = format!("{:?}", client.admin(create).await.unwrap_err());

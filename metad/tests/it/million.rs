@@ -33,7 +33,9 @@ fn apply(meta: &mut Meta, command: Command) {
 }
 
 fn mark_ready(meta: &mut Meta, segment: SegmentId) {
-    let (open_on, incarnation, opening) = (NODES.into(), Incarnation(1), Default::default());
+    let open_on = NODES.into();
+    let incarnation = Incarnation(1);
+    let opening = Default::default();
     apply(
         meta,
         Command::MarkReady {
@@ -47,7 +49,9 @@ fn mark_ready(meta: &mut Meta, segment: SegmentId) {
 
 /// Seals head `id` with numbers that compress no better than real ones.
 fn roll(meta: &mut Meta, id: u64) {
-    let (segment, next, mut random) = (SegmentId(id), meta.next_segment(), SplitMix64(!id));
+    let segment = SegmentId(id);
+    let next = meta.next_segment();
+    let mut random = SplitMix64(!id);
     apply(
         meta,
         Command::Prepare {
@@ -131,7 +135,7 @@ async fn run_node(client: MetaClient, node: NodeId, sealed: u64, lacks: u64) {
         let inventory = Inventory {
             copies,
             complete: ids.peek().is_none(),
-            builder: Some(Default::default()),
+            compactor: Some(Default::default()),
             ..Inventory::default()
         };
         (
@@ -182,7 +186,8 @@ async fn a_new_leader_finds_the_one_missing_copy_among_many_segments() {
     let bytes_each = snapshot.len() as u64 / sealed;
     println!("{sealed} sealed segments, {bytes_each} snapshot bytes for each");
 
-    let (mut cluster, before_mib) = (Cluster::new(), resident_mib());
+    let mut cluster = Cluster::new();
+    let before_mib = resident_mib();
     cluster.limits.listed_segments = sealed as usize / 20;
     let log = MemoryCluster::new(vec!["metad-1".into()], u64::MAX / 2);
     let start = Metad::start_on(cluster.settings(0), |mut state| {
@@ -192,10 +197,8 @@ async fn a_new_leader_finds_the_one_missing_copy_among_many_segments() {
     let member = timed("a start from the snapshot", start).await.unwrap();
     until("a leader", || member.leads().then_some(())).await;
 
-    let (admin, mut nodes) = (
-        cluster.client("admin", Role::Client),
-        tokio::task::JoinSet::new(),
-    );
+    let admin = cluster.client("admin", Role::Client);
+    let mut nodes = tokio::task::JoinSet::new();
     let count = async {
         for (node, lacks) in NODES.into_iter().zip([0, 0, sealed - 1]) {
             let client = cluster.client(&format!("segd-{}", node.0), Role::Segd);

@@ -26,13 +26,15 @@ fn earlier_release(newest_level: u32) -> Release {
 
 /// Gives the first member the state that 0.2.0 leaves if its leader fails between the two commits
 /// of `finish-upgrade`.
-pub async fn found_without_rules(cluster: &Cluster) {
-    let (mut meta, number, release) = (Meta::default(), OLDEST_LEVEL, String::new());
+pub async fn bootstrap_without_acls(cluster: &Cluster) {
+    let mut meta = Meta::default();
+    let number = OLDEST_LEVEL;
+    let release = String::new();
     meta.apply(&Command::BeginTerm { tag: 1 });
     meta.apply(&Command::RaiseLevel(FormatLevel { number, release }));
     let settings = cluster.settings(0);
     let member = StoppedMember::open(settings.log_settings()).await.unwrap();
-    member.found_again(1, &meta.snapshot()).await.unwrap();
+    member.bootstrap_again(1, &meta.snapshot()).await.unwrap();
     fs::write(settings.data_dir.join("format"), LOW_MARK).unwrap();
 }
 
@@ -103,7 +105,8 @@ async fn a_low_mark_keeps_a_member_down_only_until_its_cluster_has_risen() {
 async fn a_cluster_at_the_first_level_gets_no_router_and_no_member_of_this_release() {
     let mut cluster = at_first_level().await;
     // Regression: a router that asked a follower first overlooked the leader's refusal.
-    let (follower, mut members) = ((cluster.leader().await + 1) % 3, cluster.member_list());
+    let follower = (cluster.leader().await + 1) % 3;
+    let mut members = cluster.member_list();
     members.swap(0, follower);
     let tls = cluster.tls("router-1", Role::Router);
     let router = MetaClient::new(&members, &tls, &Default::default(), Default::default()).unwrap();
@@ -128,7 +131,7 @@ async fn a_cluster_at_the_first_level_gets_no_router_and_no_member_of_this_relea
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_state_at_the_first_level_is_not_founded_again() {
+async fn a_state_at_the_first_level_is_not_bootstrapped_again() {
     let mut cluster = at_first_level().await;
     stop_all(&mut cluster).await;
     let file = crate::process::write_config(&cluster, 0);

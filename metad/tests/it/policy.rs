@@ -1,4 +1,4 @@
-//! Tests what admins, rules and modes let a client do at metad, and how routers get the policy.
+//! Tests what admins, ACLs and modes let a client do at metad, and how routers get the policy.
 
 use crate::cluster::{Cluster, TIMEOUT};
 use crate::nodes::FakeNodes;
@@ -13,8 +13,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Code;
 
-fn add(rule: &str) -> ChangePolicy {
-    let changes = vec![PolicyChange::AddRule(rule.parse().unwrap())];
+fn add(acl: &str) -> ChangePolicy {
+    let changes = vec![PolicyChange::AddAcl(acl.parse().unwrap())];
     ChangePolicy { changes }
 }
 
@@ -38,10 +38,11 @@ fn forwarded(cluster: &Cluster, name: &str) -> MetaClient {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_has_its_rules_and_no_more() {
+async fn a_client_has_its_acls_and_no_more() {
     let cluster = Cluster::started().await;
     let nodes = FakeNodes::start(&cluster, 3).await;
-    let (admin, tenant) = (&nodes.admin, cluster.client("tenant", Role::Client));
+    let admin = &nodes.admin;
+    let tenant = cluster.client("tenant", Role::Client);
     let describe = || DescribeTopic {
         name: "clicks".into(),
     };
@@ -49,7 +50,7 @@ async fn a_client_has_its_rules_and_no_more() {
     nodes.create_topic().await;
     assert_eq!(denied(tenant.admin(describe()).await), missing);
 
-    // Through a router, an admin is a client without rules.
+    // Through a router, an admin is a client without ACLs.
     for client in [&tenant, &forwarded(&cluster, "admin")] {
         for request in seamlog_golden::samples::<AdminRequest>() {
             if !matches!(
@@ -76,12 +77,13 @@ async fn a_client_has_its_rules_and_no_more() {
         .unwrap();
     for client in [&tenant, &forwarded(&cluster, "tenant")] {
         for operation in ["read", "write"] {
-            let rule = format!("allow User:CN=tenant {operation} topic:cl*");
-            client.admin(add(&rule)).await.unwrap();
+            let acl = format!("allow User:CN=tenant {operation} topic:cl*");
+            client.admin(add(&acl)).await.unwrap();
         }
         client.admin(describe()).await.unwrap();
         assert_eq!(client.admin(ListTopics).await.unwrap().len(), 1);
-        let (name, patch) = ("clicks".to_owned(), Default::default());
+        let name = "clicks".to_owned();
+        let patch = Default::default();
         denied(client.admin(AlterTopic { name, patch }).await);
         denied(client.admin(AcknowledgeLosses).await);
         denied(client.admin(set_mode(Mode::Warn)).await);
@@ -123,7 +125,7 @@ async fn only_routers_get_the_policy_and_a_change_names_those_without_it() {
     }
     let [(_, at_router), (_, at_node)] = &watchers;
     assert_eq!(
-        (at_router.mode(), at_router.rule_count()),
+        (at_router.mode(), at_router.acl_count()),
         (Mode::Enforce, 3)
     );
     assert!(at_node.as_changes().is_empty());
@@ -156,7 +158,7 @@ async fn an_upgraded_cluster_locks_nobody_out_until_an_admin_enforces() {
         cluster.start_all().await;
     }
     let mut cluster = Cluster::new();
-    crate::oldest_level::found_without_rules(&cluster).await;
+    crate::oldest_level::bootstrap_without_acls(&cluster).await;
     cluster.start_all().await;
     let [admin, tenant] = ["admin", "tenant"].map(|name| cluster.client(name, Role::Client));
     let early = admin.admin(set_mode(Mode::Enforce)).await.unwrap_err();

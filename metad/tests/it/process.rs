@@ -67,8 +67,8 @@ pub fn write_config(cluster: &Cluster, at: usize) -> PathBuf {
         config.tls.key,
         config.timing.node_late_heartbeats
     );
-    let (admins, rules) = (&config.access.admins, &config.access.first_rules);
-    text += &format!("[access]\nadmins = {admins:?}\nfirst_rules = {rules:?}\n");
+    let (admins, acls) = (&config.access.admins, &config.access.first_rules);
+    text += &format!("[access]\nadmins = {admins:?}\nfirst_rules = {acls:?}\n");
     for member in &config.members {
         text += &format!(
             "[[members]]\nid = {}\nname = {:?}\naddr = {:?}\n",
@@ -176,7 +176,8 @@ async fn a_pause_of_all_members_beyond_the_heartbeat_timeout_kills_no_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_log_names_who_asked_for_each_change() {
-    let (cluster, dir) = (Cluster::new(), tempfile::tempdir().unwrap());
+    let cluster = Cluster::new();
+    let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("log");
     let _processes = [0, 1, 2].map(|at| {
         let log = File::options().create(true).append(true).open(&path);
@@ -188,7 +189,9 @@ async fn the_log_names_who_asked_for_each_change() {
     let intern = cluster.client("intern", Role::Client);
     let router = cluster.client("router-1", Role::Router);
     let delete = |name: &str| DeleteTopic { name: name.into() };
-    let (node, drain, name) = (NodeId(4), true, "metad-9".to_owned());
+    let node = NodeId(4);
+    let drain = true;
+    let name = "metad-9".to_owned();
     let long_name = "long\n".repeat(2000);
 
     list_nodes(&intern).await;

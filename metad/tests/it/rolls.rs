@@ -13,7 +13,8 @@ use std::time::{Duration, Instant};
 use tonic::Code;
 
 async fn history(admin: &MetaClient) -> Vec<RollRecord> {
-    let (name, last) = ("clicks".to_owned(), 0);
+    let name = "clicks".to_owned();
+    let last = 0;
     let rolls = admin.admin(request::RollHistory { name, last });
     rolls.await.unwrap().iter().map(|(roll, _)| *roll).collect()
 }
@@ -91,7 +92,8 @@ async fn a_restart_of_all_keeps_the_state_and_its_history() {
     // Wait for `RecordTimings`, the last command of a roll. A change of leader loses that command,
     // so roll again if it does not come.
     let started = Instant::now();
-    let (mut rolled, mut last) = (4, Instant::now());
+    let mut rolled = 4;
+    let mut last = Instant::now();
     loop {
         let rolls = history(&nodes.admin).await;
         if rolls.len() == rolled && rolls[rolled - 1].record_us > 0 {
@@ -132,7 +134,8 @@ async fn a_restart_of_all_keeps_the_state_and_its_history() {
 async fn operators_change_topics_and_nodes() {
     let cluster = Cluster::started().await;
     let nodes = FakeNodes::start(&cluster, 4).await;
-    let (admin, head) = (&nodes.admin, nodes.create_topic().await);
+    let admin = &nodes.admin;
+    let head = nodes.create_topic().await;
     for (name, code) in [
         ("clicks", Code::AlreadyExists),
         ("not a name", Code::InvalidArgument),

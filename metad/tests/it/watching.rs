@@ -167,10 +167,8 @@ async fn clients_routers_and_members_of_another_cluster_are_refused() {
         client.cluster().learn(Some(ClusterId(!ours.0))).unwrap();
         client
     };
-    let (admin, router) = (
-        stranger("admin", Role::Client),
-        stranger("router-1", Role::Router),
-    );
+    let admin = stranger("admin", Role::Client);
+    let router = stranger("router-1", Role::Router);
     let mut member = rpc::raft_client::RaftClient::new(cluster.channel(at, "metad-9", Role::Metad));
     let greeting = admin.cluster().request(rpc::RaftMessage::default());
     for why in [

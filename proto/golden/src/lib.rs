@@ -115,7 +115,8 @@ impl Golden {
     /// the old bytes of stored types for later builds to read.
     pub fn check(mut self) {
         let text = std::fs::read_to_string(&self.path).unwrap_or_default();
-        let (recorded, path) = (parse(&text), self.path.display());
+        let recorded = parse(&text);
+        let path = self.path.display();
         for (label, bytes) in &recorded {
             let name = label.split(' ').next().unwrap_or_default();
             let Some(load) = self.loaders.get(name) else {

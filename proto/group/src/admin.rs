@@ -165,7 +165,8 @@ mod tests {
     use super::*;
 
     fn is_taken(log: &str, name_bytes: usize, ranges: u32) -> bool {
-        let (id, end) = (TopicId(u64::MAX), Offset(u64::MAX));
+        let id = TopicId(u64::MAX);
+        let end = Offset(u64::MAX);
         let reset = Reset {
             force: false,
             topic: Subscription {

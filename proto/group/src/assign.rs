@@ -49,7 +49,8 @@ fn quotas(
         *counts.entry(member).or_insert(0usize) += 1;
     }
     order.sort_by_cached_key(|id| (Reverse(counts.get(id)), subscribers[id], *id));
-    let (base, remainder) = (ranges.len() / order.len(), ranges.len() % order.len());
+    let base = ranges.len() / order.len();
+    let remainder = ranges.len() % order.len();
     let quotas = (0..).map(|rank| base + usize::from(rank < remainder));
     order.into_iter().zip(quotas).collect()
 }
@@ -82,7 +83,8 @@ mod tests {
 
     /// Finds the fewest ranges that must move, by trying every way to hand out the remainder.
     fn fewest_moves(members: u64, ranges: &[RangeOwnership]) -> usize {
-        let (base, remainder) = (ranges.len() as u64 / members, ranges.len() as u64 % members);
+        let base = ranges.len() as u64 / members;
+        let remainder = ranges.len() as u64 % members;
         let moves = |chosen: u64| {
             let quota = |n: u64| (base + (chosen >> n & 1)) as usize;
             let excess = |n| assigned_count(ranges, member(n)).saturating_sub(quota(n));
@@ -108,7 +110,8 @@ mod tests {
             prop_assert_eq!(targets.len(), ranges.len());
             let count = |n| targets.iter().filter(|target| **target == member(n)).count();
             let counts: Vec<usize> = (0..members).map(count).collect();
-            let (least, most) = (counts.iter().min().unwrap(), counts.iter().max().unwrap());
+            let least = counts.iter().min().unwrap();
+            let most = counts.iter().max().unwrap();
             prop_assert!(most - least <= 1, "{:?}", counts);
             prop_assert_eq!(counts.iter().sum::<usize>(), ranges.len());
             let moved = ranges.iter().zip(&targets).filter(|(range, new)| {

@@ -167,7 +167,7 @@ impl GroupEntry {
     }
 
     /// Whether a topic in this entry has more ranges than release 0.2 allows. That release would
-    /// fold the entry differently, so it must stop there.
+    /// apply the entry differently, so it must stop there.
     pub(crate) fn has_many_ranges(&self) -> bool {
         let is_large = |topic: &Subscription| topic.ranges > MAX_RANGES_OF_0_2;
         match self {
@@ -195,7 +195,7 @@ impl GroupEntry {
         match self {
             GroupEntry::Marker(_) => false,
             GroupEntry::Kafka { change, .. } => matches!(change, KafkaChange::Pending(_)),
-            GroupEntry::Snapshot { group, .. } => group.has_slots(),
+            GroupEntry::Snapshot { group, .. } => group.has_txn_states(),
             GroupEntry::Member { .. }
             | GroupEntry::Evict { .. }
             | GroupEntry::Reset { .. }

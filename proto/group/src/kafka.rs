@@ -138,8 +138,8 @@ pub struct RangeCommit {
 seamlog_wire::stored_as_row!(RangeCommit: range, offset, metadata);
 
 impl Round {
-    /// Returns the round that deletes a group (ADR 87). Release 0.2 folds it as this one does, and
-    /// lets nobody join beside its member.
+    /// Returns the round that deletes a group (ADR 87). Release 0.2 applies it as this one does,
+    /// and lets nobody join beside its member.
     pub fn of_deleted_group() -> Round {
         let member = KafkaMember {
             id: DELETION.into(),

@@ -1,4 +1,4 @@
-//! The log of a consumer group, and the state that every reader folds from it. This crate has no
+//! The log of a consumer group, and the state that every reader derives from it. This crate has no
 //! I/O, clock or randomness. It does not depend on the SDK, so a server can use it too.
 //!
 //! | module | contents |
@@ -7,7 +7,7 @@
 //! | [`kafka`] | the rounds and commits of Kafka clients |
 //! | [`log`] | the name and the settings of the log's topic |
 //! | [`ensure`] | the change that gives a log what a member needs |
-//! | [`state`] | the folded state: members, generation, owners, committed offsets |
+//! | [`state`] | the state machine: members, generation, owners, committed offsets |
 //! | [`admin`] | an operator's requests to a router, and the answers |
 //! | [`view`] | what a router tells of a group |
 //! | `assign` | the assignment of ranges to members |

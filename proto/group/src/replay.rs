@@ -1,9 +1,9 @@
 //! Rebuilds a group's state from its log. If retention has trimmed the log, the replay starts from
-//! the first snapshot that was taken at or above the log start. It then folds the entries that were
-//! appended between the taking of the snapshot and the snapshot's own record.
+//! the first snapshot that was taken at or above the log start. It then applies the entries that
+//! were appended between the taking of the snapshot and the snapshot's own record.
 
 use super::entry::{GroupEntry, GroupEntryError, MemberId};
-use super::state::{FoldOutcome, Group};
+use super::state::{ApplyOutcome, Group};
 use bytes::Bytes;
 use seamlog_wire::Offset;
 use std::collections::{BTreeMap, VecDeque};
@@ -29,8 +29,8 @@ pub enum ReplayError {
     NoSnapshot { start: Offset },
 }
 
-/// An entry and the outcome of folding it, which means applying it to the group's state.
-pub type Folded = (GroupEntry, FoldOutcome);
+/// An entry and the outcome of applying it.
+pub type Applied = (GroupEntry, ApplyOutcome);
 
 /// A record of a group's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub struct LogRecord {
     pub value: Bytes,
 }
 
-/// A record of the log that is not folded yet.
+/// A record of the log that is not applied yet.
 #[derive(Clone, Debug)]
 struct BufferedRecord {
     offset: Offset,
@@ -51,10 +51,10 @@ struct BufferedRecord {
     entry: Option<GroupEntry>,
 }
 
-/// Folds the records of a group's log, from the log start on.
+/// Applies the records of a group's log, from the log start on.
 #[derive(Clone, Debug, Default)]
 pub struct Replay {
-    /// The records that are not folded yet. They pile up while `group` is `None`.
+    /// The records that are not applied yet. They pile up while `group` is `None`.
     buffered: VecDeque<BufferedRecord>,
     /// An estimate of their memory, while `group` is `None`.
     buffered_bytes: usize,
@@ -118,7 +118,7 @@ impl Replay {
     }
 
     /// Skips the lost offsets `from..next` of a gap entry, and drops the buffered records. A gap at
-    /// 0 starts an empty group. Returns false if the replay has already folded some of the lost
+    /// 0 starts an empty group. Returns false if the replay has already applied some of the lost
     /// records; the caller must then start a new replay.
     #[must_use]
     pub fn skip(&mut self, from: Offset, next: Offset) -> bool {
@@ -131,17 +131,18 @@ impl Replay {
     }
 
     /// Takes the next record of the log, and returns the entries that this call
-    /// folded: none before the starting snapshot, possibly several at that snapshot, and at most
+    /// applied: none before the starting snapshot, possibly several at that snapshot, and at most
     /// one afterwards. Once the state is known, panics if the record is not the next one.
-    pub fn take(&mut self, record: &LogRecord) -> Result<Vec<Folded>, ReplayError> {
+    pub fn take(&mut self, record: &LogRecord) -> Result<Vec<Applied>, ReplayError> {
         self.push(record)?;
-        Ok(std::iter::from_fn(|| self.fold_one()).collect())
+        Ok(std::iter::from_fn(|| self.apply_one()).collect())
     }
 
-    /// Like [`Self::take`], but folds nothing. Call [`Self::fold_one`] until it returns `None`
+    /// Like [`Self::take`], but applies nothing. Call [`Self::apply_one`] until it returns `None`
     /// before you give the replay anything else.
     pub fn push(&mut self, record: &LogRecord) -> Result<(), ReplayError> {
-        let (at, value) = (record.offset, &record.value);
+        let at = record.offset;
+        let value = &record.value;
         self.first_ms.get_or_insert(record.timestamp_ms);
         let entry = match GroupEntry::decode(value) {
             Ok(entry) => Some(entry),
@@ -192,11 +193,11 @@ impl Replay {
         Ok(())
     }
 
-    /// Folds the next entry that was pushed. Returns `None` if there is none, or no state yet.
-    pub fn fold_one(&mut self) -> Option<Folded> {
+    /// Applies the next entry that was pushed. Returns `None` if there is none, or no state yet.
+    pub fn apply_one(&mut self) -> Option<Applied> {
         let group = self.group.as_mut()?;
         while let Some(record) = self.buffered.pop_front() {
-            let outcome = group.fold(record.offset, record.bytes, record.entry.as_ref());
+            let outcome = group.apply(record.offset, record.bytes, record.entry.as_ref());
             if let Some(entry) = record.entry {
                 return Some((entry, outcome));
             }

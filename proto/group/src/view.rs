@@ -84,7 +84,8 @@ impl GroupView {
                 next_owner: it.next_owner.map(|id| id.to_string()),
                 committed: it.committed,
             });
-            let (id, ranges) = (topic.id, ranges.collect());
+            let id = topic.id;
+            let ranges = ranges.collect();
             view.topics
                 .insert(name.clone(), TopicProgress { id, ranges });
         }

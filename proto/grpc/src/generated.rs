@@ -301,7 +301,7 @@ pub struct StatusResponse {
     /// `off`, `warn` or `enforce`.
     #[prost(string, tag = "51")]
     pub access_mode: ::prost::alloc::string::String,
-    /// Up to eight principals that have a rule or a quota, but that no client can have.
+    /// Up to eight principals that have an ACL or a quota, but that no client can have.
     #[prost(string, repeated, tag = "52")]
     pub unmatchable_principals: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -428,7 +428,7 @@ pub mod metadata_client {
                 .insert(GrpcMethod::new("seamlog.v1.Metadata", "Register"));
             self.inner.unary(req, path, codec).await
         }
-        /// Asks whether the other nodes can do without the caller's damaged journal. A yes also reserves
+        /// Asks whether the other nodes can do without the caller's corrupt journal. A yes also reserves
         /// the caller for a wipe, so that checks of other nodes count it as absent.
         pub async fn give_up_journal(
             &mut self,
@@ -575,7 +575,7 @@ pub mod metadata_server {
             tonic::Response<super::RegisterResponse>,
             tonic::Status,
         >;
-        /// Asks whether the other nodes can do without the caller's damaged journal. A yes also reserves
+        /// Asks whether the other nodes can do without the caller's corrupt journal. A yes also reserves
         /// the caller for a wipe, so that checks of other nodes count it as absent.
         async fn give_up_journal(
             &self,

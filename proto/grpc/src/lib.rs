@@ -25,8 +25,8 @@ pub fn request_memory_bytes(sent_bytes: usize) -> usize {
 }
 
 impl AdminMessage {
-    /// Encodes a request or an answer of `seamlog_wire::admin`. The bytes name their fields, so that a
-    /// client can read the answers of later releases.
+    /// Encodes a request or an answer of `seamlog_wire::admin`. The bytes name their fields, so
+    /// that a client can read the answers of later releases.
     pub fn pack(value: &impl Serialize) -> Self {
         let body = codec::store_compressed(value);
         AdminMessage { body: body.into() }

@@ -1,5 +1,5 @@
 //! Writes whole blocks past the page cache (`O_DIRECT`). The journal never reads them while it
-//! runs, so the cache would only cost processor time and memory (ADR 37).
+//! runs, so the cache would only cost CPU time and memory (ADR 37).
 
 use std::cell::RefCell;
 use std::fs::File;

@@ -33,7 +33,7 @@ impl EndFile {
         EndFile { disk, state }
     }
 
-    /// Returns the recorded entry: `None` without a file, and 0 if the file is damaged or has a bad
+    /// Returns the recorded entry: `None` without a file, and 0 if the file is corrupt or has a bad
     /// sector. Fails if the file cannot be opened.
     pub fn read(&self) -> io::Result<Option<Lsn>> {
         Ok(self.open()?.map(|file| decode(&*file).unwrap_or_default()))
@@ -88,7 +88,8 @@ impl EndFile {
 }
 
 fn encode(end: Lsn) -> [u8; SECTOR_BYTES] {
-    let (mut sector, number) = ([0; SECTOR_BYTES], end.0.to_le_bytes());
+    let mut sector = [0; SECTOR_BYTES];
+    let number = end.0.to_le_bytes();
     sector[..8].copy_from_slice(&number);
     sector[8..12].copy_from_slice(&crc32c::crc32c(&number).to_le_bytes());
     sector

@@ -32,7 +32,7 @@ pub enum OpenError {
     /// Another open journal, in this process or another, has locked the directory.
     #[error("journal directory is in use; stop the other process that holds it")]
     InUse,
-    /// A later release wrote the file. It is not damaged, and the open changed nothing.
+    /// A later release wrote the file. It is not corrupt, and the open changed nothing.
     #[error("journal file {file} has the newer version {version}; start a later release")]
     Newer { file: String, version: u32 },
     /// The disk refused an operation.
@@ -42,8 +42,8 @@ pub enum OpenError {
         file: String,
         source: io::Error,
     },
-    /// Synced entries are damaged or missing. The open changed nothing on disk. `at` is the first
-    /// affected entry (0 if unknown), and `what` describes the damage.
+    /// Synced entries are corrupt or missing. The open changed nothing on disk. `at` is the first
+    /// affected entry (0 if unknown), and `what` describes the corruption.
     #[error("journal is corrupt at lsn {at} ({what}, file {file}); rebuild it from its peers")]
     Corrupt {
         at: Lsn,

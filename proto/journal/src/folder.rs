@@ -37,10 +37,10 @@ pub enum FolderError {
     )]
     Unversioned,
     #[error(
-        "the file `format` is damaged: copy it from another data folder of this cluster; nothing \
+        "the file `format` is corrupt: copy it from another data folder of this cluster; nothing \
          was changed"
     )]
-    Damaged,
+    Corrupt,
     #[error("cannot access the file `format`: {0}; check the disk")]
     Io(io::Error),
 }
@@ -94,13 +94,13 @@ pub fn raise(home: &dyn Disk, level: u32) -> Result<(), FolderError> {
 }
 
 /// Like [`raise`], for a running service that knows the folder to be its own: also writes a deleted
-/// or damaged file again. Leaves a folder alone that has taken the place of `home`.
+/// or corrupt file again. Leaves a folder alone that has taken the place of `home`.
 pub fn keep(home: &dyn Disk, level: u32) -> Result<(), FolderError> {
     if !home.is_in_place().map_err(FolderError::Io)? {
         return Ok(());
     }
     let found = match read(home) {
-        Err(FolderError::Damaged) => None,
+        Err(FolderError::Corrupt) => None,
         found => found?,
     };
     let mark = found.filter(|(marked, _)| *marked >= level);
@@ -132,7 +132,7 @@ fn read(home: &dyn Disk) -> Result<Option<(u32, String)>, FolderError> {
 
 fn read_file(home: &dyn Disk, name: &str) -> Result<Option<(u32, String)>, FolderError> {
     let text = whole::read(home, name).map_err(FolderError::Io)?;
-    text.map(|text| parse(&text).ok_or(FolderError::Damaged))
+    text.map(|text| parse(&text).ok_or(FolderError::Corrupt))
         .transpose()
 }
 
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_or_deleted_file_is_made_again_from_the_other() {
+    fn a_corrupt_or_deleted_file_is_made_again_from_the_other() {
         let home = SimDisk::new(1);
         claim(&home).unwrap();
         let line = home.contents(NAME).unwrap();
@@ -197,7 +197,8 @@ mod tests {
 
     #[test]
     fn a_folder_below_the_oldest_level_is_reported_and_unchanged() {
-        let (home, line) = (SimDisk::new(1), b"format 2 seamlog 0.1.0\n");
+        let home = SimDisk::new(1);
+        let line = b"format 2 seamlog 0.1.0\n";
         whole::replace(&home, NAME, &[line]).unwrap();
         assert_eq!(claim(&home).unwrap(), FIRST_LEVEL);
         assert_eq!(home.list().unwrap(), [NAME]);

@@ -21,9 +21,9 @@
 //!   the position that it names, so stale bytes never pass for entries. The upper 32 bits count the
 //!   opens of the journal. Each open syncs its count into a free file's header before it writes
 //!   entries, so no generation is used twice, even if a power cut loses all later headers.
-//! - `synced_through` is the last entry that was synced when the header was written. Damage at or
-//!   below the highest such value is corruption; damage above it is a torn tail. A clean shutdown
-//!   appends an empty group, whose header covers the last real group.
+//! - `synced_through` is the last entry that was synced when the header was written. A bad entry at
+//!   or below the highest such value is corruption; a bad entry above it is a torn tail. A clean
+//!   shutdown appends an empty group, whose header covers the last real group.
 //! - `floor` says that all lower entries were released. Released files are marked free and synced
 //!   oldest first, so the live files always hold consecutive entries.
 //! - The file header lies in one sector, which disks write atomically. It is written last when a

@@ -79,8 +79,10 @@ impl Journal {
             let kept = started.map(|worker| inner.workers.lock().push(worker));
             kept.map_err(OpenError::io("start thread", "journal"))
         };
-        let (arrived, changed) = (queue.arrived.clone(), pool.changed.clone());
-        let (writes, spares) = (WriteLoop::new(queue, writer), SpareFileLoop::new(pool));
+        let arrived = queue.arrived.clone();
+        let changed = pool.changed.clone();
+        let writes = WriteLoop::new(queue, writer);
+        let spares = SpareFileLoop::new(pool);
         keep(Worker::start("journal-writer", arrived, writes))?;
         keep(Worker::start("journal-files", changed, spares))?;
         Ok((Journal { inner }, report))

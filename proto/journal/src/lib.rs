@@ -9,7 +9,8 @@
 //! - *No lost start*: all entries below the oldest live file were released.
 //! - *No hole*: each live file starts where the previous one ends.
 //! - *No lost end*: every entry that a header or the file `end.journal` records as synced is
-//!   intact. Otherwise the open fails. Damage after those entries is a torn tail and is dropped.
+//!   intact. Otherwise the open fails. A bad entry after those is a torn tail and is
+//!   dropped.
 //! - *No stale entry*: bytes from an earlier use of a file are never replayed.
 //!
 //! A failed write or sync fails the journal permanently. It is never retried, because after a

@@ -51,7 +51,8 @@ mod tests {
 
     #[test]
     fn the_second_half_lasts_ten_seconds_without_a_long_pause_however_fast_the_disk_is() {
-        let (limit, mut elapsed) = (1 << 30, Duration::ZERO);
+        let limit = 1 << 30;
+        let mut elapsed = Duration::ZERO;
         assert!(JournalPace::of(limit / 2, limit).is_none());
         let mut pinned = limit / 2 + 1;
         while elapsed.as_secs() < 10 {

@@ -319,7 +319,8 @@ impl Pool {
     /// that is only reserved would cost a metadata write at its first use. Small steps keep the
     /// writer's syncs from waiting behind a whole file.
     fn fill(&self, filling: &mut Filling) -> io::Result<Option<JournalFile>> {
-        let (file, file_bytes) = (&filling.file, self.config.file_bytes);
+        let file = &filling.file;
+        let file_bytes = self.config.file_bytes;
         let step = vec![0; FILL_STEP_BYTES.min((file_bytes - filling.filled_bytes) as usize)];
         file.write_blocks_at(&mut [IoSlice::new(&step)], filling.filled_bytes)?;
         file.sync_data()?;
@@ -362,7 +363,8 @@ impl SpareFileLoop {
 
     /// Takes a step of a wipe if one is due. Otherwise waits for one, or until `poll_at`.
     fn wipe_or_wait(&mut self, poll_at: Option<Instant>) -> Next {
-        let (due, began) = (self.pool.next_wipe(), Instant::now());
+        let due = self.pool.next_wipe();
+        let began = Instant::now();
         let due = due.map(|due| due.max(self.wipe_at));
         if due.is_none_or(|due| due > began) {
             return Next::Wait(due.into_iter().chain(poll_at).min());

@@ -84,7 +84,8 @@ impl Queue {
         if let Some(refusal) = &inner.refusal {
             return Err(refusal.clone());
         }
-        let (queued, limit) = (inner.bytes, self.config.queue_bytes);
+        let queued = inner.bytes;
+        let limit = self.config.queue_bytes;
         let bytes = queued + sizes().map(cost).sum::<usize>();
         if bytes > limit {
             inner.overloaded += 1;

@@ -190,7 +190,8 @@ impl DiskFile for RealFile {
     }
 
     fn read_appending(&self, buf: &mut Vec<u8>, bytes: std::ops::Range<u64>) -> io::Result<()> {
-        let (mut offset, end) = (bytes.start, buf.len() + (bytes.end - bytes.start) as usize);
+        let mut offset = bytes.start;
+        let end = buf.len() + (bytes.end - bytes.start) as usize;
         buf.reserve_exact(end - buf.len());
         while buf.len() < end {
             match rustix::io::pread(&self.file, rustix::buffer::spare_capacity(buf), offset) {
@@ -245,7 +246,8 @@ impl DiskFile for RealFile {
     #[allow(unsafe_code)] // Neither std nor rustix has this call.
     fn start_write_out(&self, bytes: std::ops::Range<u64>) {
         let fd = std::os::fd::AsRawFd::as_raw_fd(&self.file);
-        let (start, len) = (bytes.start as i64, (bytes.end - bytes.start) as i64);
+        let start = bytes.start as i64;
+        let len = (bytes.end - bytes.start) as i64;
         // SAFETY: the call takes no pointer, and `self` keeps the descriptor open. Without a flag
         // to wait, it leaves write errors for the next sync.
         unsafe { libc::sync_file_range(fd, start, len, libc::SYNC_FILE_RANGE_WRITE) };

@@ -1,6 +1,6 @@
-//! Opens a journal's directory: replays the entries, distinguishes a torn tail (damage after the
-//! last entry known to be synced) from corruption, and prepares the files for the writer. A crash
-//! at any point of this is safe.
+//! Opens a journal's directory: replays the entries, distinguishes a torn tail (bad bytes after
+//! the last entry known to be synced) from corruption, and prepares the files for the writer. A
+//! crash at any point of this is safe.
 
 use crate::end_file::{self, EndFile};
 use crate::format::{
@@ -134,7 +134,8 @@ pub(crate) fn recover(
         }
     }
     let synced_through = Lsn(replay.report.next_lsn.0 - 1);
-    let (mut free, mut too_small) = (FreeFiles::default(), Vec::new());
+    let mut free = FreeFiles::default();
+    let mut too_small = Vec::new();
     free.last_number = listing.last_number;
     for ExistingFile { handle, header } in listing.free {
         // The last process may have died before it synced this header. A power cut would then bring
@@ -264,7 +265,7 @@ fn list_files(disk: &dyn Disk, wipe_deadline: Option<Instant>) -> Result<Listing
                 let file = handle.name;
                 return Err(OpenError::Newer { file, version });
             }
-            FirstSector::Unreadable => return corrupt(Lsn(0), "the file header is damaged"),
+            FirstSector::Unreadable => return corrupt(Lsn(0), "the file header is corrupt"),
             FirstSector::Header(header) if header.file_bytes != file_bytes => {
                 return corrupt(header.first_lsn, "the file's length changed");
             }
@@ -294,10 +295,12 @@ impl FileScan<'_> {
         self.report.first_lsn = start.map_or(floor, |start| live[start].header.first_lsn);
         self.report.next_lsn = self.report.first_lsn;
         let mut rest = live.split_off(start.unwrap_or(0)).into_iter().peekable();
-        let (mut replayed, mut unused) = (Vec::new(), live);
+        let mut replayed = Vec::new();
+        let mut unused = live;
         while let Some(file) = rest.next_if(|file| file.header.first_lsn <= self.report.next_lsn) {
             if file.header.first_lsn < self.report.next_lsn {
-                let (at, what) = (file.header.first_lsn, "the file overlaps the previous one");
+                let at = file.header.first_lsn;
+                let what = "the file overlaps the previous one";
                 return Err(OpenError::corrupt(at, &file.handle.name, what));
             }
             replayed.push(self.read_file(file)?);
@@ -310,7 +313,7 @@ impl FileScan<'_> {
             unused.push(file);
         }
         let what = match self.report.next_lsn {
-            end if end <= self.known_synced => "a synced entry is damaged or missing",
+            end if end <= self.known_synced => "a synced entry is corrupt or missing",
             end if end < floor => "the entries end before the release floor",
             _ => return Ok((replayed, unused)),
         };
@@ -322,7 +325,8 @@ impl FileScan<'_> {
 
     /// Replays one file up to its first group that is not intact.
     fn read_file(&mut self, file: ExistingFile) -> Result<ReplayedFile, OpenError> {
-        let (mut groups, mut position) = (Vec::new(), BLOCK_BYTES);
+        let mut groups = Vec::new();
+        let mut position = BLOCK_BYTES;
         let report = &mut self.report;
         while let Some((header, body)) = file.read_group(position)?
             && header.first_lsn == report.next_lsn
@@ -347,7 +351,7 @@ impl FileScan<'_> {
     }
 
     /// Searches every block from byte `start` on for valid group headers. They may prove that the
-    /// damage before them lies in synced entries.
+    /// corruption before them lies in synced entries.
     fn scan_torn_tail(&mut self, file: &ExistingFile, start: u64) -> Result<(), OpenError> {
         for position in (start..file.handle.file_bytes).step_by(SCAN_STEP_BYTES as usize) {
             let mut step = vec![0; SCAN_STEP_BYTES.min(file.handle.file_bytes - position) as usize];

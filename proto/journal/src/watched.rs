@@ -94,7 +94,8 @@ impl WatchedDir {
     }
 
     fn copy_back(&self, file: &dyn DiskFile, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        let (copy, bytes) = (self.disk.create(RESTORING)?, file.bytes()?);
+        let copy = self.disk.create(RESTORING)?;
+        let bytes = file.bytes()?;
         for position in (0..bytes).step_by(COPY_STEP_BYTES as usize) {
             let mut step = vec![0; COPY_STEP_BYTES.min(bytes - position) as usize];
             file.read_exact_at(&mut step, position)?;
@@ -153,7 +154,7 @@ impl WatchedFile {
             false => file.write_all_at(pieces, offset),
         };
         let mut expected = self.expected.lock();
-        // The journal writes a file from front to back, so all bytes behind a write are obsolete.
+        // The journal writes a file from front to back, so all bytes after a write are obsolete.
         let is_obsolete = |old: &mut Sample| offset < old.0 + HEADER_BYTES as u64;
         expected.first.take_if(is_obsolete);
         expected.checked.take_if(is_obsolete);

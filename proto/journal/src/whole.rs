@@ -59,7 +59,7 @@ pub fn replace_padded(disk: &dyn Disk, name: &str, content: &[u8]) -> io::Result
     disk.sync_dir() // An earlier rename may not be durable yet.
 }
 
-/// Like [`read`], for a file from [`replace_padded`]. Fails if the padding is damaged.
+/// Like [`read`], for a file from [`replace_padded`]. Fails if the padding is corrupt.
 pub fn read_padded(disk: &dyn Disk, name: &str) -> io::Result<Option<Vec<u8>>> {
     let Some(mut content) = read(disk, name)? else {
         return Ok(None);

@@ -64,7 +64,8 @@ impl Pool {
 impl JournalFile {
     /// Records that the file may get or have entries. An earlier deadline stays.
     pub fn note_used(&mut self, deadline: Option<Instant>) {
-        let (due, position) = (self.wipe.map(|it| it.due).or(deadline), BLOCK_BYTES);
+        let due = self.wipe.map(|it| it.due).or(deadline);
+        let position = BLOCK_BYTES;
         self.wipe = due.map(|due| Wipe { due, position });
     }
 

@@ -250,8 +250,8 @@ impl GroupWriter {
     }
 
     /// Syncs. Then appends and syncs an empty group, if the last group has entries and the file has
-    /// room. Its header records those entries as synced, so the next open does not mistake damage
-    /// to them for an interrupted write.
+    /// room. Its header records those entries as synced, so the next open does not mistake
+    /// corruption of them for an interrupted write.
     pub fn close(&mut self) -> io::Result<()> {
         self.sync()?;
         if self.needs_closing_group && self.has_room(0, 0) {

@@ -28,7 +28,7 @@ const DAY_S: u64 = 24 * 3600;
 /// Where a request came from.
 #[derive(Clone, Copy, Debug)]
 pub struct Source<'a> {
-    /// The principal as rules name it.
+    /// The principal as ACLs name it.
     pub principal: &'a str,
     /// The peer's address. For a forwarded call, metad sees the router's.
     pub addr: Option<SocketAddr>,
@@ -45,7 +45,7 @@ struct Event {
     operation: String,
     resource: Option<String>,
     outcome: &'static str,
-    rule: Option<String>,
+    acl: Option<String>,
     why: Option<String>,
 }
 
@@ -70,7 +70,9 @@ impl Event {
             operation = self.operation.as_str(),
             resource = self.resource.as_deref(),
             outcome = self.outcome,
-            rule = self.rule.as_deref(),
+            acl = self.acl.as_deref(),
+            // Release 0.3.0 had this name for the field.
+            rule = self.acl.as_deref(),
             why = self.why.as_deref(),
             repeats,
             "a caller asked for access"
@@ -132,13 +134,13 @@ pub struct Audit {
 }
 
 impl Audit {
-    /// Logs `decision` unless the rules allow the request. Fails if it must not be served.
+    /// Logs `decision` unless the ACLs allow the request. Fails if it must not be served.
     pub fn settle(&self, source: Source<'_>, decision: AccessDecision) -> Result<(), Refusal> {
         if let AccessDecision::WouldRefuse(refusal) | AccessDecision::Refused(refusal) = &decision {
             let outcome = self.note_refusal(source, refusal, !decision.allows());
             let event = Event {
                 resource: Some(format!("{}:{}", refusal.resource_type, refusal.name)),
-                rule: refusal.rule.as_ref().map(|rule| rule.to_string()),
+                acl: refusal.acl.as_ref().map(|acl| acl.to_string()),
                 ..Event::new(source, refusal.operation, outcome)
             };
             self.record(Some(source.principal), event);
@@ -146,7 +148,7 @@ impl Audit {
         decision.into_result()
     }
 
-    /// Logs a refusal that no rule decides. `enforced` is false if the mode `warn` waives it.
+    /// Logs a refusal that no ACL decides. `enforced` is false if the mode `warn` waives it.
     pub fn refusal(&self, source: Source<'_>, operation: &str, why: &str, enforced: bool) {
         let mut event = Event::new(source, operation, self.note_refusal(source, why, enforced));
         event.why = Some(shorten(why));

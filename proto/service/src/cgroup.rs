@@ -35,7 +35,8 @@ pub fn cpu_limit(root: &Path) -> Option<f64> {
 /// controller of version 1. A container may see its own group at the top of the mount, and no
 /// folder at the group's path.
 fn folders(controller: &str, root: &Path) -> Vec<PathBuf> {
-    let (groups, mut folders) = (read(root, "proc/self/cgroup"), Vec::new());
+    let groups = read(root, "proc/self/cgroup");
+    let mut folders = Vec::new();
     let lines = groups.iter().flat_map(|text| text.lines());
     for (controllers, group) in lines.filter_map(|it| it.split_once(':')?.1.split_once(":/")) {
         let mount = match controllers {

@@ -67,7 +67,8 @@ impl MemoryLimit {
     /// Starts to check, until all clones are dropped. It logs the first shortage, with `reaction`:
     /// what the service does meanwhile.
     pub fn start(limit_bytes: usize, reaction: &'static str, registry: &Registry) -> Self {
-        let (short, resident) = (watch::Sender::new(false), watch::Sender::new(0));
+        let short = watch::Sender::new(false);
+        let resident = watch::Sender::new(0);
         let limit = MemoryLimit {
             limit_bytes,
             short: short.subscribe(),
@@ -76,7 +77,8 @@ impl MemoryLimit {
         let metrics = MemoryMetrics::new(registry);
         metrics.memory_limit_bytes.set(limit_bytes as i64);
         if !seamlog_transport::net::IS_SIMULATED {
-            let (marks, checks) = (Marks::of(limit_bytes), resident.subscribe());
+            let marks = Marks::of(limit_bytes);
+            let checks = resident.subscribe();
             seamlog_work::spawn(announce_shortages(marks, checks, short, reaction, metrics));
             std::thread::spawn(move || keep_checking(marks, &resident));
         }
@@ -155,7 +157,8 @@ async fn announce_shortages(
         if is_short != was_short {
             short.send_replace(is_short);
             if is_short && metrics.memory_shortages.inc() == 0 {
-                let (limit_bytes, remedy) = (marks.limit_bytes, "raise limits.memory_bytes");
+                let limit_bytes = marks.limit_bytes;
+                let remedy = "raise limits.memory_bytes";
                 tracing::warn!(
                     bytes,
                     limit_bytes,

@@ -26,7 +26,8 @@ pub async fn announce(check: impl Fn() -> Readiness) {
 }
 
 async fn announce_to(socket: Option<&OsStr>, check: impl Fn() -> Readiness) {
-    let (mut sent, mut warned) = (String::new(), false);
+    let mut sent = String::new();
+    let mut warned = false;
     loop {
         let readiness = check();
         let message = match &readiness {

@@ -154,7 +154,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_tasks_of_a_principal_share_its_rate() {
-        let (throttles, began) = (Throttles::new(0), Instant::now());
+        let throttles = Throttles::new(0);
+        let began = Instant::now();
         let pass = async || drop(throttles.of(&"a".into(), Some(1_000)).turn(20).await);
         tokio::join!(pass(), pass(), pass());
         assert!(began.elapsed() >= Duration::from_millis(39));

@@ -72,7 +72,8 @@ mod tests {
 
     #[test]
     fn forged_addresses_do_not_fill_the_log() {
-        let (failures, now) = (HandshakeFailures::default(), Instant::now());
+        let failures = HandshakeFailures::default();
+        let now = Instant::now();
         let forged = (0..1000_u32).map(|bits| IpAddr::from(bits.to_be_bytes()));
         assert_eq!(
             forged.filter(|ip| failures.should_log(*ip, now)).count(),

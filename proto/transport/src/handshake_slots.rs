@@ -70,7 +70,8 @@ impl HandshakeSlots {
     /// Gives `peer` a slot, and ousts another peer if all were taken.
     pub fn enter(&self, peer: IpAddr) -> HandshakeSlot {
         let mut table = self.table.lock();
-        let (source, number) = (source_of(peer), table.next_number);
+        let source = source_of(peer);
+        let number = table.next_number;
         let (stay, ousted) = oneshot::channel();
         let occupants = table.sources.entry(source).or_default();
         let oldest = occupants.values().next();
@@ -197,7 +198,8 @@ mod tests {
 
     #[test]
     fn a_burst_waits_for_its_own_handshakes_until_they_stall() {
-        let (slots, busy) = (HandshakeSlots::new(2), ip("10.0.0.1"));
+        let slots = HandshakeSlots::new(2);
+        let busy = ip("10.0.0.1");
         let start = Instant::now();
         let _first = slots.enter(busy);
         assert!(!slots.should_wait(busy, start));

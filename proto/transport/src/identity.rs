@@ -1,7 +1,7 @@
 //! Reads a peer's name and role from its verified certificate.
 //!
 //! The certificate carries both as DNS subject alternative names, such as `segd-3` and `segd`. The
-//! common name identifies a client in rules. The services trust nothing else about a sender.
+//! common name identifies a client in ACLs. The services trust nothing else about a sender.
 
 use rustls_pki_types::CertificateDer;
 use seamlog_wire::access::{Principal, Role};

@@ -3,7 +3,7 @@
 //! | modules | purpose |
 //! | --- | --- |
 //! | `quic`, `stream` | QUIC connections, and frames over their streams |
-//! | `bulk` | the connections of catch-up reads and fills, with the same frames over TCP |
+//! | `bulk` | the connections of catch-up reads and repairs, with the same frames over TCP |
 //! | `tcp` | mutual TLS for `bulk` and `grpc` |
 //! | `grpc`, `meta_client` | gRPC over mutual TLS, and the client of metad |
 //! | `tls`, `identity`, `crypto`, `handshake` | certificates, and who a peer is |

@@ -126,7 +126,8 @@ impl Share {
     /// Returns what counts against the limit: all that this principal holds, and half of what the
     /// others hold. It is higher if the total leaves less room.
     pub fn load(&self) -> usize {
-        let (held, limit) = (self.held(), self.pool.limit);
+        let held = self.held();
+        let limit = self.pool.limit;
         let own = held.midpoint(self.pool.used());
         let (Some(total), Some((_, ceiling))) = (&self.total, &self.pool.total) else {
             return own;
@@ -295,7 +296,8 @@ impl Held {
             return;
         }
         // The sums wrap around too, so a decrease subtracts.
-        let (pool, change) = (self.share.pool.outermost(), amount.wrapping_sub(before));
+        let pool = self.share.pool.outermost();
+        let change = amount.wrapping_sub(before);
         for share in std::iter::once(&self.share).chain(&self.share.total) {
             share.held.fetch_add(change, SeqCst);
             share.pool.used.fetch_add(change, SeqCst);

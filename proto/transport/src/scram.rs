@@ -141,10 +141,8 @@ mod tests {
     fn an_unknown_user_looks_like_a_real_one_and_keeps_its_salt() {
         let user = new_user("ann", "secret");
         for hash in [ScramHash::Sha256, ScramHash::Sha512] {
-            let (real, made_up) = (
-                user.verifier(hash).expect("it has both"),
-                stand_in(hash, "bob", b"key"),
-            );
+            let real = user.verifier(hash).expect("it has both");
+            let made_up = stand_in(hash, "bob", b"key");
             assert_eq!(made_up.iterations, real.iterations);
             assert_eq!(made_up.salt.len(), real.salt.len());
             let salt = |name: &str, key: &[u8]| stand_in(hash, name, key).salt;

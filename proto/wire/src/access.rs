@@ -1,7 +1,8 @@
 //! Decides what each role may do. Routers, metad and segd all ask [`permit`] (ADR 42).
 //!
 //! What a client may do to topics, groups and the cluster is up to the [policy](crate::policy).
-//! This module verifies no certificate: `seamlog-transport` does that, and builds the [`Principal`].
+//! This module verifies no certificate: `seamlog-transport` does that, and builds the
+//! [`Principal`].
 
 use crate::{ErrorCode, WireError};
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,7 @@ use std::fmt;
 use std::sync::Arc;
 use thiserror::Error;
 
-/// The start of every principal in a rule.
+/// The start of every principal in an ACL.
 pub const USER_PREFIX: &str = "User:";
 /// The start of a certificate's principal. Its common name follows.
 pub const CERTIFICATE_PREFIX: &str = "User:CN=";
@@ -61,7 +62,7 @@ pub struct Principal {
     /// order does not depend on the certificate's.
     pub names: Arc<[Arc<str>]>,
     pub role: Role,
-    /// Its name in rules, quotas and the audit: `User:CN=billing`, or `User:billing`.
+    /// Its name in ACLs, quotas and the audit: `User:CN=billing`, or `User:billing`.
     pub user: Arc<str>,
 }
 
@@ -96,7 +97,7 @@ impl Principal {
         Principal::user(ANONYMOUS)
     }
 
-    /// Returns the field `user` for a certificate. No rule matches an empty `common_name`.
+    /// Returns the field `user` for a certificate. No ACL matches an empty `common_name`.
     pub fn user_of_certificate(common_name: &str) -> Arc<str> {
         [CERTIFICATE_PREFIX, common_name].concat().into()
     }

@@ -22,13 +22,13 @@ pub fn encode(version: u64, snapshot: &[u8]) -> Vec<u8> {
     [&head[..], &checksum(&head), snapshot, &checksum(snapshot)].concat()
 }
 
-/// Returns the state's version from the start of a backup, or `None` if that is damaged.
+/// Returns the state's version from the start of a backup, or `None` if that is corrupt.
 pub fn version_of(backup: &[u8]) -> Option<u64> {
     let version = verified(backup.get(..HEAD_BYTES)?)?.strip_prefix(MAGIC)?;
     Some(u64::from_le_bytes(version.try_into().ok()?))
 }
 
-/// Returns the state's snapshot, or `None` if the backup is damaged or the snapshot is empty.
+/// Returns the state's snapshot, or `None` if the backup is corrupt or the snapshot is empty.
 pub fn snapshot_of(backup: &[u8]) -> Option<&[u8]> {
     version_of(backup)?;
     verified(&backup[HEAD_BYTES..]).filter(|snapshot| !snapshot.is_empty())
@@ -40,7 +40,9 @@ pub fn has_intact_snapshot<E>(
     bytes: u64,
     read: impl Fn(&mut [u8], u64) -> Result<(), E>,
 ) -> Result<bool, E> {
-    let (end, mut sum, mut stored) = (bytes.saturating_sub(4), 0, [0; 4]);
+    let end = bytes.saturating_sub(4);
+    let mut sum = 0;
+    let mut stored = [0; 4];
     for at in (HEAD_BYTES as u64..end).step_by(PART_BYTES) {
         let mut part = vec![0; PART_BYTES.min((end - at) as usize)];
         read(&mut part, at)?;

@@ -56,7 +56,7 @@ pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// writes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    /// A later release wrote the bytes. They are not damaged: never repair or delete them.
+    /// A later release wrote the bytes. They are not corrupt: never repair or delete them.
     #[error(
         "format {found} is newer than format {known} of seamlog {RELEASE}: run a later release"
     )]
@@ -88,7 +88,7 @@ pub fn load<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     Ok(value)
 }
 
-/// Like [`store`], but compresses the result as one LZ4 block behind its length, a little-endian
+/// Like [`store`], but compresses the result as one LZ4 block after its length, a little-endian
 /// u32. Use it inside another stored value, for a long list that repeats its field names.
 pub fn store_compressed<T: Serialize + ?Sized>(value: &T) -> Box<[u8]> {
     compress(&store(value))

@@ -46,7 +46,8 @@ pub enum CopyState {
     /// The node has synced every batch up to the end that metad committed.
     Closed(Digest),
     /// The node cannot read or cannot trust a part of its data. Only repairs read the rest.
-    Damaged,
+    #[serde(rename = "Damaged")]
+    Corrupt,
     /// The node no longer has anything of the segment.
     Absent,
 }
@@ -61,18 +62,19 @@ pub struct Inventory {
     pub copies: Vec<(SegmentId, CopyState)>,
     /// The session has now listed every copy of the node at least once.
     pub complete: bool,
-    /// All segments whose [`Fill`] is queued or running, or has a failure that did not fit into
+    /// All segments whose [`Repair`] is queued or running, or has a failure that did not fit into
     /// `failed`.
-    pub filling: Vec<SegmentId>,
-    /// Fills that this session ordered and that failed. The node lists each failure once.
-    pub failed: Vec<FailedFill>,
+    #[serde(rename = "filling")]
+    pub repairing: Vec<SegmentId>,
+    /// Repairs that this session ordered and that failed. The node lists each failure once.
+    pub failed: Vec<FailedRepair>,
     /// The node has not finished a [`CopyOrder::Verify`], or has not listed all that it found.
     pub verifying: bool,
     /// The followers of this node's heads that have lacked committed records for seconds.
     pub lagging: Vec<(SegmentId, NodeId)>,
     /// The processes of other nodes that do not answer this node's packets.
     pub silent_peers: Vec<(NodeId, Incarnation)>,
-    /// The node's ceiling for fills, or without one the recent peak of its background work.
+    /// The node's ceiling for repairs, or without one the recent peak of its background work.
     pub repair_bytes_per_s: u64,
     /// The size of the node's data disk; 0 if unknown.
     pub disk_bytes: u64,
@@ -81,17 +83,18 @@ pub struct Inventory {
     pub load: Option<crate::load::LoadReport>,
     /// Each heartbeat has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub builder: Option<crate::compaction::BuilderReport>,
+    #[serde(rename = "builder")]
+    pub compactor: Option<crate::compaction::CompactorReport>,
     /// Each heartbeat of a node with a bucket has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<crate::bucket::BucketReport>,
 }
 
-/// A [`Fill`] that ended without a closed copy.
+/// A [`Repair`] that ended without a closed copy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FailedFill {
+pub struct FailedRepair {
     pub segment: SegmentId,
-    /// The offsets that neither the node nor any source can read, in order. Empty if the fill
+    /// The offsets that neither the node nor any source can read, in order. Empty if the repair
     /// failed for another reason, such as a silent source or a full disk.
     pub holes: Vec<Range<Offset>>,
     /// The digest of a copy with a gap entry for each of `holes`; `None` without holes.
@@ -102,7 +105,8 @@ pub struct FailedFill {
 /// it has reported as disputed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CopyOrder {
-    Fill(Fill),
+    #[serde(rename = "Fill")]
+    Repair(Repair),
     /// Delete a copy that enough other nodes hold. The node obeys only if the order is fresh, and
     /// its view of the segment has the same `holders_version` and does not name it as a holder.
     DeleteSpare {
@@ -111,20 +115,19 @@ pub enum CopyOrder {
     },
     /// Delete a segment that this cluster created and has since trimmed or reclaimed. The node
     /// refuses while its view still retains the segment.
-    DeleteDiscarded {
-        segment: SegmentId,
-    },
-    /// Read these copies and replicas in full, and list those that are damaged.
+    DeleteDiscarded { segment: SegmentId },
+    /// Read these copies and replicas in full, and list those that are corrupt.
     Verify(Vec<SegmentId>),
-    /// Build the outputs of a pass of compaction.
-    Build(crate::compaction::Build),
+    /// Build the outputs of a compaction.
+    #[serde(rename = "Build")]
+    Compact(crate::compaction::CompactionOrder),
     /// Do some work in the bucket.
     Bucket(crate::bucket::BucketJob),
 }
 
 /// An order to build a closed copy from the node's own sound batches and those of other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Fill {
+pub struct Repair {
     pub segment: SegmentId,
     /// The live nodes that have any data of the segment, those with a confirmed copy first.
     /// [`OBJECT_SOURCE`](crate::bucket::OBJECT_SOURCE) comes last if the segment has an object.
@@ -135,7 +138,7 @@ pub struct Fill {
     pub holes: Vec<Range<Offset>>,
 }
 
-impl Fill {
+impl Repair {
     /// Returns whether the bucket is the only source.
     pub fn is_download(&self) -> bool {
         self.sources == [crate::bucket::OBJECT_SOURCE]

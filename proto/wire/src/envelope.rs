@@ -12,7 +12,7 @@
 //! | 6 | reserved | u16 | 0 |
 //! | 8 | segment | u64 | the segment the entry belongs to |
 //! | 16 | base offset | u64 | of the batch; for other kinds as their writer defines it |
-//! | 24 | epoch | u64 | a fence's epoch; for a batch, the committed end at its arrival |
+//! | 24 | epoch | u64 | a fence's epoch; for a batch, the high watermark at its arrival |
 //! | 32 | body length | u32 | bytes, at most [`MAX_ENVELOPE_BODY_BYTES`] |
 //! | 36 | body crc | u32 | CRC-32C of the body |
 //! | 40 | header crc | u32 | CRC-32C of the 40 bytes before it |
@@ -79,7 +79,7 @@ pub struct Envelope {
     pub segment: SegmentId,
     /// For a batch, the offset of its first record.
     pub base_offset: Offset,
-    /// For `Fence`, the promised epoch. For a batch, the field has the segment's committed end as
+    /// For `Fence`, the promised epoch. For a batch, the field has the segment's high watermark as
     /// the node knew it then, or 0.
     pub epoch: Epoch,
     pub kind: EnvelopeKind,
@@ -99,7 +99,7 @@ pub enum EnvelopeError {
     BadBodyChecksum { stored: u32, computed: u32 },
     #[error("body of {len} bytes is above the limit of {limit}")]
     TooLarge { len: u64, limit: u64 },
-    /// The header's checksum is right, so a later release wrote it. The envelope is not damaged.
+    /// The header's checksum is right, so a later release wrote it. The envelope is not corrupt.
     #[error("unknown version {version}, kind {kind} or flags {reserved}; use a newer release")]
     Newer {
         version: u8,

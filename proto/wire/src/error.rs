@@ -25,7 +25,7 @@ pub enum ErrorCode {
     },
     /// A frame has a wrong length, checksum or version. The receiver closes the stream.
     BadFrame,
-    /// A batch is malformed or damaged.
+    /// A batch is malformed or corrupt.
     BadBatch,
     BatchTooLarge,
     /// A newer epoch of the same producer exists.

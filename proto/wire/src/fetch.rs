@@ -1,9 +1,7 @@
-//! The messages by which a node that fills a copy reads another node's data of a sealed segment.
+//! The messages by which a node that repairs a copy reads another node's data of a sealed segment.
 //!
 //! Each request and its answer take one bidirectional stream, so the source keeps no state. The
 //! request's frame names the range and the segment.
-//!
-//! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
 
 use crate::frame::{Family, Message};
 use crate::table::TableSnapshot;

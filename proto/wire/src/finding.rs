@@ -69,7 +69,8 @@ pub enum FindingCode {
     BucketFailing,
     BucketReadOnly,
     BucketBehind,
-    ObjectsDamaged,
+    #[strum(serialize = "objects-damaged")]
+    ObjectsCorrupt,
     BucketPublic,
     ObjectsOrphaned,
     NodeRemoved,
@@ -82,7 +83,8 @@ pub enum FindingCode {
     UnderReplicated,
     DiskLow,
     ClockWrong,
-    RulesNotEnforced,
+    #[strum(serialize = "rules-not-enforced")]
+    AclsNotEnforced,
     PrincipalUnmatchable,
     AdminsMisconfigured,
     ZoneIndispensable,
@@ -113,8 +115,8 @@ impl FindingCode {
             | NoPlacement | TooFewNodes | DrainBlocksReplica | ReservedNodeNeeded
             | CopiesDiffer | RepairBlocked | RepairFailing | ZoneFull | VerificationOverdue
             | CompactionOverdue | MemberBehind | UnderReplicated | DiskLow | ClockWrong
-            | RulesNotEnforced | AdminsMisconfigured | ZoneIndispensable | DiskFilling
-            | BucketFailing | BucketReadOnly | BucketBehind | ObjectsDamaged | BucketPublic
+            | AclsNotEnforced | AdminsMisconfigured | ZoneIndispensable | DiskFilling
+            | BucketFailing | BucketReadOnly | BucketBehind | ObjectsCorrupt | BucketPublic
             | NodeRemoved | ManySegments | ManyTransactionalIds | BulkUnreachable
             | PrincipalUnmatchable | Waiting => Severity::Warning,
             ObjectsOrphaned | NodeFilling | RepairDelayed | Verifying | NodeLeaving

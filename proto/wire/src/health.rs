@@ -1,8 +1,8 @@
 //! What metad's leader tells operators about copies: which are lacking, why, and for how long.
 //!
-//! A holder is a node that should have a copy. It fills a lacking copy by reading from other nodes.
-//! A copy is closed once it is complete and synced, and its digest is a hash of its batches. A
-//! range is stuck if its newest segment, the head, cannot be recovered.
+//! A holder is a node that should have a copy. It repairs a lacking copy by reading from other
+//! nodes. A copy is closed once it is complete and synced, and its digest is a hash of its batches.
+//! A range is stuck if its newest segment, the head, cannot be recovered.
 
 use crate::admin::NodeInfo;
 use serde::{Deserialize, Serialize};
@@ -102,12 +102,13 @@ pub struct CopyHealth {
     pub state: HealthState,
     /// All sealed segments that retention has not deleted.
     pub sealed: u64,
-    /// Sealed segments with too few good copies: `missing + damaged + away + disputed`.
+    /// Sealed segments with too few good copies: `missing + corrupt + away + disputed`.
     pub under_replicated: u64,
     /// A live holder lacks its copy, or the segment has too few holders.
     pub missing: u64,
     /// A holder cannot read its copy, or the copy has the wrong digest.
-    pub damaged: u64,
+    #[serde(rename = "damaged")]
+    pub corrupt: u64,
     /// A holder is dead or silent, or its disk failed.
     pub away: u64,
     /// The copies differ, and no digest has more votes than all others.
@@ -143,17 +144,18 @@ pub struct NodeCopies {
     pub held: u64,
     /// Total size of these segments.
     pub held_bytes: u64,
-    /// Number of copies that the node has yet to fill.
-    pub to_fill: u64,
+    /// Number of copies that the node has yet to repair.
+    #[serde(rename = "to_fill")]
+    pub to_repair: u64,
     /// Total size of these copies.
     pub bytes_left: u64,
     /// Number of unsealed segments whose replica the node lacks.
     pub open_lacking: u64,
-    /// The node's ceiling for fills, or without one the recent peak of its background work; 0 if
+    /// The node's ceiling for repairs, or without one the recent peak of its background work; 0 if
     /// unknown.
     pub repair_bytes_per_s: u64,
-    /// How long filling takes. `None` if nothing is left, the rate is unknown, or a fill cannot
-    /// succeed.
+    /// How long the repairs take. `None` if nothing is left, the rate is unknown, or a repair
+    /// cannot succeed.
     pub seconds_left: Option<u64>,
 }
 
@@ -168,7 +170,8 @@ pub enum CopyCondition {
     /// The node is live and has no complete copy.
     Missing,
     /// The node cannot read its copy, or the copy has the wrong digest.
-    Damaged,
+    #[serde(rename = "damaged")]
+    Corrupt,
     /// The copy differs from another, and the leader cannot tell which is right.
     Disputed,
     /// The node is dead or silent, or its disk failed.
@@ -212,7 +215,8 @@ pub enum CheckFor {
     /// Stop it and destroy its data. Before a yes, the other holders read their copies of the
     /// node's segments. The answer is `Unknown` meanwhile; ask at least every five seconds.
     Wipe,
-    /// Like `Wipe`, but nobody reads anything, so damage that no node has noticed yet is missed.
+    /// Like `Wipe`, but nobody reads anything, so corruption that no node has noticed yet is
+    /// missed.
     QuickWipe,
 }
 

@@ -1,7 +1,7 @@
 //! Tells clusters, their histories and the disks of a node apart (ADR 24).
 //!
-//! An operator founds a cluster again, from a backup, when metad has lost its state. An incarnation
-//! is one run of a node's process.
+//! An operator bootstraps a cluster again, from a backup, when metad has lost its state. An
+//! incarnation is one run of a node's process.
 
 use crate::frame::{Family, Message};
 use crate::{Epoch, Incarnation, Offset, SegmentId};
@@ -57,10 +57,10 @@ impl Message for Hello {
     const FAMILY: Family = Family::Hello;
 }
 
-/// The history of a cluster from one founding on. The default is that of a new cluster.
+/// The history of a cluster from one bootstrap on. The default is that of a new cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Lineage {
-    /// Rises each time that the cluster is founded again, up to [`Lineage::MAX_NUMBER`].
+    /// Rises each time that the cluster is bootstrapped again, up to [`Lineage::MAX_NUMBER`].
     pub number: u32,
     /// A random value that tells two foundings with the same number apart.
     pub tag: u64,
@@ -113,7 +113,7 @@ impl HistoryPoint {
         (self.cluster, self.lineage) == (other.cluster, other.lineage)
     }
 
-    /// Returns whether this point belongs to a later founding of the cluster of `other`.
+    /// Returns whether this point belongs to a later bootstrap of the cluster of `other`.
     pub fn succeeds(&self, other: &HistoryPoint) -> bool {
         self.cluster == other.cluster && self.lineage.number > other.lineage.number
     }
@@ -152,5 +152,6 @@ pub enum Admission {
     /// `synced`. Its machine was resumed from a snapshot.
     RolledBack { synced: u64 },
     /// The cluster has a newer lineage than the node knows. Nothing was registered.
-    FoundedAgain { at: HistoryPoint },
+    #[serde(rename = "FoundedAgain")]
+    BootstrappedAgain { at: HistoryPoint },
 }

@@ -3,7 +3,7 @@
 //!
 //! This crate holds plain data and codecs and does no I/O, so the pure cores can depend on it. The
 //! names of fields and variants are part of the formats (see [`codec`] and [`message`]).
-//! `ARCHITECTURE.md` lists who sends which message.
+//! `docs/internals/design/messages.md` lists who sends which message.
 
 pub mod access;
 pub mod admin;

@@ -23,7 +23,7 @@ pub struct LoadReport {
     pub stored_bytes: u64,
     /// The largest of three shares, from 0 to 100: the time in which the node's busiest network
     /// thread had work, the time in which its disk held appends up, and its use of its cgroup's
-    /// limit on processor time.
+    /// limit on CPU time.
     pub busy_percent: u8,
 }
 

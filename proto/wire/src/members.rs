@@ -38,7 +38,8 @@ impl MemberAddr {
     pub fn parse_list(text: &str) -> Option<Vec<MemberAddr>> {
         let parse = |(at, pair): (usize, &str)| {
             let (name, addr) = pair.split_once('=').filter(|_| at < MAX_MEMBERS)?;
-            let (name, addr) = (name.to_owned(), addr.to_owned());
+            let name = name.to_owned();
+            let addr = addr.to_owned();
             Some(MemberAddr { name, addr }).filter(MemberAddr::is_valid)
         };
         text.split(',').enumerate().map(parse).collect()

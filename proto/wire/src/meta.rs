@@ -215,7 +215,7 @@ pub struct SegmentView {
     /// Counts the changes of `holders`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub holders_version: u32,
-    /// The segment is in no chain, and routers ignore it: a pass of compaction has yet to swap it
+    /// The segment is in no chain, and routers ignore it: a compaction has yet to swap it
     /// in, or has swapped it out.
     #[serde(default, skip_serializing_if = "is_default")]
     pub off_chain: bool,

@@ -25,7 +25,7 @@ use std::ops::Range;
 pub enum TailFrom {
     /// The log start.
     Earliest,
-    /// The committed end at the moment the tail opens.
+    /// The high watermark at the moment the tail opens.
     Latest,
     Offset(Offset),
 }
@@ -66,7 +66,8 @@ pub enum ToRouter {
     /// Payload: one record batch. `seq` counts the appends of this stream from 0.
     Append { seq: u64 },
     /// The only frame of a tail stream. With `follow` the stream waits for new records; without, it
-    /// ends at the committed end that the range had when the stream opened, or at the stable end.
+    /// ends at the high watermark that the range had when the stream opened, or at the last stable
+    /// offset.
     TailOpen {
         topic: String,
         topic_id: Option<TopicId>,
@@ -76,7 +77,7 @@ pub enum ToRouter {
         #[serde(default)]
         isolation: Isolation,
     },
-    /// The only frame of a query stream. Asks for the range's log start and committed end.
+    /// The only frame of a query stream. Asks for the range's log start and high watermark.
     Offsets {
         topic: String,
         topic_id: Option<TopicId>,
@@ -129,12 +130,12 @@ pub enum FromRouter {
     Records { next: Offset },
     /// A tail with `follow: false` reached its end.
     TailEnd { end: Offset },
-    /// Answers `Offsets` with the log start (`earliest`) and the committed end (`latest`).
+    /// Answers `Offsets` with the log start (`earliest`) and the high watermark (`latest`).
     Offsets {
         range: RangeId,
         earliest: Offset,
         latest: Offset,
-        /// The stable end, if it is lower. Only a request in the named form gets it.
+        /// The last stable offset, if it is lower. Only a request in the named form gets it.
         #[serde(default)]
         stable: Option<Offset>,
     },
@@ -154,7 +155,7 @@ pub enum FromRouter {
     HeadGauges { heads: Vec<Option<HeadGauge>> },
     /// Answers `AckLatency`.
     AckLatency { report: AckReport },
-    /// Answers `FindTime` with the record's offset, or with the committed end if there is none.
+    /// Answers `FindTime` with the record's offset, or with the high watermark if there is none.
     TimeFound { offset: Offset },
     /// Answers `Loads`. The figures of the `others` are some seconds old. They come from metad's
     /// leader, so the list is empty without one.
@@ -188,7 +189,7 @@ pub enum ToSegd {
         #[serde(default)]
         mode: Option<TailMode>,
     },
-    /// The only frame of a query stream. Asks for the segment's committed end.
+    /// The only frame of a query stream. Asks for the segment's high watermark.
     Committed,
     /// The only frame of a stream that checks the link to the node.
     Ping,
@@ -239,7 +240,7 @@ pub enum FromSegd {
     /// Answers `Ping`. `keeps_up` is false while the node's disk or its link to metad fails or
     /// hangs. Readers are then better served by other nodes.
     Pong { keeps_up: bool },
-    /// Answers `Committed` with the segment's first offset (`None`: not begun), its committed end,
+    /// Answers `Committed` with the segment's first offset (`None`: not begun), its high watermark,
     /// and its final end (`None`: not decided).
     Committed {
         start: Option<Offset>,
@@ -347,7 +348,7 @@ pub enum Peer {
         start: Offset,
         base: Offset,
         next: Offset,
-        /// The writer's committed end.
+        /// The writer's high watermark.
         committed: Offset,
         /// The seal entry, if it follows these batches.
         seal: Option<SealEntry>,
@@ -428,7 +429,7 @@ pub enum Peer {
         table: Option<TableSnapshot>,
         start: Offset,
     },
-    /// Like `Promised`, from a replica whose file is damaged. It has acknowledged no batch that
+    /// Like `Promised`, from a replica whose file is corrupt. It has acknowledged no batch that
     /// begins at or after `tail.durable_end`, and no other seal entry. It serves the batches that
     /// it can read, and stores no more.
     Testified { epoch: Epoch, tail: ReplicaTail },

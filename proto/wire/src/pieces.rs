@@ -32,7 +32,8 @@ impl Pieces {
 
     /// Returns the message as buffers, in order. None of them is empty.
     pub fn finish(self) -> Vec<Bytes> {
-        let (copied, mut from) = (Bytes::from(self.copied), 0);
+        let copied = Bytes::from(self.copied);
+        let mut from = 0;
         let mut buffers = Vec::with_capacity(2 * self.shared.len() + 1);
         for (at, part) in self.shared {
             buffers.extend([copied.slice(from..at), part]);
@@ -46,7 +47,8 @@ impl Pieces {
 
 #[test]
 fn large_parts_are_shared_and_keep_their_place() {
-    let (small, large) = (Bytes::from("ab"), Bytes::from(vec![7; SHARED_BYTES]));
+    let small = Bytes::from("ab");
+    let large = Bytes::from(vec![7; SHARED_BYTES]);
     let parts = [&large, &small, &small, &large, &large, &small].map(Bytes::clone);
     let mut pieces = Pieces::default();
     parts.iter().for_each(|part| pieces.push(part.clone()));

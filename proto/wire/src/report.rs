@@ -50,12 +50,13 @@ pub enum Report {
     /// The segment needs a recovery: its primary cannot reach an ack quorum, or its successor has
     /// waited too long for it to be decided.
     Stalled { segment: SegmentId },
-    /// The recovery agent lacks a recovery quorum, and the `damaged` replicas cannot help. The
+    /// The recovery agent lacks a recovery quorum, and the `corrupt` replicas cannot help. The
     /// range is stuck if too few of the others live. The agent keeps asking.
     Undecidable {
         segment: SegmentId,
         epoch: Epoch,
-        damaged: Vec<NodeId>,
+        #[serde(rename = "damaged")]
+        corrupt: Vec<NodeId>,
     },
     /// The recovery agent has found the segment's `end` and successor, and has made the end safe.
     Recovered {

@@ -51,7 +51,8 @@ pub struct RouterView {
 impl RouterView {
     /// Returns the address that Kafka clients dial, as `host:port`.
     pub fn kafka_addr(&self) -> String {
-        let (host, port) = (&self.kafka_host, self.kafka_port);
+        let host = &self.kafka_host;
+        let port = self.kafka_port;
         if host.contains(':') {
             format!("[{host}]:{port}")
         } else {

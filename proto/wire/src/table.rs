@@ -3,7 +3,7 @@
 //! `segd-core` holds the table's logic.
 
 use crate::codec::is_default;
-use crate::txn::Slot;
+use crate::txn::TxnState;
 use crate::{Offset, ProducerId};
 use serde::{Deserialize, Serialize};
 
@@ -31,7 +31,8 @@ pub struct ProducerEntry {
     pub batches: Vec<RememberedBatch>,
     /// Only a transactional producer uses it, which needs format level 4.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub slot: Slot,
+    #[serde(rename = "slot")]
+    pub txn: TxnState,
     /// The checksums of the last transactional batches, oldest first. It is `None` until a marker
     /// aborts in this epoch. Release 0.3.0 drops it, so the table's hash leaves it out.
     #[serde(default, skip_serializing_if = "is_default")]

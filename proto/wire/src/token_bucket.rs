@@ -71,7 +71,8 @@ mod tests {
 
     #[test]
     fn a_long_pause_earns_one_burst_and_then_the_rate_holds() {
-        let (mut bucket, start) = (TokenBucket::new(3_000, 100_000), Tick(3_600_000_000));
+        let mut bucket = TokenBucket::new(3_000, 100_000);
+        let start = Tick(3_600_000_000);
         let mut now = start;
         for _ in 0..3_000 {
             bucket.take(now, 7);
@@ -83,7 +84,8 @@ mod tests {
 
     #[test]
     fn a_new_rate_never_lengthens_a_wait() {
-        let (mut bucket, now) = (TokenBucket::new(10, 0), Tick(5));
+        let mut bucket = TokenBucket::new(10, 0);
+        let now = Tick(5);
         bucket.take(now, 100);
         bucket.set_rate(now, 100);
         assert_eq!(bucket.wait_us(now), 1_000_000);

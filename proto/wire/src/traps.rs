@@ -124,18 +124,18 @@ traps! {
     BeforeReady = "before-ready",
     /// After an unclean stop, a replica assumes that it lost no unsynced records.
     CleanStopBelieved = "clean-stop-believed",
-    /// A replica confirms the first records behind its idle mark before their sync.
+    /// A replica confirms the first records after its idle mark before their sync.
     IdleMarkBroken = "idle-mark-broken",
     /// A node whose segment file was deleted creates the replica again, empty.
     DeletedFileIsEmpty = "deleted-file-is-empty",
     /// A node deletes a spare copy on an order that is old or contradicts its view.
     StaleDeleteObeyed = "stale-delete-obeyed",
-    /// A running node that finds damage in a copy goes on listing it as sound.
-    DamageUnreported = "damage-unreported",
-    /// A replica with a damaged batch tells a recovery nothing, although it knows its end.
-    DamageSilences = "damage-silences",
-    /// A damaged replica tells a recovery that it ends where the damage begins.
-    EndsAtDamage = "ends-at-damage",
+    /// A running node that finds corruption in a copy goes on listing it as sound.
+    CorruptionUnreported = "corruption-unreported",
+    /// A replica with a corrupt batch tells a recovery nothing, although it knows its end.
+    CorruptionSilences = "corruption-silences",
+    /// A corrupt replica tells a recovery that it ends where the corruption begins.
+    EndsAtCorruption = "ends-at-corruption",
     /// A restart makes a replica forget the epoch that it promised.
     PromiseForgotten = "promise-forgotten",
     /// A router reports an append with an unknown outcome as not written.
@@ -150,7 +150,7 @@ traps! {
     NoCopies = "no-copies",
     /// A replica serves a decided segment although it lacks some records.
     IncompleteServes = "incomplete-serves",
-    /// A fill takes a source that does not answer for one that has nothing.
+    /// A repair takes a source that does not answer for one that has nothing.
     SilenceIsHole = "silence-is-hole",
     /// metad gives up records although a holder that the operator did not name is only away.
     AbsentGivenUp = "absent-given-up",
@@ -206,11 +206,11 @@ traps! {
     OldGenerationCommits = "old-generation-commits",
     /// A router never starts a group's task again once it has ended.
     GroupTaskStaysDown = "group-task-stays-down",
-    /// metad deletes the inputs of a pass before the nodes have a backup from after the swap.
+    /// metad deletes the inputs of a compaction before the nodes have a backup from after the swap.
     DeleteBeforeBackup = "delete-before-backup",
-    /// metad swaps the outputs of a pass in as soon as one builder has made them.
-    OneBuilderDecides = "one-builder-decides",
-    /// A pass whose key map is full removes the tombstones that it has not mapped.
+    /// metad swaps the outputs of a compaction in as soon as one compactor has made them.
+    OneCompactorDecides = "one-compactor-decides",
+    /// A compaction whose key map is full removes the tombstones that it has not mapped.
     TombstoneAboveClean = "tombstone-above-clean",
     /// A coordinator answers an `Add` before the markers of the transaction before are committed.
     AddBeforeMarkers = "add-before-markers",
@@ -218,21 +218,21 @@ traps! {
     EarlyMarkerRetry = "early-marker-retry",
     /// A log takes a marker whose number it has seen.
     OldMarkerCounts = "old-marker-counts",
-    /// The abort of a stray counts although its producer has written again.
-    StrayAbortsLaterWrites = "stray-aborts-later-writes",
+    /// The abort of a hanging transaction counts although its producer has written again.
+    HangingAbortsLaterWrites = "hanging-aborts-later-writes",
     /// An `End` counts at once although it comes on another connection than the last `Add`.
     LateEndCounts = "late-end-counts",
-    /// A late `Add` makes its connection the present one, so the abort behind it counts.
+    /// A late `Add` makes its connection the present one, so the abort after it counts.
     LateAddVouches = "late-add-vouches",
     /// A primary takes a batch for the retry of one that stands before its producer's last marker.
     RetryAcrossMarker = "retry-across-marker",
     /// A primary takes a batch for the retry of one with other records.
     RetryWithOtherRecords = "retry-with-other-records",
-    /// A primary refuses a batch of an aborted transaction, and takes the one behind it.
+    /// A primary refuses a batch of an aborted transaction, and takes the one after it.
     LateSuccessorWritten = "late-successor-written",
     /// An entry of a coordinator counts although its transactional id has changed meanwhile.
     StaleEntryCounts = "stale-entry-counts",
-    /// A filter goes on although a pass has removed the marker that it waits for.
+    /// A filter goes on although a compaction has removed the marker that it waits for.
     FilterCrossesSwap = "filter-crosses-swap",
     /// A filter forgets an aborted transaction once its reader has passed the first batch.
     AbortForgottenEarly = "abort-forgotten-early",
@@ -242,10 +242,10 @@ traps! {
     EndAnsweredEarly = "end-answered-early",
     /// A primary does not check the sequence of a transactional batch.
     TransactionalRetryWritten = "transactional-retry-written",
-    /// A sweep takes each object that the state does not name for garbage, even a running upload.
-    SweepTakesUnnamed = "sweep-takes-unnamed",
-    /// A sweep deletes garbage although a kept backup may still name it.
-    SweepBeforeBackup = "sweep-before-backup",
+    /// The garbage collector takes each object that the state does not name, even a running upload.
+    GcTakesUnnamed = "gc-takes-unnamed",
+    /// The garbage collector deletes an object although a kept backup may still name it.
+    GcBeforeBackup = "gc-before-backup",
     /// metad commits an object that no node has read back.
     NoReadBack = "no-read-back",
     /// The node that has uploaded an object also reads it back.
@@ -254,9 +254,9 @@ traps! {
     StaleReading = "stale-reading",
     /// metad has the last copies deleted before a backup in the bucket names their object.
     FreeBeforeBackup = "free-before-backup",
-    /// A node takes a get that fails for a damaged object.
-    TimeoutIsDamage = "timeout-is-damage",
-    /// A pass replaces uploaded inputs with outputs that have no objects.
+    /// A node takes a get that fails for a corrupt object.
+    TimeoutIsCorruption = "timeout-is-corruption",
+    /// A compaction replaces uploaded inputs with outputs that have no objects.
     SwapBeforeUpload = "swap-before-upload",
 }
 

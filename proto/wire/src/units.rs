@@ -93,7 +93,8 @@ pub fn bytes_rough(bytes: u64) -> String {
 
 /// Formats a duration for reading, with at most three digits: `40 ms`, `3 min`.
 pub fn span(time: Duration) -> String {
-    let (ms, seconds) = (time.as_secs_f64() * 1e3, time.as_secs());
+    let ms = time.as_secs_f64() * 1e3;
+    let seconds = time.as_secs();
     match seconds {
         0 if ms < 10.0 => format!("{ms:.1} ms"),
         0 => format!("{ms:.0} ms"),

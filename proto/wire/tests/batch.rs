@@ -239,9 +239,9 @@ fn a_gap_entry_takes_offsets_and_holds_nothing() {
         assert!(matches!(gap(Offset(base), span), Err(BatchError::Gap(_))));
     }
     for at in 17..entry.len() {
-        let mut damaged = entry.to_vec();
-        damaged[at] ^= 1;
-        assert!(verify_crc(&damaged).is_err(), "byte {at}");
+        let mut corrupt = entry.to_vec();
+        corrupt[at] ^= 1;
+        assert!(verify_crc(&corrupt).is_err(), "byte {at}");
     }
 }
 
@@ -279,7 +279,8 @@ fn an_empty_entry_takes_offsets_and_reaches_a_kafka_client_at_most_as_a_marker()
         hole(20, 1),
     ];
     let log = Bytes::from(entries.concat());
-    let (first, second) = (entries[1].clone(), Bytes::from(entries[4..6].concat()));
+    let first = entries[1].clone();
+    let second = Bytes::from(entries[4..6].concat());
     assert_eq!(
         without_empty(&log).unwrap(),
         [(first, Offset(8)), (second, Offset(20))]
@@ -297,11 +298,11 @@ fn a_marker_takes_one_offset_and_no_client_may_write_one() {
         number: u64::MAX,
         outcome,
     };
-    let stray = Ending::Stray { last: Offset(4) };
+    let hanging = Ending::Hanging { last: Offset(4) };
     for (ending, body) in [
         (decided(Outcome::Abort), "00ffffffffffffffff"),
         (decided(Outcome::Commit), "01ffffffffffffffff"),
-        (stray, "020000000000000004"),
+        (hanging, "020000000000000004"),
     ] {
         let written = Marker {
             producer: PRODUCER.0,
@@ -321,7 +322,8 @@ fn a_marker_takes_one_offset_and_no_client_may_write_one() {
 
 #[test]
 fn a_transactional_batch_needs_a_producer_and_can_become_a_plain_one() {
-    let (plain, inside) = (hex(GOLDEN), in_transaction(hex(GOLDEN)));
+    let plain = hex(GOLDEN);
+    let inside = in_transaction(hex(GOLDEN));
     assert!(check(&inside).unwrap().is_transactional);
     assert!(has_transactions(&[&plain[..], &inside].concat()) && !has_transactions(&plain));
     let committed = without_transaction(inside);

@@ -1,4 +1,4 @@
-//! Damaged, truncated and inconsistent batches cause a precise error and never a panic.
+//! Corrupt, truncated and inconsistent batches cause a precise error and never a panic.
 #![allow(clippy::unwrap_used)]
 
 mod common;
@@ -76,7 +76,7 @@ fn wrong_counts_are_rejected() {
 }
 
 /// Returns the error of a batch with `field` written at `at`.
-fn damage<const N: usize>(at: usize, field: [u8; N]) -> BatchError {
+fn corrupt<const N: usize>(at: usize, field: [u8; N]) -> BatchError {
     error_of(tampered(at, &field))
 }
 
@@ -88,42 +88,45 @@ fn offsets_that_skip_or_repeat_are_rejected() {
     let at = BATCH_HEADER_LEN + record_len + 3;
     assert_eq!(valid[at], 2, "zigzag 1");
     for other in [0, 4, 1] {
-        assert!(matches!(damage(at, [other]), BadRecord { index: 1, .. }));
+        assert!(matches!(corrupt(at, [other]), BadRecord { index: 1, .. }));
     }
 }
 
 #[test]
 fn each_bad_header_field_has_its_error() {
-    assert_eq!(damage(16, [1]), Magic(1));
-    assert_eq!(damage(8, 48i32.to_be_bytes()), Length(48));
-    assert_eq!(damage(8, (-1i32).to_be_bytes()), Length(-1));
-    let too_long = damage(8, i32::MAX.to_be_bytes());
+    assert_eq!(corrupt(16, [1]), Magic(1));
+    assert_eq!(corrupt(8, 48i32.to_be_bytes()), Length(48));
+    assert_eq!(corrupt(8, (-1i32).to_be_bytes()), Length(-1));
+    let too_long = corrupt(8, i32::MAX.to_be_bytes());
     assert!(matches!(too_long, Truncated { .. }));
     for codec in 5..8 {
-        assert_eq!(damage(22, [codec]), UnknownCodec(codec));
+        assert_eq!(corrupt(22, [codec]), UnknownCodec(codec));
     }
     for attributes in (5..16).map(|bit| 1u16 << bit).chain([0x30]) {
-        assert_eq!(damage(21, attributes.to_be_bytes()), Attributes(attributes));
+        assert_eq!(
+            corrupt(21, attributes.to_be_bytes()),
+            Attributes(attributes)
+        );
     }
     for base_offset in [-1, i64::MIN, i64::MAX, i64::MAX - 2] {
         let expected = Offsets {
             base_offset,
             records: 3,
         };
-        assert_eq!(damage(0, base_offset.to_be_bytes()), expected);
+        assert_eq!(corrupt(0, base_offset.to_be_bytes()), expected);
     }
     let highest = check(&tampered(0, &(i64::MAX - 3).to_be_bytes())).unwrap();
     assert_eq!(highest.next_offset(), Offset(i64::MAX as u64));
     for id in [i64::MIN, -2] {
-        assert!(matches!(damage(43, id.to_be_bytes()), Producer { .. }));
+        assert!(matches!(corrupt(43, id.to_be_bytes()), Producer { .. }));
     }
-    assert!(matches!(damage(51, [0x80]), Producer { .. }), "epoch");
-    assert!(matches!(damage(53, [0x80]), Producer { .. }), "sequence");
+    assert!(matches!(corrupt(51, [0x80]), Producer { .. }), "epoch");
+    assert!(matches!(corrupt(53, [0x80]), Producer { .. }), "sequence");
     assert_eq!(check(&tampered(43, &[0xff; 8])).unwrap().producer, None);
     let (stored, largest) = (2000, 1002);
     let expected = MaxTimestamp { stored, largest };
-    assert_eq!(damage(35, stored.to_be_bytes()), expected);
-    let overflow = damage(27, i64::MAX.to_be_bytes());
+    assert_eq!(corrupt(35, stored.to_be_bytes()), expected);
+    let overflow = corrupt(27, i64::MAX.to_be_bytes());
     assert!(matches!(overflow, BadRecord { index: 1, .. }));
 }
 
@@ -133,7 +136,7 @@ fn headers_of_records_are_checked() {
     let end = BATCH_HEADER_LEN + (valid.len() - BATCH_HEADER_LEN) / 3;
     // The first record ends with: header count 1, key length, 'h', value length, 'x'.
     assert_eq!(valid[end - 5..end], [2, 2, b'h', 2, b'x']);
-    let refused = |at, byte| matches!(damage(at, [byte]), BadRecord { index: 0, .. });
+    let refused = |at, byte| matches!(corrupt(at, [byte]), BadRecord { index: 0, .. });
     assert!(refused(end - 5, 1), "count -1");
     assert!(refused(end - 5, 4), "count 2");
     assert!(refused(end - 5, 0), "count 0");
@@ -206,8 +209,8 @@ fn mending_corrects_the_max_timestamp_and_excuses_nothing_else() {
     let mended = verify_and_mend(unset.clone().into(), &limits, &mut 0).unwrap();
     assert_eq!(mended, three(Compression::None));
     unset[35] = 0;
-    let damaged = verify_and_mend(unset.into(), &limits, &mut 0);
-    assert!(matches!(damaged, Err(Crc { .. })));
+    let corrupt = verify_and_mend(unset.into(), &limits, &mut 0);
+    assert!(matches!(corrupt, Err(Crc { .. })));
 
     let mut builder = BatchBuilder::default();
     for key in [None, Some(&b""[..]), None] {

@@ -69,7 +69,8 @@ fn an_added_setting_is_stored_only_if_it_differs_from_its_default() {
         cleanup: Cleanup::Compact,
         ..TopicConfig::default()
     };
-    let (stored, level) = (codec::store(&config), codec::LEVEL_OF_0_2);
+    let stored = codec::store(&config);
+    let level = codec::LEVEL_OF_0_2;
     let found = ["replicas", "cleanup", "max_record_bytes"].map(|it| occurrences(&stored, it));
     assert_eq!(found, [1, 1, 0]);
     let above = |level| config.setting_above(level).map(|it| it.name);
@@ -149,7 +150,8 @@ fn the_named_watch_lists_all_settings_once_and_may_have_unknown_fields() {
 fn sealed_segment(id: u64) -> MetaItem {
     let mut random = SplitMix64(id);
     let mut below = |limit: u64| random.next_u64() % limit;
-    let (range, start) = (below(1000), Offset(below(1 << 30)));
+    let range = below(1000);
+    let start = Offset(below(1 << 30));
     let spec = SegmentSpec {
         id: SegmentId(id),
         topic: TopicId(range / 10),
@@ -164,7 +166,8 @@ fn sealed_segment(id: u64) -> MetaItem {
             ..TopicConfig::default()
         },
     };
-    let (end, next) = (start.plus(below(1 << 21)), SegmentId(id + 1 + below(2000)));
+    let end = start.plus(below(1 << 21));
+    let next = SegmentId(id + 1 + below(2000));
     MetaItem::Segment(SegmentView {
         primary_incarnation: Some(Incarnation(1)),
         trace: Some(TraceContext {
@@ -180,7 +183,8 @@ fn sealed_segment(id: u64) -> MetaItem {
 #[test]
 fn a_snapshot_takes_at_most_80_bytes_for_a_segment() {
     let count = std::env::var_os("SEAM_FULL").map_or(4096, |_| 1_000_000);
-    let (mut part, mut named) = (sample::<MetaUpdate>(), 0);
+    let mut part = sample::<MetaUpdate>();
+    let mut named = 0;
     for ids in Vec::from_iter((0..1_000_000).rev().take(count)).chunks(2048) {
         part.items = Vec::from_iter(ids.iter().rev().map(|id| sealed_segment(*id)));
         named += part.encode().len();

@@ -1,4 +1,4 @@
-//! Envelopes round-trip, match their golden bytes, and report each kind of damage precisely.
+//! Envelopes round-trip, match their golden bytes, and report each kind of corruption precisely.
 #![allow(clippy::unwrap_used)]
 
 mod common;
@@ -34,7 +34,7 @@ fn golden_bytes() {
 }
 
 /// Overwrites the golden envelope at `at`, repairs the header checksum and returns the error.
-fn damage(at: usize, field: &[u8]) -> EnvelopeError {
+fn corrupt(at: usize, field: &[u8]) -> EnvelopeError {
     let mut bytes = encoded(&golden(), b"body");
     bytes[at..at + field.len()].copy_from_slice(field);
     let crc = crc32c::crc32c(&bytes[..40]);
@@ -43,7 +43,7 @@ fn damage(at: usize, field: &[u8]) -> EnvelopeError {
 }
 
 #[test]
-fn each_kind_of_damage_has_its_error() {
+fn each_kind_of_corruption_has_its_error() {
     // The zeroed end of a file is not a torn entry, however short it is.
     assert_eq!(decode(&[0; 4096]), Err(BadMagic(0)));
     assert_eq!(decode(&[0; 10]), Err(BadMagic(0)));
@@ -52,18 +52,18 @@ fn each_kind_of_damage_has_its_error() {
         kind,
         reserved,
     };
-    assert_eq!(damage(4, &[2]), unknown(2, 1, 0));
+    assert_eq!(corrupt(4, &[2]), unknown(2, 1, 0));
     for kind in [0, 7, 9, 11] {
-        assert_eq!(damage(5, &[kind]), unknown(1, kind, 0));
+        assert_eq!(corrupt(5, &[kind]), unknown(1, kind, 0));
     }
-    assert_eq!(damage(6, &[1, 0]), unknown(1, 1, 1));
-    assert_eq!(damage(32, &[5]), Truncated { need: 49, have: 48 });
-    assert!(matches!(damage(32, &[3]), BadBodyChecksum { .. }));
-    assert!(matches!(damage(36, &[0]), BadBodyChecksum { .. }));
+    assert_eq!(corrupt(6, &[1, 0]), unknown(1, 1, 1));
+    assert_eq!(corrupt(32, &[5]), Truncated { need: 49, have: 48 });
+    assert!(matches!(corrupt(32, &[3]), BadBodyChecksum { .. }));
+    assert!(matches!(corrupt(36, &[0]), BadBodyChecksum { .. }));
     let limit = MAX_ENVELOPE_BODY_BYTES as u64;
     let len = limit + 1;
     let too_large = TooLarge { len, limit };
-    assert_eq!(damage(32, &(len as u32).to_le_bytes()), too_large);
+    assert_eq!(corrupt(32, &(len as u32).to_le_bytes()), too_large);
     assert_eq!(golden().header_for(&vec![0; len as usize]), Err(too_large));
 }
 
@@ -80,7 +80,9 @@ proptest! {
         ids: [u64; 3], kind in any_kind(), body: Vec<u8>, after: Vec<u8>,
         at: prop::sample::Index, flip in 1u8..,
     ) {
-        let (segment, base_offset, epoch) = (SegmentId(ids[0]), Offset(ids[1]), Epoch(ids[2]));
+        let segment = SegmentId(ids[0]);
+        let base_offset = Offset(ids[1]);
+        let epoch = Epoch(ids[2]);
         let envelope = Envelope { segment, base_offset, epoch, kind };
         let mut bytes = encoded(&envelope, &body);
         let total = bytes.len();

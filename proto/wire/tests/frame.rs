@@ -1,4 +1,4 @@
-//! Frames round-trip, match their golden bytes, and report each kind of damage precisely.
+//! Frames round-trip, match their golden bytes, and report each kind of corruption precisely.
 #![allow(clippy::unwrap_used)]
 
 mod common;
@@ -49,7 +49,7 @@ fn with_valid_crc(mut header: [u8; HEADER_LEN], body: &[u8]) -> Bytes {
 }
 
 /// Overwrites the golden frame's header at `at`, repairs the checksum and returns the error.
-fn damage(at: usize, field: &[u8]) -> FrameError {
+fn corrupt(at: usize, field: &[u8]) -> FrameError {
     let bytes = hex(GOLDEN);
     let mut header: [u8; HEADER_LEN] = bytes[..HEADER_LEN].try_into().unwrap();
     header[at..at + field.len()].copy_from_slice(field);
@@ -58,26 +58,27 @@ fn damage(at: usize, field: &[u8]) -> FrameError {
 
 #[test]
 fn each_bad_header_field_has_its_error() {
-    assert_eq!(damage(0, &[0, 0]), Magic(0));
-    assert_eq!(damage(2, &[9]), Version(9));
-    assert_eq!(damage(3, &[0]), UnknownFamily(0));
-    assert_eq!(damage(3, &[6]), UnknownFamily(6));
-    let (expected, found) = (Family::ToRouter, Family::Peer);
-    assert_eq!(damage(3, &[5]), WrongFamily { expected, found });
-    assert_eq!(damage(36, &[5]), Reserved(5));
-    assert_eq!(damage(36, &[0]), Reserved(0), "a trace without its flag");
-    assert_eq!(damage(67, &[1]), Reserved(1));
-    let above = |at, limit| damage(at, &(limit as u32 + 1).to_le_bytes());
+    assert_eq!(corrupt(0, &[0, 0]), Magic(0));
+    assert_eq!(corrupt(2, &[9]), Version(9));
+    assert_eq!(corrupt(3, &[0]), UnknownFamily(0));
+    assert_eq!(corrupt(3, &[6]), UnknownFamily(6));
+    let expected = Family::ToRouter;
+    let found = Family::Peer;
+    assert_eq!(corrupt(3, &[5]), WrongFamily { expected, found });
+    assert_eq!(corrupt(36, &[5]), Reserved(5));
+    assert_eq!(corrupt(36, &[0]), Reserved(0), "a trace without its flag");
+    assert_eq!(corrupt(67, &[1]), Reserved(1));
+    let above = |at, limit| corrupt(at, &(limit as u32 + 1).to_le_bytes());
     assert!(is_too_large(above(4, MAX_META_BYTES), "message"));
     assert!(is_too_large(above(8, MAX_PAYLOAD_BYTES), "payload"));
-    assert_eq!(damage(8, &[4]), Length { need: 79, have: 78 });
+    assert_eq!(corrupt(8, &[4]), Length { need: 79, have: 78 });
     // Move one byte from the payload to the message, and then the other way.
     assert!(
-        damage(4, &[4, 0, 0, 0, 2])
+        corrupt(4, &[4, 0, 0, 0, 2])
             .to_string()
             .contains("1 bytes follow")
     );
-    let too_short = damage(4, &[2, 0, 0, 0, 4]);
+    let too_short = corrupt(4, &[2, 0, 0, 0, 4]);
     assert!(matches!(too_short, BadMessage { family, .. } if family == expected));
 
     let error = WireError::from(FrameError::Version(2));
@@ -95,7 +96,8 @@ fn limits_hold_when_writing() {
     assert_eq!(at_limit.unwrap().payload.len(), MAX_PAYLOAD_BYTES);
     let above = with_payload(MAX_PAYLOAD_BYTES + 1);
     assert!(is_too_large(above.unwrap_err(), "payload"));
-    let (topic, range_index) = ("t".repeat(MAX_META_BYTES), 0);
+    let topic = "t".repeat(MAX_META_BYTES);
+    let range_index = 0;
     let above = Frame::new(ToRouter::ProduceOpen {
         topic,
         topic_id: None,
@@ -136,7 +138,8 @@ fn check<M: Message + PartialEq + std::fmt::Debug>(parts: &FrameParts, msg: M) {
         }))
         .payload(payload.into());
     let encoded = frame.encode().unwrap();
-    let (mut wire, len) = (encoded.to_bytes().to_vec(), encoded.len());
+    let mut wire = encoded.to_bytes().to_vec();
+    let len = encoded.len();
     let header = FrameHeader::parse(wire.first_chunk().unwrap()).unwrap();
     assert_eq!(header.family, M::FAMILY);
     assert_eq!((HEADER_LEN + header.body_len(), wire.len()), (len, len));
@@ -164,7 +167,7 @@ fn table() -> impl Strategy<Value = TableSnapshot> {
         id,
         epoch,
         batches,
-        slot: Default::default(),
+        txn: Default::default(),
         checksums_since_abort: None,
     });
     prop::collection::vec(entry, 0..5).prop_map(|entries| TableSnapshot { entries })
@@ -192,7 +195,9 @@ proptest! {
 
     #[test]
     fn segd_frames(parts: FrameParts, seq: u64, maybe: Option<u64>, snapshot in table()) {
-        let (next, end, start) = (SegmentId(seq), Offset(!seq), maybe.map(Offset));
+        let next = SegmentId(seq);
+        let end = Offset(!seq);
+        let start = maybe.map(Offset);
         check(&parts, ToSegd::AppendOpen);
         check(&parts, ToSegd::Append { seq });
         let tail = ToSegd::TailOpen { from: start, until: None, credit_bytes: None, mode: None };
@@ -225,7 +230,7 @@ proptest! {
 }
 
 #[test]
-fn a_router_refuses_a_large_batch_that_was_damaged_before_its_frame() {
+fn a_router_refuses_a_large_batch_that_was_corrupt_before_its_frame() {
     use seamlog_wire::batch::{BatchBuilder, Compression};
     let mut builder = BatchBuilder::new(Compression::None, None);
     builder.push(0, None, Some(&[7; 5000]), &[]).unwrap();
@@ -235,7 +240,7 @@ fn a_router_refuses_a_large_batch_that_was_damaged_before_its_frame() {
         Frame::<FromSegd>::from_bytes(frame.encode_checked_batches().unwrap().to_bytes())
     };
     assert_eq!(receive(sound.clone()).unwrap().payload, sound);
-    let mut damaged = sound.to_vec();
-    damaged[4000] ^= 1;
-    assert!(matches!(receive(damaged.into()), Err(Crc { .. })));
+    let mut corrupt = sound.to_vec();
+    corrupt[4000] ^= 1;
+    assert!(matches!(receive(corrupt.into()), Err(Crc { .. })));
 }

@@ -31,7 +31,8 @@ impl Messages {
         let is_ours = |it: &mut (String, Vec<u8>)| it.0.split(' ').next() == Some(name);
         let samples = samples::<T>();
         for (label, bytes) in self.unchecked.extract_if(.., is_ours) {
-            let (label, value) = (format!("of 0.2{}", &label[name.len()..]), decode(&bytes));
+            let label = format!("of 0.2{}", &label[name.len()..]);
+            let value = decode(&bytes);
             if !samples.contains(&value) {
                 self.named = self.named.stored_value(name, &label, &value);
             }

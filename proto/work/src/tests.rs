@@ -55,7 +55,8 @@ async fn reaches(turns: &AtomicU32, wanted: u32) {
 
 #[tokio::test]
 async fn a_loop_gets_a_turn_for_each_ring_and_deadline_and_is_waited_for() {
-    let (turns, bell) = (Arc::new(AtomicU32::new(0)), Bell::default());
+    let turns = Arc::new(AtomicU32::new(0));
+    let bell = Bell::default();
     let (order, orders) = mpsc::channel();
     let counting = Counting {
         turns: turns.clone(),

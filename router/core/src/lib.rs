@@ -4,7 +4,7 @@
 //! - [`forwarder`] sends the appends of one range to its head, in order, across rolls and failures.
 //! - [`seek`] chooses the batches that a search by arrival reads.
 //! - [`tail`] delivers one client's records without gap or duplicate, across segments.
-//! - [`txn`] folds the log in which routers coordinate transactions.
+//! - [`txn`] is the state machine of the log in which routers coordinate transactions.
 //! - [`contacts`] and [`withdrawals`] decide which ranges a router leaves to the others.
 //!
 //! This crate is a pure core: it does no I/O and reads no clock. A router that restarts loses

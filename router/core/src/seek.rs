@@ -66,7 +66,8 @@ mod tests {
             batches.iter().for_each(|batch| bounds.push(bounds[bounds.len() - 1] + batch.len()));
             let batch_of = |at: usize| bounds.partition_point(|bound| *bound <= at) - 1;
             let offsets = |of: Range<usize>| Offset(of.start as u64)..Offset(of.end as u64);
-            let (earliest, end) = (earliest.min(times.len()), times.len());
+            let earliest = earliest.min(times.len());
+            let end = times.len();
             let mut seek = Seek { target_ms, offsets: offsets(earliest..end) };
             let mut reads = 0;
             let found = loop {

@@ -1,4 +1,4 @@
-//! Translates between Kafka's ACL bindings and the rules of the policy (ADR 72).
+//! Translates between Kafka's ACL bindings and the ACLs of the policy (ADR 72).
 
 use kafka_protocol::messages::DescribeAclsRequest;
 use kafka_protocol::messages::create_acls_request::AclCreation;
@@ -7,21 +7,21 @@ use kafka_protocol::messages::delete_acls_response::DeleteAclsMatchingAcl;
 use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use kafka_protocol::protocol::StrBytes;
 use seamlog_wire::policy::{
-    Effect, Operation, Pattern, PolicyChange, ResourceType, Rule, RuleFilter,
+    Acl, AclFilter, Effect, Operation, Pattern, PolicyChange, ResourceType,
 };
 use std::collections::BTreeMap;
 
 /// In each number of a filter, this selects all values.
 const ANY: i8 = 1;
-/// As the pattern of a filter, this selects each rule that applies to the name.
+/// As the pattern of a filter, this selects each ACL that applies to the name.
 const MATCH: i8 = 2;
-/// The host of every rule.
+/// The host of every ACL.
 const ANY_HOST: &str = "*";
 
-/// A part of a rule for which Kafka has a number.
+/// A part of an ACL for which Kafka has a number.
 pub trait Numbered: Sized {
     fn number(self) -> i8;
-    /// Returns `None` for a number that no rule can have.
+    /// Returns `None` for a number that no ACL can have.
     fn from_number(number: i8) -> Option<Self>;
 }
 
@@ -54,28 +54,28 @@ numbered! {
     }
 }
 
-/// Returns the checked rule for `acl`, or the reason why there is none.
-pub fn rule_of(acl: &AclCreation) -> Result<Rule, String> {
-    if acl.host.as_str() != ANY_HOST {
-        return Err("a rule applies to all hosts; give the host *".to_owned());
+/// Returns the checked ACL for `binding`, or the reason why there is none.
+pub fn acl_of(binding: &AclCreation) -> Result<Acl, String> {
+    if binding.host.as_str() != ANY_HOST {
+        return Err("an ACL applies to all hosts; give the host *".to_owned());
     }
-    let rule = Rule {
-        principal: acl.principal.to_string(),
-        effect: Effect::from_number(acl.permission_type).ok_or("a rule must allow or deny")?,
-        operation: Operation::from_number(acl.operation).ok_or("no rule has this operation")?,
-        resource_type: ResourceType::from_number(acl.resource_type)
-            .ok_or("a rule must be about a topic, a group, a transactional id or the cluster")?,
-        pattern: Pattern::from_number(acl.resource_pattern_type)
-            .ok_or("a rule's pattern must be literal or prefixed")?,
-        name: acl.resource_name.to_string(),
+    let acl = Acl {
+        principal: binding.principal.to_string(),
+        effect: Effect::from_number(binding.permission_type).ok_or("an ACL must allow or deny")?,
+        operation: Operation::from_number(binding.operation).ok_or("no ACL has this operation")?,
+        resource_type: ResourceType::from_number(binding.resource_type)
+            .ok_or("an ACL must be about a topic, a group, a transactional id or the cluster")?,
+        pattern: Pattern::from_number(binding.resource_pattern_type)
+            .ok_or("an ACL's pattern must be literal or prefixed")?,
+        name: binding.resource_name.to_string(),
     };
-    let change = PolicyChange::AddRule(rule.clone());
+    let change = PolicyChange::AddAcl(acl.clone());
     change.check().map_err(|why| why.to_string())?;
-    Ok(rule)
+    Ok(acl)
 }
 
-/// Returns the filter that selects the same rules, or `None` if it asks for what no rule has.
-pub fn filter_of(asked: &DeleteAclsFilter) -> Option<RuleFilter> {
+/// Returns the filter that selects the same ACLs, or `None` if it asks for what no ACL has.
+pub fn filter_of(asked: &DeleteAclsFilter) -> Option<AclFilter> {
     if asked
         .host_filter
         .as_deref()
@@ -89,7 +89,7 @@ pub fn filter_of(asked: &DeleteAclsFilter) -> Option<RuleFilter> {
     } else {
         asked.pattern_type_filter
     };
-    Some(RuleFilter {
+    Some(AclFilter {
         principal: asked.principal_filter.as_deref().map(str::to_owned),
         effect: one_or_any(asked.permission_type)?,
         operation: one_or_any(asked.operation)?,
@@ -101,7 +101,7 @@ pub fn filter_of(asked: &DeleteAclsFilter) -> Option<RuleFilter> {
 }
 
 /// Like [`filter_of`], for the same fields in DescribeAcls.
-pub fn filter_in(request: DescribeAclsRequest) -> Option<RuleFilter> {
+pub fn filter_in(request: DescribeAclsRequest) -> Option<AclFilter> {
     let same = DeleteAclsFilter::default()
         .with_resource_type_filter(request.resource_type_filter)
         .with_resource_name_filter(request.resource_name_filter)
@@ -120,17 +120,17 @@ fn one_or_any<T: Numbered>(number: i8) -> Option<Option<T>> {
     T::from_number(number).map(Some)
 }
 
-/// Groups `rules` by their resources, for the answer to DescribeAcls.
-pub fn described(rules: Vec<Rule>) -> Vec<DescribeAclsResource> {
+/// Groups `acls` by their resources, for the answer to DescribeAcls.
+pub fn described(acls: Vec<Acl>) -> Vec<DescribeAclsResource> {
     let mut resources: BTreeMap<_, Vec<AclDescription>> = BTreeMap::new();
-    for rule in rules {
-        let acl = AclDescription::default()
-            .with_principal(StrBytes::from_string(rule.principal))
+    for acl in acls {
+        let entry = AclDescription::default()
+            .with_principal(StrBytes::from_string(acl.principal))
             .with_host(StrBytes::from_static_str(ANY_HOST))
-            .with_operation(rule.operation.number())
-            .with_permission_type(rule.effect.number());
-        let resource = (rule.resource_type, rule.pattern, rule.name);
-        resources.entry(resource).or_default().push(acl);
+            .with_operation(acl.operation.number())
+            .with_permission_type(acl.effect.number());
+        let resource = (acl.resource_type, acl.pattern, acl.name);
+        resources.entry(resource).or_default().push(entry);
     }
     Vec::from_iter(resources.into_iter().map(|((kind, pattern, name), acls)| {
         DescribeAclsResource::default()
@@ -141,28 +141,28 @@ pub fn described(rules: Vec<Rule>) -> Vec<DescribeAclsResource> {
     }))
 }
 
-/// Returns the entry for `rule` in the answer to DeleteAcls.
-pub fn deleted(rule: Rule) -> DeleteAclsMatchingAcl {
+/// Returns the entry for `acl` in the answer to DeleteAcls.
+pub fn deleted(acl: Acl) -> DeleteAclsMatchingAcl {
     DeleteAclsMatchingAcl::default()
         .with_error_message(None)
-        .with_resource_type(rule.resource_type.number())
-        .with_pattern_type(rule.pattern.number())
-        .with_resource_name(StrBytes::from_string(rule.name))
-        .with_principal(StrBytes::from_string(rule.principal))
+        .with_resource_type(acl.resource_type.number())
+        .with_pattern_type(acl.pattern.number())
+        .with_resource_name(StrBytes::from_string(acl.name))
+        .with_principal(StrBytes::from_string(acl.principal))
         .with_host(StrBytes::from_static_str(ANY_HOST))
-        .with_operation(rule.operation.number())
-        .with_permission_type(rule.effect.number())
+        .with_operation(acl.operation.number())
+        .with_permission_type(acl.effect.number())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const RULE: &str = "deny User:ann write topic:team-*";
+    const ACL: &str = "deny User:ann write topic:team-*";
     const DELEGATION_TOKEN: i8 = 6;
 
     #[test]
-    fn a_binding_never_becomes_a_wider_rule() {
+    fn a_binding_never_becomes_a_wider_acl() {
         let acl = AclCreation::default()
             .with_resource_type(2)
             .with_resource_pattern_type(4)
@@ -171,7 +171,7 @@ mod tests {
             .with_host("*".into())
             .with_operation(4)
             .with_permission_type(2);
-        assert_eq!(rule_of(&acl).unwrap().to_string(), RULE);
+        assert_eq!(acl_of(&acl).unwrap().to_string(), ACL);
         for wrong in [
             acl.clone().with_host("10.0.0.1".into()),
             acl.clone().with_resource_type(DELEGATION_TOKEN),
@@ -179,14 +179,14 @@ mod tests {
             acl.clone().with_operation(ANY),
             acl.with_resource_name("".into()),
         ] {
-            assert!(rule_of(&wrong).is_err(), "{wrong:?}");
+            assert!(acl_of(&wrong).is_err(), "{wrong:?}");
         }
     }
 
     #[test]
-    fn a_filter_for_what_no_rule_has_selects_nothing() {
-        let rule: Rule = RULE.parse().unwrap();
-        let selects = |it: DeleteAclsFilter| filter_of(&it).is_some_and(|it| it.matches(&rule));
+    fn a_filter_for_what_no_acl_has_selects_nothing() {
+        let acl: Acl = ACL.parse().unwrap();
+        let selects = |it: DeleteAclsFilter| filter_of(&it).is_some_and(|it| it.matches(&acl));
         let filter = DeleteAclsFilter::default()
             .with_resource_type_filter(ANY)
             .with_pattern_type_filter(MATCH)

@@ -45,7 +45,8 @@ pub enum Edit<'a> {
 
 /// Returns the settings of a topic, sorted by key. `cluster` has the defaults for new topics.
 pub fn of_topic(config: &TopicConfig, cluster: TopicOptions) -> Vec<Entry> {
-    let (shown, defaults) = (rows(config), rows(&defaults_of(config, cluster)));
+    let shown = rows(config);
+    let defaults = rows(&defaults_of(config, cluster));
     Vec::from_iter(keys().into_iter().filter_map(|(key, value_type)| {
         let (value, source) = match (config.kafka.get(key), shown.iter().find(|row| row.0 == key)) {
             (Some(stored), _) => (stored.to_owned(), Source::Topic),
@@ -112,7 +113,8 @@ pub fn resolve(
     edits: &[(&str, Edit<'_>)],
     replaces: bool,
 ) -> Result<KafkaEdits, String> {
-    let (mut known, mut new) = (keys(), KafkaEdits::default());
+    let mut known = keys();
+    let mut new = KafkaEdits::default();
     known.extend(now.iter().map(|it| (it.key, it.value_type)));
     if replaces {
         new.0
@@ -170,7 +172,8 @@ mod tests {
 
     #[test]
     fn a_topic_shows_the_clusters_default_only_if_it_has_that_value() {
-        let (mut cluster, key) = (TopicOptions::of_new_cluster(), "retention.ms");
+        let mut cluster = TopicOptions::of_new_cluster();
+        let key = "retention.ms";
         cluster.retention_ms = Some(7);
         let shown = |config: &TopicConfig| {
             let all = of_topic(config, cluster).into_iter();
@@ -256,7 +259,8 @@ mod tests {
 
     #[test]
     fn only_a_list_gains_and_loses_words() {
-        let (default, key) = (TopicConfig::default(), "cleanup.policy");
+        let default = TopicConfig::default();
+        let key = "cleanup.policy";
         let both = edited(&default, key, Append("compact, delete")).unwrap();
         assert_eq!(own(&both), ["cleanup.policy=delete,compact"]);
         let one = edited(&both, key, Subtract("delete")).unwrap();

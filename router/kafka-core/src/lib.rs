@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `apis`, `guard` | which requests the router offers, and which bytes it may decode |
 //! | `sasl` | what the messages of a login say |
-//! | `acls` | which rules Kafka's ACLs stand for |
+//! | `acls` | which of our ACLs a Kafka client's bindings stand for |
 //! | `leaders` | which router leads a partition or coordinates a group |
 //! | `history`, `steering` | when a client is sent to another router |
 //! | `idle` | how long a connection may be silent |

@@ -90,7 +90,7 @@ impl From<WireError> for Failure {
 
 /// Remembers the last batch that a connection was told to resend to one partition.
 ///
-/// The batches behind it are out of sequence through no fault of the producer. A sequence error can
+/// The batches after it are out of sequence through no fault of the producer. A sequence error can
 /// be fatal to a producer, so the router answers them with a retriable error.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Resend(Option<ProducerStamp>);
@@ -119,13 +119,13 @@ impl Resend {
 
 /// Remembers the last batch of a connection that belonged to no open transaction.
 ///
-/// Its client has given it up, with all batches behind it. The next transaction may add their
+/// Its client has given it up, with all batches after it. The next transaction may add their
 /// partition meanwhile, and then one of them could follow its first batch in sequence.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Abandoned(Option<ProducerStamp>);
 
 impl Abandoned {
-    /// Takes the outcome of a batch's verification, and also refuses one behind a refused batch.
+    /// Takes the outcome of a batch's verification, and also refuses one after a refused batch.
     pub fn check(
         &mut self,
         batch: ProducerStamp,

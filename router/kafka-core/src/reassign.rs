@@ -14,7 +14,8 @@ pub fn replicas(
     partitions: &[ReassignablePartition],
 ) -> Result<u8, (ResponseError, &'static str)> {
     let invalid = |why| Err((InvalidReplicaAssignment, why));
-    let (mut named, mut count) = (BTreeSet::new(), None);
+    let mut named = BTreeSet::new();
+    let mut count = None;
     for partition in partitions {
         if !(0..config.ranges as i32).contains(&partition.partition_index) {
             return Err((

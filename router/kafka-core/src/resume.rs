@@ -47,7 +47,8 @@ pub struct LastBatches(Vec<LastBatch>);
 impl LastBatches {
     /// Notes that a batch of `records` records has arrived.
     pub fn arrived(&mut self, stamp: ProducerStamp, records: u32) -> EarlierBatches {
-        let (last, sequence) = (self.position(stamp).map(|at| self.0.remove(at)), stamp.2);
+        let last = self.position(stamp).map(|at| self.0.remove(at));
+        let sequence = stamp.2;
         let is_first_open = sequence == 0 || last.as_ref().is_some_and(|it| it.is_first_open);
         let is_oldest = last.is_some_and(|last| {
             let starts_over = !is_sequence_after(sequence, last.stamp.2);

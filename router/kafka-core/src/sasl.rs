@@ -158,7 +158,8 @@ mod tests {
     #[test]
     fn the_final_message_must_repeat_the_whole_nonce_and_the_header() {
         let first = ClientFirst::parse(b"n,,n=ann,r=abc,x=1").unwrap();
-        let (challenge, nonce) = (first.challenge(b"salt", 9, 7), format!("abc{:032}", 7));
+        let challenge = first.challenge(b"salt", 9, 7);
+        let nonce = format!("abc{:032}", 7);
         let answer = |header: &str, nonce: &str| {
             let message = format!("c={header},r={nonce},p=AAAA");
             let last = ClientFinal::parse(message.as_bytes()).unwrap();

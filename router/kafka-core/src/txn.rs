@@ -6,7 +6,7 @@ use router_core::txn::Answer;
 use seamlog_wire::txn::{Instance, Status};
 use seamlog_wire::{ErrorCode, ProducerId, WireError};
 
-/// Kafka's names for the states of a transaction. No id is ever in the last two here.
+/// Kafka's names for the states of a transaction. A router never reports the last two.
 pub const STATES: [&str; 8] = [
     "Empty",
     "Ongoing",

@@ -45,7 +45,9 @@ where
     I: Send + 'static,
     F: Future<Output: Send> + Send + 'static,
 {
-    let (mut waiting, mut running, mut found) = (items.into_iter(), JoinSet::new(), Vec::new());
+    let mut waiting = items.into_iter();
+    let mut running = JoinSet::new();
+    let mut found = Vec::new();
     loop {
         for item in waiting.by_ref().take(AT_ONCE - running.len()) {
             let session = session.clone();

@@ -164,9 +164,12 @@ impl Connection<'_> {
 
     /// Sends answers until the next request arrives. Fails if the router stops and owes none.
     async fn until_request(&mut self) -> Result<(), End> {
-        let (unanswered, stop) = (&mut self.unanswered, &self.stop);
-        let (session, drain) = (self.session, &mut *self.drain);
-        let (is_consumer, idle_limit) = (self.handlers.has_fetched(), self.idle_limit);
+        let unanswered = &mut self.unanswered;
+        let stop = &self.stop;
+        let session = self.session;
+        let drain = &mut *self.drain;
+        let is_consumer = self.handlers.has_fetched();
+        let idle_limit = self.idle_limit;
         let ending = async move {
             unanswered.shrink_to(0).await?;
             let changed_within =

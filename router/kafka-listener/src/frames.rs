@@ -85,7 +85,8 @@ impl Reader {
     /// Reads one request, and grows `part` to cover it. While that waits, TCP holds the client
     /// back.
     pub async fn read(&mut self, part: &mut RequestMemory<'_>) -> Result<Guarded, End> {
-        let (mut prefix, began) = ([0; 4], Instant::now());
+        let mut prefix = [0; 4];
+        let began = Instant::now();
         in_time(began, part, self.0.read_exact(&mut prefix)).await?;
         let bytes = guard::frame_bytes(prefix)?;
         let mut frame = Vec::with_capacity(bytes.min(SMALL_BYTES));
@@ -110,7 +111,8 @@ impl Reader {
 
     /// Reads a frame of a login, without its size prefix. The caller limits the time.
     pub async fn read_login(&mut self) -> Result<Bytes, End> {
-        let (bytes, max) = (self.0.read_u32().await? as usize, MAX_LOGIN_BYTES);
+        let bytes = self.0.read_u32().await? as usize;
+        let max = MAX_LOGIN_BYTES;
         if bytes > max {
             return Err(BadRequest::Size { bytes, max }.into());
         }
@@ -223,7 +225,8 @@ fn encode(head: Head, response: &dyn Response, size: usize) -> anyhow::Result<Ve
 }
 
 fn unencodable(head: Head, why: &anyhow::Error) -> End {
-    let (name, version) = (head.api.name, head.version);
+    let name = head.api.name;
+    let version = head.version;
     let detail = format!("the router cannot encode its answer to {name} {version}: {why}");
     End::cut("answer", detail + "; report this as a bug")
 }
@@ -252,7 +255,8 @@ async fn a_client_that_stalls_keeps_no_shared_buffer_and_misses_no_byte() {
     let buffers = vec![Bytes::from("head"), records.clone(), Bytes::from("end")];
     let (whole, (mut router, mut client)) = (buffers.concat(), tokio::io::duplex(100));
     let written = write_shared(&mut router, buffers, Instant::now() + SHARING_LIMIT).await;
-    let (unsent, mut sent) = (written.ok().expect("the client stays"), [0; 100]);
+    let unsent = written.ok().expect("the client stays");
+    let mut sent = [0; 100];
     assert!(records.is_unique());
     client.read_exact(&mut sent).await.expect("it was written");
     assert_eq!([&sent[..], &unsent].concat(), whole);

@@ -118,7 +118,8 @@ impl Listener {
         let own = service.own_session();
         let metrics = KafkaMetrics::new(&self.registry);
         service.until_broker().await;
-        let (listen, advertise) = (self.config.listen, self.config.advertised());
+        let listen = self.config.listen;
+        let advertise = self.config.advertised();
         let mut listener = start_listening(self.socket, listen).await;
         service.note_kafka_listens();
         tracing::info!(%listen, %advertise, "serving Kafka clients");
@@ -176,7 +177,8 @@ impl Shared {
     fn spawn(self: &Arc<Self>, tcp: ByteStream, peer: SocketAddr) {
         let slot = self.slots.enter(peer.ip());
         self.metrics.connections.inc();
-        let (shared, drain) = (self.clone(), Some(self.own.tasks().token()));
+        let shared = self.clone();
+        let drain = Some(self.own.tasks().token());
         self.connections.0.spawn(seamlog_work::task(async move {
             if let Err(end) = shared.serve(tcp, peer, slot, drain).await {
                 shared.metrics.note_end(peer.ip(), end);

@@ -168,7 +168,8 @@ impl Login<'_> {
     async fn by_plain(&mut self) -> Result<User, Failure> {
         let message = self.receive().await?;
         let plain = Plain::parse(&message)?;
-        let (user, password) = (self.find_user(plain.user), plain.password.to_owned());
+        let user = self.find_user(plain.user);
+        let password = plain.password.to_owned();
         let hash = match &user {
             Some(user) if user.sha256.is_none() => ScramHash::Sha512,
             Some(_) | None => ScramHash::Sha256,

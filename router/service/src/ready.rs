@@ -17,7 +17,7 @@ pub struct ReadyCheck {
 impl ReadyCheck {
     /// A router is ready from when it has first reached all live nodes until it stops. Otherwise
     /// one lost node would take all routers out of their load balancer. It is not ready while its
-    /// rules are too old.
+    /// ACLs are too old.
     pub fn readiness(&self) -> Readiness {
         if self.cluster.process.stop.is_cancelled() {
             return Err("this router is stopping".to_owned());

@@ -73,7 +73,8 @@ impl Router {
         let tenants = Arc::new(Tenants::new(process.clone(), registry));
         let identity = setup.dialer.cluster.clone();
         let list = |own| {
-            let (zone, stop) = (process.zone.clone(), process.stop.clone());
+            let zone = process.zone.clone();
+            let stop = process.stop.clone();
             Arc::new(BrokerList::new(
                 own,
                 zone,
@@ -142,7 +143,7 @@ impl Router {
         }));
         tasks.spawn(seamlog_work::task(async move { ranges.sweep().await }));
         tasks.spawn(seamlog_work::task(self.transactions().adopt()));
-        tasks.spawn(seamlog_work::task(self.transactions().abort_strays()));
+        tasks.spawn(seamlog_work::task(self.transactions().abort_hanging()));
     }
 
     /// Adds the tasks that call `metad`, and the one that evicts. `max_age` is `access.max_age_ms`.
@@ -210,7 +211,8 @@ impl Router {
     /// Ends `tasks`, waits up to `limits.drain_ms` for the outstanding answers, and closes the
     /// connections to the nodes.
     pub async fn shutdown(&self, tasks: &mut JoinSet<()>) {
-        let (cluster, process) = (&self.service.cluster, &self.service.cluster.process);
+        let cluster = &self.service.cluster;
+        let process = &self.service.cluster.process;
         process.stop.cancel();
         tasks.shutdown().await;
         process.streams.close();
@@ -232,7 +234,7 @@ async fn apply_updates(
     mut updates: BoxStream<'static, MetaUpdate>,
 ) {
     while let Some(update) = updates.next().await {
-        // The rules go first, so that no client meets a new topic under older rules.
+        // The ACLs go first, so that no client meets a new topic under older ACLs.
         if update.version > cluster.metadata.read().version() {
             tenants.access.follow(&update);
         }

@@ -6,7 +6,8 @@ use crate::cluster::state::Cluster;
 use serde_json::json;
 
 pub fn refresh_gauges(cluster: &Cluster, ranges: &ActiveRanges) {
-    let (metrics, ranges) = (&cluster.process.metrics, ranges.status());
+    let metrics = &cluster.process.metrics;
+    let ranges = ranges.status();
     let sum = |count: fn(&RangeStatus) -> usize| ranges.iter().map(count).sum::<usize>() as i64;
     metrics.ranges.set(ranges.len() as i64);
     metrics.warm_streams.set(sum(|range| range.warm_streams));

@@ -65,7 +65,8 @@ pub async fn accept_loop(
                 continue;
             }
         };
-        let (greeter, config) = (greeter.clone(), config.clone());
+        let greeter = greeter.clone();
+        let config = config.clone();
         let transactions = transactions.clone();
         seamlog_work::spawn(async move {
             serve_connection(&session, &transactions, &connection, &greeter, &config).await
@@ -100,7 +101,8 @@ async fn serve_connection(
             };
             match admitted {
                 Ok(held) => {
-                    let (serving, intake) = (session.clone(), intake.clone());
+                    let serving = session.clone();
+                    let intake = intake.clone();
                     let transactions = transactions.clone();
                     session.tasks().spawn(seamlog_work::task(async move {
                         let received = send.stopped();
@@ -150,8 +152,10 @@ async fn serve_stream(
     send: SendStream,
     recv: RecvStream,
 ) -> Option<()> {
-    let (mut reader, mut writer) = (FrameReader::new(recv), FrameWriter::new(send));
-    let (mut payload, mut form) = (Bytes::new(), Form::Positional);
+    let mut reader = FrameReader::new(recv);
+    let mut writer = FrameWriter::new(send);
+    let mut payload = Bytes::new();
+    let mut form = Form::Positional;
     let first = intake.read(session, &mut reader, MAX_REQUEST_BYTES as usize);
     let first = first.await.transpose()?.map(|(frame, _)| {
         // A stream may live long, so it keeps no payload that it does not need.
@@ -169,7 +173,8 @@ async fn serve_stream(
             transactional_id,
         }) => match session.writable(RangeName::new(topic, topic_id, range_index)) {
             Ok(range) => {
-                let (id, send) = (transactional_id.as_deref(), writer.into_inner());
+                let id = transactional_id.as_deref();
+                let send = writer.into_inner();
                 produce::serve(session, intake, form, range, id, send, reader).await;
                 return None;
             }

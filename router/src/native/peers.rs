@@ -27,7 +27,8 @@ const DIAL_PAUSE: Duration = Duration::from_secs(1);
 /// Keeps a connection to each other registered router, until the task is aborted.
 pub async fn dial_peers(list: Arc<BrokerList>, routers: Dialer) {
     list.until_registered().await;
-    let (mut registry, mut dialers) = (list.registry(), BTreeMap::new());
+    let mut registry = list.registry();
+    let mut dialers = BTreeMap::new();
     loop {
         let mut peers = registry.borrow_and_update().clone().unwrap_or_default();
         peers.retain(|peer| peer.name != list.own_name());
@@ -118,7 +119,8 @@ async fn receive(
     silent_rounds: &AtomicU32,
 ) -> Result<(), StreamError> {
     let mut reader = FrameReader::new(connection.accept_uni().await?);
-    let (mut link, peer) = (None, list.versions.peer());
+    let mut link = None;
+    let peer = list.versions.peer();
     while let Some(frame) = reader.read::<RouterHeartbeat>().await? {
         let RouterHeartbeat::Serving {
             name,

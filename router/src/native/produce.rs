@@ -57,7 +57,8 @@ pub async fn serve(
     send: SendStream,
     mut reader: FrameReader,
 ) {
-    let (range, limits) = (target.id(), session.limits());
+    let range = target.id();
+    let limits = session.limits();
     let replies = spawn_writer(send, MAX_QUEUED_ACKS);
     replies.count_against(session.shares().connections.clone());
     let opened = Frame::new(FromRouter::ProduceOpened {
@@ -121,7 +122,8 @@ async fn read_appends(
     reader: &mut FrameReader,
     replies: &FrameSender<FromRouter>,
 ) -> Result<(), Option<WireError>> {
-    let (stop, range) = (session.stop(), appender.range());
+    let stop = session.stop();
+    let range = appender.range();
     for seq in 0u64.. {
         if seq % UNREAD_CHECK_EVERY == UNREAD_CHECK_EVERY - 1 {
             if session.shares().connections.is_overdrawn() {

@@ -12,8 +12,8 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// A tail ends if its client has no room for a notice for this long, because the principal's other
-/// tails wait behind it meanwhile. The client then opens a new one.
+/// A tail ends if its client has no room for a `Throttled` frame for this long, because the
+/// principal's other tails wait behind it meanwhile. The client then opens a new one.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
 /// An estimate of the memory of a notice, until its client acknowledges it.
 const NOTICE_BYTES: usize = 256;
@@ -29,7 +29,8 @@ pub async fn serve(
     mut tail: Tail<'_>,
     client: &mut FrameWriter,
 ) -> Option<Result<FromRouter, WireError>> {
-    let (range, start) = (tail.range(), tail.offset());
+    let range = tail.range();
+    let start = tail.offset();
     let opened = Frame::new(FromRouter::TailOpened { range, start });
     client.write(&opened.range(range).form(form)).await.ok()?;
     let mut revoked = pin!(tail.until_revoked());
@@ -37,8 +38,9 @@ pub async fn serve(
     let mut noticed = pin!(meter.notice_after(Notice::default()));
     loop {
         let item = {
-            let (is_cold, offset) = (tail.is_cold(), tail.offset());
-            // The call outlasts the notices, or it would lose its turn.
+            let is_cold = tail.is_cold();
+            let offset = tail.offset();
+            // One call spans all `Throttled` frames; a new one would queue again for the quota.
             let mut next = pin!(tail.next());
             loop {
                 let frame = tokio::select! {
@@ -50,7 +52,7 @@ pub async fn serve(
                         noticed.set(meter.notice_after(notice));
                         throttled::frame(notice)
                     }
-                    // The timer is boxed, or every tail would have its size.
+                    // The timer is boxed, so that only a tail that needs it pays for its memory.
                     () = async { Box::pin(sleep(SIGN_OF_LIFE)).await }, if is_cold => {
                         Frame::new(FromRouter::Records { next: offset })
                     }

@@ -27,7 +27,8 @@ pub async fn watch(session: &Session, connection: &Connection, intake: &Intake, 
         return std::future::pending().await;
     }
     let shares = session.shares();
-    let (mut likely, mut hidden) = (shares.connections.force(0), shares.hidden.force(0));
+    let mut likely = shares.connections.force(0);
+    let mut hidden = shares.hidden.force(0);
     let fits = |held: &Held, share: &Share| held.amount() < FEW_BYTES || share.room() > 0;
     let mut unread = Unread::default();
     while fits(&likely, &shares.connections) && fits(&hidden, &shares.hidden) {
@@ -36,7 +37,8 @@ pub async fn watch(session: &Session, connection: &Connection, intake: &Intake, 
         } else {
             let _ = timeout(ESTIMATE_EVERY, session.memory_shortage()).await;
         }
-        let (read, stats) = (intake.read_bytes(), connection.stats());
+        let read = intake.read_bytes();
+        let stats = connection.stats();
         let totals = Totals {
             read,
             arrived: stats.udp_rx.bytes,

@@ -56,7 +56,8 @@ async fn an_open_stream_follows_the_settings_of_its_topic() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_native_client_reads_zstd_but_does_not_write_it() {
     let world = World::start(|_| {}).await;
-    let (mut producer, mut tail) = (world.producer().await, world.follower().await);
+    let mut producer = world.producer().await;
+    let mut tail = world.follower().await;
     let compressed = with_zstd(&batch(2, 10, None));
     producer.append(0, compressed.clone()).await;
     let error = producer.expect_append_error(0).await;

@@ -11,7 +11,9 @@ use seamlog_wire::{ErrorCode, NodeId, Offset, SegmentId};
 
 /// Tells the router that segment `id`, with its two records, has an object.
 pub async fn upload(world: &World, id: u64, is_offloaded: bool) {
-    let (start, end, next) = (Offset(2 * id - 2), Offset(2 * id), SegmentId(id + 1));
+    let start = Offset(2 * id - 2);
+    let end = Offset(2 * id);
+    let next = SegmentId(id + 1);
     let mut view = World::view(id, SegmentState::Sealed { start, end, next }, NodeId(1));
     view.object = Some(Box::new(Object {
         version: 0,

@@ -19,7 +19,8 @@ impl TestStream {
     /// Opens a stream with `request` as its first frame.
     pub async fn open(connection: &Connection, request: ToRouter) -> Self {
         let (send, recv) = open_bi(connection, TIMEOUT).await.unwrap();
-        let (mut writer, reader) = (FrameWriter::new(send), FrameReader::new(recv));
+        let mut writer = FrameWriter::new(send);
+        let reader = FrameReader::new(recv);
         writer.write(&Frame::new(request)).await.unwrap();
         TestStream { writer, reader }
     }

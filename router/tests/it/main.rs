@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod acls;
 mod batches;
 mod bucket;
 mod client;
@@ -11,7 +12,6 @@ mod producers;
 mod quotas;
 mod readers;
 mod requests;
-mod rules;
 mod segd;
 mod shares;
 mod world;

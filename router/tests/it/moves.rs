@@ -8,8 +8,11 @@ const ROLLS: u64 = 5;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn producers_and_tails_go_over_many_boundaries() {
     let world = World::start(|_| {}).await;
-    let (mut tail, mut producer) = (world.follower().await, world.producer().await);
-    let (node, mut sent, mut start) = (&world.node, 0, 0);
+    let mut tail = world.follower().await;
+    let mut producer = world.producer().await;
+    let node = &world.node;
+    let mut sent = 0;
+    let mut start = 0;
     let mut send_twenty = async || {
         for _ in 0..20 {
             producer.append(sent, batch(2, 100, Some(2 * sent))).await;
@@ -75,7 +78,8 @@ async fn a_broken_node_costs_producers_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tail_goes_on_after_its_node_broke() {
     let world = World::start(|_| {}).await;
-    let (mut tail, mut producer) = (world.follower().await, world.producer().await);
+    let mut tail = world.follower().await;
+    let mut producer = world.producer().await;
     for seq in 0..3 {
         producer.commit(seq, batch(1, 10, Some(seq))).await;
         tail.expect_records(seq..seq + 1).await;
@@ -91,7 +95,8 @@ async fn a_tail_on_a_stuck_stream_is_served_from_another_and_counted() {
         limits.tail_stall_ms = 200;
     })
     .await;
-    let (mut tail, mut producer) = (world.follower().await, world.producer().await);
+    let mut tail = world.follower().await;
+    let mut producer = world.producer().await;
     producer.commit(0, batch(2, 100, Some(0))).await;
     tail.expect_records(0..2).await;
     world.node.freeze_tails();

@@ -99,7 +99,8 @@ async fn a_stuck_range_takes_only_half_of_the_memory_for_appends() {
 /// A connection allowed 4,096 streams, and so a client could write no more ranges than that.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_connection_allows_more_streams_as_its_client_uses_them() {
-    let (world, mut open) = (World::start(|_| {}).await, Vec::new());
+    let world = World::start(|_| {}).await;
+    let mut open = Vec::new();
     for _ in 0..4200 {
         open.push(world.open_produce("t", 0).await);
     }

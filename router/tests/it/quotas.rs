@@ -65,7 +65,8 @@ async fn a_refused_bomb_counts_in_full_and_delays_the_principals_other_streams()
 async fn a_tail_over_its_rate_waits_and_misses_nothing() {
     let world = World::start(|_| {}).await;
     set_rates(&world, None, Some(1)).await;
-    let (mut tail, mut producer) = (world.follower().await, world.producer().await);
+    let mut tail = world.follower().await;
+    let mut producer = world.producer().await;
     let until = |next| FromRouter::Records {
         next: seamlog_wire::Offset(next),
     };
@@ -82,10 +83,8 @@ async fn requests_without_records_wait_in_both_protocols() {
     let world = World::start(|limits| limits.request_bytes_per_s = 1).await;
     set_rates(&world, Some(1), None).await;
     let (mut writer, mut asker) = (world.kafka().await, world.kafka().await);
-    let (empty, query) = (
-        ProduceRequest::default().with_acks(1),
-        ApiVersionsRequest::default(),
-    );
+    let empty = ProduceRequest::default().with_acks(1);
+    let query = ApiVersionsRequest::default();
     // The two protocols have two principals, and the first request of each passes.
     asker.call(0, &query).await;
     let _first = world.producer().await;

@@ -27,7 +27,8 @@ async fn all_readers_at_the_end_share_one_feed_and_a_slow_one_comes_back_to_it()
     let narrow = QuicConfig::default().with_independent_streams(64 << 10);
     let connection = world.dial("caller", &narrow).await;
     let slow = TestStream::tail(&connection, TailFrom::Earliest, true).await;
-    let (mut slow, mut producer) = (slow.expect_start(0).await, world.producer().await);
+    let mut slow = slow.expect_start(0).await;
+    let mut producer = world.producer().await;
     let mut readers = Vec::new();
     for seq in 0..20 {
         // Each reader starts at the beginning, behind the others.
@@ -92,7 +93,8 @@ async fn a_router_short_of_memory_drops_what_it_read_ahead_and_the_reader_misses
     let narrow = QuicConfig::default().with_independent_streams(64 << 10);
     let connection = world.dial("caller", &narrow).await;
     let tail = TestStream::tail(&connection, TailFrom::Earliest, true).await;
-    let (mut slow, mut producer) = (tail.expect_start(0).await, world.producer().await);
+    let mut slow = tail.expect_start(0).await;
+    let mut producer = world.producer().await;
     for seq in 0..4 {
         producer.commit(seq, batch(1, 500_000, None)).await;
     }

@@ -23,7 +23,8 @@ async fn unknown_names_and_offsets_are_refused() {
     }
     world.node.add(2, Some(10));
     world.record_roll(1, 0..10).await;
-    let (topic, range_index) = ("t".to_owned(), 0);
+    let topic = "t".to_owned();
+    let range_index = 0;
     let mut query = TestStream::open(
         &world.client,
         ToRouter::Offsets {
@@ -86,11 +87,11 @@ async fn a_bad_batch_fails_alone() {
     lying[23..27].copy_from_slice(&1i32.to_be_bytes());
     let crc = crc32c::crc32c(&lying[21..]);
     lying[17..21].copy_from_slice(&crc.to_be_bytes());
-    let mut damaged = batch(3, 10, None).to_vec();
-    *damaged.last_mut().unwrap() ^= 1;
+    let mut corrupt = batch(3, 10, None).to_vec();
+    *corrupt.last_mut().unwrap() ^= 1;
     for (seq, (payload, code)) in (0..).zip([
         (lying, ErrorCode::BadBatch),
-        (damaged, ErrorCode::BadBatch),
+        (corrupt, ErrorCode::BadBatch),
         (vec![1; 9], ErrorCode::BadBatch),
         (batch(1, 5000, None).to_vec(), ErrorCode::BatchTooLarge),
     ]) {
@@ -171,7 +172,8 @@ async fn the_latency_report_counts_the_acks_of_its_span_alone() {
     producer.commit(0, batch(3, 10, None)).await;
     producer.commit(1, batch(2, 10, None)).await;
     for (first, expected) in [(0, 2), (u32::MAX, 0)] {
-        let (topic, count) = ("t".to_owned(), u32::MAX);
+        let topic = "t".to_owned();
+        let count = u32::MAX;
         let span = RangeSpan {
             topic,
             first,
@@ -189,7 +191,9 @@ async fn the_latency_report_counts_the_acks_of_its_span_alone() {
 #[tokio::test]
 async fn the_first_answer_has_the_form_of_the_request() {
     let world = World::start(|_| {}).await;
-    let (topic, topic_id, range_index) = (|| "t".to_owned(), None, 0);
+    let topic = || "t".to_owned();
+    let topic_id = None;
+    let range_index = 0;
     for form in [Form::Positional, Form::Named] {
         for request in [
             ToRouter::FindTopic { topic: topic() },

@@ -152,7 +152,8 @@ impl FakeNode {
     pub fn serve(&self, tls: &TlsMaterial) -> std::net::SocketAddr {
         let tls = &tls.with_greetings();
         let endpoint = quic::endpoint("127.0.0.1:0".parse().unwrap(), tls, &QuicConfig::default());
-        let (endpoint, node) = (endpoint.unwrap(), self.clone());
+        let endpoint = endpoint.unwrap();
+        let node = self.clone();
         let addr = endpoint.local_addr().unwrap();
         let mut acceptor = Acceptor::new(endpoint, TIMEOUT);
         let greeter = Greeter::new(Default::default(), &acceptor, TIMEOUT);
@@ -177,9 +178,11 @@ impl FakeNode {
     }
 
     async fn stream(self, (send, recv): (SendStream, RecvStream)) -> Option<()> {
-        let (mut reader, writer) = (FrameReader::new(recv), &mut FrameWriter::new(send));
+        let mut reader = FrameReader::new(recv);
+        let writer = &mut FrameWriter::new(send);
         let request = reader.read::<ToSegd>().await.ok()??;
-        let (id, segment) = (request.segment.0, self.segment(request.segment.0));
+        let id = request.segment.0;
+        let segment = self.segment(request.segment.0);
         let last = match request.msg {
             ToSegd::AppendOpen => self.appends(id, reader, writer).await?,
             ToSegd::TailOpen {
@@ -217,7 +220,9 @@ impl FakeNode {
     ) -> Option<FromSegd> {
         self.change(id, |segment| segment.dialed = true);
         send_message(writer, FromSegd::AppendOpened).await?;
-        let (mut changed, mut accepted_through, mut acks) = (self.0.subscribe(), None, Vec::new());
+        let mut changed = self.0.subscribe();
+        let mut accepted_through = None;
+        let mut acks = Vec::new();
         loop {
             if !self.0.borrow().withholds_acks {
                 for ack in acks.drain(..) {
@@ -262,7 +267,8 @@ impl FakeNode {
         writer: &mut FrameWriter,
     ) -> Option<FromSegd> {
         self.0.send_modify(|state| state.tails_opened += 1);
-        let (number, start) = (self.tails_opened(), self.segment(id).start);
+        let number = self.tails_opened();
+        let start = self.segment(id).start;
         send_message(writer, FromSegd::TailOpened { start }).await?;
         while self.trouble(id) == Some(Trouble::Hangs) {
             send_message(writer, FromSegd::Waiting).await?;
@@ -272,7 +278,8 @@ impl FakeNode {
             let error = WireError::retry(ErrorCode::Unavailable, "the bucket fails");
             return Some(FromSegd::Error { error });
         }
-        let (mut changed, mut at) = (self.0.subscribe(), from.unwrap_or_default());
+        let mut changed = self.0.subscribe();
+        let mut at = from.unwrap_or_default();
         loop {
             let segment = self.segment(id);
             if number <= self.0.borrow().frozen_tails {
@@ -298,7 +305,8 @@ impl FakeState {
         if let Some(base) = header.producer.and_then(|key| self.stored.get(&key)) {
             return Some(*base);
         }
-        let (base, batch) = (segment.end, stamped(batch, segment.end).unwrap());
+        let base = segment.end;
+        let batch = stamped(batch, segment.end).unwrap();
         segment.end.0 += u64::from(header.record_count);
         segment.batches.push((segment.end, batch));
         self.stored.extend(header.producer.map(|key| (key, base)));

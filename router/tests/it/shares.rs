@@ -37,7 +37,8 @@ async fn bare_headers_take_only_their_principals_memory() {
     let world =
         World::start(|limits| (limits.memory_bytes, limits.room_wait_ms) = (64 << 20, 50)).await;
     let (send, recv) = world.client.open_bi().await.unwrap();
-    let (writer, reader) = (FrameWriter::new(send), FrameReader::new(recv));
+    let writer = FrameWriter::new(send);
+    let reader = FrameReader::new(recv);
     let mut first = claim(TestStream { writer, reader }, 8 << 20).await;
     assert_eq!(first.expect_error().await.code, ErrorCode::BadFrame);
 
@@ -101,7 +102,8 @@ async fn tails_take_turns_with_their_principals_memory_and_miss_nothing() {
         .commit(0, batch(1, 900_000, None))
         .await;
     let narrow = QuicConfig::default().with_independent_streams(64 << 10);
-    let (connection, mut tails) = (world.dial("caller", &narrow).await, Vec::new());
+    let connection = world.dial("caller", &narrow).await;
+    let mut tails = Vec::new();
     for _ in 0..7 {
         let tail = TestStream::tail(&connection, TailFrom::Earliest, true).await;
         tails.push(tail.expect_start(0).await);

@@ -160,11 +160,9 @@ impl World {
     /// Tells the router that segment `id` is sealed with `offsets` and that `id + 1` is open, and
     /// waits until it has applied that. Does not change the stand-in node.
     pub async fn record_roll(&self, id: u64, offsets: std::ops::Range<u64>) {
-        let (start, end, next) = (
-            Offset(offsets.start),
-            Offset(offsets.end),
-            SegmentId(id + 1),
-        );
+        let start = Offset(offsets.start);
+        let end = Offset(offsets.end);
+        let next = SegmentId(id + 1);
         let state = SegmentState::Sealed { start, end, next };
         self.publish_segment(id, state, NodeId(1)).await;
         self.publish_head(id + 1, end.0, NodeId(1)).await;
@@ -241,7 +239,8 @@ impl World {
     /// Returns the body of a page of the router's metrics server.
     pub async fn get(&self, path: &str) -> String {
         let connected = tokio::net::TcpStream::connect(self.server.metrics_addr()).await;
-        let (mut stream, mut answer) = (connected.unwrap(), String::new());
+        let mut stream = connected.unwrap();
+        let mut answer = String::new();
         let request = format!("GET {path} HTTP/1.1\r\nhost: router\r\nconnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.unwrap();
         stream.read_to_string(&mut answer).await.unwrap();
@@ -256,7 +255,8 @@ pub fn tls(ca: &DevCa, name: &str, role: Role) -> TlsMaterial {
 async fn dial(server: &Server, ca: &DevCa, name: &str, quic: &QuicConfig) -> Connection {
     let tls = tls(ca, name, Role::Client).with_greetings();
     let endpoint = quic::client_endpoint(&tls, quic).unwrap();
-    let (any, addr) = (Default::default(), server.local_addr().unwrap().to_string());
+    let any = Default::default();
+    let addr = server.local_addr().unwrap().to_string();
     let connected = quic::connect_in(&any, &endpoint, &addr, "router-1", TIMEOUT).await;
     connected.unwrap()
 }

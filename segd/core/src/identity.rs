@@ -31,7 +31,8 @@ impl Identity {
     /// a new disk usually needs no second try. If the clock is behind, `random` keeps two images of
     /// one disk apart.
     pub fn begin_incarnation(&mut self, unix_us: u64, random: u32) {
-        let (last, clock) = (self.incarnation.0, unix_us.min(MAX_CLOCK_US));
+        let last = self.incarnation.0;
+        let clock = unix_us.min(MAX_CLOCK_US);
         let jumped = last.saturating_add(1 + u64::from(random));
         self.incarnation = Incarnation(if clock > last { clock } else { jumped });
         if self.vouches_for.len() >= MAX_EARLIER_INCARNATIONS {

@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct CopyCounts {
     /// Usable replicas whose file has no footer yet, even if metad has sealed their segment.
     pub open: i64,
-    /// Complete copies of sealed segments, with a footer and without known damage.
+    /// Complete copies of sealed segments, with a footer and without known corruption.
     pub closed: i64,
     /// Copies, with or without a footer, that the node cannot fully read or cannot trust.
-    pub damaged: i64,
+    pub corrupt: i64,
 }
 
 /// The state of each copy, and what the session has yet to list.
@@ -52,7 +52,7 @@ impl CopyList {
         match state {
             CopyState::Open => self.counts.open += change,
             CopyState::Closed(_) => self.counts.closed += change,
-            CopyState::Damaged => self.counts.damaged += change,
+            CopyState::Corrupt => self.counts.corrupt += change,
             CopyState::Absent => {}
         }
     }
@@ -105,15 +105,18 @@ mod tests {
     #[test]
     fn the_leader_learns_every_change_during_and_after_the_pages() {
         use CopyState::*;
-        let (mut random, mut list) = (SplitMix64(1), CopyList::default());
+        let mut random = SplitMix64(1);
+        let mut list = CopyList::default();
         let mut truth = [Absent; 64];
         for _session in 0..50 {
             list.rewind();
-            let (mut heard, mut complete) = ([Absent; 64], false);
+            let mut heard = [Absent; 64];
+            let mut complete = false;
             for _heartbeat in 0..40 {
                 for _ in 0..random.next_u64() % 4 {
-                    let (id, pick) = (random.next_u64() % 64, random.next_u64());
-                    let state = [Open, Closed(Digest(pick)), Damaged, Absent][pick as usize % 4];
+                    let id = random.next_u64() % 64;
+                    let pick = random.next_u64();
+                    let state = [Open, Closed(Digest(pick)), Corrupt, Absent][pick as usize % 4];
                     truth[id as usize] = state;
                     list.set(SegmentId(id), state);
                 }
@@ -127,8 +130,8 @@ mod tests {
                 assert_eq!(list.has_backlog(5), !complete);
             }
             assert!(complete);
-            let damaged = truth.iter().filter(|state| **state == Damaged).count();
-            assert_eq!(list.counts().damaged, damaged as i64);
+            let corrupt = truth.iter().filter(|state| **state == Corrupt).count();
+            assert_eq!(list.counts().corrupt, corrupt as i64);
         }
     }
 }

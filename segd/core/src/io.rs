@@ -43,7 +43,7 @@ pub struct StoredCopy {
     /// `None` if the file has no readable footer.
     pub closed: Option<ClosedCopy>,
     /// A part of the file, or all of it, is unreadable.
-    pub damaged: bool,
+    pub corrupt: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -97,7 +97,7 @@ pub enum Input {
         next: Offset,
         payload: Bytes,
     },
-    /// The shell has closed the copy, replaced it with a filled one, or found damage in it.
+    /// The shell has closed the copy, replaced it with a repaired one, or found corruption in it.
     CopyChanged {
         segment: SegmentId,
         copy: StoredCopy,

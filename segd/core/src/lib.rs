@@ -12,7 +12,6 @@
 
 pub mod compaction;
 pub mod fence;
-pub mod fill;
 pub mod gate;
 pub mod handoff;
 pub mod identity;
@@ -28,6 +27,7 @@ pub mod primary;
 pub mod quorum;
 mod rate;
 pub mod recovery;
+pub mod repair;
 pub mod replica;
 mod salvage;
 mod segment;

@@ -29,7 +29,8 @@ impl RangeWork {
 #[cfg(test)]
 #[test]
 fn a_report_lists_the_busiest_ranges_once() {
-    let (mut work, last) = (RangeWork::default(), MAX_REPORTED_RANGES as u64);
+    let mut work = RangeWork::default();
+    let last = MAX_REPORTED_RANGES as u64;
     (0..=last).for_each(|id| work.add(RangeId(id), id));
     work.add(RangeId(0), 10);
     let report = work.take();

@@ -11,8 +11,8 @@ pub enum ObjectError {
     /// The store may also say this if the node has the wrong bucket.
     #[error("the bucket has no such object")]
     NotFound,
-    #[error("the object is damaged: {0}")]
-    Damaged(String),
+    #[error("the object is corrupt: {0}")]
+    Corrupt(String),
     /// The object may be sound.
     #[error("{0}")]
     Unreachable(String),
@@ -30,17 +30,17 @@ pub enum Verdict {
 
 impl ObjectError {
     pub fn cut_at(position: u64) -> ObjectError {
-        ObjectError::Damaged(format!("it lacks byte {position}"))
+        ObjectError::Corrupt(format!("it lacks byte {position}"))
     }
 
-    pub fn damaged(why: impl ToString) -> ObjectError {
-        ObjectError::Damaged(why.to_string())
+    pub fn corrupt(why: impl ToString) -> ObjectError {
+        ObjectError::Corrupt(why.to_string())
     }
 
     /// Returns the error of a request that the store has refused, or has not answered in time.
     pub fn request_failed(why: String) -> ObjectError {
-        if traps::active(Trap::TimeoutIsDamage) {
-            return ObjectError::Damaged(why);
+        if traps::active(Trap::TimeoutIsCorruption) {
+            return ObjectError::Corrupt(why);
         }
         ObjectError::Unreachable(why)
     }
@@ -48,7 +48,7 @@ impl ObjectError {
     pub fn verdict(&self) -> Verdict {
         match self {
             ObjectError::NotFound => Verdict::BadIfBackupsListed,
-            ObjectError::Damaged(_) => Verdict::Bad,
+            ObjectError::Corrupt(_) => Verdict::Bad,
             ObjectError::Unreachable(_) => Verdict::Unknown,
         }
     }

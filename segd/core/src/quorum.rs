@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_answer_does_not_lower_the_committed_end() {
+    fn a_late_answer_does_not_lower_the_high_watermark() {
         let mut quorum = AckTracker::new(1);
         quorum.holds(NodeId(1), Offset(9));
         quorum.holds(NodeId(1), Offset(3));

@@ -138,7 +138,8 @@ impl Agent {
         if traps::active(Trap::InclusiveEnd) {
             highest = Offset(highest.0.saturating_sub(1)).plus(1);
         }
-        let (end, next) = (highest.max(self.start), self.candidate);
+        let end = highest.max(self.start);
+        let next = self.candidate;
         self.decision = Some(if inherited {
             // The successor that a seal entry names is an orphan now, but it may have given the
             // offsets from there on to other records.
@@ -161,7 +162,7 @@ impl Agent {
     }
 
     /// Returns whether the agent must wait for the silent `node` while that lives: no quorum has
-    /// answered, and the segment is from before the cluster was founded again. metad ends such
+    /// answered, and the segment is from before the cluster was bootstrapped again. metad ends such
     /// heads without asking an operator, so a slow replica must not cost acknowledged records.
     pub fn depends_on(&self, node: NodeId) -> bool {
         let is_silent = !self.has_answered(node) && !self.unable.contains(&node);

@@ -42,7 +42,7 @@ pub struct Replica {
     /// a sync. Such a replica accepts no writes and serves no tails. It makes no promises either,
     /// unless it has a `testimony`.
     tail_known: bool,
-    /// All that the replica can have confirmed, if it knows that although its file is damaged.
+    /// All that the replica can have confirmed, if it knows that although its file is corrupt.
     testimony: Option<ReplicaTail>,
 }
 
@@ -115,8 +115,8 @@ pub struct RestoredState {
     pub decision: Option<Decision>,
     /// False if the replica may have confirmed records that are not on disk.
     pub tail_known: bool,
-    /// All that the replica can have confirmed, if its damaged file still shows that. The other
-    /// fields describe only the part before the damage.
+    /// All that the replica can have confirmed, if its corrupt file still shows that. The other
+    /// fields describe only the part before the corruption.
     pub testimony: Option<ReplicaTail>,
 }
 
@@ -384,9 +384,9 @@ impl Replica {
         (self.tail_known, self.testimony) = (false, None);
     }
 
-    /// Takes the replica out of service, because its file is damaged. It remembers where it ends,
+    /// Takes the replica out of service, because its file is corrupt. It remembers where it ends,
     /// including the writes that the journal has yet to complete.
-    pub fn note_damage(&mut self) {
+    pub fn note_corruption(&mut self) {
         if std::mem::take(&mut self.tail_known) {
             self.testimony = Some(ReplicaTail {
                 start: self.start,
@@ -398,7 +398,7 @@ impl Replica {
 
     /// Returns whether the replica knows all that it has confirmed, readable or not.
     pub fn knows_end(&self) -> bool {
-        self.tail_known || (self.testimony.is_some() && !traps::active(Trap::DamageSilences))
+        self.tail_known || (self.testimony.is_some() && !traps::active(Trap::CorruptionSilences))
     }
 
     /// Returns the answer for the agent of `epoch`. The promise must be durable (invariant H5).

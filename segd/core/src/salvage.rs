@@ -1,6 +1,6 @@
-//! The rules for a recovery that needs damaged replicas for its quorum (ADR 46).
+//! The rules for a recovery that needs corrupt replicas for its quorum (ADR 46).
 //!
-//! A damaged replica testifies where it ends, but may be unable to read some of its batches. So the
+//! A corrupt replica testifies where it ends, but may be unable to read some of its batches. So the
 //! agent copies first and chooses the end afterwards. It reads each batch that a sound replica
 //! lacks from any replica that can read it. An end is safe once a recovery quorum has confirmed
 //! nothing beyond it (invariants R1 and R5).
@@ -16,7 +16,7 @@ use std::ops::Range;
 pub(crate) struct Salvage {
     /// The recovery quorum.
     quorum: usize,
-    /// Where each damaged replica ends.
+    /// Where each corrupt replica ends.
     testimonies: BTreeMap<NodeId, ReplicaTail>,
     /// The agent has read all records below this offset.
     read_end: Offset,
@@ -46,7 +46,7 @@ impl Salvage {
         }
     }
 
-    /// Notes that the damaged replica on `node` is durably fenced, and ends with `tail`.
+    /// Notes that the corrupt replica on `node` is durably fenced, and ends with `tail`.
     pub fn testified(&mut self, node: NodeId, tail: ReplicaTail) {
         self.testimonies.insert(node, tail);
     }
@@ -76,7 +76,7 @@ impl Salvage {
         replicas.iter().filter(may_tell).count() >= self.quorum
     }
 
-    /// Returns `None` while `agent` may do without the damaged replicas, or lacks a recovery quorum
+    /// Returns `None` while `agent` may do without the corrupt replicas, or lacks a recovery quorum
     /// even with them.
     pub fn next_step(&self, agent: &Agent) -> Option<SalvageStep> {
         let sound = agent.too_few_promises()?;
@@ -96,7 +96,8 @@ impl Salvage {
         if tails.len() < self.quorum {
             return Some(SalvageStep::Blocked);
         }
-        let (seal, next) = (tails.values().find_map(|tail| tail.seal), agent.candidate());
+        let seal = tails.values().find_map(|tail| tail.seal);
+        let next = agent.candidate();
         let decision = seal.map_or(Decision { end, next }, |seal| seal.decision());
         Some(SalvageStep::Report(decision))
     }

@@ -23,12 +23,10 @@ impl Remote {
     /// Returns a backup, if it is intact and has the version in its name.
     pub(super) async fn backup(&self, name: &DatedName, bytes: u64) -> Result<Bytes, ObjectError> {
         if bytes > MAX_BYTES {
-            return Err(ObjectError::damaged("it is larger than any backup"));
+            return Err(ObjectError::corrupt("it is larger than any backup"));
         }
-        let (whole, version) = (
-            self.get_whole(&name.path(Folder::Backups), bytes).await?,
-            name.version,
-        );
+        let whole = self.get_whole(&name.path(Folder::Backups), bytes).await?;
+        let version = name.version;
         let check = blocking(move || {
             let has_version = backup::version_of(&whole) == Some(version);
             (has_version && backup::snapshot_of(&whole).is_some()).then_some(whole)
@@ -36,7 +34,7 @@ impl Remote {
         let checked = check
             .await
             .map_err(|why| ObjectError::Unreachable(why.to_string()))?;
-        checked.ok_or_else(|| ObjectError::damaged("its checksum or its version is wrong"))
+        checked.ok_or_else(|| ObjectError::corrupt("its checksum or its version is wrong"))
     }
 }
 
@@ -61,7 +59,7 @@ impl Bucket {
         Ok((names, listing))
     }
 
-    /// Like [`Self::own_backups`], and fails if another founding has taken the bucket over.
+    /// Like [`Self::own_backups`], and fails if another bootstrap has taken the bucket over.
     pub(super) async fn backups_before_deleting(&self) -> Result<Vec<DatedName>, JobError> {
         let (names, listing) = self.own_backups().await?;
         match listing.rival(self.seen()?.lineage) {
@@ -91,15 +89,17 @@ impl Bucket {
         kept: &[u64],
         unix_ms: u64,
     ) -> Result<JobResult, JobError> {
-        let (seen, oldest, newest) = (self.seen()?, kept.first(), kept.last());
+        let seen = self.seen()?;
+        let oldest = kept.first();
+        let newest = kept.last();
         let listed = self.backups_before_deleting().await?;
         let mut put = None;
         if let Some(whole) = self.fetch_from_leader(newest.copied().unwrap_or(0)).await? {
-            let damaged = || JobError::Skipped("has got a damaged backup from metad".to_owned());
+            let corrupt = || JobError::Skipped("has got a corrupt backup from metad".to_owned());
             let name = DatedName {
                 cluster: seen.cluster,
                 lineage: seen.lineage,
-                version: backup::version_of(&whole).ok_or_else(damaged)?,
+                version: backup::version_of(&whole).ok_or_else(corrupt)?,
                 unix_ms,
                 tag: rand::random(),
             };
@@ -114,7 +114,7 @@ impl Bucket {
             } else {
                 oldest
             };
-            // If the store refuses deletions, the sweep says so. Backups must go on.
+            // If the store refuses deletions, the garbage collection says so. Backups must go on.
             if Some(&name.version) < bound
                 && self
                     .remote
@@ -135,7 +135,8 @@ impl Bucket {
     /// Returns a backup from metad's leader, unless that has none above the version `newer_than`.
     async fn fetch_from_leader(&self, newer_than: u64) -> Result<Option<Bytes>, JobError> {
         let fetch = async {
-            let (mut parts, mut whole) = (self.metad.backup(newer_than).await?, Vec::new());
+            let mut parts = self.metad.backup(newer_than).await?;
+            let mut whole = Vec::new();
             while let Some(part) = timeout(self.remote.timeout, parts.message()).await?? {
                 whole.extend_from_slice(&part.data);
                 anyhow::ensure!(whole.len() as u64 <= MAX_BYTES, "it is too large");

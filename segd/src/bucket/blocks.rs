@@ -227,7 +227,8 @@ mod tests {
     #[test]
     fn a_streak_settles_at_the_pace_of_its_reader() {
         let settled = |pause_ms| {
-            let (pause, idle) = (Duration::from_millis(pause_ms), Duration::from_secs(10));
+            let pause = Duration::from_millis(pause_ms);
+            let idle = Duration::from_secs(10);
             let read = |streak, _| fade(streak, pause, idle) + BLOCK_BYTES;
             (0..200).fold(32 * BLOCK_BYTES, read) / BLOCK_BYTES
         };

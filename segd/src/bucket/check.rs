@@ -34,7 +34,8 @@ struct Download<'a> {
 
 impl Source for Download<'_> {
     async fn bytes_at(&mut self, position: u64) -> Result<Bytes, ObjectError> {
-        let (number, inside) = (position / BLOCK_BYTES, (position % BLOCK_BYTES) as usize);
+        let number = position / BLOCK_BYTES;
+        let inside = (position % BLOCK_BYTES) as usize;
         match self.block.take() {
             Some((known, block)) if known == number => {
                 return Ok(self.block.insert((known, block)).1.slice(inside..));
@@ -81,11 +82,13 @@ impl Bucket {
             ahead: FuturesOrdered::new(),
         };
         let mut envelopes = Envelopes::new(download, name.segment, bytes);
-        let (mut contents, mut from, mut paced) = (Contents::default(), name.start, 0);
+        let mut contents = Contents::default();
+        let mut from = name.start;
+        let mut paced = 0;
         while from < end {
             let batch = envelopes.next_batch().await?;
             if batch.base != from || batch.next > end {
-                return Err(ObjectError::Damaged(format!("it lacks offset {from}")));
+                return Err(ObjectError::Corrupt(format!("it lacks offset {from}")));
             }
             contents.add(&batch.bytes, batch.position);
             from = batch.next;
@@ -98,7 +101,7 @@ impl Bucket {
         }
         let summary = envelopes.summary().await?;
         if (summary.start, summary.digest) != (name.start, contents.digest) {
-            return Err(ObjectError::damaged("it does not match its footer"));
+            return Err(ObjectError::corrupt("it does not match its footer"));
         }
         let layout = summary.layout;
         envelopes.piece::<Index>(layout.index_at).await?;
@@ -121,7 +124,7 @@ impl Bucket {
     ) -> Result<(u64, i64), ObjectError> {
         let (contents, layout) = self.scan(name, bytes, end).await?;
         if contents.digest != digest {
-            return Err(ObjectError::damaged("it has other records than metad's"));
+            return Err(ObjectError::corrupt("it has other records than metad's"));
         }
         let times = contents.times.stretches.iter().map(|(_, ms)| *ms);
         Ok((layout.index_at, times.max().unwrap_or(i64::MIN)))

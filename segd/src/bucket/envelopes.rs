@@ -59,7 +59,7 @@ impl<S: Source> Envelopes<S> {
 
     /// Returns the size of the next envelope, and reads only its header.
     pub async fn next_len(&mut self) -> Result<usize, ObjectError> {
-        self.fill(ENVELOPE_HEADER_LEN).await?;
+        self.repair(ENVELOPE_HEADER_LEN).await?;
         match envelope::decode(&self.buffer[..ENVELOPE_HEADER_LEN]) {
             Ok((_, _, len)) | Err(EnvelopeError::Truncated { need: len, .. }) => Ok(len),
             Err(why) => Err(self.refuse(why.into())),
@@ -68,7 +68,7 @@ impl<S: Source> Envelopes<S> {
 
     async fn next(&mut self) -> Result<Content, ObjectError> {
         let len = self.next_len().await?;
-        self.fill(len).await?;
+        self.repair(len).await?;
         let decoded = decode_checked(self.segment, &self.buffer);
         let (content, _) = decoded.map_err(|why| self.refuse(why))?;
         self.buffer.advance(len);
@@ -91,9 +91,9 @@ impl<S: Source> Envelopes<S> {
                         position,
                     });
                 }
-                // The file of a fill or of a pass begins with a note of this kind.
+                // The file of a repair or of a compaction begins with a note of this kind.
                 Content::Footer(_) if position == 0 => {}
-                Content::Footer(_) => return Err(ObjectError::damaged("it ends too early")),
+                Content::Footer(_) => return Err(ObjectError::corrupt("it ends too early")),
                 Content::Header(_)
                 | Content::Start { .. }
                 | Content::Seal(_)
@@ -104,7 +104,7 @@ impl<S: Source> Envelopes<S> {
         }
     }
 
-    /// Steps over damage to the next sound batch that starts at the offset `from` or later, and
+    /// Steps over corruption to the next sound batch that starts at the offset `from` or later, and
     /// before the byte `end`. Returns its first offset and its byte position.
     pub async fn find_sound_batch(
         &mut self,
@@ -118,19 +118,19 @@ impl<S: Source> Envelopes<S> {
                     return Ok(Some((base, position)));
                 }
                 Ok(_) => {}
-                Err(ObjectError::Damaged(_)) => self.skip_damaged(position).await?,
+                Err(ObjectError::Corrupt(_)) => self.skip_corrupt(position).await?,
                 Err(error) => return Err(error),
             }
         }
         Ok(None)
     }
 
-    /// Goes past the envelope at `position`. If its header is damaged too, goes to the next byte at
+    /// Goes past the envelope at `position`. If its header is corrupt too, goes to the next byte at
     /// which an envelope may start.
-    async fn skip_damaged(&mut self, position: u64) -> Result<(), ObjectError> {
+    async fn skip_corrupt(&mut self, position: u64) -> Result<(), ObjectError> {
         self.seek(position);
         let len = match self.next_len().await {
-            Err(ObjectError::Damaged(_)) => {
+            Err(ObjectError::Corrupt(_)) => {
                 let rest = self.source.bytes_at(position + 1).await?;
                 let start = rest.iter().position(|byte| *byte == ENVELOPE_MAGIC[0]);
                 1 + start.unwrap_or(rest.len())
@@ -146,27 +146,27 @@ impl<S: Source> Envelopes<S> {
         let trailer_at = self.bytes.saturating_sub(TRAILER_BYTES as u64);
         let trailer = self.footer_body(trailer_at).await?;
         let summary_at = trailer.first_chunk().copied().map(u64::from_le_bytes);
-        self.piece(summary_at.ok_or_else(|| ObjectError::damaged("it has no trailer"))?)
+        self.piece(summary_at.ok_or_else(|| ObjectError::corrupt("it has no trailer"))?)
             .await
     }
 
     /// Decodes the piece of the footer at the byte `position`.
     pub async fn piece<T: DeserializeOwned>(&mut self, position: u64) -> Result<T, ObjectError> {
-        codec::load(&self.footer_body(position).await?).map_err(ObjectError::damaged)
+        codec::load(&self.footer_body(position).await?).map_err(ObjectError::corrupt)
     }
 
     async fn footer_body(&mut self, position: u64) -> Result<Bytes, ObjectError> {
         self.seek(position);
         let Content::Footer(body) = self.next().await? else {
-            return Err(ObjectError::damaged("it does not match its footer"));
+            return Err(ObjectError::corrupt("it does not match its footer"));
         };
         Ok(body)
     }
 
     /// Makes the buffer hold at least `need` bytes. Only an envelope across two blocks is copied.
-    async fn fill(&mut self, need: usize) -> Result<(), ObjectError> {
+    async fn repair(&mut self, need: usize) -> Result<(), ObjectError> {
         if self.position.saturating_add(need as u64) > self.bytes {
-            return Err(ObjectError::damaged("an envelope goes beyond its end"));
+            return Err(ObjectError::corrupt("an envelope goes beyond its end"));
         }
         if self.buffer.is_empty() {
             self.buffer = self.source.bytes_at(self.position).await?;
@@ -191,7 +191,7 @@ impl<S: Source> Envelopes<S> {
         if why.is_newer() {
             ObjectError::Unreachable(text)
         } else {
-            ObjectError::Damaged(text)
+            ObjectError::Corrupt(text)
         }
     }
 }

@@ -10,17 +10,18 @@ use std::collections::BTreeSet;
 const ROUNDS: usize = 3;
 
 /// Returns the newest intact backup of `cluster` that is dated before `before_ms`. If `cluster` is
-/// `None`, the bucket must have only one. It calls `on_damage` for each damaged backup that it
+/// `None`, the bucket must have only one. It calls `on_corruption` for each corrupt backup that it
 /// skips.
 pub async fn fetch_backup(
     remote: &Remote,
     cluster: Option<&str>,
     before_ms: u64,
-    on_damage: impl Fn(&DatedName, &ObjectError),
+    on_corruption: impl Fn(&DatedName, &ObjectError),
 ) -> Result<FetchedBackup> {
     'listing: for round in 1..=ROUNDS {
         let backups = list(remote, cluster).await?;
-        let (newest, oldest) = (backups[0].0, backups[backups.len() - 1].0);
+        let newest = backups[0].0;
+        let oldest = backups[backups.len() - 1].0;
         for (name, bytes) in backups.into_iter().filter(|it| it.0.unix_ms < before_ms) {
             match remote.backup(&name, bytes).await {
                 Ok(backup) => {
@@ -31,8 +32,8 @@ pub async fn fetch_backup(
                     });
                 }
                 Err(ObjectError::NotFound) if round < ROUNDS => continue 'listing,
-                Err(why @ (ObjectError::NotFound | ObjectError::Damaged(_))) => {
-                    on_damage(&name, &why)
+                Err(why @ (ObjectError::NotFound | ObjectError::Corrupt(_))) => {
+                    on_corruption(&name, &why)
                 }
                 Err(ObjectError::Unreachable(why)) => bail!("cannot read the backup: {why}"),
             }
@@ -43,7 +44,7 @@ pub async fn fetch_backup(
         }
         break;
     }
-    bail!("all these backups are damaged")
+    bail!("all these backups are corrupt")
 }
 
 /// Lists the backups of one cluster with their sizes, newest first. It has at least one.

@@ -37,7 +37,8 @@ impl From<ObjectError> for JobError {
 impl Bucket {
     /// Starts a job. The leader orders it again if the node drops it with the session.
     pub fn order(self: &Arc<Self>, BucketJob { id, task }: BucketJob) {
-        let (bucket, mut jobs) = (Arc::clone(self), self.jobs.lock());
+        let bucket = Arc::clone(self);
+        let mut jobs = self.jobs.lock();
         let is_full = jobs.running.len() >= MAX_JOBS;
         let is_bulk = matches!(task, BucketTask::Put { .. } | BucketTask::Check { .. });
         let job = Box::pin(async move {
@@ -112,12 +113,12 @@ impl Bucket {
                 Ok(()) => Ok(JobResult::BackupSound),
                 Err(error) => self.judge(error).await,
             },
-            BucketTask::Sweep { oldest_kept } => self.sweep(oldest_kept).await,
+            BucketTask::CollectGarbage { oldest_kept } => self.collect_garbage(oldest_kept).await,
             BucketTask::List => self.list_garbage(&self.seen()?, None).await,
         }
     }
 
-    /// Returns `Bad` if `error` proves that an object is missing or damaged, and else fails.
+    /// Returns `Bad` if `error` proves that an object is missing or corrupt, and else fails.
     async fn judge(&self, error: ObjectError) -> Result<JobResult, JobError> {
         let why = self.prove(error).await?.to_string();
         self.remote.metrics.bucket_bad_objects.inc();

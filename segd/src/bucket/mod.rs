@@ -2,19 +2,19 @@
 //! node waits for it (invariant B4).
 //!
 //! On the leader's orders, `jobs` `upload` copies, `check` objects, put `backups` of metad and
-//! `sweep` the garbage. Tails, searches and fills get a `reader`, which takes its bytes from shared
-//! `blocks`. Checks and readers go through an object's `envelopes`, and trust no byte that the
-//! bucket gives (invariant B5).
+//! collect the `garbage`. Tails, searches and repairs get a `reader`, which takes its bytes from
+//! shared `blocks`. Checks and readers go through an object's `envelopes`, and trust no byte that
+//! the bucket gives (invariant B5).
 
 mod backups;
 mod blocks;
 mod check;
 mod envelopes;
 mod fetch;
+mod garbage;
 mod jobs;
 mod reader;
 mod remote;
-mod sweep;
 mod upload;
 
 pub use fetch::fetch_backup;
@@ -49,11 +49,11 @@ seamlog_service::metric_struct! {
         pub bucket_failures: Counter,
         /// Bytes sent to the bucket
         pub bucket_put_bytes: Counter,
-        /// Bytes received from the bucket, for readers, fills and read-backs
+        /// Bytes received from the bucket, for readers, repairs and read-backs
         pub bucket_get_bytes: Counter,
         /// Objects, backups and lists of garbage that this node deleted from the bucket
         pub bucket_deletions: Counter,
-        /// Readings that found an object missing or damaged
+        /// Readings that found an object missing or corrupt
         pub bucket_bad_objects: Counter,
         /// Bytes of objects that the node keeps in memory for readers
         pub bucket_cache_bytes: Gauge,

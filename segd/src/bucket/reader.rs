@@ -87,7 +87,8 @@ impl Source for &mut ObjectReader {
         if position < self.own.object.footer_at {
             self.read_ahead(position);
         }
-        let (block, inside) = (arrival.await?, (position % BLOCK_BYTES) as usize);
+        let block = arrival.await?;
+        let inside = (position % BLOCK_BYTES) as usize;
         if inside >= block.len() {
             return Err(ObjectError::cut_at(position));
         }
@@ -242,7 +243,7 @@ impl ObjectReader {
             }
             .position_before(offset)),
             // The records may be sound although the footer is not.
-            Err(ObjectError::Damaged(_)) if self.own.object.is_bad => {
+            Err(ObjectError::Corrupt(_)) if self.own.object.is_bad => {
                 let lower = self.marks.iter().rfind(|mark| mark.0 < offset);
                 Ok(lower.map_or(0, |mark| mark.1))
             }
@@ -256,7 +257,8 @@ impl ObjectReader {
         offsets: Range<Offset>,
         max_bytes: usize,
     ) -> Result<Batches, ObjectError> {
-        let (from, segment_end) = (offsets.start, self.own.decision.end);
+        let from = offsets.start;
+        let segment_end = self.own.decision.end;
         let end = offsets.end.min(segment_end);
         let mut envelopes = self.envelopes();
         envelopes.seek(position);
@@ -265,10 +267,11 @@ impl ObjectReader {
             first = envelopes.next_batch().await?;
         }
         if first.base > from || first.next > segment_end {
-            return Err(ObjectError::Damaged(format!("it lacks offset {from}")));
+            return Err(ObjectError::Corrupt(format!("it lacks offset {from}")));
         }
-        let (mut next, mut after, mut bytes) =
-            (first.next, envelopes.position(), first.bytes.len());
+        let mut next = first.next;
+        let mut after = envelopes.position();
+        let mut bytes = first.bytes.len();
         let mut batches = vec![first.bytes];
         // The next read meets any failure again, and reports it.
         while next < end
@@ -291,7 +294,7 @@ impl ObjectReader {
         Ok((first.base, next, batches.concat().into()))
     }
 
-    /// Like [`Self::read`], for a fill. Of an object that is marked as bad it returns the first
+    /// Like [`Self::read`], for a repair. Of an object that is marked as bad it returns the first
     /// sound batches within `offsets`, or none.
     pub async fn salvage(
         &mut self,
@@ -310,13 +313,13 @@ impl ObjectReader {
             Err(error) if self.own.object.is_bad => drop(self.bucket.prove(error).await?),
             Err(error) => return Err(error),
         }
-        match self.read_past_damage(offsets.clone(), max_bytes).await {
+        match self.read_past_corruption(offsets.clone(), max_bytes).await {
             Ok(found) => Ok(found.map(within).unwrap_or_default()),
             Err(why) => self.bucket.prove(why).await.map(|_| Bytes::new()),
         }
     }
 
-    async fn read_past_damage(
+    async fn read_past_corruption(
         &mut self,
         offsets: Range<Offset>,
         max_bytes: usize,

@@ -95,7 +95,8 @@ impl Remote {
         keep: impl Fn(&Listed) -> Option<T>,
     ) -> Result<Vec<T>, ObjectError> {
         self.metrics.bucket_requests.inc();
-        let (mut listing, mut kept) = (self.objects.list(folder), Vec::new());
+        let mut listing = self.objects.list(folder);
+        let mut kept = Vec::new();
         while let Some(listed) = self
             .in_time(async { listing.next().await.transpose() })
             .await?

@@ -24,7 +24,8 @@ impl Bucket {
         name: ObjectName,
         digest: Digest,
     ) -> Result<JobResult, JobError> {
-        let (store, segment) = (Arc::clone(&self.store), name.segment);
+        let store = Arc::clone(&self.store);
+        let segment = name.segment;
         let unreadable = |why: &dyn std::fmt::Display| {
             JobError::Skipped(format!("cannot read its copy of {segment}: {why}"))
         };
@@ -36,7 +37,8 @@ impl Bucket {
         let read_error = Mutex::new(None);
         let steps = futures::stream::iter((0..bytes).step_by(STEP_BYTES as usize));
         let pieces = steps.then(|at| {
-            let (file, range) = (Arc::clone(&file), at..bytes.min(at + STEP_BYTES));
+            let file = Arc::clone(&file);
+            let range = at..bytes.min(at + STEP_BYTES);
             let read_error = &read_error;
             async move {
                 let len = (range.end - at) as usize;

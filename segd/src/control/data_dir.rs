@@ -3,7 +3,7 @@
 //!
 //! A missing journal may be intact on a disk that is not mounted, and a read error may pass. The
 //! node therefore replaces the journal with an empty one ("gives it up") only if an operator or,
-//! for a damaged one, metad's leader allows it.
+//! for a corrupt one, metad's leader allows it.
 
 use crate::control::identity::{self, IdentityFile};
 use crate::process::config::SegdConfig;
@@ -25,7 +25,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const WAY_OUT: &str = "start segd once with --without-journal, which gives up this node's replicas \
     of open segments";
 
-/// What a start does with a missing or damaged journal.
+/// What a start does with a missing or corrupt journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BadJournal {
     /// The start fails and changes nothing.
@@ -47,8 +47,8 @@ pub struct DataDir {
 
 /// The journal is there, but a part of it or its file `identity` is unreadable.
 #[derive(Debug, thiserror::Error)]
-#[error("the journal is damaged: {why}")]
-pub struct DamagedJournal {
+#[error("the journal is corrupt: {why}")]
+pub struct CorruptJournal {
     why: String,
     /// The newest point of metad's history in the file `identity`; `None` if the disk has joined no
     /// cluster. Only a leader whose history contains it may let the node give up the journal.
@@ -60,14 +60,15 @@ pub struct DamagedJournal {
 #[error("the folder has format level {0}, and this release needs {OLDEST_LEVEL}")]
 struct LowMark(u32);
 
-/// Opens the data directory. While the journal is damaged, waits until it can be read again, or
+/// Opens the data directory. While the journal is corrupt, waits until it can be read again, or
 /// gives it up once the leader says that the other nodes can do without it. metad takes the node
 /// for dead meanwhile, and moves its ranges. A missing journal fails the call. With
 /// `without_journal`, gives up either kind at once.
 ///
 /// If the folder's format level is too low, first asks metad for that of the cluster.
 pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<DataDir> {
-    let (mut if_bad, mut logged) = (BadJournal::Refuse, None);
+    let mut if_bad = BadJournal::Refuse;
+    let mut logged = None;
     if config.without_journal {
         if_bad = BadJournal::Delete;
     }
@@ -75,7 +76,7 @@ pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<Dat
     loop {
         let settings = config.clone();
         let attempt = move || try_open_from(least_level, &settings, if_bad);
-        let damage = match seamlog_work::blocking(attempt).await? {
+        let corruption = match seamlog_work::blocking(attempt).await? {
             Ok(dir) => return Ok(dir),
             Err(error) if error.is::<LowMark>() => {
                 tracing::warn!(
@@ -86,9 +87,9 @@ pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<Dat
                 least_level = FIRST_LEVEL;
                 continue;
             }
-            Err(error) => error.downcast::<DamagedJournal>()?,
+            Err(error) => error.downcast::<CorruptJournal>()?,
         };
-        if let Some(seen) = damage.seen {
+        if let Some(seen) = corruption.seen {
             metad.note_seen(seen);
         }
         let why = match metad.give_up_journal(NodeId(config.id)).await {
@@ -99,10 +100,10 @@ pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<Dat
             Ok(answer) if answer.allowed => {
                 tracing::error!(
                     topics = ?answer.unprotected,
-                    "{damage}. Unless a last attempt can read it, the node renames its files to \
-                     journal/*.kept and never reads them again. These topics have no other copy, \
-                     so their open ranges on this node then wait for `seam range accept-loss`, \
-                     which keeps the records in the segment files"
+                    "{corruption}. Unless a last attempt can read it, the node renames its files \
+                     to journal/*.kept and never reads them again. These topics have no other \
+                     copy, so their open ranges on this node then wait for `seam range \
+                     accept-loss`, which keeps the records in the segment files"
                 );
                 if_bad = BadJournal::SetAside;
                 continue;
@@ -112,7 +113,7 @@ pub async fn open(config: &SegdConfig, metad: &MetaClient) -> anyhow::Result<Dat
         };
         if logged.as_ref() != Some(&why) {
             let waiting = "waiting until the other nodes can do without it";
-            tracing::error!(why, "{damage}; {waiting}. To go on now, {WAY_OUT}");
+            tracing::error!(why, "{corruption}; {waiting}. To go on now, {WAY_OUT}");
             logged = Some(why);
         }
         tokio::time::sleep(Duration::from_millis(
@@ -127,7 +128,8 @@ async fn confirm_level(config: &SegdConfig) -> anyhow::Result<()> {
     // The node's own client must learn its cluster from the disk, and not from this watch.
     let tls = TlsMaterial::load(&config.tls)?;
     let metad = MetaClient::new(&config.metad, &tls, &config.grpc, Default::default())?;
-    let (mut watch, level) = (metad.watch(0, &config.name), metad.format_level());
+    let mut watch = metad.watch(0, &config.name);
+    let level = metad.format_level();
     while *level.borrow() < OLDEST_LEVEL {
         tokio::select! {
             biased;
@@ -140,9 +142,9 @@ async fn confirm_level(config: &SegdConfig) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Tries once to open the data directory. Replaces a missing or damaged journal with an empty one
-/// as `if_bad` says, or if an earlier start began to. Otherwise a damaged one fails with
-/// [`DamagedJournal`], and a missing one with another error. Blocks.
+/// Tries once to open the data directory. Replaces a missing or corrupt journal with an empty one
+/// as `if_bad` says, or if an earlier start began to. Otherwise a corrupt one fails with
+/// [`CorruptJournal`], and a missing one with another error. Blocks.
 pub fn try_open(config: &SegdConfig, if_bad: BadJournal) -> anyhow::Result<DataDir> {
     try_open_from(OLDEST_LEVEL, config, if_bad)
 }
@@ -174,7 +176,8 @@ fn try_open_from(
     let has_files = !journal_files(&*locked)?.is_empty();
     drop(locked); // The store takes the lock itself.
 
-    let (seen, was_used) = (identity.seen, identity.incarnation.0 > 0);
+    let seen = identity.seen;
+    let was_used = identity.incarnation.0 > 0;
     let opened = if identity.journal_given_up {
         Err("an earlier start gave it up".to_owned())
     } else if was_used && !has_files {
@@ -185,10 +188,10 @@ fn try_open_from(
         );
         Err("it is missing".to_owned())
     } else if was_used && copy.is_none() {
-        Err("its file `identity` is missing or damaged".to_owned())
+        Err("its file `identity` is missing or corrupt".to_owned())
     } else {
         match Store::open(&config.data_dir, &config.limits) {
-            Err(error) if is_damage(&error) => Err(format!("{error:#}")),
+            Err(error) if is_corruption(&error) => Err(format!("{error:#}")),
             opened => Ok(opened?),
         }
     };
@@ -202,7 +205,7 @@ fn try_open_from(
             give_up_journal(&mut identity, &*home, &*open_dir(&path)?, if_bad)?;
             Store::open(&config.data_dir, &config.limits)?
         }
-        Err(why) => bail!(DamagedJournal { why, seen }),
+        Err(why) => bail!(CorruptJournal { why, seen }),
     };
     if stored.forgot_writes {
         identity.vouches_for.clear();
@@ -228,7 +231,8 @@ fn try_open_from(
 /// disk and release it, so the right disk would return without its newest records.
 fn require_both_volumes(config: &SegdConfig, journal: &Path) -> anyhow::Result<()> {
     let data_dir = &config.data_dir;
-    let (home, shown) = (data_dir.display(), journal.display());
+    let home = data_dir.display();
+    let shown = journal.display();
     // Linux compares the two mounts before it looks for the file. Device numbers would miss a bind
     // mount, which is how a container gets two volumes of one file system.
     let renamed = std::fs::rename(journal.join(".no-file"), data_dir.join(".no-file"));
@@ -346,7 +350,7 @@ fn journal_files(journal: &dyn Disk) -> std::io::Result<Vec<String>> {
 }
 
 /// Returns whether the journal's content is at fault, and not its format, room or permissions.
-fn is_damage(error: &anyhow::Error) -> bool {
+fn is_corruption(error: &anyhow::Error) -> bool {
     matches!(
         error.downcast_ref(),
         Some(OpenError::Corrupt { .. } | OpenError::Io { action: "read", .. })

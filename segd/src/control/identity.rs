@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 const NAME: &str = "identity";
 
-/// Reads the file in `dir`. `None` if it is missing, unreadable or damaged. Fails if permission
+/// Reads the file in `dir`. `None` if it is missing, unreadable or corrupt. Fails if permission
 /// is denied, or if the file is intact but does not decode.
 pub fn read(dir: &dyn Disk) -> anyhow::Result<Option<Identity>> {
     let bytes = match whole::read_padded(dir, NAME) {
@@ -30,7 +30,7 @@ pub fn read(dir: &dyn Disk) -> anyhow::Result<Option<Identity>> {
     };
     let parts = bytes.split_first_chunk();
     let Some((_, body)) = parts.filter(|(stored, body)| **stored == checksum(body)) else {
-        tracing::error!("one of the two files named `identity` is damaged");
+        tracing::error!("one of the two files named `identity` is corrupt");
         return Ok(None);
     };
     codec::load(body)
@@ -89,7 +89,7 @@ impl IdentityFile {
         written.context("cannot write the file `identity`")
     }
 
-    /// Writes each of the two files again if it was deleted, damaged or replaced. Leaves a
+    /// Writes each of the two files again if it was deleted, corrupt or replaced. Leaves a
     /// directory alone that has taken the place of this node's. Blocks.
     pub fn restore(&self) -> anyhow::Result<()> {
         let stored = self.stored.lock();

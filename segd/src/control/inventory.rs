@@ -4,7 +4,7 @@
 use crate::control::metad::MetadLink;
 use crate::process::inbox::{NodeEvent, SentAt};
 use seamlog_transport::meta_client::MetaError;
-use seamlog_wire::compaction::{BuildState, BuilderReport};
+use seamlog_wire::compaction::{CompactorReport, CompactorState};
 use seamlog_wire::copies::{CopyOrder, Inventory, MAX_INVENTORY_COPIES};
 use seamlog_wire::message::Body;
 use segd_core::compaction::max_keys;
@@ -30,20 +30,20 @@ impl MetadLink {
             ..Inventory::default()
         };
         inventory.lagging.truncate(MAX_INVENTORY_COPIES);
-        self.fills.report(&mut inventory);
+        self.repairs.report(&mut inventory);
         let mut build = self.compactor.report();
-        // The copies come last, so that a fill which has just ended is listed as closed.
+        // The copies come last, so that a repair which has just ended is listed as closed.
         let listed = self.health.copies.lock().next_inventory(self.page_copies());
         (inventory.copies, inventory.complete) = (listed.copies, listed.complete);
-        // A full page may have left out the damage that a verification has found.
+        // A full page may have left out the corruption that a verification has found.
         let is_full = inventory.copies.len() == self.page_copies();
         inventory.verifying |= is_full;
         // It may also have left out an output, which the leader would take for lost.
-        if let Some((_, state @ BuildState::Built(_))) = build.as_mut().filter(|_| is_full) {
-            *state = BuildState::Running { percent: 100 };
+        if let Some((_, state @ CompactorState::Built(_))) = build.as_mut().filter(|_| is_full) {
+            *state = CompactorState::Running { percent: 100 };
         }
         inventory.bucket = self.bucket.as_ref().map(|it| it.report());
-        inventory.builder = Some(BuilderReport {
+        inventory.compactor = Some(CompactorReport {
             max_keys: max_keys(self.config.limits.memory_bytes as u64),
             backup_version: self.backup.version(),
             build,
@@ -71,9 +71,9 @@ impl MetadLink {
         let mut deletes = false;
         for order in orders {
             match order {
-                CopyOrder::Fill(fill) => self.fills.order(fill),
-                CopyOrder::Verify(segments) => self.fills.verify(segments),
-                CopyOrder::Build(build) => self.compactor.order(build),
+                CopyOrder::Repair(repair) => self.repairs.order(repair),
+                CopyOrder::Verify(segments) => self.repairs.verify(segments),
+                CopyOrder::Compact(build) => self.compactor.order(build),
                 CopyOrder::Bucket(job) => {
                     if let Some(bucket) = &self.bucket {
                         bucket.order(job);

@@ -2,7 +2,7 @@
 //! --force-new-cluster`.
 //!
 //! Only a leader whose history contains all that this node has seen can replace the backup. So a
-//! cluster that blank members founded by accident cannot.
+//! cluster that blank members bootstrapped by accident cannot.
 
 use crate::store::Store;
 use anyhow::{Result, ensure};
@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 const NAME: &str = "metad-backup";
 /// The name of a backup while it is being written.
 const NEW_NAME: &str = "metad-backup.new";
-/// The node reads its whole backup once in this many rounds, to find damage.
+/// The node reads its whole backup once in this many rounds, to find corruption.
 const FULL_READ_ROUNDS: u64 = 30;
 /// How long the leader may take for each part of a backup.
 const PART_TIMEOUT: Duration = Duration::from_secs(30);
@@ -74,12 +74,12 @@ impl MetaBackup {
         }
     }
 
-    /// Returns the backup's version. Fails on damage in its head, or with `reads_all` anywhere.
+    /// Returns the backup's version. Fails on corruption in its head, or with `reads_all` anywhere.
     async fn stored_version(&self, reads_all: bool) -> Result<u64> {
         let (version, bytes, file) = self.open().await?;
         let read = move |part: &mut [u8], at| file.read_exact_at(part, at);
         let check = self.on_disk(move |_| backup::has_intact_snapshot(bytes, read));
-        ensure!(!reads_all || check.await?, "the backup is damaged");
+        ensure!(!reads_all || check.await?, "the backup is corrupt");
         Ok(version)
     }
 
@@ -87,7 +87,7 @@ impl MetaBackup {
         if self.client.seen().is_none() {
             return Ok(());
         }
-        // A backup that is missing or damaged is simply replaced.
+        // A backup that is missing or corrupt is simply replaced.
         let stored = self.stored_version(reads_all).await.unwrap_or(0);
         self.version.fetch_min(stored, Ordering::Relaxed);
         let outcome = self.store(self.client.backup(stored).await?).await;
@@ -105,7 +105,8 @@ impl MetaBackup {
         let Some(mut part) = timeout(PART_TIMEOUT, parts.message()).await?? else {
             return Ok(());
         };
-        let (total, mut written) = (part.total_bytes, 0);
+        let total = part.total_bytes;
+        let mut written = 0;
         ensure!(
             total <= MAX_BYTES,
             "it has {total} bytes; the limit is {MAX_BYTES}"
@@ -114,7 +115,9 @@ impl MetaBackup {
             .on_disk(|home| whole::remove(home, NEW_NAME).and_then(|_| home.create(NEW_NAME)))
             .await?;
         loop {
-            let (file, data, at) = (file.clone(), part.data, written);
+            let file = file.clone();
+            let data = part.data;
+            let at = written;
             written += data.len() as u64;
             // One large sync at the end would hold up the journal's.
             self.on_disk(move |_| {
@@ -144,10 +147,11 @@ impl MetaBackup {
         .await
     }
 
-    /// Returns the backup's version, size and file. Fails if there is none, or its head is damaged.
+    /// Returns the backup's version, size and file. Fails if there is none, or its head is corrupt.
     async fn open(&self) -> Result<(u64, u64, Arc<dyn DiskFile>)> {
         self.on_disk(|home| {
-            let (file, mut head) = (home.open(NAME)?, [0; HEAD_BYTES]);
+            let file = home.open(NAME)?;
+            let mut head = [0; HEAD_BYTES];
             file.read_exact_at(&mut head, 0)?;
             let version = backup::version_of(&head).ok_or(io::ErrorKind::InvalidData)?;
             Ok((version, file.bytes()?, file))
@@ -183,7 +187,8 @@ impl MetaBackup {
             return Ok(());
         }
         for at in (0..bytes).step_by(PART_BYTES) {
-            let (file, mut data) = (file.clone(), vec![0; PART_BYTES.min((bytes - at) as usize)]);
+            let file = file.clone();
+            let mut data = vec![0; PART_BYTES.min((bytes - at) as usize)];
             let payload = self
                 .on_disk(move |_| file.read_exact_at(&mut data, at).map(|()| data.into()))
                 .await?;

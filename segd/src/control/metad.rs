@@ -7,7 +7,7 @@ use crate::control::registration::{MIN_PAUSE, Registration};
 use crate::process::config::SegdConfig;
 use crate::process::health::NodeHealth;
 use crate::process::inbox::{Inbox, SentAt};
-use crate::repair::Fills;
+use crate::repair::Repairs;
 use seamlog_grpc::HeartbeatRequest;
 use seamlog_journal::Disk;
 use seamlog_transport::meta_client::{MetaClient, MetaError};
@@ -33,8 +33,8 @@ pub struct MetadLink {
     pub home: Arc<dyn Disk>,
     /// The node loop's queues, which get metad's answers and updates.
     pub inbox: Inbox,
-    /// Takes the orders to fill copies.
-    pub fills: Arc<Fills>,
+    /// Takes the orders to repair copies.
+    pub repairs: Arc<Repairs>,
     pub compactor: Arc<Compactor>,
     pub backup: Arc<MetaBackup>,
     /// Takes the jobs in the bucket, if the node has one.
@@ -47,7 +47,8 @@ impl MetadLink {
     /// Sends a report in the background. The core always gets `ReportAnswered`, with `done: false`
     /// if it should repeat the report. A refused report counts as done.
     pub fn report(self: &Arc<Self>, id: ReportId, report: Report, trace: Option<TraceContext>) {
-        let (link, node) = (Arc::clone(self), NodeId(self.config.id));
+        let link = Arc::clone(self);
+        let node = NodeId(self.config.id);
         seamlog_work::spawn(async move {
             let call = link.client.report(node, link.incarnation, &report, trace);
             let answer = call.await.map(|answer| (answer.done, answer.why));
@@ -67,7 +68,7 @@ impl MetadLink {
         loop {
             let since = Instant::now();
             self.health.copies.lock().rewind();
-            self.fills.on_new_session();
+            self.repairs.on_new_session();
             self.bucket.iter().for_each(|it| it.drop_jobs());
             let mut sent = SentAt::now();
             let mut session = self.client.open_session(self.heartbeat(round_trip)).await?;
@@ -134,11 +135,12 @@ impl MetadLink {
     }
 
     /// Marks the data folder whenever the cluster's format level rises. Restores the files `format`
-    /// and `identity` within `folder_check_ms` if they are deleted or damaged.
+    /// and `identity` within `folder_check_ms` if they are deleted or corrupt.
     pub async fn keep_folder_marked(self: Arc<Self>) {
         let mut levels = self.client.format_level();
         let period = Duration::from_millis(self.config.limits.folder_check_ms.max(10));
-        let (mut marked, mut failing) = (seamlog_wire::codec::OLDEST_LEVEL, false);
+        let mut marked = seamlog_wire::codec::OLDEST_LEVEL;
+        let mut failing = false;
         loop {
             let risen = tokio::time::timeout(period, levels.wait_for(|level| *level > marked));
             marked = risen
@@ -168,9 +170,11 @@ impl MetadLink {
     /// Passes every metadata update from metad's watch to the node loop.
     pub async fn watch(self: Arc<Self>) {
         let mut watch = self.client.watch(0, &self.config.name);
-        let (levels, mut marked) = (self.client.format_level(), self.marked.subscribe());
+        let levels = self.client.format_level();
+        let mut marked = self.marked.subscribe();
         while let Some(update) = watch.next().await {
-            // The node stores specs, and the release before takes their new settings for damage.
+            // The node stores specs, and the release before takes their new settings for
+            // corruption.
             let level = *levels.borrow();
             drop(marked.wait_for(|marked| *marked >= level).await);
             self.inbox.push(Input::Meta(update));

@@ -63,14 +63,14 @@ impl Registration {
 
 impl MetadLink {
     /// Registers this process and sends its heartbeats, and retries after failures. Returns
-    /// `Restart`, after updating the file `identity`, if the cluster was founded again, the journal
-    /// was rolled back or the incarnation was too low from the start. Returns `Refused` if metad
-    /// refuses for good, a newer process has replaced this one, or that update fails.
+    /// `Restart`, after updating the file `identity`, if the cluster was bootstrapped again, the
+    /// journal was rolled back or the incarnation was too low from the start. Returns `Refused` if
+    /// metad refuses for good, a newer process has replaced this one, or that update fails.
     pub async fn stay_registered(self: Arc<Self>) -> Exit {
         tokio::select! {
             biased;
-            at = self.client.founded_again() => {
-                let why = format!("the cluster was founded again, as {}", at.lineage);
+            at = self.client.bootstrapped_again() => {
+                let why = format!("the cluster was bootstrapped again, as {}", at.lineage);
                 self.restart(why, move |identity| identity.note_seen(at)).await
             }
             why = self.client.release_refused() => Exit::Refused(why),
@@ -79,7 +79,8 @@ impl MetadLink {
     }
 
     async fn register_repeatedly(&self) -> Exit {
-        let (mut last_warning, mut pause) = (String::new(), MIN_PAUSE);
+        let mut last_warning = String::new();
+        let mut pause = MIN_PAUSE;
         loop {
             let since = Instant::now();
             match self.register_and_beat(&mut last_warning).await {
@@ -129,7 +130,7 @@ impl MetadLink {
                 }
                 None
             }
-            Admission::FoundedAgain { at } => {
+            Admission::BootstrappedAgain { at } => {
                 self.client.note_seen(at); // This ends `stay_registered`.
                 None
             }

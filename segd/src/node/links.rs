@@ -70,7 +70,8 @@ impl PeerLinks {
                 connection.close(quic::code::SHUTDOWN, b"the peer restarted or moved");
             }
         }
-        let (nodes, inbox) = (self.nodes.clone(), self.inbox.clone());
+        let nodes = self.nodes.clone();
+        let inbox = self.inbox.clone();
         let dialer = keep_connected(peer.clone(), nodes, self.handshake_timeout, inbox);
         let link = PeerLink {
             peer: peer.clone(),
@@ -128,7 +129,8 @@ impl PeerLink {
 /// Dials `peer` again and again, and reports each connection and its loss, until the node loop
 /// stops.
 async fn keep_connected(peer: NodeView, nodes: Dialer, timeout: Duration, inbox: Inbox) {
-    let (node, mut warned) = (peer.id, None);
+    let node = peer.id;
+    let mut warned = None;
     let report = |connection| {
         inbox
             .internal

@@ -48,7 +48,7 @@ impl LoadMeter {
 struct ProcessorUse {
     /// For how long each thread of the runtime has had work.
     threads: Vec<Duration>,
-    /// The processor time of the whole process.
+    /// The CPU time of the whole process.
     process: Duration,
 }
 

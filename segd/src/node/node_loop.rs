@@ -8,13 +8,13 @@ use crate::node::traces::NodeTraces;
 use crate::process::background::Background;
 use crate::process::completions::Completions;
 use crate::process::health::NodeHealth;
-use crate::process::inbox::{AppendStream, FillFacts, Inbox, NodeEvent};
+use crate::process::inbox::{AppendStream, Inbox, NodeEvent, RepairFacts};
 use crate::process::metrics::NodeMetrics;
 use crate::store::Store;
 use bytes::Bytes;
 use seamlog_transport::clock::Clock;
 use seamlog_transport::runner::Runner;
-use seamlog_wire::copies::Fill;
+use seamlog_wire::copies::Repair;
 use seamlog_wire::frame::Frame;
 use seamlog_wire::meta::{MetaItem, NodeState, SegmentView};
 use seamlog_wire::{Offset, SegmentId, Tick};
@@ -69,7 +69,8 @@ impl NodeLoop {
     /// acknowledged records, for [`Store::shutdown`].
     pub async fn run(mut self, stop: CancellationToken) -> BTreeSet<SegmentId> {
         let mut upkeep_due = Tick(0);
-        let (mut was_behind, mut meter) = (false, LoadMeter::default());
+        let mut was_behind = false;
+        let mut meter = LoadMeter::default();
         self.health.writes.get_or_init(|| self.completions.clone());
         loop {
             let now = self.clock.now();
@@ -114,7 +115,8 @@ impl NodeLoop {
     /// together, so that one message to each follower covers them all. Any other event settles
     /// alone, because it may depend on the effects before it.
     fn take_burst(&mut self, first: NodeEvent) {
-        let (mut next, mut taken) = (Some(first), 0);
+        let mut next = Some(first);
+        let mut taken = 0;
         while let Some(event) = next {
             let may_share = event.is_step_of_append();
             self.take(event);
@@ -156,7 +158,7 @@ impl NodeLoop {
                 let Some(copy) = self.store.log(segment).and_then(|log| log.copy()) else {
                     return;
                 };
-                self.counters.damage_found.inc_by(copy.damaged.into());
+                self.counters.corruption_found.inc_by(copy.corrupt.into());
                 Input::CopyChanged { segment, copy }
             }
             NodeEvent::Delete(order, sent) => Input::Delete {
@@ -164,7 +166,7 @@ impl NodeLoop {
                 age_us: sent.age_us(),
             },
             NodeEvent::Flush(_done) => return,
-            NodeEvent::Fill(order, reply) => return drop(reply.send(self.fill_facts(&order))),
+            NodeEvent::Repair(order, reply) => return drop(reply.send(self.repair_facts(&order))),
             NodeEvent::Chain(first, count, reply) => {
                 let view = |id| self.runner.machine.view(id);
                 let next =
@@ -205,7 +207,7 @@ impl NodeLoop {
                 for item in &update.items {
                     self.dial_if_peer(item);
                     if let MetaItem::Segment(view) = item
-                        && !self.may_fill(view)
+                        && !self.may_repair(view)
                     {
                         self.store.cancel_part(view.spec.id);
                     }
@@ -220,15 +222,15 @@ impl NodeLoop {
         self.runner.take(input, &());
     }
 
-    /// Returns whether this node may still have to build a copy of the segment. A builder of a pass
-    /// need not be a holder of its outputs.
-    fn may_fill(&self, view: &SegmentView) -> bool {
+    /// Returns whether this node may still have to build a copy of the segment. A compactor of a
+    /// compaction need not be a holder of its outputs.
+    fn may_repair(&self, view: &SegmentView) -> bool {
         let is_holder = view.holders.contains(&self.runner.machine.id());
         (is_holder || view.off_chain) && !view.state.is_discarded()
     }
 
-    fn fill_facts(&self, order: &Fill) -> FillFacts {
-        FillFacts {
+    fn repair_facts(&self, order: &Repair) -> RepairFacts {
+        RepairFacts {
             view: self.runner.machine.view(order.segment),
             copy: self.runner.machine.copy_state(order.segment),
             is_disputed: self.runner.machine.disputes(order.segment),
@@ -275,7 +277,8 @@ impl NodeLoop {
                 from,
                 max_bytes,
             } => {
-                let (store, inbox) = (Arc::clone(&self.store), self.inbox.clone());
+                let store = Arc::clone(&self.store);
+                let inbox = self.inbox.clone();
                 seamlog_work::blocking(move || {
                     let read = store.read(segment, from, max_bytes);
                     let (base, next, payload) = read.unwrap_or_else(|error| {
@@ -330,7 +333,7 @@ impl NodeLoop {
                     published.start = published.start.or(start);
                     let visible = if serves { committed } else { Offset(0) };
                     let reached = published.committed.max(visible);
-                    // Only an accepted loss changes a decision or lowers the committed end.
+                    // Only an accepted loss changes a decision or lowers the high watermark.
                     published.committed = decision.map_or(reached, |decision| decision.end);
                     published.decision = decision.or(published.decision);
                     (published.open_from, published.serves) = (open_from, serves);
@@ -353,7 +356,8 @@ impl NodeLoop {
                 table,
             } => self.store.close(*spec, start, decision, table),
             Effect::ReadFooter { segment } => {
-                let (store, inbox) = (Arc::clone(&self.store), self.inbox.clone());
+                let store = Arc::clone(&self.store);
+                let inbox = self.inbox.clone();
                 seamlog_work::blocking(move || inbox.push(store.read_footer(segment)));
             }
             Effect::CopyState { segment, state } => self.health.copies.lock().set(segment, state),

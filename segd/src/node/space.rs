@@ -44,14 +44,17 @@ pub async fn watch(
     limits: SegdLimits,
     registry: Registry,
 ) {
-    let (metrics, clock) = (SpaceMetrics::new(&registry), Clock::new());
+    let metrics = SpaceMetrics::new(&registry);
+    let clock = Clock::new();
     let period = Duration::from_millis(limits.heartbeat_ms.max(10));
     let mut gauge = SpaceGauge::new(limits.disk_low_bytes, limits.disk_full_bytes, TREND_MS);
     let mut out_of_space = store.out_of_space();
-    let (mut report, mut told) = (SpaceReport::default(), DiskRoom::default());
+    let mut report = SpaceReport::default();
+    let mut told = DiskRoom::default();
     let mut count_at = Instant::now();
     loop {
-        let (is_out, level_before) = (*out_of_space.borrow_and_update(), report.disk.level);
+        let is_out = *out_of_space.borrow_and_update();
+        let level_before = report.disk.level;
         let journal = store.journal().usage();
         // The last reading stands if the disk gives none. A broken disk fails the journal.
         if let Some(Ok((free, total))) = ask(&store, Store::disk_bytes).await {

@@ -61,13 +61,13 @@ pub fn register(registry: &Registry, store: &Arc<Store>) {
 /// Registers the gauge `copies`, with the label `state`.
 pub fn register_copies(registry: &Registry, health: &Arc<NodeHealth>) {
     let gauge = |state| registry.gauge_with("copies", "Segments on this node", &[("state", state)]);
-    let [open, closed, damaged] = ["open", "closed", "damaged"].map(gauge);
+    let [open, closed, corrupt] = ["open", "closed", "damaged"].map(gauge);
     let health = Arc::clone(health);
     registry.on_scrape(move || {
         let counts = health.copies.lock().counts();
         open.set(counts.open);
         closed.set(counts.closed);
-        damaged.set(counts.damaged);
+        corrupt.set(counts.corrupt);
     });
 }
 

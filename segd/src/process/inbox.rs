@@ -2,7 +2,7 @@
 
 use seamlog_transport::quic::Connection;
 use seamlog_transport::stream::FrameSender;
-use seamlog_wire::copies::{CopyOrder, CopyState, Fill};
+use seamlog_wire::copies::{CopyOrder, CopyState, Repair};
 use seamlog_wire::gauges::HeadGauge;
 use seamlog_wire::message::Form;
 use seamlog_wire::meta::{NodeView, SegmentView};
@@ -25,14 +25,14 @@ pub enum NodeEvent {
     StreamOpen(StreamId, SegmentId, AppendStream),
     /// The outgoing connection to this node was established (`Some`) or lost (`None`).
     Link(NodeId, Option<Connection>),
-    /// The store has closed this segment's copy, replaced it or found damage in it.
+    /// The store has closed this segment's copy, replaced it or found corruption in it.
     CopyChanged(SegmentId),
     /// metad's leader orders a deletion, in answer to the heartbeat that was sent then.
     Delete(CopyOrder, SentAt),
     /// The loop drops this sender when it has handled all earlier internal events.
     Flush(oneshot::Sender<()>),
-    /// A fill asks for its segment and its sources.
-    Fill(Box<Fill>, oneshot::Sender<FillFacts>),
+    /// A repair asks for its segment and its sources.
+    Repair(Box<Repair>, oneshot::Sender<RepairFacts>),
     /// A reader of objects asks for the views of this many segments of a chain, from this one on.
     Chain(SegmentId, usize, oneshot::Sender<Vec<SegmentView>>),
     /// A router asks how full this segment is.
@@ -56,8 +56,8 @@ impl NodeEvent {
     }
 }
 
-/// What the node loop knows about a fill at one moment.
-pub struct FillFacts {
+/// What the node loop knows about a repair at one moment.
+pub struct RepairFacts {
     /// metad's latest view of the segment; `None` if the watch has shown none.
     pub view: Option<SegmentView>,
     /// What this node has of the segment.

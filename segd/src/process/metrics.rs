@@ -23,8 +23,8 @@ seamlog_service::metric_struct! {
         pub busy_percent: Gauge,
         /// Bytes of records journaled, as a primary or as a follower
         pub stored_bytes: Counter,
-        /// Requests of fills that used QUIC, because their source's TCP port was unreachable
-        pub fill_fallbacks: Counter,
+        /// Requests of repairs that used QUIC, because their source's TCP port was unreachable
+        pub repair_fallbacks: Counter,
         /// Tails ended with an error
         pub tail_errors: Counter,
         /// Tails ended because retention deleted their records
@@ -35,8 +35,8 @@ seamlog_service::metric_struct! {
         pub segments_trimmed: Counter,
         /// Replicas deleted on metad's order, for any reason
         pub segments_gone: Counter,
-        /// Copies in which this process found damage after its start
-        pub damage_found: Counter,
+        /// Copies in which this process found corruption after its start
+        pub corruption_found: Counter,
         /// Frames refused: bad length, checksum, version or kind
         pub bad_frames: Counter,
         /// Batches refused: they do not parse or their checksum is wrong
@@ -71,24 +71,24 @@ seamlog_service::metric_struct! {
         pub overloaded: Counter,
         /// Appends refused: too few of the replicas have room
         pub appends_disk_full: Counter,
-        /// Bytes that fills wrote to this node's copies
-        pub fill_bytes: Counter,
-        /// Bytes sent to the fills of other nodes
-        pub fill_served_bytes: Counter,
-        /// Copies that fills completed
-        pub fills: Counter,
-        /// Fills that ended without a copy
-        pub fills_failed: Counter,
+        /// Bytes that repairs wrote to this node's copies
+        pub repair_bytes: Counter,
+        /// Bytes sent to the repairs of other nodes
+        pub repair_served_bytes: Counter,
+        /// Copies that repairs completed
+        pub repairs: Counter,
+        /// Repairs that ended without a copy
+        pub repairs_failed: Counter,
         /// Partial copies discarded: their batches were not the committed ones
-        pub fill_mismatches: Counter,
-        /// Fills that built the producer table anew, because no source had one
-        pub fill_tables_rebuilt: Counter,
-        /// Bytes that passes of compaction read from their inputs
-        pub build_read_bytes: Counter,
+        pub repair_mismatches: Counter,
+        /// Repairs that built the producer table anew, because no source had one
+        pub repair_tables_rebuilt: Counter,
+        /// Bytes that compactions read from their inputs
+        pub compaction_read_bytes: Counter,
         /// Bytes in the outputs of compaction that this node built
-        pub build_written_bytes: Counter,
-        /// Passes of compaction whose outputs this node could not build
-        pub builds_failed: Counter,
+        pub compaction_written_bytes: Counter,
+        /// Compactions whose outputs this node could not build
+        pub compactions_failed: Counter,
         /// Recoveries started as agent
         pub recovery_started: Counter,
         /// Recoveries reported as agent

@@ -45,8 +45,10 @@ impl Reach {
 /// Logs an error whenever no node has been connected for `limits.reach_wait_ms`. The node keeps
 /// running, because the operator may only have to open a firewall.
 pub async fn check(reach: &Reach, config: &SegdConfig) {
-    let (advertised, listen) = (config.advertised(), config.listen);
-    let (mut incoming, mut outgoing) = (reach.incoming.subscribe(), reach.outgoing.subscribe());
+    let advertised = config.advertised();
+    let listen = config.listen;
+    let mut incoming = reach.incoming.subscribe();
+    let mut outgoing = reach.outgoing.subscribe();
     reach.registered.cancelled().await;
     loop {
         drop(incoming.wait_for(|open| *open == 0).await);

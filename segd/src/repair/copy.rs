@@ -1,36 +1,34 @@
-//! Carries out one fill: runs an [`Assembly`] into a partial copy, closes it and installs it.
-//!
-//! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
+//! Carries out one repair: runs an [`Assembly`] into a partial copy, closes it and installs it.
 
-use super::Fills;
+use super::Repairs;
 use crate::bucket::ObjectReader;
-use crate::process::inbox::{FillFacts, NodeEvent};
+use crate::process::inbox::{NodeEvent, RepairFacts};
 use crate::store::{Part, TableAt};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use seamlog_journal::Disk;
 use seamlog_wire::bucket::OBJECT_SOURCE;
-use seamlog_wire::copies::{CopyState, FailedFill, Fill};
+use seamlog_wire::copies::{CopyState, FailedRepair, Repair};
 use seamlog_wire::fetch::{Fetch, Fetched, Wanted};
 use seamlog_wire::frame::Frame;
 use seamlog_wire::meta::{NodeView, SegmentSpec, SegmentState, SegmentView};
 use seamlog_wire::msg::Decision;
 use seamlog_wire::{NodeId, Offset, Tick};
 use seamlog_work::blocking;
-use segd_core::fill::{Assembly, FillStep, source_rankings, step_bytes, step_cost};
 use segd_core::pace::Lane;
+use segd_core::repair::{Assembly, RepairStep, source_rankings, step_bytes, step_cost};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How often a fill looks for the view of its segment, if the order has overtaken the watch.
+/// How often a repair looks for the view of its segment, if the order has overtaken the watch.
 const VIEW_POLL: Duration = Duration::from_millis(50);
 
-/// A fill of a segment that this node holds and knows as sealed.
-pub(super) struct RunningFill<'a> {
-    pub fills: &'a Fills,
-    pub order: &'a Fill,
+/// A repair of a segment that this node holds and knows as sealed.
+pub(super) struct RunningRepair<'a> {
+    pub repairs: &'a Repairs,
+    pub order: &'a Repair,
     pub spec: SegmentSpec,
     /// The segment's first offset.
     pub start: Offset,
@@ -38,7 +36,7 @@ pub(super) struct RunningFill<'a> {
     pub decision: Decision,
     /// The old file may have records that the new one lacks. Only an operator deletes those.
     pub keeps_old: bool,
-    /// The other nodes among the order's sources whose addresses were known when the fill began.
+    /// The other nodes among the order's sources whose addresses were known when the repair began.
     pub sources: Vec<NodeView>,
     /// Reads the segment's object, if it has one and the node has a bucket.
     pub object: Option<tokio::sync::Mutex<ObjectReader>>,
@@ -63,33 +61,33 @@ impl DiskRoom {
     }
 }
 
-impl Fills {
+impl Repairs {
     /// Carries out an order that arrived at `since`, and returns its failure. Returns `None` on
     /// success, and also if the node has the copy already or the segment is being deleted. Fails
     /// unless a view shows the segment as sealed and held here by `repair_timeout_ms` after
     /// `since`.
-    pub(super) async fn fill(&self, order: &Fill, since: Tick) -> Option<FailedFill> {
+    pub(super) async fn repair(&self, order: &Repair, since: Tick) -> Option<FailedRepair> {
         let segment = order.segment;
         let outcome = match self.look_up(order, since).await.transpose()? {
-            Ok(fill) => fill.run().await,
+            Ok(repair) => repair.run().await,
             Err(error) => Err(error),
         };
         let failure = outcome.transpose()?.unwrap_or_else(|error| {
-            self.warn(format_args!("cannot fill {segment} for now: {error:#}"));
-            FailedFill {
+            self.warn(format_args!("cannot repair {segment} for now: {error:#}"));
+            FailedRepair {
                 segment,
                 holes: Vec::new(),
                 patched: None,
             }
         });
-        self.counters.fills_failed.inc();
+        self.counters.repairs_failed.inc();
         Some(failure)
     }
 
     /// Asks the node loop about the order's segment and sources.
-    pub(super) async fn facts(&self, order: &Fill) -> Result<FillFacts> {
+    pub(super) async fn facts(&self, order: &Repair) -> Result<RepairFacts> {
         let (reply, facts) = oneshot::channel();
-        let event = NodeEvent::Fill(Box::new(order.clone()), reply);
+        let event = NodeEvent::Repair(Box::new(order.clone()), reply);
         let _ = self.inbox.internal.send(event);
         facts.await.context("the node is stopping")
     }
@@ -109,11 +107,11 @@ impl Fills {
     /// view that fits the order, until `repair_timeout_ms` after `since`.
     async fn look_up<'a>(
         &'a self,
-        order: &'a Fill,
+        order: &'a Repair,
         since: Tick,
-    ) -> Result<Option<RunningFill<'a>>> {
+    ) -> Result<Option<RunningRepair<'a>>> {
         loop {
-            let FillFacts {
+            let RepairFacts {
                 view,
                 copy,
                 is_disputed,
@@ -128,9 +126,11 @@ impl Fills {
                 && let SegmentState::Sealed { start, end, next } = view.state
             {
                 let object = self.object_of(&view);
-                let (fills, spec, decision) = (self, view.spec, Decision { end, next });
-                return Ok(Some(RunningFill {
-                    fills,
+                let repairs = self;
+                let spec = view.spec;
+                let decision = Decision { end, next };
+                return Ok(Some(RunningRepair {
+                    repairs,
                     order,
                     spec,
                     start,
@@ -149,37 +149,39 @@ impl Fills {
     }
 }
 
-impl RunningFill<'_> {
+impl RunningRepair<'_> {
     /// Builds and installs the copy, or returns its holes.
-    async fn run(&self) -> Result<Option<FailedFill>> {
+    async fn run(&self) -> Result<Option<FailedRepair>> {
         let Self {
-            fills,
+            repairs,
             order,
             start,
             decision,
             ..
         } = *self;
-        for ranking in source_rankings(fills.me, order, |node| fills.links.is_silent(node)) {
-            let (store, spec) = (Arc::clone(&fills.store), self.spec.clone());
+        for ranking in source_rankings(repairs.me, order, |node| repairs.links.is_silent(node)) {
+            let store = Arc::clone(&repairs.store);
+            let spec = self.spec.clone();
             let mut part = blocking(move || store.open_part(spec, start, decision)).await??;
             let mut assembly =
                 Assembly::new(order, &ranking, part.end()..decision.end, part.digest());
             loop {
                 match assembly.step() {
-                    FillStep::Read { node, offsets } => {
+                    RepairStep::Read { node, offsets } => {
                         self.read(&mut assembly, node, offsets).await;
                     }
-                    FillStep::Write(batches) => part = self.write(part, batches).await?,
-                    FillStep::Close => return self.install(part, &ranking).await.map(|()| None),
-                    FillStep::Mismatch => break,
-                    FillStep::Interrupted => bail!("a source does not answer"),
-                    FillStep::TooManyHoles => bail!("it has too many holes; bring a copy back"),
-                    FillStep::Unreadable { holes, patched } => {
-                        let (segment, patched) = (order.segment, Some(patched));
-                        fills.warn(format_args!(
+                    RepairStep::Write(batches) => part = self.write(part, batches).await?,
+                    RepairStep::Close => return self.install(part, &ranking).await.map(|()| None),
+                    RepairStep::Mismatch => break,
+                    RepairStep::Interrupted => bail!("a source does not answer"),
+                    RepairStep::TooManyHoles => bail!("it has too many holes; bring a copy back"),
+                    RepairStep::Unreadable { holes, patched } => {
+                        let segment = order.segment;
+                        let patched = Some(patched);
+                        repairs.warn(format_args!(
                             "no live node has all of {segment}; see `seam status`"
                         ));
-                        return Ok(Some(FailedFill {
+                        return Ok(Some(FailedRepair {
                             segment,
                             holes,
                             patched,
@@ -187,7 +189,7 @@ impl RunningFill<'_> {
                     }
                 }
             }
-            fills.counters.fill_mismatches.inc();
+            repairs.counters.repair_mismatches.inc();
             blocking(move || part.discard()).await?;
         }
         bail!("no source has the records that metad committed; bring a good copy back")
@@ -201,8 +203,9 @@ impl RunningFill<'_> {
         node: NodeId,
         offsets: Range<Offset>,
     ) -> Option<String> {
-        let (background, ceiling) = (&self.fills.background, self.fills.limits.ceilings().repairs);
-        background.wait_for_ceiling(Lane::Fills).await;
+        let background = &self.repairs.background;
+        let ceiling = self.repairs.limits.ceilings().repairs;
+        background.wait_for_ceiling(Lane::Repairs).await;
         let max_bytes = step_bytes(ceiling);
         let why = match self.ask(node, Wanted::Batches { offsets, max_bytes }).await {
             Ok(Frame {
@@ -212,10 +215,10 @@ impl RunningFill<'_> {
             }) => {
                 if !payload.is_empty() {
                     let cost = step_cost(ceiling, payload.len());
-                    background.wait(Lane::Fills, cost).await;
+                    background.wait(Lane::Repairs, cost).await;
                 }
                 let why = assembly.on_batches(node, payload).err()?;
-                self.fills.counters.bad_batches.inc();
+                self.repairs.counters.bad_batches.inc();
                 why
             }
             answer => {
@@ -227,32 +230,34 @@ impl RunningFill<'_> {
             OBJECT_SOURCE => format!("cannot read {} in the bucket: {why}", self.spec.id),
             _ => format!("cannot read {} on {node}: {why}", self.spec.id),
         };
-        self.fills.warn(format_args!("{why}"));
+        self.repairs.warn(format_args!("{why}"));
         Some(why)
     }
 
     async fn write(&self, mut part: Part, batches: Bytes) -> Result<Part> {
-        let (room, bytes) = (self.fills.disk_room(), batches.len() as u64);
+        let room = self.repairs.disk_room();
+        let bytes = batches.len() as u64;
         let written = blocking(move || {
             room.check(batches.len())?;
             part.append(batches)?;
             anyhow::Ok(part)
         });
         let part = written.await??;
-        self.fills.counters.fill_bytes.inc_by(bytes);
+        self.repairs.counters.repair_bytes.inc_by(bytes);
         Ok(part)
     }
 
     async fn install(&self, part: Part, ranking: &[NodeId]) -> Result<()> {
-        let Self { fills, order, .. } = *self;
-        let (digest, table) = (order.digest, self.find_table(ranking).await?);
+        let Self { repairs, order, .. } = *self;
+        let digest = order.digest;
+        let table = self.find_table(ranking).await?;
         // Retention may have taken the segment meanwhile, or the replica may have caught up.
-        if fills.look_up(order, Tick(0)).await?.is_none() {
+        if repairs.look_up(order, Tick(0)).await?.is_none() {
             return Ok(blocking(move || part.discard()).await?);
         }
         if table.is_none() && self.start < self.decision.end {
-            fills.counters.fill_tables_rebuilt.inc();
-            fills.warn(format_args!(
+            repairs.counters.repair_tables_rebuilt.inc();
+            repairs.warn(format_args!(
                 "no live node has the producer table of {}; this node builds one that knows only \
                  the producers of that segment",
                 order.segment
@@ -260,17 +265,19 @@ impl RunningFill<'_> {
         }
         let closed = blocking(move || part.close(digest, table)).await??;
         closed.install(self.keeps_old).await?;
-        fills.inbox.flush().await;
-        fills.counters.fills.inc();
+        repairs.inbox.flush().await;
+        repairs.counters.repairs.inc();
         Ok(())
     }
 
     /// Returns the producer table at the segment's end, or else at its start. Returns `None` if no
     /// source has one. Fails if only a source that gave no answer may have a table.
     async fn find_table(&self, ranking: &[NodeId]) -> Result<Option<TableAt>> {
-        let (mut found, mut failure, mut has_answer) = (None, None, false);
+        let mut found = None;
+        let mut failure = None;
+        let mut has_answer = false;
         for &node in ranking {
-            if found.is_some() && (node == OBJECT_SOURCE || self.fills.links.is_silent(node)) {
+            if found.is_some() && (node == OBJECT_SOURCE || self.repairs.links.is_silent(node)) {
                 continue;
             }
             // Some segments have no table, and their repair must not wait for the bucket.
@@ -278,7 +285,7 @@ impl RunningFill<'_> {
                 continue;
             }
             let answer = self.ask(node, Wanted::Table).await.map(|frame| frame.msg);
-            has_answer |= answer.is_ok() && node != self.fills.me;
+            has_answer |= answer.is_ok() && node != self.repairs.me;
             match answer {
                 Ok(Fetched::Table(Some(table))) if table.0 == self.decision.end => {
                     return Ok(Some(table));
@@ -310,12 +317,12 @@ impl RunningFill<'_> {
             wanted,
         });
         let request = request.range(self.spec.range).segment(self.spec.id);
-        if node == self.fills.me {
-            return self.fills.read_local(request).await;
+        if node == self.repairs.me {
+            return self.repairs.read_local(request).await;
         }
         let source = self.sources.iter().find(|source| source.id == node);
         let source = source.context("metad has not published its address yet")?;
-        let answer = self.fills.links.ask(source, request).await?;
+        let answer = self.repairs.links.ask(source, request).await?;
         if let Fetched::Error(error) = answer.msg {
             bail!(error.detail);
         }

@@ -1,8 +1,6 @@
-//! The connections to the sources of fills. They share no flow control and no congestion window
+//! The connections to the sources of repairs. They share no flow control and no congestion window
 //! with replication, and are dialed on first use. A request takes a bulk connection, or QUIC if the
 //! source's TCP port is unreachable (ADR 109).
-//!
-//! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
 
 use crate::process::metrics::NodeMetrics;
 use anyhow::Context;
@@ -93,7 +91,8 @@ impl SourceLinks {
             if let Some(connection) = connection {
                 return exchange(connection.open().await?, request).await;
             }
-            let (links, node) = (Arc::clone(self), node.clone());
+            let links = Arc::clone(self);
+            let node = node.clone();
             let ask = async move { links.ask_by_quic(&node, request).await };
             AbortOnDropHandle::new(self.dialers.foreground.spawn(ask)).await?
         };
@@ -162,7 +161,7 @@ impl SourceLinks {
     ) -> anyhow::Result<Frame<Fetched>> {
         let (send, recv) = self.quic_connection(node).await?.open_bi().await?;
         let answer = exchange((FrameWriter::new(send), FrameReader::new(recv)), request).await?;
-        self.counters.fill_fallbacks.inc();
+        self.counters.repair_fallbacks.inc();
         let unreported = self.with_link(node, |link| {
             let is_first = !std::mem::replace(&mut link.has_warned, true);
             link.bulk_failure.clone().filter(|_| is_first)
@@ -172,7 +171,7 @@ impl SourceLinks {
                 node = %node.name,
                 addr = %node.addr,
                 %error,
-                "fills use QUIC, which costs more; open this TCP port, or update a node of 0.3.0"
+                "repairs use QUIC, which costs more; open this TCP port, or update a node of 0.3.0"
             );
         }
         Ok(answer)

@@ -1,18 +1,16 @@
-//! Reads this node's data of a sealed segment for a fill, its own or another node's. Any data will
-//! do, even a damaged copy or a lost replica: the receiver proves what it takes.
-//!
-//! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
+//! Reads this node's data of a sealed segment for a repair, its own or another node's. Any data
+//! will do, even a corrupt copy or a lost replica: the receiver proves what it takes.
 
-use super::Fills;
+use super::Repairs;
 use crate::store::{ReadError, Store};
 use seamlog_wire::fetch::{Fetch, Fetched, Wanted};
 use seamlog_wire::frame::Frame;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-impl Fills {
+impl Repairs {
     /// Answers a request from this node's disk, without a rate limit. Data with another range or
-    /// start counts as none. Fails until metad has admitted the node, but not for damage.
+    /// start counts as none. Fails until metad has admitted the node, but not for corruption.
     pub async fn read_local(&self, request: Frame<Fetch>) -> anyhow::Result<Frame<Fetched>> {
         anyhow::ensure!(
             self.is_admitted.load(Ordering::Relaxed),
@@ -24,7 +22,8 @@ impl Fills {
 }
 
 fn read(store: &Store, request: Frame<Fetch>) -> Result<Frame<Fetched>, ReadError> {
-    let (segment, expected) = (request.segment, (request.range, request.msg.start));
+    let segment = request.segment;
+    let expected = (request.range, request.msg.start);
     let is_foreign = store
         .origin(segment)
         .is_some_and(|origin| origin != expected);

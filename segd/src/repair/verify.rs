@@ -1,7 +1,7 @@
 //! Reads copies on the leader's order, before other copies are given up. The reading is as fast as
 //! a repair, or as the scrub if that is faster. Like a repair, it slows down beside appends.
 
-use super::Fills;
+use super::Repairs;
 use crate::store::CopyCheck;
 use seamlog_wire::SegmentId;
 use segd_core::pace::Lane;
@@ -11,7 +11,7 @@ use std::time::Duration;
 /// The pause after an error that says nothing about the copy, such as a lack of descriptors.
 const RETRY: Duration = Duration::from_secs(1);
 
-impl Fills {
+impl Repairs {
     /// Queues the segments. The leader sends no more until the node has read them.
     pub fn verify(&self, segments: Vec<SegmentId>) {
         self.unverified.lock().extend(segments);
@@ -35,7 +35,7 @@ impl Fills {
                 tokio::time::sleep(RETRY).await;
                 continue;
             }
-            // The inventory must have the damage before it says that the reading is over.
+            // The inventory must have the corruption before it says that the reading is over.
             self.inbox.flush().await;
             self.unverified.lock().remove(&segment);
         }

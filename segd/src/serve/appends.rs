@@ -68,7 +68,7 @@ pub async fn serve(
         let header = match check(&frame.payload) {
             Ok(header) => header,
             Err(error) => {
-                // The router checked the batch, so it was damaged in transit. Distrust the whole
+                // The router checked the batch, so it was corrupted in transit. Distrust the whole
                 // stream.
                 shared.counters.bad_batches.inc();
                 tracing::warn!(%segment, %error, "received a bad batch; closing its stream");

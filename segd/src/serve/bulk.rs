@@ -1,5 +1,5 @@
-//! Serves the node's TCP port: the tails that catch up, and the fills of other nodes (ADR 109). All
-//! of it runs in the background runtime.
+//! Serves the node's TCP port: the tails that catch up, and the repairs of other nodes (ADR 109).
+//! All of it runs in the background runtime.
 
 use crate::serve::context::StreamContext;
 use crate::serve::delivery::TailShares;
@@ -36,7 +36,7 @@ pub async fn listen(
             Err(error) if !std::mem::replace(&mut has_warned, true) => tracing::warn!(
                 %addr,
                 %error,
-                "cannot listen on TCP, so catch-up reads and fills use QUIC; free the port"
+                "cannot listen on TCP, so catch-up reads and repairs use QUIC; free the port"
             ),
             Err(_) => {}
         }

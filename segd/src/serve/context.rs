@@ -7,7 +7,7 @@ use crate::process::config::SegdLimits;
 use crate::process::health::NodeHealth;
 use crate::process::inbox::{Inbox, NodeEvent};
 use crate::process::metrics::NodeMetrics;
-use crate::repair::Fills;
+use crate::repair::Repairs;
 use crate::store::Store;
 use seamlog_transport::pool::Pool;
 use seamlog_transport::stream::StreamError;
@@ -24,7 +24,7 @@ pub struct StreamContext {
     /// The replicas' records, which tails (read streams) and queries read directly.
     pub store: Arc<Store>,
     pub background: Background,
-    pub fills: Arc<Fills>,
+    pub repairs: Arc<Repairs>,
     pub counters: Arc<NodeMetrics>,
     pub limits: SegdLimits,
     /// The bytes of the messages that tails read and send.

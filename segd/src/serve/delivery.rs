@@ -74,12 +74,14 @@ impl Delivery<'_> {
         offsets: Range<Offset>,
         trace: Option<TraceContext>,
     ) -> Result<Option<Offset>, WireError> {
-        let (from, is_old) = (offsets.start, !self.is_cached(offsets.start));
+        let from = offsets.start;
+        let is_old = !self.is_cached(offsets.start);
         let mut max_bytes = self.shared.limits.tail_chunk_bytes as usize;
         if is_old && let Some(credit) = self.credit.for_a_read() {
             max_bytes = max_bytes.min(credit);
         }
-        let (segment, waits) = (self.segment, matches!(self.records, Records::Object(_)));
+        let segment = self.segment;
+        let waits = matches!(self.records, Records::Object(_));
         let read = self.read(offsets, max_bytes, is_old);
         let (next, payload) = if waits {
             let Some(outcome) = say_waiting(writer, segment, read).await else {
@@ -89,7 +91,8 @@ impl Delivery<'_> {
         } else {
             read.await?
         };
-        let (bytes, counters) = (payload.len(), &*self.shared.counters);
+        let bytes = payload.len();
+        let counters = &*self.shared.counters;
         counters.tail_bytes.inc_by(bytes as u64);
         self.credit.spend(bytes);
         if is_old {
@@ -191,7 +194,8 @@ async fn read_log(
     max_bytes: usize,
     is_old: bool,
 ) -> Result<(Offset, Bytes), ReadError> {
-    let (from, end) = (offsets.start, Some(offsets.end));
+    let from = offsets.start;
+    let end = Some(offsets.end);
     if !is_old {
         let (_, next, payload) = log.read(from, end, max_bytes)?;
         if payload.len() <= SMALL_BYTES {
@@ -201,7 +205,8 @@ async fn read_log(
             return Ok((next, held.attach_to(payload)));
         }
     }
-    let (mut held, log) = (share.take(READ_BYTES).await, Arc::clone(log));
+    let mut held = share.take(READ_BYTES).await;
+    let log = Arc::clone(log);
     // The read owns its room, because it goes on if the router leaves.
     let read = seamlog_work::blocking(move || {
         let (_, next, payload) = log.read(from, end, max_bytes)?;
@@ -221,7 +226,8 @@ async fn read_object(
     offsets: Range<Offset>,
     max_bytes: usize,
 ) -> Result<(Offset, Bytes), WireError> {
-    let (bucket, patience) = (Arc::clone(reader.bucket()), reader.patience());
+    let bucket = Arc::clone(reader.bucket());
+    let patience = reader.patience();
     let read = async {
         let _turn = bucket.read_turn().await;
         let (_, next, payload) = reader.read(offsets, max_bytes).await?;

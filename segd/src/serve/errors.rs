@@ -10,7 +10,7 @@ pub fn unknown(segment: SegmentId) -> WireError {
 }
 
 pub fn cannot_read(segment: SegmentId, error: &ReadError) -> WireError {
-    // The store has logged the damage once. Readers ask again until it is repaired.
+    // The store has logged the corruption once. Readers ask again until it is repaired.
     if !matches!(error, ReadError::Missing { .. }) {
         tracing::error!(%segment, %error, "cannot read a committed record from this replica");
     }

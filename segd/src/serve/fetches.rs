@@ -1,12 +1,12 @@
-//! Serves the batches and producer tables that other nodes fetch for their fills.
+//! Serves the batches and producer tables that other nodes fetch for their repairs.
 
 use crate::serve::context::StreamContext;
 use seamlog_transport::stream::{FrameReader, FrameWriter};
 use seamlog_wire::fetch::{Fetch, Fetched, Wanted};
 use seamlog_wire::frame::Frame;
 use seamlog_wire::{ErrorCode, NodeId, WireError};
-use segd_core::fill::step_bytes;
 use segd_core::pace::Lane;
+use segd_core::repair::step_bytes;
 
 /// Answers the one request on a stream that the node `from` opened. A request for batches waits
 /// for the ceiling, and gets one step's worth at most, or a single batch. A failed read
@@ -32,7 +32,7 @@ pub async fn serve(
         }
     }
     let answer = shared
-        .fills
+        .repairs
         .read_local(request)
         .await
         .unwrap_or_else(|error| {
@@ -41,7 +41,7 @@ pub async fn serve(
         });
     shared
         .counters
-        .fill_served_bytes
+        .repair_served_bytes
         .inc_by(answer.payload.len() as u64);
     let pause = |bytes| shared.background.pause(Lane::Serves, bytes);
     if writer.write_paced(&answer.form(form), pause).await.is_ok() {

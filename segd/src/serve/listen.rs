@@ -1,6 +1,6 @@
 //! Accepts connections and dispatches their streams. Routers may open bidirectional streams
 //! (append, tail, query), and other nodes may open unidirectional ones, and bidirectional
-//! ones for their fills.
+//! ones for their repairs.
 
 use crate::process::inbox::NodeEvent;
 use crate::serve::appends;
@@ -60,7 +60,9 @@ async fn serve_router(connection: Connection, router: Principal, shared: StreamC
     let mut streams = quic::IncomingStreams::new(connection, shared.max_streams);
     let shares = TailShares::new(&shared.tail_pool, &router.name);
     while let Some((send, recv, open)) = streams.accept().await {
-        let (router, shares, shared) = (router.clone(), shares.clone(), shared.clone());
+        let router = router.clone();
+        let shares = shares.clone();
+        let shared = shared.clone();
         seamlog_work::spawn(async move {
             router_stream(&router, send, recv, &shares, shared).await;
             drop(open);
@@ -78,7 +80,8 @@ async fn serve_node(connection: Connection, node: NodeId, shared: StreamContext)
     };
     let requests = async {
         while let Ok((send, recv)) = connection.accept_bi().await {
-            let (writer, reader) = (FrameWriter::new(send), FrameReader::new(recv));
+            let writer = FrameWriter::new(send);
+            let reader = FrameReader::new(recv);
             seamlog_work::spawn(fetches::serve(node, writer, reader, shared.clone()));
         }
     };

@@ -1,5 +1,5 @@
 //! Serves reads: streams a segment's committed batches to a router, following the segment as it
-//! grows, and answers queries for its committed end. What the node cannot read from its disk, it
+//! grows, and answers queries for its high watermark. What the node cannot read from its disk, it
 //! reads from the segment's object, if there is one.
 
 use crate::bucket::ObjectReader;
@@ -21,7 +21,7 @@ use segd_core::tail_mode::ModeAdvisor;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How long a query for the committed end waits for a switch to be decided.
+/// How long a query for the high watermark waits for a switch to be decided.
 const SWITCH_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// What a router asks to read.
@@ -159,7 +159,9 @@ async fn follow_object(
     shares: &TailShares,
     shared: &StreamContext,
 ) -> Result<(), WireError> {
-    let (segment, start, decision) = (tail.segment, reader.start(), reader.decision());
+    let segment = tail.segment;
+    let start = reader.start();
+    let decision = reader.decision();
     let opened = Frame::new(FromSegd::TailOpened { start: Some(start) }).segment(segment);
     if !progress.is_opened && writer.write(&opened.form(tail.form)).await.is_err() {
         return Ok(());
@@ -358,7 +360,7 @@ async fn is_unfenced(segment: SegmentId, shared: &StreamContext) -> bool {
     answer.await.unwrap_or(false)
 }
 
-/// Answers a router's query with the segment's start, committed end and decided end. During a
+/// Answers a router's query with the segment's start, high watermark and decided end. During a
 /// switch it waits up to `SWITCH_TIMEOUT` for the decision. Answers with an error if that passes,
 /// or if this node may not serve the segment. That error is `NotPrimary` only if no recovery has
 /// fenced the replica, so routers take it as a follower's word that the segment is still the head.

@@ -29,7 +29,8 @@ pub async fn find(
         Err(error) => error,
     };
     let mut reader = shared.object_reader(segment).await.ok_or(error)?;
-    let (bucket, deadline) = (Arc::clone(reader.bucket()), Instant::now() + BUILD_WAIT);
+    let bucket = Arc::clone(reader.bucket());
+    let deadline = Instant::now() + BUILD_WAIT;
     let found = timeout_at(deadline, async {
         let _turn = bucket.read_turn().await;
         Box::pin(reader.find_time(&offsets, target_ms)).await
@@ -77,7 +78,8 @@ async fn build_index(log: &Arc<SegmentLog>, shared: &StreamContext) -> anyhow::R
         return Ok(());
     }
     shared.counters.time_index_builds.inc();
-    let (check, background) = (CopyCheck::new(Arc::clone(log)), shared.background.clone());
+    let check = CopyCheck::new(Arc::clone(log));
+    let background = shared.background.clone();
     let build = tokio::spawn(async move {
         let _turn = turn;
         check.run(Lane::Scans, u64::MAX, &background).await

@@ -89,7 +89,8 @@ impl Store {
     /// Keeps the caches within a quarter of `limits.memory_bytes`, and empty while memory is short.
     /// Never returns.
     pub async fn keep_cache_trimmed(self: Arc<Self>, limits: SegdLimits, memory: MemoryLimit) {
-        let (all, room_bytes) = (&self.folder.cache_use, limits.memory_bytes / 16);
+        let all = &self.folder.cache_use;
+        let room_bytes = limits.memory_bytes / 16;
         let idle = Duration::from_millis(limits.cache_idle_ms);
         loop {
             all.room_bytes.store(room_bytes, Ordering::Relaxed);

@@ -34,7 +34,7 @@ impl Checkpoint {
         opened_below: SegmentId(0),
     };
 
-    /// Reads the checkpoint. A missing or damaged one claims nothing, like that of an empty folder.
+    /// Reads the checkpoint. A missing or corrupt one claims nothing, like that of an empty folder.
     /// Fails if the process lacks memory or file descriptors, or a later release wrote the file.
     pub fn read(dir: &dyn Disk) -> anyhow::Result<Checkpoint> {
         let file = match dir.open(NAME) {
@@ -51,8 +51,8 @@ impl Checkpoint {
         for position in [0, SECOND_AT as u64] {
             match footer::read_piece(NO_SEGMENT, &file, position) {
                 Ok(checkpoint) => return Ok(checkpoint),
-                Err(error) if error.is_damage() => {
-                    tracing::error!(position, "segments/{NAME} is damaged")
+                Err(error) if error.is_corruption() => {
+                    tracing::error!(position, "segments/{NAME} is corrupt")
                 }
                 Err(error) => anyhow::bail!("cannot read segments/{NAME}: {error}"),
             }

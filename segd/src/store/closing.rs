@@ -1,8 +1,8 @@
-//! The two ways to a closed copy: a footer for a complete replica, or a filled file in its place.
+//! The two ways to a closed copy: a footer for a complete replica, or a repaired file in its place.
 //! Only the file writer takes them, so no write runs at the same time.
 //!
 //! A closed copy is the complete, synced file of a sealed segment, with a footer. A part is the
-//! file `ID.part`, in which a repair (a fill) builds a copy.
+//! file `ID.part`, in which a repair builds a copy.
 
 use super::contents::Contents;
 use super::file_reader::{FileReader, ReadError};
@@ -46,7 +46,7 @@ impl Closing {
     }
 
     /// Does a small part of the work, and returns whether none is left. The last step writes the
-    /// footer, syncs and tells the core. Returns true without closing if the replica is damaged,
+    /// footer, syncs and tells the core. Returns true without closing if the replica is corrupt,
     /// deleted or closed already. Waits if the disk is full, and fails on other write errors.
     pub fn step(&mut self) -> io::Result<bool> {
         let log = Arc::clone(&self.log);
@@ -54,7 +54,7 @@ impl Closing {
             return Ok(true);
         }
         let generation = log.state.lock().generation;
-        let (file, tag) = match log.unless_damaged(generation, self.read()) {
+        let (file, tag) = match log.unless_corrupt(generation, self.read()) {
             Ok(Some(Some(ready))) => ready,
             Ok(Some(None)) => return Ok(false),
             Ok(None) => return Ok(true),
@@ -94,7 +94,8 @@ impl Closing {
 
     /// Returns the file and its tag, or `None` after a step of a scan that is not finished.
     fn read(&mut self) -> Result<Option<TaggedFile>, ReadError> {
-        let (log, offsets) = (&self.log, self.sealed.start..self.sealed.decision.end);
+        let log = &self.log;
+        let offsets = self.sealed.start..self.sealed.decision.end;
         // The writer's handle would hide that somebody has deleted the file.
         let by_name = log
             .folder
@@ -103,7 +104,8 @@ impl Closing {
             .map_err(ReadError::io(log.id))?;
         let tag = footer::read_tag(&*by_name).map_err(ReadError::io(log.id))?;
         let state = log.state.lock();
-        let (file, end) = (state.file.clone().unwrap_or(by_name), state.contents.end);
+        let file = state.file.clone().unwrap_or(by_name);
+        let end = state.contents.end;
         let written = state.file_bytes;
         drop(state);
         // The file may be cut short. And appending to an unreadable block would fail.
@@ -135,7 +137,7 @@ impl SegmentLog {
                 ..Contents::default()
             },
             reserved_end: state.reserved_end,
-            damaged: state.damaged,
+            corrupt: state.corrupt,
             generation: state.generation,
             ..LogState::default()
         };
@@ -144,16 +146,18 @@ impl SegmentLog {
     }
 
     /// Renames the segment's closed part over its file. Sets the old file aside as `ID.kept` if it
-    /// is closed with another digest, or not closed and `keep_old`. The copy counts as damaged
+    /// is closed with another digest, or not closed and `keep_old`. The copy counts as corrupt
     /// until [`Self::confirm_install`].
     pub(super) fn install(&self, summary: &Summary, keep_old: bool) -> io::Result<()> {
         let _renaming = self.renaming.lock();
-        let (disk, name) = (&self.folder.disk, file_name(self.id));
+        let disk = &self.folder.disk;
+        let name = file_name(self.id);
         let old = self.copy().and_then(|copy| copy.closed);
         let mut aside = None;
         if old.map_or(keep_old, |old| old.digest != summary.digest) {
             // An earlier kept file may be the only one with the lost records.
-            let (kept, mut suffix) = (FileKind::Kept.name(self.id), String::new());
+            let kept = FileKind::Kept.name(self.id);
+            let mut suffix = String::new();
             for number in 2.. {
                 match disk.open(&format!("{kept}{suffix}")) {
                     Err(error) if error.kind() == io::ErrorKind::NotFound => break,
@@ -168,7 +172,7 @@ impl SegmentLog {
         let rename_part = || disk.rename(&FileKind::Part.name(self.id), &name);
         if let Some(kept) = aside {
             if let Err(error) = disk.sync_dir().and_then(|()| rename_part()) {
-                // The old file may be the only source of the next fill.
+                // The old file may be the only source of the next repair.
                 return disk.rename(&kept, &name).and(Err(error));
             }
             tracing::warn!("segments/{kept} is a copy with other records; delete it by hand");
@@ -178,19 +182,19 @@ impl SegmentLog {
         {
             let mut state = self.state.lock();
             state.generation += 1;
-            state.damaged = true; // Nobody may count the copy before its name is durable.
+            state.corrupt = true; // Nobody may count the copy before its name is durable.
         }
         self.set_closed(summary);
         Ok(())
     }
 
-    /// Makes the new file's name durable, removes the damage marker and tells the core.
+    /// Makes the new file's name durable, removes the corruption marker and tells the core.
     pub(super) fn confirm_install(&self) -> io::Result<()> {
         self.folder.disk.sync_dir()?;
-        if self.folder.remove(FileKind::Damaged, self.id)? {
+        if self.folder.remove(FileKind::Corrupt, self.id)? {
             self.folder.disk.sync_dir()?;
         }
-        self.state.lock().damaged = false;
+        self.state.lock().corrupt = false;
         self.folder.notify(self.id);
         Ok(())
     }

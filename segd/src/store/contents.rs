@@ -11,7 +11,7 @@ use std::io::{self, IoSlice};
 
 /// The least distance in the file between two regular entries of the index.
 const INDEX_BYTES: u64 = 32 << 10;
-/// The largest read that the index suggests. A thinned or damaged index has long gaps.
+/// The largest read that the index suggests. A thinned or corrupt index has long gaps.
 const MAX_SPAN_BYTES: u64 = 2 << 20;
 /// Files are written out to the disk, and read in the background, in steps of this size. Larger
 /// steps would hold up the journal's syncs.

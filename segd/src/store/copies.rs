@@ -1,7 +1,7 @@
 //! What the core and repairs ask the store about the copies of sealed segments.
 //!
 //! A closed copy is the complete, synced file of a sealed segment, with a footer. Each read marks
-//! the copy as damaged if it meets damage.
+//! the copy as corrupt if it meets corruption.
 
 use super::closing::Closing;
 use super::file_writer::FileTask;
@@ -18,14 +18,14 @@ use segd_core::io::Input;
 use std::sync::Arc;
 
 impl Store {
-    /// Has `listener` called, on any thread, after a copy was closed, replaced or found damaged.
+    /// Has `listener` called, on any thread, after a copy was closed, replaced or found corrupt.
     /// Only the first listener counts.
     pub fn on_copy_changed(&self, listener: impl Fn(SegmentId) + Send + Sync + 'static) {
         let _ = self.folder.listener.set(Box::new(listener));
     }
 
     /// Closes a replica that has all records up to `decision.end`, in the background and after
-    /// `close_delay_ms`. Does nothing if it is missing or damaged. `table` is the producer table at
+    /// `close_delay_ms`. Does nothing if it is missing or corrupt. `table` is the producer table at
     /// that end; the store computes it if the replica goes on beyond it.
     pub fn close(
         &self,
@@ -65,7 +65,7 @@ impl Store {
     }
 
     /// Returns the producer table at the end of a closed copy, or else at the start of the replica;
-    /// `None` if both are missing or damaged. Blocks.
+    /// `None` if both are missing or corrupt. Blocks.
     ///
     /// Fails only if the file may be intact, as when the process is out of file descriptors.
     pub fn try_table(&self, segment: SegmentId) -> Result<Option<TableAt>, ReadError> {
@@ -83,14 +83,14 @@ impl Store {
     }
 
     /// Opens the file of a closed copy, and returns it with its size. Fails unless the copy has
-    /// `digest` and no known damage. Blocks.
+    /// `digest` and no known corruption. Blocks.
     pub fn closed_file(
         &self,
         segment: SegmentId,
         digest: Digest,
     ) -> Result<(Arc<dyn DiskFile>, u64), ReadError> {
         let log = self.log(segment).ok_or(ReadError::Unknown(segment))?;
-        let is_sound = log.summary()?.is_some() && log.copy().is_some_and(|it| !it.damaged);
+        let is_sound = log.summary()?.is_some() && log.copy().is_some_and(|it| !it.corrupt);
         let has_digest = |open: &OpenFile| open.closed.is_some_and(|it| it.0.digest == digest);
         let open = log.open()?.filter(|open| is_sound && has_digest(open));
         let file = open.ok_or(ReadError::Mismatch(segment))?.file;

@@ -1,5 +1,5 @@
 //! Reads one segment file in small steps, compares it with the digest that it should have, and
-//! records any damage. For a replica without a footer, it reads what was written when it began.
+//! records any corruption. For a replica without a footer, it reads what was written when it began.
 //! It also gives a time index to a copy whose footer has none.
 
 use super::contents::STEP_BYTES;
@@ -36,7 +36,7 @@ impl CopyCheck {
         }
     }
 
-    /// Makes the check read a closed copy from the disk. The page cache could hide its damage.
+    /// Makes the check read a closed copy from the disk. The page cache could hide its corruption.
     pub fn without_cache(mut self) -> CopyCheck {
         self.drops_cache = true;
         self
@@ -63,13 +63,13 @@ impl CopyCheck {
         Ok(())
     }
 
-    /// Returns whether the check has ended, or the copy is deleted or known to be damaged.
+    /// Returns whether the check has ended, or the copy is deleted or known to be corrupt.
     pub fn is_finished(&self) -> bool {
-        self.finished || self.log.is_deleted() || self.log.copy().is_some_and(|copy| copy.damaged)
+        self.finished || self.log.is_deleted() || self.log.copy().is_some_and(|copy| copy.corrupt)
     }
 
     /// Reads the next piece of the copy, and returns its size. Fails only for an error that is not
-    /// damage. Blocks.
+    /// corruption. Blocks.
     pub fn step(&mut self) -> Result<u64, ReadError> {
         if self.scan.is_none() {
             self.scan = self.begin()?;
@@ -80,10 +80,10 @@ impl CopyCheck {
         };
         let before = scan.position;
         self.finished = log
-            .unless_damaged(*generation, scan.step())?
+            .unless_corrupt(*generation, scan.step())?
             .unwrap_or(true);
         if self.finished && scan.contents.digest != *digest {
-            log.note_damage(*generation, &ReadError::Mismatch(log.id));
+            log.note_corruption(*generation, &ReadError::Mismatch(log.id));
         } else if self.finished && log.lacks_time_index() {
             scan.contents.times.shrink_to(KEPT_STRETCHES);
             log.state.lock().contents.times = scan.contents.times.clone();
@@ -111,14 +111,14 @@ impl CopyCheck {
             .disk
             .open(&file_name(log.id))
             .map_err(ReadError::io(log.id));
-        let Some(file) = log.unless_damaged(generation, file)? else {
+        let Some(file) = log.unless_corrupt(generation, file)? else {
             return Ok(None);
         };
         if let Some((_, layout)) = closed {
             if self.drops_cache {
                 file.drop_cache(0..file.bytes().unwrap_or(data_end));
             }
-            log.unless_damaged(generation, footer::check_pieces(log.id, &file, layout))?;
+            log.unless_corrupt(generation, footer::check_pieces(log.id, &file, layout))?;
         }
         let reader = FileReader::new(log.id, file, 0, data_end);
         Ok(Some((Scan::new(reader, offsets), generation, digest)))

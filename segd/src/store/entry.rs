@@ -89,7 +89,7 @@ pub enum EntryError {
 }
 
 impl EntryError {
-    /// Returns whether a later release wrote the envelope. It is not damaged then.
+    /// Returns whether a later release wrote the envelope. It is not corrupt then.
     pub fn is_newer(&self) -> bool {
         matches!(
             self,

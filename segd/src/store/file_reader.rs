@@ -1,5 +1,5 @@
-//! Reads the envelopes of a segment file in order, keeping only one chunk in memory. It can go on
-//! behind damage.
+//! Reads a segment file in order, one envelope (a checksummed header and its entry) at a time,
+//! keeping only one chunk in memory. It can go on past corruption.
 
 use super::folder::is_shortage;
 use crate::store::entry::{self, Content, EntryError};
@@ -46,7 +46,7 @@ impl ReadError {
 
     /// Returns false if the file may be sound: the process lacks resources, a later release wrote
     /// the file, or the segment is unknown.
-    pub(super) fn is_damage(&self) -> bool {
+    pub(super) fn is_corruption(&self) -> bool {
         match self {
             ReadError::Missing { .. } | ReadError::Mismatch(_) => true,
             ReadError::Corrupt { why, .. } => !why.is_newer(),
@@ -145,7 +145,7 @@ impl FileReader {
     }
 
     /// Moves on from an envelope on which [`Self::next`] failed, to where the next one may start.
-    pub fn skip_damage(&mut self) {
+    pub fn skip_corruption(&mut self) {
         // A sound header tells the length. That keeps the search out of the records' values, which
         // may look like envelopes.
         if let Some(len) = self.next_len() {
@@ -174,7 +174,7 @@ impl FileReader {
 
     /// Returns the header of the envelope on which [`Self::next`] failed, if the header is sound,
     /// names this segment, and the file is long enough for the body.
-    pub fn damaged_header(&self) -> Option<envelope::Envelope> {
+    pub fn corrupt_header(&self) -> Option<envelope::Envelope> {
         let (header, len) = envelope::decode_header(&self.buffer).ok()?;
         let fits = self.position + len as u64 <= self.end;
         (fits && header.segment == self.segment).then_some(header)
@@ -198,7 +198,7 @@ impl FileReader {
         self.position += bytes;
     }
 
-    /// Reads until the buffer has `need` bytes or reaches the end. A bad sector behind these bytes
+    /// Reads until the buffer has `need` bytes or reaches the end. A bad sector after these bytes
     /// does not fail the call.
     fn fill(&mut self, need: u64) -> io::Result<()> {
         let chunk_bytes = self.first_read_bytes.take().unwrap_or(CHUNK_BYTES);
@@ -212,7 +212,8 @@ impl FileReader {
     }
 
     fn extend_to(&mut self, len: u64) -> io::Result<()> {
-        let (len, known) = (len.min(self.end - self.position), self.buffer.len() as u64);
+        let len = len.min(self.end - self.position);
+        let known = self.buffer.len() as u64;
         let mut fresh = Vec::with_capacity(len as usize);
         fresh.extend_from_slice(&self.buffer);
         let missing = self.position + known..self.position + len;
@@ -270,7 +271,7 @@ mod tests {
             while let Some(item) = reader.next().transpose() {
                 match item {
                     Ok((at, _)) => found.push(at as usize),
-                    Err(_) => reader.skip_damage(),
+                    Err(_) => reader.skip_corruption(),
                 }
             }
             let sound = (0..bytes.len())

@@ -1,7 +1,6 @@
 //! The folder `segments`, and the names of a segment's files in it.
 //!
-//! A closed copy is the complete, synced file of a sealed segment, with a footer. A repair fills a
-//! copy by reading from other nodes.
+//! A closed copy is the complete, synced file of a sealed segment, with a footer.
 
 pub use seamlog_journal::is_shortage;
 
@@ -23,10 +22,10 @@ const EVICTION_BYTES: u64 = 2 << 20;
 pub enum FileKind {
     /// The replica or closed copy.
     Log,
-    /// A copy that is being filled.
+    /// A copy that is being repaired.
     Part,
-    /// An empty file that says that the `Log` is damaged, so that a restart does not trust it.
-    Damaged,
+    /// An empty file that says that the `Log` is corrupt, so that a restart does not trust it.
+    Corrupt,
     /// A former `Log` with records that its replacement may lack. Only an operator deletes it.
     Kept,
 }
@@ -36,7 +35,7 @@ impl FileKind {
         match self {
             FileKind::Log => ".log",
             FileKind::Part => ".part",
-            FileKind::Damaged => ".damaged",
+            FileKind::Corrupt => ".damaged",
             FileKind::Kept => ".kept",
         }
     }
@@ -83,7 +82,7 @@ pub struct Folder {
     pub cache_use: super::cache::CacheUse,
     /// For messages only.
     path: PathBuf,
-    /// Is called after a copy was closed, replaced or found damaged.
+    /// Is called after a copy was closed, replaced or found corrupt.
     pub listener: OnceLock<Box<dyn Fn(SegmentId) + Send + Sync>>,
     /// How often the file writer has synced the folder for new files. One sync covers all so far.
     pub name_syncs: AtomicU64,
@@ -158,32 +157,32 @@ impl Folder {
             FileKind::Log | FileKind::Part | FileKind::Kept => {
                 self.trash.remove(&kind.name(segment))
             }
-            FileKind::Damaged => whole::remove(&*self.disk, &kind.name(segment)),
+            FileKind::Corrupt => whole::remove(&*self.disk, &kind.name(segment)),
         }
     }
 
-    /// Removes a segment's file and its damage marker. The caller must sync the folder.
+    /// Removes a segment's file and its corruption marker. The caller must sync the folder.
     pub fn remove_copy(&self, segment: SegmentId) -> io::Result<()> {
         self.remove(FileKind::Log, segment)?;
-        let marker = self.disk.open(&FileKind::Damaged.name(segment));
+        let marker = self.disk.open(&FileKind::Corrupt.name(segment));
         if !marker.is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
             // A power cut must not bring the file back without its marker.
             self.disk.sync_dir()?;
-            self.remove(FileKind::Damaged, segment)?;
+            self.remove(FileKind::Corrupt, segment)?;
         }
         Ok(())
     }
 
-    /// Durably marks a segment's file as damaged.
+    /// Durably marks a segment's file as corrupt.
     pub fn write_marker(&self, segment: SegmentId) -> io::Result<()> {
-        self.open_or_create(FileKind::Damaged, segment)?;
+        self.open_or_create(FileKind::Corrupt, segment)?;
         self.disk.sync_dir().map_err(lasting)
     }
 
     /// Logs an error. Neither marks the file nor calls the listener.
-    pub fn log_damage(&self, segment: SegmentId, why: &dyn std::fmt::Display) {
+    pub fn log_corruption(&self, segment: SegmentId, why: &dyn std::fmt::Display) {
         let file = self.path(FileKind::Log, segment);
-        tracing::error!(%file, %why, "a segment file is damaged; a repair needs another copy");
+        tracing::error!(%file, %why, "a segment file is corrupt; a repair needs another copy");
     }
 
     /// Calls the listener on this thread, if one is set.

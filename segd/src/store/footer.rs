@@ -139,7 +139,7 @@ pub fn read_tag(file: &dyn DiskFile) -> io::Result<Tag> {
 }
 
 /// Returns the summary of a closed file, or `None` if the file does not end in a trailer with its
-/// tag. Fails on a read error or a damaged summary.
+/// tag. Fails on a read error or a corrupt summary.
 pub fn read_summary(
     segment: SegmentId,
     file: &Arc<dyn DiskFile>,
@@ -228,13 +228,11 @@ mod tests {
             begin_right: BeginRight::Root,
             config: Default::default(),
         };
-        let (start, decision) = (
-            Offset(0),
-            Decision {
-                end: Offset(0),
-                next: SegmentId(4),
-            },
-        );
+        let start = Offset(0);
+        let decision = Decision {
+            end: Offset(0),
+            next: SegmentId(4),
+        };
         let sealed = SealedSegment {
             spec,
             start,

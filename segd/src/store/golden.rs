@@ -41,14 +41,16 @@ fn spec() -> SegmentSpec {
 /// Returns a table without transactions, which must keep the bytes of release 0.2.
 fn table() -> TableSnapshot {
     let mut table = sample::<TableSnapshot>();
-    table.entries[0].slot = Default::default();
+    table.entries[0].txn = Default::default();
     table.entries[0].checksums_since_abort = None;
     table
 }
 
 #[test]
 fn golden_files() -> anyhow::Result<()> {
-    let (segment, start, epoch) = (SegmentId(7), Offset(0), Epoch(3));
+    let segment = SegmentId(7);
+    let start = Offset(0);
+    let epoch = Epoch(3);
     let mut batch = BatchBuilder::new(Compression::None, Some((sample(), 1, 2)));
     batch.push(1, None, Some(b"value"), &[])?;
     let payload = batch.build()?;

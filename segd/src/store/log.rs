@@ -55,7 +55,7 @@ pub struct SegmentLog {
     pub(super) folder: Arc<Folder>,
     /// Never held during a disk operation, because the node loop takes it.
     pub(super) state: Mutex<LogState>,
-    /// Held while the file is replaced, and while it is opened for reading or marked as damaged.
+    /// Held while the file is replaced, and while it is opened for reading or marked as corrupt.
     pub(super) renaming: Mutex<()>,
     published: watch::Sender<Published>,
     /// Whether this process has sent any of the segment's records to a tail.
@@ -88,11 +88,12 @@ pub(super) struct LogState {
     pub topic: Option<TopicId>,
     /// What the footer says, if the file has one.
     pub closed: Option<(ClosedCopy, Layout)>,
-    /// A part of the file, or all of it, is unreadable. Also set while a filled copy is installed.
-    pub damaged: bool,
+    /// A part of the file, or all of it, is unreadable. Also set while a repaired copy is
+    /// installed.
+    pub corrupt: bool,
     /// The file as the latest check of the folder found it.
     pub checked_stamp: Option<FileStamp>,
-    /// Counts the filled copies that have replaced the file.
+    /// Counts the repaired copies that have replaced the file.
     pub generation: u32,
 }
 
@@ -157,11 +158,12 @@ impl SegmentLog {
         position
     }
 
-    /// Returns the state of the file for the core; `None` unless it is closed or damaged.
+    /// Returns the state of the file for the core; `None` unless it is closed or corrupt.
     pub fn copy(&self) -> Option<StoredCopy> {
         let state = self.state.lock();
-        let (closed, damaged) = (state.closed.map(|(copy, _)| copy), state.damaged);
-        (closed.is_some() || damaged).then_some(StoredCopy { closed, damaged })
+        let closed = state.closed.map(|(copy, _)| copy);
+        let corrupt = state.corrupt;
+        (closed.is_some() || corrupt).then_some(StoredCopy { closed, corrupt })
     }
 
     pub(super) fn is_closed(&self) -> bool {
@@ -180,7 +182,8 @@ impl SegmentLog {
 
     /// Writes neighboring envelopes to their reserved position, without a sync, and shrinks the
     /// cache towards `cache_bytes`. Only the file writer calls this, in order. Only writes the
-    /// damage marker if the file is lost, or if a write without batches fails in a damaged file.
+    /// corruption marker if the file is lost, or if a write without batches fails in a corrupt
+    /// file.
     pub(super) fn write_behind(
         &self,
         envelopes: &[RawEnvelope],
@@ -193,16 +196,16 @@ impl SegmentLog {
         };
         if let Err(error) = write_envelopes(&*file, envelopes, position) {
             // A write fails if it shares a block with a bad sector, and would after each start.
-            // A repair takes only batches from a damaged file, so it misses nothing else.
+            // A repair takes only batches from a corrupt file, so it misses nothing else.
             let has_batches = envelopes.iter().any(|it| it.records.is_some());
-            if has_batches || !self.state.lock().damaged {
+            if has_batches || !self.state.lock().corrupt {
                 return Err(error);
             }
-            tracing::warn!(%error, segment = %self.id, "cannot write to a damaged file");
+            tracing::warn!(%error, segment = %self.id, "cannot write to a corrupt file");
             return self.folder.write_marker(self.id);
         }
         let mut state = self.state.lock();
-        if state.damaged
+        if state.corrupt
             && let Some((base, _)) = envelopes.iter().find_map(|it| it.records)
         {
             state.contents.add_to_index(base, position);
@@ -218,8 +221,9 @@ impl SegmentLog {
     /// Opens or creates the file and keeps it open. Returns `None` if the file is lost.
     fn file(&self) -> io::Result<Option<Arc<dyn DiskFile>>> {
         let state = self.state.lock();
-        let (file, is_new, generation) =
-            (state.file.clone(), state.file_bytes == 0, state.generation);
+        let file = state.file.clone();
+        let is_new = state.file_bytes == 0;
+        let generation = state.generation;
         drop(state);
         let file = match file {
             Some(file) => return Ok(Some(file)),
@@ -230,7 +234,7 @@ impl SegmentLog {
             None => match self.folder.disk.open(&file_name(self.id)) {
                 Err(error) if is_shortage(&error) => return Err(error),
                 file => self
-                    .unless_damaged(generation, file.map_err(ReadError::io(self.id)))
+                    .unless_corrupt(generation, file.map_err(ReadError::io(self.id)))
                     .map_err(io::Error::other)?,
             },
         };
@@ -251,7 +255,7 @@ impl SegmentLog {
         }
     }
 
-    /// Makes the file's content and its name durable, or the damage marker if the file is lost.
+    /// Makes the file's content and its name durable, or the corruption marker if the file is lost.
     pub(super) fn sync(&self) -> io::Result<()> {
         let Some(file) = self.file()? else {
             return self.folder.write_marker(self.id);
@@ -302,7 +306,8 @@ impl LogState {
         self.first_cached().filter(|first| *first <= from)?;
         let at = self.cache.partition_point(|(_, next, _)| *next <= from);
         let (base, ..) = *self.cache.get(at)?;
-        let (mut found, mut bytes) = (Pieces(base..base, Vec::new()), 0);
+        let mut found = Pieces(base..base, Vec::new());
+        let mut bytes = 0;
         for (_, next, batch) in self.cache.range(at..) {
             bytes += batch.len();
             let is_full = bytes > max_bytes && !found.1.is_empty();
@@ -337,9 +342,9 @@ mod tests {
     use seamlog_journal::sim::{Fault, SimDisk};
 
     #[test]
-    fn a_failed_write_is_ignored_only_if_the_file_is_damaged_and_no_batch_is_lost() {
+    fn a_failed_write_is_ignored_only_if_the_file_is_corrupt_and_no_batch_is_lost() {
         let batch = Some((Offset(0), Offset(1)));
-        for (damaged, records, spared) in [
+        for (corrupt, records, spared) in [
             (true, None, true),
             (true, batch, false),
             (false, None, false),
@@ -348,7 +353,7 @@ mod tests {
             let dir = Folder::simulated(&disk);
             let log = SegmentLog::new(SegmentId(3), &dir);
             log.file().expect("created");
-            log.state.lock().damaged = damaged;
+            log.state.lock().corrupt = corrupt;
             let mut envelope = crate::store::entry::footer(log.id, Vec::new());
             envelope.records = records;
             disk.fault_after(0, Fault::Eio);

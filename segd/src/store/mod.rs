@@ -6,7 +6,7 @@
 //! creates or syncs a segment file.
 //!
 //! The file of a sealed segment gets a `footer` and is a closed copy from then on. A repair builds
-//! one in a `part`. Damage that a `read` or the `scrub` finds costs that one copy.
+//! one in a `part`. Corruption that a `read` or the `scrub` finds costs that one copy.
 
 mod cache;
 mod checkpoint;
@@ -15,7 +15,7 @@ mod closing;
 mod contents;
 mod copies;
 mod copy_check;
-mod damaged_end;
+mod corrupt_end;
 pub mod entry;
 mod file_loop;
 mod file_reader;
@@ -71,7 +71,7 @@ use std::sync::Arc;
 #[derive(Default)]
 pub struct StoredReplicas {
     pub replicas: Vec<RestoredReplica>,
-    /// The copies that are closed or damaged. A damaged one may also be in `replicas`.
+    /// The copies that are closed or corrupt. A corrupt one may also be in `replicas`.
     pub copies: BTreeMap<SegmentId, io::StoredCopy>,
     /// All replicas that this disk ever had have lower ids.
     pub opened_below: SegmentId,
@@ -106,7 +106,7 @@ impl Store {
         data_dir: &Path,
         limits: &SegdLimits,
     ) -> anyhow::Result<(Arc<Store>, StoredReplicas)> {
-        // Take the lock first. Restoring rewrites data, which would damage a running node's
+        // Take the lock first. Restoring rewrites data, which would corrupt a running node's
         // files.
         let disk = open_dir(&data_dir.join("journal"))?;
         let home = open_shared_dir(data_dir)?;

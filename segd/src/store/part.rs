@@ -1,10 +1,9 @@
-//! The file `ID.part`, in which a fill builds a closed copy. Its bytes bypass the journal.
+//! The file `ID.part`, in which a repair builds a closed copy. Its bytes bypass the journal.
 //!
 //! A part starts with a `Footer` envelope that names the segment's range and offsets, where a
 //! replica has its header. The batches and the footer follow. Nothing reads a part before it is
 //! renamed to `ID.log`.
 //!
-//! A fill builds a node's copy of a sealed segment from the nodes that have its data, the sources.
 //! A copy is closed once it is complete, synced and has a footer.
 
 use super::contents::{Contents, write_envelopes};
@@ -33,9 +32,9 @@ use tokio::sync::oneshot;
 /// Why a part cannot be written, closed or installed.
 #[derive(Debug, thiserror::Error)]
 pub enum PartError {
-    #[error("another fill of this segment is still running")]
+    #[error("another repair of this segment is still running")]
     Busy,
-    #[error("the segment was deleted during the fill")]
+    #[error("the segment was deleted during the repair")]
     Deleted,
     #[error("a batch is unusable: {0}")]
     BadBatch(String),
@@ -47,10 +46,10 @@ pub enum PartError {
     Io { file: String, cause: io::Error },
 }
 
-/// A copy that is being filled. Dropping it keeps the file for `part_keep_ms`, so that a later fill
-/// can resume.
+/// A copy that is being repaired. Dropping it keeps the file for `part_keep_ms`, so that a later
+/// repair can resume.
 pub struct Part {
-    /// Keeps other fills away from the file.
+    /// Keeps other repairs away from the file.
     claim: PartClaim,
     sealed: SealedSegment,
     file: Arc<dyn DiskFile>,
@@ -69,14 +68,15 @@ pub struct ClosedPart {
 impl Store {
     /// Creates the part of a sealed segment, or resumes it behind its last intact batch. Starts
     /// afresh if the old part has a footer, a gap entry or other bounds. Fails with `Busy` while
-    /// another fill has it. Blocks.
+    /// another repair has it. Blocks.
     pub fn open_part(
         self: &Arc<Self>,
         spec: SegmentSpec,
         start: Offset,
         decision: Decision,
     ) -> Result<Part, PartError> {
-        let (segment, claim) = (spec.id, PartClaim::new(self, spec.id)?);
+        let segment = spec.id;
+        let claim = PartClaim::new(self, spec.id)?;
         let head = (spec.range, start, decision.end);
         let name = FileKind::Part.name(segment);
         let resume = || {
@@ -89,7 +89,7 @@ impl Store {
             let reader = FileReader::new(segment, Arc::clone(&file), 0, file.bytes().ok()?);
             let mut scan = Scan::new(reader, start..decision.end);
             let _ends_early = scan.finish();
-            // A gap entry may stand for records that this fill can get.
+            // A gap entry may stand for records that this repair can get.
             (scan.position > 0 && !scan.has_gap).then_some((file, scan.contents, scan.position))
         };
         let create = || {
@@ -147,7 +147,8 @@ impl Part {
             let header =
                 batch.and_then(|batch| batch::verify_crc(&batch).and(BatchHeader::parse(&batch)));
             let header = header.map_err(|why| PartError::BadBatch(format!("at {next}: {why}")))?;
-            let (first, end) = (header.base_offset, header.next_offset());
+            let first = header.base_offset;
+            let end = header.next_offset();
             if first != next || end > self.sealed.decision.end {
                 return Err(PartError::BadBatch(format!(
                     "{first}..{end} does not fit at {next}"
@@ -187,7 +188,9 @@ impl Part {
         table: Option<TableAt>,
     ) -> Result<ClosedPart, PartError> {
         self.claim.check()?;
-        let (end, expected, found) = (self.end(), self.sealed.decision.end, self.digest());
+        let end = self.end();
+        let expected = self.sealed.decision.end;
+        let found = self.digest();
         if end != expected {
             return Err(PartError::Incomplete { end, expected });
         }
@@ -196,10 +199,8 @@ impl Part {
             return Err(PartError::WrongDigest { found, expected });
         }
         let closed = self.final_table(table).and_then(|table| {
-            let (tag, data) = (
-                footer::read_tag(&*self.file)?,
-                (&self.contents, self.position),
-            );
+            let tag = footer::read_tag(&*self.file)?;
+            let data = (&self.contents, self.position);
             footer::write(&*self.file, tag, self.sealed.clone(), data, table)
         });
         let claim = self.claim;
@@ -212,7 +213,9 @@ impl Part {
     /// producers of this segment. An empty segment then gets none, so that a successor takes the
     /// table of an earlier segment.
     fn final_table(&self, offered: Option<TableAt>) -> io::Result<Option<TableSnapshot>> {
-        let (segment, start, end) = (self.segment(), self.sealed.start, self.sealed.decision.end);
+        let segment = self.segment();
+        let start = self.sealed.start;
+        let end = self.sealed.decision.end;
         let known = self.claim.store.table(segment).into_iter().chain(offered);
         match known
             .filter(|(at, _)| [start, end].contains(at))
@@ -240,7 +243,8 @@ impl ClosedPart {
         let (done, outcome) = oneshot::channel();
         // The file writer carries out installations and deletions in the order of their tasks.
         claim.unless_deleted(|store| {
-            let (log, summary) = (store.log_or_new(summary.spec.id), Box::new(summary));
+            let log = store.log_or_new(summary.spec.id);
+            let summary = Box::new(summary);
             store.file_writer.send(FileTask::Install {
                 log,
                 summary,
@@ -249,7 +253,7 @@ impl ClosedPart {
             });
         })?;
         // The claim must last until the rename, even if the caller stops waiting. Otherwise the
-        // rename could take the unfinished part of the next fill.
+        // rename could take the unfinished part of the next repair.
         let installed = tokio::spawn(async move {
             let outcome = outcome
                 .await

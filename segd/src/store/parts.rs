@@ -1,7 +1,7 @@
-//! Tracks the parts in the folder: gives each to one fill at a time, and removes those that nobody
-//! needs any more.
+//! Tracks the parts in the folder: gives each to one repair at a time, and removes those that
+//! nobody needs any more.
 //!
-//! A part is the file `ID.part`, in which a repair (a fill) builds a copy.
+//! A part is the file `ID.part`, in which a repair builds a copy.
 
 use super::folder::FileKind;
 use super::{PartError, Store};
@@ -17,7 +17,8 @@ pub type Parts = BTreeMap<SegmentId, PartUse>;
 
 #[derive(Clone, Copy, Debug)]
 pub struct PartUse {
-    /// Since when nobody has had the part; `None` while a fill has it or its file is being removed.
+    /// Since when nobody has had the part; `None` while a repair has it or its file is being
+    /// removed.
     pub idle_since: Option<Instant>,
     /// The part must not be installed, and its file is to be removed.
     pub deleted: bool,
@@ -99,8 +100,8 @@ impl Drop for PartClaim {
 }
 
 impl Store {
-    /// Marks the part of `segment` as deleted, so that a running fill fails at its next write. A
-    /// check of the folder removes the file once no fill has it. Does not block.
+    /// Marks the part of `segment` as deleted, so that a running repair fails at its next write. A
+    /// check of the folder removes the file once no repair has it. Does not block.
     pub fn cancel_part(&self, segment: SegmentId) {
         if let Some(part) = self.parts.lock().get_mut(&segment) {
             part.deleted = true;

@@ -1,4 +1,4 @@
-//! Reads batches from a segment's file, going on behind damage, and records the damage.
+//! Reads batches from a segment's file, going on past corruption, and records the corruption.
 //!
 //! A closed copy is the complete, synced file of a sealed segment, with a footer.
 
@@ -27,7 +27,7 @@ pub(super) struct OpenFile {
     pub generation: u32,
     /// What the footer says; `None` if the file has none.
     pub closed: Option<(ClosedCopy, Layout)>,
-    /// The byte position at which readers stop. For a damaged file without a footer, its length.
+    /// The byte position at which readers stop. For a corrupt file without a footer, its length.
     pub data_end: u64,
     /// The offset after the last record that the file should have; `None` if none is known.
     end: Option<Offset>,
@@ -43,14 +43,15 @@ impl SegmentLog {
         until: Option<Offset>,
         max_bytes: usize,
     ) -> Result<Batches, ReadError> {
-        let (segment, found) = (self.id, self.read_sound(from, until, max_bytes)?);
+        let segment = self.id;
+        let found = self.read_sound(from, until, max_bytes)?;
         found
             .filter(|(base, ..)| *base <= from)
             .ok_or(ReadError::Missing { segment, from })
     }
 
     /// Like [`Self::read`], but starts with a later batch if that at `from` is unreadable. Returns
-    /// `None` if there is none. Damage never fails the call.
+    /// `None` if there is none. Corruption never fails the call.
     pub(super) fn read_sound(
         &self,
         from: Offset,
@@ -68,7 +69,7 @@ impl SegmentLog {
             Some(open) => self.read_file(&open, from, until, max_bytes)?,
             None => None,
         };
-        // The cache may have batches that a damaged file lacks.
+        // The cache may have batches that a corrupt file lacks.
         let state = self.state.lock();
         let is_better = |first: &Offset| found.as_ref().is_none_or(|(base, ..)| first < base);
         let first = state
@@ -96,11 +97,13 @@ impl SegmentLog {
             .span_at(position, until, max_bytes);
         let mut reader = FileReader::new(segment, Arc::clone(&open.file), position, open.data_end)
             .with_first_read(span);
-        let (mut found, mut batches, mut bytes) = (None::<(Offset, Offset)>, Vec::new(), 0);
+        let mut found = None::<(Offset, Offset)>;
+        let mut batches = Vec::new();
+        let mut bytes = 0;
         let mut last_seen = None;
         loop {
             let item = reader.next();
-            let (at, base, next, batch) = match self.unless_damaged(open.generation, item)? {
+            let (at, base, next, batch) = match self.unless_corrupt(open.generation, item)? {
                 Some(Some((
                     at,
                     Content::Batch {
@@ -109,7 +112,7 @@ impl SegmentLog {
                 ))) if next > from => (at, base, next, batch),
                 Some(Some(_)) => continue,
                 None if found.is_none() => {
-                    reader.skip_damage();
+                    reader.skip_corruption();
                     continue;
                 }
                 Some(None) | None => break,
@@ -135,14 +138,14 @@ impl SegmentLog {
         let should_have =
             self.origin().is_some_and(|(_, start)| start <= from) && Some(from) < open.end;
         if should_have && first_seen.is_none_or(|base| base > from) {
-            self.note_damage(open.generation, &ReadError::Missing { segment, from });
+            self.note_corruption(open.generation, &ReadError::Missing { segment, from });
         }
         let mut state = self.state.lock();
         if let Some((base, at)) = last_seen
-            && state.damaged
+            && state.corrupt
             && state.generation == open.generation
         {
-            // The index may end at the damage. This lets the next read go on from here.
+            // The index may end at the corruption. This lets the next read go on from here.
             state.contents.add_to_index(base, at);
         }
         drop(state);
@@ -162,7 +165,7 @@ impl SegmentLog {
         {
             drop(state);
             let index = footer::read_piece(self.id, &open.file, layout.index_at);
-            let index = self.unless_damaged(open.generation, index)?;
+            let index = self.unless_corrupt(open.generation, index)?;
             state = self.state.lock();
             if state.generation == open.generation {
                 state.contents.index = index.unwrap_or_default();
@@ -178,20 +181,24 @@ impl SegmentLog {
     }
 
     /// Opens the file for reading. Returns `None` if nothing was written to it, or if it is lost,
-    /// which it records as damage.
+    /// which it records as corruption.
     pub(super) fn open(&self) -> Result<Option<OpenFile>, ReadError> {
         let renaming = self.renaming.lock();
         let state = self.state.lock();
-        if state.file_bytes == 0 && !state.damaged {
+        if state.file_bytes == 0 && !state.corrupt {
             return Ok(None);
         }
-        let (file, generation, closed) = (state.file.clone(), state.generation, state.closed);
-        let (file_bytes, end, damaged) = (state.file_bytes, state.contents.end, state.damaged);
+        let file = state.file.clone();
+        let generation = state.generation;
+        let closed = state.closed;
+        let file_bytes = state.file_bytes;
+        let end = state.contents.end;
+        let corrupt = state.corrupt;
         drop(state);
         let file = file.map_or_else(|| self.folder.disk.open(&file_name(self.id)), Ok);
         drop(renaming);
         let open = file.and_then(|file| {
-            let data_end = match (damaged, closed) {
+            let data_end = match (corrupt, closed) {
                 (false, _) => file_bytes,
                 (true, None) => file.bytes()?,
                 // Or each read would try every sector that a truncated file has lost.
@@ -205,7 +212,7 @@ impl SegmentLog {
                 end,
             })
         });
-        self.unless_damaged(generation, open.map_err(ReadError::io(self.id)))
+        self.unless_corrupt(generation, open.map_err(ReadError::io(self.id)))
     }
 
     /// Returns the producer table at the end of a closed copy, or else at the replica's start;
@@ -216,19 +223,19 @@ impl SegmentLog {
         };
         if let Some((copy, layout)) = open.closed {
             let table = footer::read_piece(self.id, &open.file, layout.table_at);
-            if let Some(Some(table)) = self.unless_damaged(open.generation, table)? {
+            if let Some(Some(table)) = self.unless_corrupt(open.generation, table)? {
                 return Ok(Some((copy.decision.end, table)));
             }
         }
         let mut reader = FileReader::new(self.id, open.file, 0, open.data_end);
         loop {
-            match self.unless_damaged(open.generation, reader.next())? {
+            match self.unless_corrupt(open.generation, reader.next())? {
                 Some(Some((_, Content::Start { start, table }))) => {
                     return Ok(Some((start, table)));
                 }
                 Some(Some((_, Content::Batch { .. })) | None) => return Ok(None),
                 Some(Some(_)) => {}
-                None => reader.skip_damage(),
+                None => reader.skip_corruption(),
             }
         }
     }
@@ -237,21 +244,22 @@ impl SegmentLog {
     pub fn lacks_time_index(&self) -> bool {
         let state = self.state.lock();
         let is_old = state.closed.is_some_and(|(_, it)| it.times_at.is_none());
-        is_old && state.contents.times.stretches.is_empty() && !state.damaged
+        is_old && state.contents.times.stretches.is_empty() && !state.corrupt
     }
 
     /// Looks `target_ms` up in the time index. Offsets that the index lacks may have any timestamp,
-    /// such as those that only the journal has. Fails if damage has cost the index. Blocks.
+    /// such as those that only the journal has. Fails if corruption has cost the index. Blocks.
     pub fn find_time(
         &self,
         offsets: &Range<Offset>,
         target_ms: i64,
     ) -> Result<TimeHint, ReadError> {
-        let (segment, from) = (self.id, offsets.start);
+        let segment = self.id;
+        let from = offsets.start;
         let missing = ReadError::Missing { segment, from };
         let state = self.state.lock();
         if state.closed.is_none_or(|(_, it)| it.times_at.is_none()) {
-            if state.damaged {
+            if state.corrupt {
                 return Err(missing);
             }
             let mut stretches = state.contents.times.stretches.clone();
@@ -266,13 +274,13 @@ impl SegmentLog {
             && let Some(position) = open.closed.and_then(|(_, it)| it.times_at)
         {
             let piece = footer::read_piece(segment, &open.file, position);
-            stored = self.unless_damaged(open.generation, piece)?;
+            stored = self.unless_corrupt(open.generation, piece)?;
         }
         Ok(look_up(&stored.ok_or(missing)?, offsets, target_ms))
     }
 
     /// Reads the summary of a closed copy. Returns `None` if the copy is not closed, or if the
-    /// summary is unreadable or has changed, which it records as damage.
+    /// summary is unreadable or has changed, which it records as corruption.
     pub(super) fn summary(&self) -> Result<Option<Summary>, ReadError> {
         let Some(open) = self.open()?.filter(|open| open.closed.is_some()) else {
             return Ok(None);
@@ -281,40 +289,40 @@ impl SegmentLog {
             let found = found.filter(|found| Some((found.copy(), found.layout)) == open.closed);
             found.ok_or(ReadError::Mismatch(self.id))
         });
-        self.unless_damaged(open.generation, summary)
+        self.unless_corrupt(open.generation, summary)
     }
 
-    /// If `outcome` shows damage in the file of `generation`, records that and returns `None`.
-    pub(super) fn unless_damaged<T>(
+    /// If `outcome` shows corruption in the file of `generation`, records that and returns `None`.
+    pub(super) fn unless_corrupt<T>(
         &self,
         generation: u32,
         outcome: Result<T, ReadError>,
     ) -> Result<Option<T>, ReadError> {
         match outcome {
-            Err(error) if error.is_damage() => {
-                self.note_damage(generation, &error);
+            Err(error) if error.is_corruption() => {
+                self.note_corruption(generation, &error);
                 Ok(None)
             }
             other => other.map(Some),
         }
     }
 
-    /// Logs the damage, tells the core and marks the file, all once. Does nothing if the file of
-    /// `generation` was replaced or deleted meanwhile.
-    pub(super) fn note_damage(&self, generation: u32, why: &ReadError) {
+    /// Logs the corruption, tells the core and marks the file, all once. Does nothing if the file
+    /// of `generation` was replaced or deleted meanwhile.
+    pub(super) fn note_corruption(&self, generation: u32, why: &ReadError) {
         let _renaming = self.renaming.lock();
-        if self.is_deleted() || traps::active(Trap::DamageUnreported) {
+        if self.is_deleted() || traps::active(Trap::CorruptionUnreported) {
             return;
         }
         let mut state = self.state.lock();
-        if state.generation != generation || std::mem::replace(&mut state.damaged, true) {
+        if state.generation != generation || std::mem::replace(&mut state.corrupt, true) {
             return;
         }
         drop(state);
-        self.folder.log_damage(self.id, why);
+        self.folder.log_corruption(self.id, why);
         self.folder.notify(self.id);
         if let Err(error) = self.folder.write_marker(self.id) {
-            tracing::warn!(%error, segment = %self.id, "a restart will forget this damage");
+            tracing::warn!(%error, segment = %self.id, "a restart will forget this corruption");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::clean_stop::LastStop;
 use super::contents::Contents;
-use super::damaged_end::DamagedEnd;
+use super::corrupt_end::CorruptEnd;
 use super::file_reader::{FileReader, ReadError};
 use super::file_writer::FileWrite;
 use super::log::SegmentLog;
@@ -24,8 +24,8 @@ use std::sync::Arc;
 /// The size of one step when part of a file is rewritten.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// The reason that is logged for a file with a damage marker.
-pub const MARKED: &str = "an earlier process found the damage";
+/// The reason that is logged for a file with a corruption marker.
+pub const MARKED: &str = "an earlier process found the corruption";
 
 /// What the file and the journal have yielded for one segment so far.
 #[derive(Default)]
@@ -38,7 +38,7 @@ pub struct RecoveredSegment {
     start_table: TableSnapshot,
     /// The offset after the last recovered record. Without records it is `start`, or 0.
     end: Offset,
-    /// The highest committed end that is stored with a batch.
+    /// The highest high watermark that is stored with a batch.
     committed: Offset,
     /// The producer table at `end`.
     table: ProducerTable,
@@ -67,21 +67,21 @@ pub struct RecoveredSegment {
     pub missing: Vec<FileWrite>,
     /// The file began as a repair's `ID.part`. The journal's entries are those of a replica that it
     /// replaced.
-    pub was_filled: bool,
+    pub was_repaired: bool,
     /// Why the file's valid prefix ends before the file does.
     pub error: Option<ReadError>,
-    /// What the file has after its first damage, and what the journal has.
-    rest: DamagedEnd,
+    /// What the file has after its first corruption, and what the journal has.
+    rest: CorruptEnd,
     /// The journal has a batch. It releases its oldest entries first, so it has all later ones too.
     has_journaled_batch: bool,
-    /// An earlier process found damage in the file.
+    /// An earlier process found corruption in the file.
     pub is_marked: bool,
 }
 
 impl RecoveredSegment {
     /// Reads the file up to its first invalid envelope, unreadable sector, gap in the offsets or
     /// footer, and keeps that reason in `error`. Fails if the file's length is unreadable, or for
-    /// an error that is not damage.
+    /// an error that is not corruption.
     pub fn read(segment: SegmentId, file: Arc<dyn DiskFile>) -> Result<Self, ReadError> {
         let reserved_end = file.bytes().map_err(ReadError::io(segment))?;
         let mut items = FileReader::new(segment, Arc::clone(&file), 0, reserved_end);
@@ -94,7 +94,7 @@ impl RecoveredSegment {
             (found.valid_bytes, found.gapless_end) = (items.position, items.position);
             match items.next() {
                 Ok(Some((position, Content::Footer(_)))) => {
-                    found.was_filled = position == 0;
+                    found.was_repaired = position == 0;
                     break Some(ReadError::Mismatch(segment));
                 }
                 Ok(Some((_, Content::Batch { base, .. }))) if base != found.end => {
@@ -105,7 +105,7 @@ impl RecoveredSegment {
                 }
                 Ok(Some((position, item))) => found.take(item, Some(position)),
                 Ok(None) => break None,
-                Err(error) if error.is_damage() => {
+                Err(error) if error.is_corruption() => {
                     found.rest.read(items);
                     break Some(error);
                 }
@@ -168,12 +168,12 @@ impl RecoveredSegment {
     }
 
     /// Returns whether data that was durable is unreadable.
-    fn is_damaged(&self) -> bool {
+    fn is_corrupt(&self) -> bool {
         self.gapless_end < self.reserved_end || self.is_marked || self.spec.is_none()
     }
 
     /// Gives `log` the state of the file, and caches the batches that only the journal has. If
-    /// durable data is unreadable, it flags and logs the damage and caches nothing.
+    /// durable data is unreadable, it flags and logs the corruption and caches nothing.
     pub fn restore_log(&mut self, log: &SegmentLog) {
         // What follows a decision and all its records is a torn footer, or matters as little.
         let is_complete =
@@ -191,17 +191,19 @@ impl RecoveredSegment {
         (state.file_bytes, state.reserved_end) = (self.valid_bytes, self.reserved_end);
         (state.range, state.start) = (self.spec.as_ref().map(|spec| spec.range), self.start);
         state.contents = std::mem::take(&mut self.contents);
-        state.damaged = self.is_damaged();
+        state.corrupt = self.is_corrupt();
         drop(state);
         match &self.error {
-            _ if !self.is_damaged() => {
+            _ if !self.is_corrupt() => {
                 for write in &self.missing {
                     log.cache(std::slice::from_ref(&write.envelope), usize::MAX);
                 }
             }
-            Some(error) => log.folder.log_damage(log.id, error),
-            None if self.is_marked => log.folder.log_damage(log.id, &MARKED),
-            None => log.folder.log_damage(log.id, &"it is missing or too short"),
+            Some(error) => log.folder.log_corruption(log.id, error),
+            None if self.is_marked => log.folder.log_corruption(log.id, &MARKED),
+            None => log
+                .folder
+                .log_corruption(log.id, &"it is missing or too short"),
         }
     }
 
@@ -221,7 +223,7 @@ impl RecoveredSegment {
         file.sync_data()
     }
 
-    /// Returns where a damaged replica ends, if that is certain. A marked file may have been cut
+    /// Returns where a corrupt replica ends, if that is certain. A marked file may have been cut
     /// short or have missed writes, so it needs a seal entry or the journal as proof.
     fn testimony(&self) -> Option<ReplicaTail> {
         if self.seal.is_some() {
@@ -232,7 +234,7 @@ impl RecoveredSegment {
             });
         }
         let mut tail = self.rest.tail(self.start?, self.reserved_end)?;
-        if traps::active(Trap::EndsAtDamage) {
+        if traps::active(Trap::EndsAtCorruption) {
             tail.durable_end = self.end;
         }
         let is_last = !self.is_marked || self.has_journaled_batch || tail.seal.is_some();
@@ -240,22 +242,22 @@ impl RecoveredSegment {
     }
 
     /// Returns the replica for the core, unless its header is lost. Its `tail_known` is false if it
-    /// is damaged, or if a crash may have lost records that it acknowledged before their sync.
+    /// is corrupt, or if a crash may have lost records that it acknowledged before their sync.
     pub fn replica(self, segment: SegmentId, last_stop: &LastStop) -> Option<RestoredReplica> {
         let spec = self.spec.clone()?;
         // If acknowledgements did not wait for the sync, a crash may have lost acknowledged
         // records.
         let synced_first = spec.config.ack == AckMode::Durable;
         let has_ended = self.seal.is_some() || self.decision.is_some();
-        // Damage may hide records behind the mark.
-        let was_idle = self.is_idle && !self.is_damaged();
+        // Corruption may hide records after the mark.
+        let was_idle = self.is_idle && !self.is_corrupt();
         let stopped_well = synced_first || has_ended || was_idle || last_stop.knows_tail(segment);
-        let tail_known = stopped_well && !self.is_damaged();
+        let tail_known = stopped_well && !self.is_corrupt();
         if !stopped_well {
             tracing::warn!(%segment, "a crash may have lost records; replica is out of service");
         }
         let testimony = self.testimony().filter(|_| stopped_well && !tail_known);
-        // An agent reports its replica's size for retention, so the damaged part has to count.
+        // An agent reports its replica's size for retention, so the corrupt part has to count.
         let rest_bytes = testimony.map_or(0, |_| self.reserved_end - self.gapless_end);
         let state = RestoredState {
             start: self.start,

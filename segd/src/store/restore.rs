@@ -2,8 +2,8 @@
 //!
 //! A file holds only entries that were durable in the journal, and the journal releases only
 //! entries that the files have synced. Together they therefore hold every envelope. A gap between
-//! them means that synced data is damaged; such a replica tells a recovery its end only if
-//! the damage cannot hide it (`damaged_end`).
+//! them means that synced data is corrupt; such a replica tells a recovery its end only if
+//! the corruption cannot hide it (`corrupt_end`).
 //!
 //! Of a closed copy the start reads only the summary. The journal's entries mean nothing to it, not
 //! even a tombstone, which may be that of an earlier copy. If a crash brings a deleted copy back,
@@ -33,7 +33,8 @@ pub struct Restore {
     folder: Arc<Folder>,
     /// The replicas to which the journal applies.
     segments: BTreeMap<SegmentId, RecoveredSegment>,
-    /// The copies to which it does not: closed ones, filled ones, and files that cannot be opened.
+    /// The copies to which it does not: closed ones, repaired ones, and files that cannot be
+    /// opened.
     logs: BTreeMap<SegmentId, Arc<SegmentLog>>,
     /// Those of `logs` that are not closed and have entries in the journal.
     skipped: BTreeSet<SegmentId>,
@@ -48,7 +49,7 @@ pub struct Restore {
 }
 
 /// Starts a restore by reading the files in `folder`. Changes none of their bytes, but finishes the
-/// renames of an interrupted installation. A damaged file does not fail the call, but one of a
+/// renames of an interrupted installation. A corrupt file does not fail the call, but one of a
 /// later release does.
 pub fn read_files(folder: &Arc<Folder>) -> anyhow::Result<Restore> {
     let mut restored = Restore {
@@ -67,7 +68,7 @@ pub fn read_files(folder: &Arc<Folder>) -> anyhow::Result<Restore> {
         .context("cannot list the segment files")?;
     for segment in names.iter().filter_map(|name| segment_of(name)) {
         match restored.read_file(segment) {
-            Err(error) if error.is_damage() => restored.set_damaged(segment, &error),
+            Err(error) if error.is_corruption() => restored.set_corrupt(segment, &error),
             other => other.with_context(|| folder.path(FileKind::Log, segment))?,
         }
     }
@@ -77,10 +78,10 @@ pub fn read_files(folder: &Arc<Folder>) -> anyhow::Result<Restore> {
     }
     for segment in names
         .iter()
-        .filter_map(|name| FileKind::Damaged.parse(name))
+        .filter_map(|name| FileKind::Corrupt.parse(name))
     {
         if restored.logs.contains_key(&segment) {
-            restored.set_damaged(segment, &MARKED);
+            restored.set_corrupt(segment, &MARKED);
         } else {
             restored.segments.entry(segment).or_default().is_marked = true;
         }
@@ -108,10 +109,10 @@ impl Restore {
             .map_err(ReadError::io(segment))?;
         match footer::read_summary(segment, &file) {
             Ok(Some(summary)) => self.log(segment).set_closed(&summary),
-            Err(error) if !error.is_damage() => return Err(error),
+            Err(error) if !error.is_corruption() => return Err(error),
             Ok(None) | Err(_) => {
                 let found = RecoveredSegment::read(segment, file)?;
-                if found.was_filled {
+                if found.was_repaired {
                     return Err(ReadError::Mismatch(segment));
                 }
                 self.segments.insert(segment, found);
@@ -121,19 +122,20 @@ impl Restore {
     }
 
     /// Installs a closed part if a crash came just after the old file was set aside. The two may
-    /// have the only records that are left, and a fill reads neither.
+    /// have the only records that are left, and a repair reads neither.
     fn finish_install(&mut self, segment: SegmentId) -> anyhow::Result<()> {
         if self.logs.contains_key(&segment) || self.segments.contains_key(&segment) {
             return Ok(());
         }
-        let (disk, part) = (&self.folder.disk, FileKind::Part.name(segment));
+        let disk = &self.folder.disk;
+        let part = FileKind::Part.name(segment);
         let file = disk.open(&part).map_err(ReadError::io(segment));
         match file.and_then(|file| footer::read_summary(segment, &file)) {
             Ok(Some(summary)) => {
                 disk.rename(&part, &file_name(segment))?;
                 self.log(segment).set_closed(&summary);
             }
-            Err(error) if !error.is_damage() => return Err(error.into()),
+            Err(error) if !error.is_corruption() => return Err(error.into()),
             Ok(None) | Err(_) => {}
         }
         Ok(())
@@ -144,9 +146,9 @@ impl Restore {
         self.logs.entry(segment).or_insert_with(create)
     }
 
-    fn set_damaged(&mut self, segment: SegmentId, why: &dyn std::fmt::Display) {
-        if !std::mem::replace(&mut self.log(segment).state.lock().damaged, true) {
-            self.folder.log_damage(segment, why);
+    fn set_corrupt(&mut self, segment: SegmentId, why: &dyn std::fmt::Display) {
+        if !std::mem::replace(&mut self.log(segment).state.lock().corrupt, true) {
+            self.folder.log_corruption(segment, why);
         }
     }
 
@@ -220,7 +222,8 @@ impl Restore {
         file_writer: &FileWriter,
         last_stop: &LastStop,
     ) -> anyhow::Result<(BTreeMap<SegmentId, Arc<SegmentLog>>, StoredReplicas)> {
-        let (folder, mut stored) = (Arc::clone(&self.folder), StoredReplicas::default());
+        let folder = Arc::clone(&self.folder);
+        let mut stored = StoredReplicas::default();
         let cannot_write = |kind, segment| format!("cannot write {}", folder.path(kind, segment));
         let mut missing = Vec::new();
         for &segment in &self.reclaimed {
@@ -235,7 +238,7 @@ impl Restore {
         for &segment in &self.skipped {
             folder
                 .write_marker(segment)
-                .with_context(|| cannot_write(FileKind::Damaged, segment))?;
+                .with_context(|| cannot_write(FileKind::Corrupt, segment))?;
         }
         for (segment, mut found) in std::mem::take(&mut self.segments) {
             let log = self.log(segment);

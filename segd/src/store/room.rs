@@ -29,7 +29,8 @@ impl Store {
     /// Returns the free bytes that the disk will have after the queued writes, and its size.
     /// Blocks.
     pub fn disk_bytes(&self) -> io::Result<(u64, u64)> {
-        let (disk, queued) = (&self.folder.disk, self.unwritten_bytes() as u64);
+        let disk = &self.folder.disk;
+        let queued = self.unwritten_bytes() as u64;
         Ok((
             disk.free_bytes()?.saturating_sub(queued),
             disk.total_bytes()?,

@@ -35,12 +35,13 @@ impl Scan {
         }
     }
 
-    /// Reads about [`STEP_BYTES`], and returns whether the scan is finished. Fails on damage and on
-    /// a missing batch.
+    /// Reads about [`STEP_BYTES`], and returns whether the scan is finished. Fails on corruption
+    /// and on a missing batch.
     pub fn step(&mut self) -> Result<bool, ReadError> {
         let pause_at = self.position + STEP_BYTES;
         while self.position < pause_at {
-            let (segment, from) = (self.reader.segment, self.offsets.start);
+            let segment = self.reader.segment;
+            let from = self.offsets.start;
             match self.reader.next()? {
                 Some((
                     at,

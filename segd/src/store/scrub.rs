@@ -1,8 +1,8 @@
-//! Looks for damage that no reader has met: it compares the folder with the copies that should be
-//! there, and slowly reads all copies and replicas.
+//! Looks for corruption that no reader has met: it compares the folder with the copies that should
+//! be there, and slowly reads all copies and replicas.
 //!
 //! A closed copy is the complete, synced file of a sealed segment, with a footer. A part is the
-//! file `ID.part`, in which a repair (a fill) builds a copy.
+//! file `ID.part`, in which a repair builds a copy.
 
 use super::contents::STEP_BYTES;
 use super::copy_check::CopyCheck;
@@ -40,10 +40,8 @@ pub async fn scrub(store: Arc<Store>, limits: SegdLimits, background: Background
 async fn watch_folder(store: &Arc<Store>, limits: &SegdLimits) {
     loop {
         sleep(Duration::from_millis(limits.folder_check_ms.max(10))).await;
-        let (store, keep) = (
-            Arc::clone(store),
-            Duration::from_millis(limits.part_keep_ms),
-        );
+        let store = Arc::clone(store);
+        let keep = Duration::from_millis(limits.part_keep_ms);
         if let Ok(Err(error)) = seamlog_work::blocking(move || store.check_folder(keep)).await {
             tracing::error!(%error, "cannot check the segment files");
         }
@@ -58,21 +56,21 @@ async fn read_copies(store: &Arc<Store>, limits: &SegdLimits, background: &Backg
     let stored =
         seamlog_work::blocking(move || codec::load(&whole::read(&*home, POSITION).ok()??).ok());
     let mut first: SegmentId = stored.await.ok().flatten().unwrap_or_default();
-    let (period, mut stored_at) = (
-        Duration::from_millis(limits.scrub_period_ms),
-        Instant::now(),
-    );
+    let period = Duration::from_millis(limits.scrub_period_ms);
+    let mut stored_at = Instant::now();
     loop {
         sleep(Duration::from_millis(limits.scrub_pause_ms.max(10)).min(period / 10)).await;
         // New copies wait for the next pass, or a busy node would never end this one. So two
         // passes and their pauses must fit into the period.
         let planned = store.logs_from(SegmentId(0));
         let planned = Vec::from_iter(planned.map(|log| (log.id, cost(&log))));
-        let (last, began) = (planned.last().map(|(id, _)| *id), Instant::now());
+        let last = planned.last().map(|(id, _)| *id);
+        let began = Instant::now();
         let bytes: u64 = planned.iter().map(|(_, cost)| cost).sum();
         let rate = bytes.saturating_mul(2500).div_ceil(limits.scrub_period_ms);
         let rate = rate.max(limits.scrub_bytes_per_s).max(1);
-        let (mut due, first) = (Duration::ZERO, std::mem::take(&mut first));
+        let mut due = Duration::ZERO;
+        let first = std::mem::take(&mut first);
         for (id, planned_cost) in planned {
             let Some(log) = store.log(id).filter(|_| id >= first) else {
                 continue;
@@ -136,12 +134,12 @@ impl Store {
     }
 
     /// Looks for files that another program has deleted or changed: checks the journal, records
-    /// such segment files as damage, and has the checkpoint restored. Also frees the indexes that
-    /// readers of closed copies have loaded, and removes the parts that no fill has used for
+    /// such segment files as corruption, and has the checkpoint restored. Also frees the indexes
+    /// that readers of closed copies have loaded, and removes the parts that no repair has used for
     /// `keep_parts`. Blocks.
     ///
     /// Fails, after it has checked the others, if it cannot open or read a file that exists. That
-    /// is no damage, because a passing fault would then cost all copies at once.
+    /// is no corruption, because a passing fault would then cost all copies at once.
     pub fn check_folder(&self, keep_parts: Duration) -> io::Result<()> {
         self.journal.check_files();
         if !self.folder.disk.is_in_place()? || !self.home.is_in_place()? {
@@ -153,7 +151,7 @@ impl Store {
         let mut outcome = Ok(());
         for log in self.logs_from(SegmentId(0)) {
             let mut state = log.state.lock();
-            if state.damaged || state.file_bytes == 0 {
+            if state.corrupt || state.file_bytes == 0 {
                 continue;
             }
             if state.closed.is_some() {
@@ -163,7 +161,7 @@ impl Store {
             drop(state);
             match log.check_file() {
                 Ok(()) => {}
-                Err(error) if shows_change(&error) => log.note_damage(generation, &error),
+                Err(error) if shows_change(&error) => log.note_corruption(generation, &error),
                 Err(error) => outcome = Err(io::Error::other(error)),
             }
         }
@@ -178,7 +176,7 @@ fn shows_change(error: &ReadError) -> bool {
     if let ReadError::Io { source, .. } = error {
         return matches!(source.kind(), NotFound | UnexpectedEof | InvalidData);
     }
-    error.is_damage()
+    error.is_corruption()
 }
 
 impl SegmentLog {
@@ -187,7 +185,8 @@ impl SegmentLog {
     fn check_file(&self) -> Result<(), ReadError> {
         let state = self.state.lock();
         let (written, closed) = (state.file_bytes, state.closed);
-        let (held, checked) = (state.file.clone(), state.checked_stamp);
+        let held = state.file.clone();
+        let checked = state.checked_stamp;
         drop(state);
         let failed = ReadError::io(self.id);
         let file = self.folder.disk.open(&file_name(self.id));

@@ -80,8 +80,9 @@ fn start(dir: &Path, copies: u64) -> Result<(Duration, u64)> {
     let began = Instant::now();
     let (store, stored) = Store::open(dir, &limits)?;
     store.begin()?;
-    let (took, counters) = (began.elapsed(), fs::read_to_string("/proc/thread-self/io")?);
-    let sound = stored.copies.values().filter(|copy| !copy.damaged);
+    let took = began.elapsed();
+    let counters = fs::read_to_string("/proc/thread-self/io")?;
+    let sound = stored.copies.values().filter(|copy| !copy.corrupt);
     assert_eq!(sound.count() as u64, copies);
     store.shutdown(&Default::default());
     Ok((
@@ -96,7 +97,8 @@ fn start(dir: &Path, copies: u64) -> Result<(Duration, u64)> {
 
 #[test]
 fn a_start_costs_segments_not_bytes() -> Result<()> {
-    let (temporary, spec) = (tempfile::tempdir()?, sample::<SegmentSpec>());
+    let temporary = tempfile::tempdir()?;
+    let spec = sample::<SegmentSpec>();
     let dir = &temporary.path().canonicalize()?;
     start(dir, 0)?;
     for (before, copies) in [(0, 100), (100, 1000), (1000, 10_000)] {
@@ -107,7 +109,8 @@ fn a_start_costs_segments_not_bytes() -> Result<()> {
             if last_stop == "crash" {
                 super::clean_stop::clear(&*seamlog_journal::open_shared_dir(dir)?)?;
             }
-            let (path, mut files) = (dir.clone(), 0);
+            let path = dir.clone();
+            let mut files = 0;
             let starting = thread::spawn(move || start(&path, copies));
             while !starting.is_finished() {
                 files = files.max(open_files_in(dir)?);

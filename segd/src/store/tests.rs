@@ -52,7 +52,9 @@ fn spec(id: u64) -> SegmentSpec {
 
 /// Queues a record of `bytes` at `offset`. Offset 0 creates the replica.
 fn append(store: &Store, id: u64, offset: u64, bytes: usize) {
-    let (base, next, mut writes) = (Offset(offset), Offset(offset + 1), Vec::new());
+    let base = Offset(offset);
+    let next = Offset(offset + 1);
+    let mut writes = Vec::new();
     if offset == 0 {
         let (start, table) = Default::default();
         writes = vec![
@@ -71,7 +73,8 @@ fn append(store: &Store, id: u64, offset: u64, bytes: usize) {
         next,
         payload,
     });
-    let (network, internal) = (mpsc::channel(1).0, mpsc::unbounded_channel().0);
+    let network = mpsc::channel(1).0;
+    let internal = mpsc::unbounded_channel().0;
     let done = Arc::new(Completions::new(Inbox { network, internal }));
     store
         .persist(
@@ -230,7 +233,7 @@ fn a_failed_write_costs_one_copy_and_the_journal_keeps_its_records_while_it_can(
                 .log(SegmentId(1))
                 .unwrap()
                 .copy()
-                .is_some_and(|copy| copy.damaged)
+                .is_some_and(|copy| copy.corrupt)
         });
         for offset in 0..later_records {
             append(&store, 2, offset, 10_000);
@@ -279,17 +282,17 @@ fn a_copy_has_a_time_index_while_open_when_closed_and_with_an_old_footer() {
     let is_exact = || [find(0, 2), find(3, 1), find(0, 3)] == [Some(2..3), Some(4..5), None];
     assert!(find(3, 2).unwrap().contains(&5), "the file may lack it yet");
     until(is_exact);
-    let (end, next) = (Offset(6), SegmentId(9));
+    let end = Offset(6);
+    let next = SegmentId(9);
     store.close(spec(1), Offset(0), Decision { end, next }, None);
     until(|| log.is_closed());
     assert!(is_exact() && !log.lacks_time_index());
 
-    let (mut old, file) = (
-        log.summary().unwrap().unwrap(),
-        log.open().unwrap().unwrap().file,
-    );
+    let mut old = log.summary().unwrap().unwrap();
+    let file = log.open().unwrap().unwrap().file;
     old.layout.times_at = None;
-    let (at, tag) = (file.bytes().unwrap(), footer::read_tag(&*file).unwrap());
+    let at = file.bytes().unwrap();
+    let tag = footer::read_tag(&*file).unwrap();
     let bodies = [
         seamlog_wire::codec::store(&old),
         [at.to_le_bytes(), tag].concat(),

@@ -73,7 +73,8 @@ pub fn look_up(stretches: &[(Offset, i64)], offsets: &Range<Offset>, target_ms: 
 fn a_hint_holds_the_first_match_also_after_stretches_have_joined() -> anyhow::Result<()> {
     let mut batch = seamlog_wire::batch::BatchBuilder::default();
     batch.push(0, None, None, &[])?;
-    let (mut header, mut index) = (BatchHeader::parse(&batch.build()?)?, TimeIndex::default());
+    let mut header = BatchHeader::parse(&batch.build()?)?;
+    let mut index = TimeIndex::default();
     let times = Vec::from_iter((0..40_000).map(|at| at + at * 7_919 % 5_000));
     for (at, time_ms) in (0..).zip(&times) {
         (header.base_offset, header.max_timestamp_ms, header.length) =

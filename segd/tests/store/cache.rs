@@ -41,7 +41,8 @@ fn write_batches(
 fn only_a_segment_with_a_tail_caches_much_that_its_file_has() {
     let dir = tempfile::tempdir().unwrap();
     let (rig, _) = open(dir.path());
-    let (ids, mut tails) = ([1, 2, 3].map(SegmentId), Vec::new());
+    let ids = [1, 2, 3].map(SegmentId);
+    let mut tails = Vec::new();
     let log = |id| rig.store.log(id).unwrap();
     write_batches(&rig, ids, 600_000, |id| {
         tails.extend((id == ids[1]).then(|| log(id).subscribe()))
@@ -57,7 +58,9 @@ fn only_a_segment_with_a_tail_caches_much_that_its_file_has() {
 fn the_least_recently_used_cache_goes_first_and_its_records_stay_readable() {
     let dir = tempfile::tempdir().unwrap();
     let (rig, _) = open(dir.path());
-    let (store, ids, mut tails) = (&rig.store, [1, 2, 3].map(SegmentId), Vec::new());
+    let store = &rig.store;
+    let ids = [1, 2, 3].map(SegmentId);
+    let mut tails = Vec::new();
     write_batches(&rig, ids, 10_000, |id| {
         tails.push(store.log(id).unwrap().subscribe())
     });

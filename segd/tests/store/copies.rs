@@ -1,4 +1,4 @@
-//! Closed copies, parts, and the damage that reads, the scrub and a start find.
+//! Closed copies, parts, and the corruption that reads, the scrub and a start find.
 
 use super::*;
 use seamlog_wire::batch::{self, BatchHeader};
@@ -101,7 +101,8 @@ impl Rig {
 
     /// Reads as a repair does, checks the bytes, and returns the number of readable records.
     fn sound_records(&self) -> u64 {
-        let (mut from, mut count) = (START, 0);
+        let mut from = START;
+        let mut count = 0;
         while let Some((base, next, bytes)) = self
             .store
             .read_sound(SEGMENT, from, Offset(999), 9000)
@@ -131,7 +132,7 @@ fn copies_agree_whatever_their_surplus_records() {
         assert!(stored.replicas.is_empty() && !stored.forgot_writes);
         assert_eq!(stored.copies[&SEGMENT].closed.unwrap().digest, digest());
         assert_eq!(rig.sound_records(), 100);
-        assert!(!rig.scrub().damaged);
+        assert!(!rig.scrub().corrupt);
         if end > 110 {
             let (at, table) = rig.store.table(SEGMENT).unwrap();
             assert_eq!(
@@ -155,7 +156,7 @@ fn a_replica_with_a_torn_footer_is_sound_and_is_closed_again() {
     let (rig, stored) = rig.restart(dir.path());
     assert!(stored.replicas[0].state.tail_known && stored.copies.is_empty());
     rig.close();
-    assert!(!rig.scrub().damaged);
+    assert!(!rig.scrub().corrupt);
     rig.stop();
 }
 
@@ -177,7 +178,7 @@ fn a_record_that_imitates_a_footer_closes_nothing() {
 }
 
 #[test]
-fn damage_costs_only_its_batches_and_is_remembered_until_a_fill() {
+fn corruption_costs_only_its_batches_and_is_remembered_until_a_repair() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("segments/7.log");
     let (mut rig, _) = open(dir.path());
@@ -186,27 +187,27 @@ fn damage_costs_only_its_batches_and_is_remembered_until_a_fill() {
     change(&file, |bytes| bytes[50_000] ^= 1);
     let (rig, stored) = rig.restart(dir.path());
     assert!(
-        !stored.copies[&SEGMENT].damaged,
+        !stored.copies[&SEGMENT].corrupt,
         "a start reads only the footer"
     );
-    assert!(rig.scrub().damaged);
+    assert!(rig.scrub().corrupt);
     let (rig, stored) = rig.restart(dir.path());
-    assert!(stored.copies[&SEGMENT].damaged);
+    assert!(stored.copies[&SEGMENT].corrupt);
     assert_eq!(rig.sound_records(), 99);
 
     rig.refill();
-    assert!(!rig.scrub().damaged);
+    assert!(!rig.scrub().corrupt);
     change(&file, |bytes| bytes[20_000..22_000].fill(0));
     assert!((97..=98).contains(&rig.sound_records()));
-    assert!(rig.copy().damaged, "a read finds damage too");
+    assert!(rig.copy().corrupt, "a read finds corruption too");
 
     rig.refill();
     fs::remove_file(&file).unwrap();
     rig.store.check_folder(Duration::MAX).unwrap();
-    assert!(rig.copy().damaged);
+    assert!(rig.copy().corrupt);
     rig.refill();
     let (rig, _) = rig.restart(dir.path());
-    assert!(!rig.scrub().damaged && rig.sound_records() == 100);
+    assert!(!rig.scrub().corrupt && rig.sound_records() == 100);
     rig.stop();
 }
 
@@ -219,22 +220,22 @@ fn the_check_of_the_folder_finds_a_file_that_was_cut_or_emptied() {
         if is_closed {
             rig.close();
         }
-        let is_damaged = || {
+        let is_corrupt = || {
             rig.store.check_folder(Duration::MAX).unwrap();
             let copy = rig.store.log(SEGMENT).unwrap().copy();
-            copy.is_some_and(|copy| copy.damaged)
+            copy.is_some_and(|copy| copy.corrupt)
         };
-        assert!(!is_damaged());
+        assert!(!is_corrupt());
         change(&dir.path().join("segments/7.log"), |bytes| {
             bytes.truncate(bytes.len() * kept_percent / 100)
         });
-        assert!(is_damaged(), "{is_closed} {kept_percent}");
+        assert!(is_corrupt(), "{is_closed} {kept_percent}");
         rig.stop();
     }
 }
 
 #[test]
-fn the_check_of_the_folder_takes_a_failed_open_for_damage_only_if_the_file_is_gone() {
+fn the_check_of_the_folder_takes_a_failed_open_for_corruption_only_if_the_file_is_gone() {
     let dir = tempfile::tempdir().unwrap();
     let (file, aside) = (dir.path().join("segments/7.log"), dir.path().join("aside"));
     let (mut rig, _) = open(dir.path());
@@ -243,7 +244,7 @@ fn the_check_of_the_folder_takes_a_failed_open_for_damage_only_if_the_file_is_go
     let check = || {
         let failed = rig.store.check_folder(Duration::MAX).is_err();
         let copy = rig.store.log(SEGMENT).unwrap().copy();
-        (failed, copy.unwrap().damaged)
+        (failed, copy.unwrap().corrupt)
     };
     fs::rename(&file, &aside).unwrap();
     std::os::unix::fs::symlink(&file, &file).unwrap();
@@ -264,7 +265,7 @@ fn a_file_that_cannot_be_opened_costs_one_copy() {
     fs::remove_file(&file).unwrap();
     std::os::unix::fs::symlink(&file, &file).unwrap();
     let (rig, stored) = rig.restart(dir.path());
-    assert!(stored.replicas.is_empty() && stored.copies[&SEGMENT].damaged);
+    assert!(stored.replicas.is_empty() && stored.copies[&SEGMENT].corrupt);
     assert_eq!(rig.sound_records(), 0);
     rig.refill();
     assert_eq!(rig.sound_records(), 100);
@@ -324,14 +325,14 @@ fn a_part_resumes_and_its_copy_outlives_the_old_replicas_journal_entries() {
     assert_eq!(rig.part().end(), Offset(59));
     rig.refill();
     let (rig, _) = rig.restart(dir.path());
-    assert!(!rig.scrub().damaged && rig.sound_records() == 100);
+    assert!(!rig.scrub().corrupt && rig.sound_records() == 100);
 
     // Even without its footer, neither the entries nor the tombstone touch it.
     change(&dir.path().join("segments/7.log"), |bytes| {
         bytes.truncate(bytes.len() - 5)
     });
     let (rig, _) = rig.restart(dir.path());
-    assert!(rig.copy().damaged && rig.sound_records() == 100);
+    assert!(rig.copy().corrupt && rig.sound_records() == 100);
     rig.stop();
 }
 
@@ -380,7 +381,7 @@ fn a_replica_whose_last_byte_is_unreadable_is_not_closed() {
         bytes.truncate(50_000)
     });
     rig.store.close(spec(), START, DECISION, None);
-    wait_until(|| rig.copy().damaged || rig.copy().closed.is_some());
+    wait_until(|| rig.copy().corrupt || rig.copy().closed.is_some());
     assert!(rig.copy().closed.is_none());
     rig.stop();
 }
@@ -394,12 +395,12 @@ fn a_truncated_copy_serves_the_batches_before_the_cut() {
     change(&dir.path().join("segments/7.log"), |bytes| {
         bytes.truncate(data_end - 1500)
     });
-    assert!(rig.sound_records() == 98 && rig.copy().damaged);
+    assert!(rig.sound_records() == 98 && rig.copy().corrupt);
     rig.stop();
 }
 
 #[test]
-fn a_fill_that_is_offered_no_table_builds_one_unless_the_segment_is_empty() {
+fn a_repair_that_is_offered_no_table_builds_one_unless_the_segment_is_empty() {
     for (end, expected) in [(END, Some((END, 1))), (START, None)] {
         let dir = tempfile::tempdir().unwrap();
         let (rig, _) = open(dir.path());
@@ -438,7 +439,7 @@ fn an_install_that_stops_between_its_two_renames_loses_no_records() {
     fs::rename(path("7.log"), path("7.kept")).unwrap(); // The power fails here.
     let (rig, stored) = rig.restart(dir.path());
     assert_eq!(stored.copies[&SEGMENT].closed.unwrap().digest, patched);
-    assert!(!rig.scrub().damaged && path("7.kept").exists());
+    assert!(!rig.scrub().corrupt && path("7.kept").exists());
     rig.stop();
 }
 
@@ -447,7 +448,7 @@ fn the_scrub_keeps_its_period_and_finds_rot_in_an_open_replica() {
     let dir = tempfile::tempdir().unwrap();
     let (mut rig, _) = open(dir.path());
     rig.replicate(110);
-    assert!(!rig.scrub().damaged);
+    assert!(!rig.scrub().corrupt);
     // At one byte a second, the second pass would begin after a day.
     let limits = SegdLimits {
         scrub_period_ms: 200,
@@ -468,7 +469,7 @@ fn the_scrub_keeps_its_period_and_finds_rot_in_an_open_replica() {
     change(&dir.path().join("segments/7.log"), |bytes| {
         bytes[50_000] ^= 1
     });
-    wait_until(|| rig.copy().damaged);
+    wait_until(|| rig.copy().corrupt);
     drop(runtime);
     rig.stop();
 }

@@ -1,4 +1,4 @@
-//! Tests the store on real files: persisted writes survive restarts, and damage is detected.
+//! Tests the store on real files: persisted writes survive restarts, and corruption is detected.
 
 #![allow(clippy::unwrap_used)]
 
@@ -135,7 +135,7 @@ impl Rig {
     }
 
     /// Writes the header, the start at offset 10, two records and a promise.
-    fn fill(&mut self) {
+    fn repair(&mut self) {
         let start = Write::Start {
             start: Offset(10),
             table: TableSnapshot::default(),
@@ -151,7 +151,7 @@ fn a_restart_finds_what_was_durable() {
     let dir = tempfile::tempdir().unwrap();
     let (mut rig, restored) = open(dir.path());
     assert!(restored.is_empty());
-    rig.fill();
+    rig.repair();
     rig.stop();
     let (rig, restored) = open(dir.path());
     let replica = restored.first().unwrap();
@@ -185,7 +185,7 @@ fn a_restart_without_shutdown_goes_on_from_the_journal() {
     let dir = tempfile::tempdir().unwrap();
     let copy = tempfile::tempdir().unwrap();
     let (mut rig, _) = open(dir.path());
-    rig.fill();
+    rig.repair();
     // Simulate a crash by copying the directory as it is now.
     copy_dir(dir.path(), copy.path());
     rig.stop();
@@ -198,7 +198,8 @@ fn a_restart_without_shutdown_goes_on_from_the_journal() {
     assert_eq!(restored[0].state.durable_end, Offset(12));
     rig.persist(&[records(12, 2, b"c")]);
     // Records in the file and records only in memory may need separate reads.
-    let (mut at, mut bytes) = (Offset(10), 0);
+    let mut at = Offset(10);
+    let mut bytes = 0;
     while at < Offset(13) {
         let (base, next, payload) = rig.store.read(SEGMENT, at, 1 << 20).unwrap();
         assert!(base == at && next > at, "{base} to {next}");
@@ -212,7 +213,7 @@ fn a_restart_without_shutdown_goes_on_from_the_journal() {
 fn seal_and_decision_come_back_and_a_reclaimed_segment_does_not() {
     let dir = tempfile::tempdir().unwrap();
     let (mut rig, _) = open(dir.path());
-    rig.fill();
+    rig.repair();
     let seal = SealEntry {
         end: Offset(12),
         next: SegmentId(8),
@@ -242,11 +243,11 @@ fn seal_and_decision_come_back_and_a_reclaimed_segment_does_not() {
 /// Regression: a flipped bit passed for a torn tail. The rest of the file was dropped, and the
 /// replica reported too short an end to recoveries.
 #[test]
-fn a_damaged_segment_file_is_kept_and_its_end_is_not_trusted() {
+fn a_corrupt_segment_file_is_kept_and_its_end_is_not_trusted() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("segments/7.log");
     let (mut rig, _) = open(dir.path());
-    rig.fill();
+    rig.repair();
     rig.stop();
     let sound = std::fs::read(&file).unwrap();
     let flipped = |at: usize| {
@@ -255,14 +256,14 @@ fn a_damaged_segment_file_is_kept_and_its_end_is_not_trusted() {
         std::fs::write(&file, bytes).unwrap();
     };
 
-    // While the journal has the damaged entry, the file is repaired.
+    // While the journal has the corrupt entry, the file is repaired.
     flipped(sound.len() - 100);
     let (rig, restored) = open(dir.path());
     assert!(restored[0].state.tail_known && restored[0].state.durable_end == Offset(12));
     rig.stop();
     assert_eq!(std::fs::read(&file).unwrap(), sound);
 
-    // Without the journal's copy, the damage stays.
+    // Without the journal's copy, the corruption stays.
     std::fs::remove_dir_all(dir.path().join("journal")).unwrap();
     flipped(sound.len() - 100);
     for _ in 0..2 {
@@ -274,7 +275,7 @@ fn a_damaged_segment_file_is_kept_and_its_end_is_not_trusted() {
     flipped(10);
     let (rig, stored) = open_all(dir.path());
     assert!(
-        stored.replicas.is_empty() && stored.copies[&SEGMENT].damaged,
+        stored.replicas.is_empty() && stored.copies[&SEGMENT].corrupt,
         "a replica without a readable header is lost"
     );
     rig.stop();
@@ -286,7 +287,7 @@ fn a_journal_entry_that_cannot_be_read_keeps_the_store_closed() {
     for garbled in [true, false] {
         let dir = tempfile::tempdir().unwrap();
         let (mut rig, _) = open(dir.path());
-        rig.fill();
+        rig.repair();
         rig.stop();
         // Append an envelope that is garbled, or that lacks its file position.
         let mut entry = segd::store::entry::encode(SEGMENT, &records(12, 2, b"c")).remove(0);
@@ -315,12 +316,14 @@ fn a_journal_entry_that_cannot_be_read_keeps_the_store_closed() {
 
 #[test]
 fn a_crashed_replica_knows_its_end_while_nothing_follows_its_idle_mark() {
-    let (dir, mut spec) = (tempfile::tempdir().unwrap(), spec());
+    let dir = tempfile::tempdir().unwrap();
+    let mut spec = spec();
     spec.config.ack = AckMode::Replicated;
     let (mut rig, _) = open(dir.path());
     rig.store.begin().unwrap();
     rig.persist(&[Write::Header { spec }]);
-    let (start, table) = (Offset(10), TableSnapshot::default());
+    let start = Offset(10);
+    let table = TableSnapshot::default();
     let fence = Write::Promise(seamlog_wire::Epoch(1));
     for (writes, is_known) in [
         ([Write::IDLE_MARK, Write::Start { start, table }], false),
@@ -387,7 +390,7 @@ fn the_tail_of_a_busy_replicated_topic_is_known_after_a_clean_stop_only() {
 fn the_tails_of_a_trimmed_segment_learn_the_log_start() {
     let dir = tempfile::tempdir().unwrap();
     let (mut rig, _) = open(dir.path());
-    rig.fill();
+    rig.repair();
     let published = rig.store.log(SEGMENT).unwrap().subscribe();
     rig.store.raise_log_start(RangeId(1), Offset(12));
     rig.store.forget(SEGMENT, Some(Offset(12)));

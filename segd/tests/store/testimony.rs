@@ -1,20 +1,21 @@
-//! What a replica knows about its end after a start on a damaged file.
+//! What a replica knows about its end after a start on a corrupt file.
 
 use super::*;
 use seamlog_wire::envelope::{self, ENVELOPE_HEADER_LEN};
 
 #[test]
-fn a_damaged_file_tells_its_end_unless_the_damage_may_hide_it() {
+fn a_corrupt_file_tells_its_end_unless_the_corruption_may_hide_it() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("segments/7.log");
     let (mut rig, _) = open(dir.path());
-    rig.fill();
+    rig.repair();
     rig.stop();
     std::fs::remove_dir_all(dir.path().join("journal")).unwrap();
     let sound = std::fs::read(&file).unwrap();
     let after = |at: usize| at + envelope::decode(&sound[at..]).unwrap().2;
     let first = after(after(0));
-    let (last, promise) = (after(first), after(after(first)));
+    let last = after(first);
+    let promise = after(after(first));
     let told_end = |flipped: usize, length: usize| {
         let mut bytes = sound[..length].to_vec();
         bytes[flipped] ^= 1;
@@ -52,7 +53,7 @@ fn a_marked_file_tells_its_end_if_the_journal_or_a_seal_entry_proves_it() {
     for (seal, has_journal) in [(None, true), (Some(entry), false), (None, false)] {
         let dir = tempfile::tempdir().unwrap();
         let (mut rig, _) = open(dir.path());
-        rig.fill();
+        rig.repair();
         if let Some(seal) = seal {
             rig.persist(&[Write::Seal(seal)]);
         }

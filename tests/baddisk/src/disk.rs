@@ -212,7 +212,8 @@ impl BadDisk {
         self.faults.delay_or_fail()?;
         let inode = self.inode(id)?;
         let mut unsynced = inode.unsynced.lock();
-        let (bytes, end) = (inode.file.metadata()?.len(), offset + data.len() as u64);
+        let bytes = inode.file.metadata()?.len();
+        let end = offset + data.len() as u64;
         let requested = end.saturating_sub(bytes);
         let granted = self.faults.allocate(requested)?;
         let count = data.len().saturating_sub((requested - granted) as usize);

@@ -142,7 +142,8 @@ impl Filesystem for Mounted {
         _: Owner,
         reply: ReplyCreate,
     ) {
-        let (mode, exclusive) = (mode & !umask, flags & O_EXCL != 0);
+        let mode = mode & !umask;
+        let exclusive = flags & O_EXCL != 0;
         let created = self.0.create(parent.0, name.as_ref(), mode, exclusive);
         let direct = FopenFlags::FOPEN_DIRECT_IO;
         match created.and_then(|(id, metadata)| attributes(id, &metadata)) {

@@ -153,7 +153,8 @@ mod tests {
     /// Runs the steps. Returns the file, its undo log, and its contents at the last sync.
     fn play(steps: &[FileOp]) -> (File, UndoLog, Vec<u8>) {
         let file = tempfile::tempfile().expect("a file");
-        let (mut unsynced, mut synced) = (UndoLog::new(0), Vec::new());
+        let mut unsynced = UndoLog::new(0);
+        let mut synced = Vec::new();
         for step in steps {
             let bytes = file.metadata().expect("there").len();
             match *step {

@@ -1,4 +1,5 @@
-//! Generates the code of `seamlog-grpc` from `seamlog.proto`, and fails if the repository's is stale.
+//! Generates the code of `seamlog-grpc` from `seamlog.proto`, and fails if the repository's is
+//! stale.
 
 use std::fs;
 use std::path::Path;

@@ -54,7 +54,8 @@ fn count_all() -> Result<String> {
             .args(["--script", name]);
         let output = run.output().context("install the package valgrind")?;
         let [allocations, log] = [output.stdout, output.stderr].map(String::from_utf8);
-        let (allocations, log) = (allocations?, log?);
+        let allocations = allocations?;
+        let log = log?;
         ensure!(output.status.success(), "{name} failed: {log}");
         let total = log.lines().find_map(|line| line.split_once("Collected :"));
         let instructions: u64 = total

@@ -80,7 +80,8 @@ impl Nodes {
                 nodes.deliver(Tick(1), id, Input::Meta(update.clone()));
             }
         }
-        let (stream, segment) = (STREAM, SEGMENT);
+        let stream = STREAM;
+        let segment = SEGMENT;
         nodes.deliver(Tick(1), PRIMARY, Input::StreamOpen { stream, segment });
         nodes
     }

@@ -101,7 +101,9 @@ fn router() -> Step {
         chains.apply(update);
     }
     let mut core = RangeForwarder::new(RANGE, Default::default(), 0);
-    let (up, msg, batch) = (UpstreamId(0), FromSegd::AppendOpened, batch_of(0, 1));
+    let up = UpstreamId(0);
+    let msg = FromSegd::AppendOpened;
+    let batch = batch_of(0, 1);
     step(&mut core, 0, Input::ChainChanged, &chains);
     step(&mut core, 0, Input::FromSegd { up, msg }, &chains);
     Box::new(move |seq| {

@@ -34,7 +34,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
             for change in changes.iter().filter(|it| it.check().is_ok()) {
                 policy.apply(change);
             }
-            assert_eq!(policy.rules().count(), policy.rule_count());
+            assert_eq!(policy.acls().count(), policy.acl_count());
         }
         Ok(_) | Err(_) => {}
     }

@@ -12,7 +12,8 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let mut bytes = input.to_vec();
     if bytes.len() >= BATCH_HEADER_LEN {
         // With the right length and checksum, a mutation reaches the records.
-        let (length, crc) = (bytes.len() as u32 - 12, crc32c::crc32c(&bytes[21..]));
+        let length = bytes.len() as u32 - 12;
+        let crc = crc32c::crc32c(&bytes[21..]);
         bytes[8..12].copy_from_slice(&length.to_be_bytes());
         bytes[17..21].copy_from_slice(&crc.to_be_bytes());
     }

@@ -1,5 +1,5 @@
-//! Folds arbitrary records that a router would admit to a group's log, and reads arbitrary bytes as
-//! a Kafka consumer's subscription and as the SDK's requests about groups and transactions.
+//! Applies arbitrary records that a router would admit to a group's log, and reads arbitrary bytes
+//! as a Kafka consumer's subscription and as the SDK's requests about groups and transactions.
 #![no_main]
 
 use seamlog_group::entry::GroupEntry;
@@ -28,6 +28,6 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         {
             state = group.clone();
         }
-        state.fold(state.next(), value.len(), Some(&entry));
+        state.apply(state.next(), value.len(), Some(&entry));
     }
 });

@@ -78,7 +78,8 @@ fn report(bound: usize, began: Instant, checker: &impl Checker<RollModel>) -> Sa
             (Expectation::Sometimes, None) => unseen.push(property.name),
             (Expectation::Always, Some(path)) => {
                 let path = path.into_actions();
-                let (mut state, mut assertion) = (roll.init_states().remove(0), None);
+                let mut state = roll.init_states().remove(0);
+                let mut assertion = None;
                 for action in &path {
                     (state, assertion) = roll.try_step(&state, *action);
                 }
@@ -118,7 +119,8 @@ pub fn write_path(f: &mut fmt::Formatter<'_>, property: &str, path: &[Action]) -
 
 impl fmt::Display for SafetyReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (end, holds) = (extent(self.exhausted), self.failures.is_empty());
+        let end = extent(self.exhausted);
+        let holds = self.failures.is_empty();
         let verdict = if holds { "holds" } else { "FAILS" };
         let rate = self.unique as f64 / self.seconds * 60.0;
         writeln!(

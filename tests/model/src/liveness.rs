@@ -48,7 +48,8 @@ pub fn check_liveness(config: ModelConfig, trap: Trap, max_edges: usize) -> Live
     let mut graph = Graph::default();
     let exhausted = explore(&model, &mut graph, max_edges);
     let reach = graph.reach();
-    let (mut state, mut path) = (ModelState::initial(&config), Vec::new());
+    let mut state = ModelState::initial(&config);
+    let mut path = Vec::new();
     for edge in reach.path_to_stuck.iter().flatten() {
         let (action, next) = model.next_steps(&state).swap_remove(*edge);
         state = next;

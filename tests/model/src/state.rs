@@ -98,7 +98,8 @@ impl OldPrimary {
     /// pings. With `one_candidate`, the new segment does not answer, so it is never chosen.
     pub fn learn_candidate(&mut self, layout: &Layout, segment: SegmentId) {
         let spec = layout.spec(segment);
-        let (handoff, replicas) = (&mut self.handoff, spec.replicas.len());
+        let handoff = &mut self.handoff;
+        let replicas = spec.replicas.len();
         handoff.update(segment, spec.attempt, spec.primary(), replicas, replicas);
         // With a limit of one candidate, the first candidate's primary is dead.
         handoff.answers(segment, !(layout.one_candidate && segment == NEW));

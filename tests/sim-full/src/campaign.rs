@@ -32,7 +32,8 @@ pub struct Campaign {
 /// Runs the seeds, prints the violations and a summary, and returns whether all seeds passed. Fails
 /// if a seed's process gives no result, or if a large campaign saw no fault, roll or recovery.
 pub fn run(campaign: &Campaign) -> Result<bool> {
-    let (next, stopped) = (AtomicU64::new(campaign.from), AtomicBool::new(false));
+    let next = AtomicU64::new(campaign.from);
+    let stopped = AtomicBool::new(false);
     let end = campaign.from.saturating_add(campaign.seeds);
     let began = Instant::now();
     let work = || -> Result<Vec<Outcome>> {
@@ -59,8 +60,10 @@ pub fn run(campaign: &Campaign) -> Result<bool> {
     })?
     .concat();
     let sum = |count: fn(&Outcome) -> u64| outcomes.iter().map(count).sum::<u64>();
-    let (seeds, faults) = (outcomes.len(), sum(|run| run.plan.faults.len() as u64));
-    let (rolls, recoveries) = (sum(|run| run.rolls), sum(|run| run.rolls_by_recovery));
+    let seeds = outcomes.len();
+    let faults = sum(|run| run.plan.faults.len() as u64);
+    let rolls = sum(|run| run.rolls);
+    let recoveries = sum(|run| run.rolls_by_recovery);
     let failed = sum(|run| u64::from(!run.violations.is_empty()));
     println!(
         "{seeds} seeds, {faults} faults, {} acks, {rolls} rolls and {recoveries} recoveries \
@@ -98,7 +101,8 @@ fn replay(seed: u64, trap: Option<&str>) -> Result<Outcome> {
 }
 
 fn print_violations(outcome: &Outcome) {
-    let (seed, count) = (outcome.plan.seed, outcome.violations.len());
+    let seed = outcome.plan.seed;
+    let count = outcome.violations.len();
     println!("seed {seed}: {count} violations (sim-full replay {seed})");
     for violation in outcome.violations.iter().take(5) {
         println!("    {violation}");

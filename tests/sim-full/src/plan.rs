@@ -133,7 +133,8 @@ impl Plan {
             faults.push(planned(&mut rng, Fault::Blackout));
         }
         if disks {
-            let (victim, after) = (any(&mut rng), rng.random_range(0..40));
+            let victim = any(&mut rng);
+            let after = rng.random_range(0..40);
             if victim.has_disk() {
                 let fault = Fault::Disk {
                     victim,

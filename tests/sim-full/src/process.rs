@@ -94,7 +94,9 @@ impl Process {
     }
 
     fn settings(self, pki: &Pki) -> String {
-        let (name, listen, dir) = (self.to_string(), self.listen(), self.data_dir());
+        let name = self.to_string();
+        let listen = self.listen();
+        let dir = self.data_dir();
         let metrics = SocketAddr::from((self.ip(), METRICS_PORT));
         let common =
             format!("name = {name:?}\nlisten = \"{listen}\"\nmetrics_listen = \"{metrics}\"\n");

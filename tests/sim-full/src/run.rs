@@ -63,7 +63,8 @@ pub fn run(plan: &Plan) -> Outcome {
     // the same name. A run that must pick another draws more random numbers, and so takes another
     // course than its seed did before.
     let certificates = tempfile::tempdir().expect("the real machine has room for certificates");
-    let (plan, pki_dir) = (plan.clone(), certificates.path().join("pki"));
+    let plan = plan.clone();
+    let pki_dir = certificates.path().join("pki");
     let thread = std::thread::Builder::new()
         .name(format!("seed-{}", plan.seed))
         .stack_size(STACK_BYTES);
@@ -96,12 +97,14 @@ fn simulate(plan: Plan, pki_dir: &Path) -> Outcome {
             }
         });
     }
-    let (config, changes) = (pki.client(), plan.changes.clone());
+    let config = pki.client();
+    let changes = plan.changes.clone();
     sim.client(members::OPERATOR, async move {
         Ok(members::operate(config, changes).await?)
     });
     let result = Rc::new(RefCell::new(None));
-    let (slot, settings) = (Rc::clone(&result), settings(&plan));
+    let slot = Rc::clone(&result);
+    let settings = settings(&plan);
     sim.client(CLIENT, async move {
         *slot.borrow_mut() = Some(load(&pki, &settings).await?);
         Ok(())
@@ -224,7 +227,9 @@ fn restart(sim: &mut Sim<'_>, victim: Process) {
 }
 
 fn seed_network_and_disks(plan: &Plan) {
-    let (lost, doubled, disk_max) = (plan.lost, plan.doubled, plan.disk_max_ms * 1_000);
+    let lost = plan.lost;
+    let doubled = plan.doubled;
+    let disk_max = plan.disk_max_ms * 1_000;
     let mut rng = StdRng::seed_from_u64(plan.seed ^ 1);
     set_luck(move || match rng.random::<f64>() {
         drawn if drawn < lost => Luck::Lost,

@@ -42,7 +42,8 @@ pub fn run(mut args: ModelArgs) -> anyhow::Result<()> {
         return Ok(());
     }
     let case = trap.map(|trap| TrapCase::of(trap).context("the model lacks this trap: see --list"));
-    let (trap, case) = (trap.unwrap_or(Trap::None), case.transpose()?);
+    let trap = trap.unwrap_or(Trap::None);
+    let case = case.transpose()?;
     let find = |name: &String| named(name).context(format!("unknown {name:?}: see --list"));
     let configs = match (&args.config[..], case) {
         ([], Some(case)) => vec![case.config],

@@ -197,12 +197,15 @@ fn shrink(source: &str, setup: Setup, out: &Path) -> Result<()> {
     setup.activate_trap()?;
     let plan = setup.plan(source)?;
     let size = |plan: &Plan| {
-        let (faults, processes, batches) = (plan.faults.len(), plan.sizes.all(), plan.load.batches);
+        let faults = plan.faults.len();
+        let processes = plan.sizes.all();
+        let batches = plan.load.batches;
         format!("{faults} faults, {processes} processes, {batches} batches")
     };
     let before = size(&plan);
     let shrunk = sim::shrink::shrink(plan).with_context(|| format!("{source} violates no rule"))?;
-    let (after, message) = (size(&shrunk.plan), shrunk.message);
+    let after = size(&shrunk.plan);
+    let message = shrunk.message;
     println!("{before}; after {} runs: {after}\n{message}", shrunk.runs);
     let scenario = Scenario {
         what: message.lines().nth(1).unwrap_or(&message).to_owned(),

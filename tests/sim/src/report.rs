@@ -42,7 +42,8 @@ impl CampaignReport {
     /// Fails if a seed violated a rule, or if a long campaign missed a required situation.
     pub fn verdict(&self) -> Result<()> {
         let summary = &self.summary;
-        let (failed, seeds) = (summary.violations.len(), summary.seeds);
+        let failed = summary.violations.len();
+        let seeds = summary.seeds;
         ensure!(failed == 0, "{failed} of {seeds} seeds violated a rule");
         let missing = summary.missing_coverage(self.faults);
         if summary.seeds >= COVERAGE_MIN_SEEDS && !missing.is_empty() {
@@ -67,7 +68,8 @@ impl CampaignReport {
         let mut parts = parts.into_iter();
         let mut sum = parts.next().context("name the files of the parts")?;
         for part in parts {
-            let (first, other) = ((&sum.commit, sum.faults), (&part.commit, part.faults));
+            let first = (&sum.commit, sum.faults);
+            let other = (&part.commit, part.faults);
             ensure!(first == other, "the parts differ: {first:?} and {other:?}");
             sum.from.extend(part.from);
             sum.seconds += part.seconds;
@@ -98,10 +100,13 @@ pub fn commit() -> String {
 impl fmt::Display for CampaignReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let summary = &self.summary;
-        let (seeds, stats, in_seeds) = (summary.seeds, &summary.stats, &summary.in_seeds);
+        let seeds = summary.seeds;
+        let stats = &summary.stats;
+        let in_seeds = &summary.in_seeds;
         writeln!(f, "{:<58} {:>14} {:>10}", "state", "times", "in seeds")?;
         for state in Situation::ALL {
-            let (times, in_seeds) = (stats.reached.count(*state), in_seeds.count(*state));
+            let times = stats.reached.count(*state);
+            let in_seeds = in_seeds.count(*state);
             writeln!(f, "{:<58} {times:>14} {in_seeds:>10}", state.description())?;
         }
         let counts = serde_json::to_value(stats).map_err(|_| fmt::Error)?;

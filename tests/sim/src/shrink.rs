@@ -154,7 +154,8 @@ fn calmer(plan: &Plan) -> Vec<Plan> {
 }
 
 fn clients(plan: &Plan) -> Vec<Plan> {
-    let (mut plans, sizes) = (Vec::new(), plan.sizes);
+    let mut plans = Vec::new();
+    let sizes = plan.sizes;
     let mut add = |change: fn(&mut Plan)| {
         let mut plan = changed(plan, change);
         // Faults name only Kafka clients, which come last. Those that remain may get other roles.

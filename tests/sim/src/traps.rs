@@ -15,13 +15,13 @@ use std::time::Instant;
 
 /// Only a run with a bucket reaches these traps, so their campaign has one in every seed.
 const BUCKET_TRAPS: [Trap; 8] = [
-    Trap::SweepTakesUnnamed,
-    Trap::SweepBeforeBackup,
+    Trap::GcTakesUnnamed,
+    Trap::GcBeforeBackup,
     Trap::NoReadBack,
     Trap::UploaderChecksItself,
     Trap::StaleReading,
     Trap::FreeBeforeBackup,
-    Trap::TimeoutIsDamage,
+    Trap::TimeoutIsCorruption,
     Trap::SwapBeforeUpload,
 ];
 
@@ -199,7 +199,8 @@ fn try_to_catch(trap: Trap, args: &TrapArgs) -> TrapResult {
     }
     let summary = campaign.run(|_, _| ());
     if let Some(violation) = summary.violations.first() {
-        let (seeds, seed) = (violation.seed - args.from + 1, violation.seed);
+        let seeds = violation.seed - args.from + 1;
+        let seed = violation.seed;
         let caught = CaughtBy::Campaign { seeds, seed };
         return result(caught, rule_of(&violation.what), violation.what.clone());
     }

@@ -25,7 +25,8 @@ fn compare(anticipation: Anticipation, hops_us: &[u64], sizes: &[u64]) -> u64 {
                 anticipation,
             };
             let run = |records| measure(seed, RunSetup { records, ..setting }).expect("it passes");
-            let (with, without) = (run(records), *control.get_or_insert_with(|| run(0)));
+            let with = run(records);
+            let without = *control.get_or_insert_with(|| run(0));
             assert_eq!(without.stats.rolls, 0, "the control run rolled");
             assert_eq!(
                 with.stats.switches_not_ready, 0,

@@ -66,7 +66,8 @@ fn check(seed: u64, outcome: &Outcome, until_us: u64) {
 
     assert_eq!(Vec::from_iter(before.keys().copied()), [1, 2, 3]);
     // The busiest node limits the rate, which must reach 80 % of that with an even load.
-    let (all, busiest) = (after.values().sum::<u32>(), after.values().max());
+    let all = after.values().sum::<u32>();
+    let busiest = after.values().max();
     assert_eq!((all, after.len()), (4 * u32::from(RANGES), 9));
     assert!(busiest.is_some_and(|load| 4 * load * 9 <= 5 * all));
     assert!(moves.iter().all(|at_us| (JOIN_US..GOAL_US).contains(at_us)));

@@ -72,7 +72,8 @@ fn a_failing_seed_is_found_shrunk_and_replayed_from_its_file() {
     let small = Scenario::read(&file).expect("the scenario that was kept");
     let whole = Plan::draw(seed.parse().expect("a number"), FaultMode::All);
     let size = |plan: &Plan| (plan.faults.len(), plan.sizes.all(), plan.load.batches);
-    let (before, after) = (size(&whole), size(&small.plan));
+    let before = size(&whole);
+    let after = size(&small.plan);
     assert!(
         after.0 <= before.0 && after.1 <= before.1 && after.2 <= before.2 && after != before,
         "{before:?} {after:?}"

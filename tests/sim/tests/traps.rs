@@ -21,7 +21,7 @@ fn the_campaign_catches_a_sample_of_the_traps() {
                   placement-in-apply,trim-before-start,short-quorum,stranger-served,\
                   empty-below-watermark,watermark-ignores-acks,\
                   fetch-skips,commit-confirmed-early,superseded-confirms,\
-                  delete-before-backup,one-builder-decides,tombstone-above-clean";
+                  delete-before-backup,one-compactor-decides,tombstone-above-clean";
     let output = sim(&format!(
         "traps --only {sample} --seeds 600 --jobs 1 --campaign-only --json"
     ));
@@ -68,7 +68,7 @@ fn a_trap_proves_each_check_of_transactions() {
 #[test]
 fn the_campaign_catches_the_traps_of_the_bucket() {
     for (trap, rule) in [
-        ("sweep-before-backup", "B3"),
+        ("gc-before-backup", "B3"),
         ("no-read-back", "B1"),
         ("uploader-checks-itself", "B1"),
         ("stale-reading", "B2"),

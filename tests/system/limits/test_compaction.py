@@ -35,12 +35,12 @@ def test_compaction_runs_by_itself_beside_updates_and_loses_none(cluster):
     cluster.seam(f"topic create {TOPIC} --ranges 1 --cleanup compact --segment-bytes 8MiB")
     writer = Writer(cluster.bootstrap)
 
-    def update_and_count_passes():
+    def update_and_count_compactions():
         writer.update(1000)
         writer.flush()
-        return updates.passes(cluster)
+        return updates.compactions(cluster)
 
-    until("three passes", lambda: update_and_count_passes() >= 3, timeout_s=600)
+    until("three compactions", lambda: update_and_count_compactions() >= 3, timeout_s=600)
     updates.compact(cluster)
     writer.check_kept()
 

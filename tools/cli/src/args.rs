@@ -44,10 +44,10 @@ pub enum CliCommand {
     /// List, describe or abort transactions.
     #[command(subcommand)]
     Txn(txn::TxnCommand),
-    /// Issue an application's credentials, or show and set whether the rules are enforced.
+    /// Issue an application's credentials, or show and set whether the ACLs are enforced.
     #[command(subcommand)]
     Access(access::AccessCommand),
-    /// Add, remove or list the rules that say who may do what.
+    /// Add, remove or list the ACLs that say who may do what.
     #[command(subcommand)]
     Acl(access::AclCommand),
     /// Manage the users as which Kafka clients log in with a password.

@@ -35,7 +35,8 @@ impl Narrator {
         let done = || format!("{} {}", count(records, "record"), self.verb);
         let since = self.waits_since.filter(|_| !has_moved).unwrap_or(now);
         self.waits_since = matches!(awaited, Awaited::Cluster(_)).then_some(since);
-        let (silent, stood) = (now - self.said.0, now - since);
+        let silent = now - self.said.0;
+        let stood = now - since;
         let line = match awaited {
             Awaited::Cluster(what) if !has_moved => {
                 if stood < QUIET || (self.is_stalled && silent < pause_after(stood)) {
@@ -73,8 +74,9 @@ pub async fn narrate<T>(
     mut look: impl FnMut() -> (u64, Awaited),
 ) -> T {
     activity::clear();
-    let (began, mut narrator, mut work) =
-        (Instant::now(), Narrator::default(), std::pin::pin!(work));
+    let began = Instant::now();
+    let mut narrator = Narrator::default();
+    let mut work = std::pin::pin!(work);
     (narrator.verb, narrator.shows_records) = match flow {
         Flow::FromStdin => ("written", stdin().is_terminal()),
         Flow::ToStdout => ("read", stdout().is_terminal()),

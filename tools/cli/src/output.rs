@@ -58,6 +58,11 @@ impl Out {
         self.line(serde_json::to_string_pretty(value)?)
     }
 
+    /// Like [`Self::json`], for an answer of metad whose fields have the names of 0.3.0.
+    pub fn json_with_new_keys(&mut self, value: &impl Serialize) -> Result<()> {
+        self.line(with_new_keys(&serde_json::to_string_pretty(value)?))
+    }
+
     /// Writes `value` as JSON on a single line.
     pub fn json_line(&mut self, value: &impl Serialize) -> Result<()> {
         self.line(serde_json::to_string(value)?)
@@ -156,6 +161,39 @@ pub fn error_line(error: &anyhow::Error) -> String {
 /// Returns whether `error` was caused by the reader of standard output closing the pipe.
 pub fn is_closed_stdout(error: &anyhow::Error) -> bool {
     error.chain().any(|cause| cause.is::<StdoutClosed>())
+}
+
+/// Puts each count that has a key of 0.3.0 into indented JSON again, under its new key. It edits
+/// the text, because a `serde_json::Value` would sort the keys.
+fn with_new_keys(json: &str) -> String {
+    const RENAMED: [(&str, &str); 3] = [
+        ("\"damaged\": ", "\"corrupt\": "),
+        ("\"rules\": ", "\"acls\": "),
+        ("\"to_fill\": ", "\"to_repair\": "),
+    ];
+    let mut lines = Vec::new();
+    for line in json.lines() {
+        for (old, new) in RENAMED {
+            let value = line.trim_start().strip_prefix(old).unwrap_or_default();
+            if value.starts_with(|it: char| it.is_ascii_digit()) {
+                lines.push(line.replacen(old, new, 1).trim_end_matches(',').to_owned() + ",");
+            }
+        }
+        lines.push(line.to_owned());
+    }
+    lines.join("\n")
+}
+
+#[cfg(test)]
+#[test]
+fn a_renamed_count_has_both_keys() {
+    use serde_json::{Value, json};
+    let old = json!({ "copies": { "damaged": 2 }, "rules": 7, "why": "\"rules\": 1" });
+    let text = with_new_keys(&format!("{old:#}"));
+    let mut both = old;
+    both["copies"]["corrupt"] = 2.into();
+    both["acls"] = 7.into();
+    assert_eq!(serde_json::from_str::<Value>(&text).ok(), Some(both));
 }
 
 #[cfg(test)]

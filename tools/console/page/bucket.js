@@ -13,7 +13,7 @@ export const Bucket = ({ totals: { uploaded, offloaded, pending, bad }, aside, l
         ['In the bucket', amount(uploaded)],
         ...(offloaded.segments > 0 ? [['Only in the bucket', amount(offloaded)]] : []),
         ['To upload', amount(pending)],
-        ...(bad.segments > 0 ? [['Missing or damaged', amount(bad)]] : []),
+        ...(bad.segments > 0 ? [['Missing or corrupt', amount(bad)]] : []),
       ]} />
       ${loss && html`<p><${Sentence} text=${capital(loss)} /></p>`}
     </div>

@@ -76,7 +76,7 @@ export function Chain({ topic, range, gauge: newest, stale, compact }) {
       </header>
       <${Notice} text=${range.stuck ?? range.unserved} />
       <${Notice} text=${range.compaction?.failure
-        && `The last pass of compaction failed: ${range.compaction.failure}`} />
+        && `The last compaction failed: ${range.compaction.failure}`} />
       <div class="chain" style=${{ '--lane': `${lanePx}px`, '--lanes': String(lanes.length) }}>
         <div class="names">${lanes.map((node) => html`<div>${laneName(node)}</div>`)}</div>
         <div class="track" ref=${element}>
@@ -108,7 +108,7 @@ function caption(head, gauge) {
 
 function compacted(state) {
   if (!state) return '';
-  const next = state.running == null ? state.waits : `a pass is at ${state.running} %`;
+  const next = state.running == null ? state.waits : `a compaction is at ${state.running} %`;
   return ` · compacted below offset ${number(state.clean)}${next ? ` · ${next}` : ''}`;
 }
 

@@ -75,7 +75,8 @@ pub async fn take(
 }
 
 async fn carry_out(client: &Client, action: Action) -> Result<String, Failure> {
-    let (admin, groups) = (client.admin(), client.groups());
+    let admin = client.admin();
+    let groups = client.groups();
     Ok(match action {
         Action::CreateTopic { topic, settings } => {
             admin.create_topic(&topic, options_of(&settings)?).await?;

@@ -50,7 +50,8 @@ async fn take_survey(client: Client) -> Result<Found, Failure> {
         .await
         .map_err(Failure::unavailable)?;
     let count = |all: &[Finding]| all.iter().flat_map(Finding::with_consequences).count();
-    let (reasons, found) = (survey.reasons(), count(&survey.findings));
+    let reasons = survey.reasons();
+    let found = count(&survey.findings);
     survey.findings.truncate(MAX_FINDINGS);
     for finding in &mut survey.findings {
         finding.consequences.truncate(MAX_FINDINGS);

@@ -54,7 +54,7 @@ impl Position {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Mode {
-    /// Sends the beginnings of some records, and stops at the committed end.
+    /// Sends the beginnings of some records, and stops at the high watermark.
     Page,
     /// Like `Page`, and waits for new records.
     Live,
@@ -171,7 +171,8 @@ async fn send_lines(
     mut resume: Resume,
     lines: &mpsc::Sender<Value>,
 ) -> Option<()> {
-    let (filter, began) = (Finder::new(search.filter.as_bytes()), Instant::now());
+    let filter = Finder::new(search.filter.as_bytes());
+    let began = Instant::now();
     let (mut sent, mut bytes) = (0, 0);
     let last = loop {
         let record = match Consumer::next(&mut consumer).await {

@@ -51,7 +51,8 @@ pub struct Server {
 impl Server {
     /// Checks `options` and takes the port. The cluster need not run.
     pub async fn bind(config: &ClientConfig, options: Options) -> Result<Server, StartError> {
-        let (guard, listen) = (Guard::new(&options)?, options.listen);
+        let guard = Guard::new(&options)?;
+        let listen = options.listen;
         let console = Console::new(config, options)?;
         let failed = |error| StartError::Listen(listen, error);
         let listener = TcpListener::bind(listen).await.map_err(failed)?;

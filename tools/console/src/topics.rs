@@ -93,7 +93,9 @@ async fn find_acks(console: Arc<Console>, span: RangeSpan) -> Result<Found, Fail
         queries.push(client.ack_latency(span.clone()));
     }
     let answers = join_all(queries).await;
-    let (mut seconds, mut silent, mut now_ms) = (Vec::new(), Vec::new(), None);
+    let mut seconds = Vec::new();
+    let mut silent = Vec::new();
+    let mut now_ms = None;
     let mut failure = Failure::invalid("the client file names no router; add one");
     for ((name, _), answer) in console.routers.iter().zip(answers) {
         match answer {
@@ -107,7 +109,8 @@ async fn find_acks(console: Arc<Console>, span: RangeSpan) -> Result<Found, Fail
             }
         }
     }
-    let (unix_ms, seconds) = (now_ms.ok_or(failure)?, sum_by_second(seconds));
+    let unix_ms = now_ms.ok_or(failure)?;
+    let seconds = sum_by_second(seconds);
     Ok(Found {
         value: json!({ "unix_ms": unix_ms, "seconds": seconds, "silent": silent }),
         rest_ms: 800,
@@ -147,7 +150,8 @@ fn outline(roll: &RollRecord, topic: &TopicInfo) -> Value {
 }
 
 fn explain((roll, trace): &TracedRoll, topic: &TopicInfo) -> Value {
-    let (mut json, timeline) = (outline(roll, topic), Timeline::of(roll, topic));
+    let mut json = outline(roll, topic);
+    let timeline = Timeline::of(roll, topic);
     json["end"] = json!(roll.end);
     json["old_primary"] = json!(primary(topic, roll.segment));
     json["new_primary"] = json!(primary(topic, roll.next));

@@ -44,7 +44,8 @@ impl Application<'_> {
     /// is the list for `client.toml`. The folder must be new, or hold this application's last
     /// certificate. Fails for a name that the cluster uses.
     pub fn with_certificate(&self, routers: &impl Serialize) -> Result<Credentials> {
-        let (name, dir) = (self.name, self.dir.display());
+        let name = self.name;
+        let dir = self.dir.display();
         let [cert, key] = ["crt", "key"].map(|end| format!("{name}.{end}"));
         let stem = name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-');
         require(
@@ -54,7 +55,8 @@ impl Application<'_> {
         if !self.dir.join(&key).exists() {
             self.require_new_folder()?;
         }
-        let (home, trusted) = (self.folder_of_ca_key()?, files::read(self.ca)?);
+        let home = self.folder_of_ca_key()?;
+        let trusted = files::read(self.ca)?;
         let authority = Authority::from_pem(&trusted, &files::read(&home.join(CA_KEY))?);
         let authority = authority.map_err(|why| {
             HostsError::Refused(format!("{}: {why}; restore both files", home.display()))
@@ -115,7 +117,8 @@ impl Application<'_> {
     /// Completes the lines with which each client logs in. Paths are absolute, because Kafka's
     /// clients look for a relative one in their working directory.
     fn kafka_files(&self, protocol: &str, java: &str, librdkafka: &str) -> Files {
-        let (brokers, dir) = (self.brokers.join(","), self.dir.display());
+        let brokers = self.brokers.join(",");
+        let dir = self.dir.display();
         let both = format!("bootstrap.servers={brokers}\nsecurity.protocol={protocol}");
         let java = format!(
             "{both}\nssl.truststore.type=PEM\nssl.truststore.location={dir}/ca.crt\n{java}\n"

@@ -1,4 +1,4 @@
-//! The three clients that every cluster starts with, and their first rules (ADR 74).
+//! The three clients that every cluster starts with, and their first ACLs (ADR 74).
 
 use crate::error::{Result, require};
 use toml::{Table, Value};
@@ -30,7 +30,7 @@ pub const ALL: [Client; 3] = [
     },
 ];
 
-/// Adds the admin and the first rules to metad's `settings`. The operator's own stay in the lists.
+/// Adds the admin and the first ACLs to metad's `settings`. The operator's own stay in the lists.
 pub fn add_access(settings: &mut Table) -> Result<()> {
     let ours = include_str!("access.toml").parse();
     merge(settings, ours.expect("access.toml is TOML"))
@@ -61,15 +61,16 @@ fn merge(into: &mut Table, from: Table) -> Result<()> {
 fn kafka_tools_may_read_the_brokers_settings_as_each_client() {
     use seamlog_wire::access::{Principal, Resource};
     use seamlog_wire::policy::{Mode, Operation, Policy, PolicyChange};
-    let (mut settings, mut policy) = (Table::new(), Policy::default());
+    let mut settings = Table::new();
+    let mut policy = Policy::default();
     assert!(add_access(&mut settings).is_ok());
     policy.apply(&PolicyChange::SetMode(Mode::Enforce));
-    for rule in settings["access"]["first_rules"]
+    for acl in settings["access"]["first_rules"]
         .as_array()
         .expect("a list")
     {
-        let rule = rule.as_str().expect("text").parse().expect("a rule");
-        policy.apply(&PolicyChange::AddRule(rule));
+        let acl = acl.as_str().expect("text").parse().expect("an ACL");
+        policy.apply(&PolicyChange::AddAcl(acl));
     }
     for client in ALL.map(|it| Principal::client(it.name)) {
         let may = |operation| {

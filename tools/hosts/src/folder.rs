@@ -66,9 +66,9 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
         ),
     )?;
     require(
-        plan.has_first_rules_of(wanted),
+        plan.has_first_acls_of(wanted),
         format!(
-            "{shown} holds this cluster with other first rules; leave out --first-rule, and use \
+            "{shown} holds this cluster with other first ACLs; leave out --first-rule, and use \
              `seam acl add` once it runs"
         ),
     )?;
@@ -102,16 +102,16 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
     Ok(is_new)
 }
 
-/// Returns a warning for each first rule of `wanted` that [`init`] has left out of `dir`.
-pub fn left_out_rules(dir: &Path, wanted: &Plan) -> Result<Vec<String>> {
-    let warning = |rule| {
+/// Returns a warning for each first ACL of `wanted` that [`init`] has left out of `dir`.
+pub fn left_out_acls(dir: &Path, wanted: &Plan) -> Result<Vec<String>> {
+    let warning = |acl| {
         format!(
-            "the cluster did not start with the rule '{rule}'; if `seam acl list` lacks it, add \
+            "the cluster did not start with the ACL '{acl}'; if `seam acl list` lacks it, add \
              it with `seam acl add`"
         )
     };
-    let rules = load(dir)?.too_new_rules(wanted);
-    Ok(rules.into_iter().map(warning).collect())
+    let acls = load(dir)?.too_new_acls(wanted);
+    Ok(acls.into_iter().map(warning).collect())
 }
 
 /// Gives `host`, which is `HOST` or `HOST=ZONE`, a process of each of the `tiers` that it lacks.

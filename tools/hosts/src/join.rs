@@ -165,7 +165,8 @@ fn compare(dir: &Path, new: &Files) -> Result<Joined> {
 
 /// Returns a warning for each data folder that lies on the file system of an earlier one.
 fn shared_disks(data_dirs: impl Iterator<Item = PathBuf>) -> Vec<String> {
-    let (mut first_on, mut warnings) = (BTreeMap::new(), Vec::new());
+    let mut first_on = BTreeMap::new();
+    let mut warnings = Vec::new();
     for data_dir in data_dirs {
         let Some(found) = data_dir.ancestors().find_map(|path| path.metadata().ok()) else {
             continue;

@@ -58,10 +58,10 @@ impl Plan {
         router.insert("kafka".to_owned(), kafka.into());
     }
 
-    /// Lets the cluster start with `rules`, besides those of its three clients.
-    pub fn start_with(&mut self, rules: Vec<String>) {
+    /// Lets the cluster start with `acls`, besides those of its three clients.
+    pub fn start_with(&mut self, acls: Vec<String>) {
         let mut access = toml::Table::new();
-        access.insert("first_rules".to_owned(), rules.into());
+        access.insert("first_rules".to_owned(), acls.into());
         let metad = self.settings.entry(Tier::Metad).or_default();
         metad.insert("access".to_owned(), access.into());
     }
@@ -99,31 +99,31 @@ impl Plan {
         segd.is_some_and(has_journal_volume)
     }
 
-    /// Returns the operator's first rules.
+    /// Returns the operator's first ACLs.
     fn first_rules(&self) -> Option<Vec<&str>> {
         let access = self.settings.get(&Tier::Metad)?.get("access")?;
-        let rules = access.get("first_rules")?.as_array()?;
-        Some(rules.iter().filter_map(toml::Value::as_str).collect())
+        let acls = access.get("first_rules")?.as_array()?;
+        Some(acls.iter().filter_map(toml::Value::as_str).collect())
     }
 
-    /// Returns whether `wanted` names no first rules, or those of this plan. Rules for
+    /// Returns whether `wanted` names no first ACLs, or those of this plan. ACLs for
     /// transactional ids do not count if this plan has none, because Compose repeats its `init`
-    /// with such a rule after an upgrade from 0.2.0.
-    pub(crate) fn has_first_rules_of(&self, wanted: &Plan) -> bool {
-        let Some(mut rules) = wanted.first_rules() else {
+    /// with such an ACL after an upgrade from 0.2.0.
+    pub(crate) fn has_first_acls_of(&self, wanted: &Plan) -> bool {
+        let Some(mut acls) = wanted.first_rules() else {
             return true;
         };
-        let too_new = self.too_new_rules(wanted);
-        rules.retain(|rule| !too_new.contains(rule));
-        self.first_rules() == Some(rules)
+        let too_new = self.too_new_acls(wanted);
+        acls.retain(|acl| !too_new.contains(acl));
+        self.first_rules() == Some(acls)
     }
 
-    /// Returns the first rules of `wanted` for transactional ids, if this plan has none.
-    pub(crate) fn too_new_rules<'a>(&self, wanted: &'a Plan) -> Vec<&'a str> {
-        let is_new_kind = |rule: &&str| rule.contains(" transactional-id:");
+    /// Returns the first ACLs of `wanted` for transactional ids, if this plan has none.
+    pub(crate) fn too_new_acls<'a>(&self, wanted: &'a Plan) -> Vec<&'a str> {
+        let is_new_kind = |acl: &&str| acl.contains(" transactional-id:");
         let has_some = self.first_rules().iter().flatten().any(is_new_kind);
-        let rules = wanted.first_rules().into_iter().flatten();
-        rules.filter(|it| !has_some && is_new_kind(it)).collect()
+        let acls = wanted.first_rules().into_iter().flatten();
+        acls.filter(|it| !has_some && is_new_kind(it)).collect()
     }
 
     /// Returns the operator's settings for the routers' Kafka listeners, if they have listeners.
@@ -205,7 +205,8 @@ impl Plan {
     /// Returns a sentence for each way in which the loss of one zone can stop the cluster.
     pub fn warnings(&self) -> Vec<String> {
         let zones = |tier| Vec::from_iter(self.tier(tier).map(|one| one.host.zone_or_name()));
-        let (members, mut warnings) = (zones(Tier::Metad), Vec::new());
+        let members = zones(Tier::Metad);
+        let mut warnings = Vec::new();
         for zone in BTreeSet::from_iter(&members) {
             if members.iter().filter(|other| *other == zone).count() * 2 >= members.len() {
                 warnings.push(format!(

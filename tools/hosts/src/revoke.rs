@@ -67,7 +67,8 @@ pub fn run(dir: &Path, which: &str) -> Result<Revoked> {
         return Ok(done);
     }
 
-    let (plan, reissued) = (folder::load(dir)?, RefCell::new(None));
+    let plan = folder::load(dir)?;
+    let reissued = RefCell::new(None);
     let mut derived = folder::derive(dir, &plan, |name| {
         let [cert, _] = credentials(name);
         let is_revoked = files::read(&dir.join(cert)).is_ok_and(|text| texts.contains(&text));

@@ -21,7 +21,8 @@ pub fn credentials(name: &str) -> [String; 2] {
 
 /// Returns a server's settings. Fails if the operator's settings replace what the plan decides.
 pub fn server(plan: &Plan, process: Process<'_>) -> Result<String> {
-    let (slot, tier) = (process.slot, process.slot.tier);
+    let slot = process.slot;
+    let tier = process.slot.tier;
     let has_ipv6 = plan.hosts.iter().any(Host::is_ipv6);
     let any = if has_ipv6 { "[::]" } else { "0.0.0.0" };
     let mut file = Table::new();

@@ -13,7 +13,8 @@ pub fn require_writable(dir: &Path, slot: Slot, data_dir: &Path) -> Result<()> {
     if data_dir.starts_with(&own) {
         return Ok(());
     }
-    let (unit, shown) = (slot.unit(), data_dir.display());
+    let unit = slot.unit();
+    let shown = data_dir.display();
     require(
         may_write(dir, slot, data_dir)?,
         format!(
@@ -27,7 +28,8 @@ pub fn require_writable(dir: &Path, slot: Slot, data_dir: &Path) -> Result<()> {
 
 /// Refuses the `folder` of a bucket if the unit cannot write to it.
 pub fn require_bucket_folder(dir: &Path, slot: Slot, folder: &Path) -> Result<()> {
-    let (unit, shown) = (slot.unit(), folder.display());
+    let unit = slot.unit();
+    let shown = folder.display();
     require(
         may_write(dir, slot, folder)?,
         format!(

@@ -1,6 +1,6 @@
-//! Gives metad the admin and the first rules of a local cluster (ADR 74).
+//! Gives metad the admin and the first ACLs of a local cluster (ADR 74).
 
-use seamlog_wire::{access::Principal, policy::Rule};
+use seamlog_wire::{access::Principal, policy::Acl};
 use toml::Table;
 
 /// The name in the certificate of `client.toml`.
@@ -9,23 +9,23 @@ pub const CLIENT: &str = "client";
 /// Returns metad's table `[access]`. Kafka clients need no login, because only this machine
 /// reaches their listeners.
 ///
-/// It keeps the first rules of an `earlier` settings file. They count only at the founding, and the
-/// release that founded the cluster may refuse today's.
+/// It keeps the first ACLs of an `earlier` settings file. They count only at the bootstrap, and the
+/// release that bootstrapped the cluster may refuse today's.
 pub fn settings(earlier: Option<&Table>) -> Table {
     let trusted = [Principal::client(CLIENT), Principal::anonymous()];
-    let rules = trusted.iter().flat_map(|one| Rule::everything(&one.user));
-    let rules = Vec::from_iter(rules.map(|rule| rule.to_string()));
+    let acls = trusted.iter().flat_map(|one| Acl::everything(&one.user));
+    let acls = Vec::from_iter(acls.map(|acl| acl.to_string()));
     let mut table = Table::new();
     table.insert("admins".to_owned(), vec![CLIENT].into());
     let kept = earlier.and_then(|file| file.get("access")?.get("first_rules").cloned());
-    table.insert("first_rules".to_owned(), kept.unwrap_or(rules.into()));
+    table.insert("first_rules".to_owned(), kept.unwrap_or(acls.into()));
     table
 }
 
 #[test]
-fn a_cluster_keeps_the_first_rules_of_its_founding() {
+fn a_cluster_keeps_the_first_acls_of_its_bootstrap() {
     let earlier = toml::toml! { access = { first_rules = ["allow User:a all topic:*"] } };
-    let rules = |earlier| settings(earlier)["first_rules"].to_string();
-    assert!(rules(None).contains("transactional-id"));
-    assert_eq!(rules(Some(&earlier)), r#"["allow User:a all topic:*"]"#);
+    let acls = |earlier| settings(earlier)["first_rules"].to_string();
+    assert!(acls(None).contains("transactional-id"));
+    assert_eq!(acls(Some(&earlier)), r#"["allow User:a all topic:*"]"#);
 }

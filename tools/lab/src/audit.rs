@@ -92,7 +92,8 @@ impl Lab {
             let chains = chains.flat_map(|range| range.chain().map(|one| (RangeId(range.id), one)));
             for (range, segment) in chains.filter(|(_, one)| one.state == SegmentStatus::Sealed) {
                 let name = format!("segment {} of {}", segment.id, topic.name);
-                let (holders, wanted) = (&segment.copies.holders, topic.config.replicas);
+                let holders = &segment.copies.holders;
+                let wanted = topic.config.replicas;
                 let object = segment.object.filter(|object| !object.is_bad);
                 let is_offloaded = object.is_some() && holders.is_empty();
                 ensure!(
@@ -131,11 +132,13 @@ fn object_file(bucket: &BucketHealth, name: &ObjectName) -> Option<PathBuf> {
 }
 
 /// Returns the checksums of the batches in a file. Fails unless the file is closed and has every
-/// offset of `segment` undamaged.
+/// offset of `segment` intact.
 fn checksums(path: &Path, segment: &SegmentInfo) -> Result<Vec<u32>> {
     let file = fs::read(path)?;
-    let (mut rest, mut next) = (&file[..], segment.start);
-    let (mut checksums, mut is_closed) = (Vec::new(), false);
+    let mut rest = &file[..];
+    let mut next = segment.start;
+    let mut checksums = Vec::new();
+    let mut is_closed = false;
     while !rest.is_empty() {
         let (envelope, body, length) = match envelope::decode(rest) {
             // A crash can leave a torn entry between the last batch and the footer.

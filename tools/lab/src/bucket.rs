@@ -126,8 +126,9 @@ impl Lab {
         Ok(())
     }
 
-    /// Fetches a backup from the bucket of a prepared cluster without data, and founds the cluster
-    /// again on its first member. Returns what metad says about it. [`Lab::start`] comes next.
+    /// Fetches a backup from the bucket of a prepared cluster without data, and bootstraps the
+    /// cluster again on its first member. Returns what metad says about it. [`Lab::start`] comes
+    /// next.
     pub fn restore(&self, options: &RestoreOptions, progress: &Progress) -> Result<String> {
         let _lock = self.lock()?;
         self.ensure_no_data()?;
@@ -149,7 +150,7 @@ impl Lab {
         }
         progress.show("fetching a backup from the bucket");
         output_of(&mut fetch)?;
-        progress.show("founding the cluster again");
+        progress.show("bootstrapping the cluster again");
         let report = output_of(
             found
                 .args(["--force-new-cluster", "--from-file"])

@@ -37,7 +37,8 @@ impl Lab {
     /// Moves all services and clients to a new CA without a restart. Takes about 20 seconds.
     pub async fn rotate_certificates(&self, progress: &Progress) -> Result<()> {
         let _lock = self.lock()?;
-        let (pki, holders) = (self.pki_dir(), self.topology()?.certificate_holders());
+        let pki = self.pki_dir();
+        let holders = self.topology()?.certificate_holders();
         let (staging, trusted) = (pki.join("next"), pki.join("ca.crt"));
         let new_ca = DevCa::open(&staging)?;
         let install = |name: &str| {
@@ -48,7 +49,8 @@ impl Lab {
             anyhow::Ok(())
         };
 
-        let (old, new) = (read(&trusted)?, read(&new_ca.ca_cert())?);
+        let old = read(&trusted)?;
+        let new = read(&new_ca.ca_cert())?;
         if !old.contains(&new) {
             let trust_both = || write_atomically(&trusted, &(old + &new));
             self.step("1 of 3, trust both CAs", progress, trust_both)

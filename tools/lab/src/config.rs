@@ -29,7 +29,7 @@ struct ServiceFile {
     tls: TlsPaths,
     /// For metad: all members, itself included.
     members: Option<Vec<MetadMember>>,
-    /// For metad: the admin and the first rules.
+    /// For metad: the admin and the first ACLs.
     access: Option<toml::Table>,
     /// For metad, if its log is in etcd.
     etcd: Option<EtcdTable>,
@@ -88,17 +88,16 @@ impl Lab {
                 listen: member.dial_addr(),
                 target: member.listen,
             });
-            let (rtt_file, links) = (self.rtt_file(), links.collect());
+            let rtt_file = self.rtt_file();
+            let links = links.collect();
             write_toml(&self.config_file("relay"), &RelayConfig { rtt_file, links })?;
         }
         Ok(())
     }
 
     fn service_file(&self, topology: &Topology, service: &Service, ca: &DevCa) -> ServiceFile {
-        let (is_metad, has_data) = (
-            service.role == LabRole::Metad,
-            service.role != LabRole::Router,
-        );
+        let is_metad = service.role == LabRole::Metad;
+        let has_data = service.role != LabRole::Router;
         let members = topology.of(LabRole::Metad).map(|member| MetadMember {
             id: member.id,
             name: member.name(),

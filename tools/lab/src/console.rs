@@ -18,12 +18,14 @@ impl Lab {
     pub fn restart_console(&self) -> Result<()> {
         ensure!(self.topology()?.netns.is_none(), NO_CONSOLE);
         let _lock = self.lock()?;
-        let (console, token_file) = (self.console(), self.console_file("token"));
+        let console = self.console();
+        let token_file = self.console_file("token");
         console.stop()?;
         if !token_file.exists() {
             files::write_atomically(&token_file, &format!("{:032x}", rand::random::<u128>()))?;
         }
-        let (mut log, mut addr) = (console.log(), None);
+        let mut log = console.log();
+        let mut addr = None;
         log.new_lines()?;
         console.start()?;
         wait_until(START_TIMEOUT, || {

@@ -83,7 +83,7 @@ impl UniqueProcess {
         }
     }
 
-    /// Returns the processor time that this process has used, in steps of 10 ms.
+    /// Returns the CPU time that this process has used, in steps of 10 ms.
     pub fn processor_time(&self) -> Option<Duration> {
         let text = fs::read_to_string(format!("/proc/{}/stat", self.pid())).ok()?;
         let ticks = |number| stat_field(&text, number)?.parse::<u64>().ok();

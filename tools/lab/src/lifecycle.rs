@@ -54,7 +54,9 @@ impl Lab {
     /// Fails if a service is alive. Disks and the relay do not count: they outlive a crash.
     fn ensure_stopped(&self) -> Result<()> {
         for process in self.processes()? {
-            let (dir, name, state) = (self.root.display(), &process.name, process.state()?);
+            let dir = self.root.display();
+            let name = &process.name;
+            let state = process.state()?;
             ensure!(
                 matches!(process.role, LabRole::Baddisk | LabRole::Relay) || !state.is_alive(),
                 "a cluster runs in {dir} ({name} is {state}): use it, change its size with \
@@ -74,7 +76,8 @@ impl Lab {
         let _lock = self.lock()?;
         self.ensure_stopped()?;
         let _claim = self.claim_usual_kafka_addr()?;
-        let (topology, processes) = (self.topology()?, self.processes()?);
+        let topology = self.topology()?;
+        let processes = self.processes()?;
         for relay in processes.iter().filter(|it| it.role == LabRole::Relay) {
             relay.stop()?;
         }

@@ -22,7 +22,8 @@ impl LogReader {
             return Ok(Vec::new());
         };
         self.position = file.metadata()?.len();
-        let (mut start, mut tail) = (self.position, Vec::new());
+        let mut start = self.position;
+        let mut tail = Vec::new();
         // One extra newline ensures that the first line is complete.
         while start > 0 && tail.iter().filter(|byte| **byte == b'\n').count() <= count {
             let mut block = vec![0; start.min(BLOCK_BYTES) as usize];

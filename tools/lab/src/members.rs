@@ -46,7 +46,8 @@ impl Lab {
         let mut topology = self.topology()?;
         topology.grow(self, LabRole::Metad, topology.count(LabRole::Metad) + 1)?;
         let added = &topology.services[topology.services.len() - 1..];
-        let (name, addr) = (added[0].name(), added[0].dial_addr().to_string());
+        let name = added[0].name();
+        let addr = added[0].dial_addr().to_string();
         if topology.etcd.is_none() {
             self.admin()?.add_member(&name, &addr).await?;
         }

@@ -87,7 +87,8 @@ impl Lab {
         }
         for service in &topology.services {
             if let Some(own) = service.netns.as_ref().filter(|own| !path(own).exists()) {
-                let (link, port) = (format!("-n {hub} link"), service.name());
+                let link = format!("-n {hub} link");
+                let port = service.name();
                 ip(&format!("netns add {own}"))?;
                 ip(&format!(
                     "{link} add {port} type veth peer name eth0 netns {own}"

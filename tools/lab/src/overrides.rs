@@ -46,7 +46,8 @@ impl Lab {
     pub async fn set(&self, changes: &[SettingOverride]) -> Result<Vec<String>> {
         self.check_overrides(changes)?;
         let roles = BTreeSet::from_iter(changes.iter().map(|change| change.role));
-        let (old, mut restarted) = (self.topology()?.overrides, Vec::new());
+        let old = self.topology()?.overrides;
+        let mut restarted = Vec::new();
         let applied = async {
             self.store_overrides([&old, changes].concat())?;
             for process in self.processes()? {

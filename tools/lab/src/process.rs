@@ -138,7 +138,7 @@ impl Lab {
         Ok(found)
     }
 
-    /// Returns the processor time that the selected processes have used since they started. Fails
+    /// Returns the CPU time that the selected processes have used since they started. Fails
     /// if one of them does not run.
     pub fn processor_time(&self, pattern: &str) -> Result<Duration> {
         let time = |process: Process| {
@@ -194,7 +194,8 @@ impl Process {
     /// it is mounted. Does not wait for a service to be ready. Fails if the process is already
     /// alive, exits at once, or has a disk that is not running.
     pub(crate) fn start(&self) -> Result<()> {
-        let (name, pid_file) = (&self.name, self.pid_file());
+        let name = &self.name;
+        let pid_file = self.pid_file();
         if let Some(pid) = self.pid()? {
             bail!("{name} is already running, with pid {pid}");
         }
@@ -288,7 +289,8 @@ impl Process {
     }
 
     fn await_state(&self, identity: &UniqueProcess, state: ProcessState) -> Result<()> {
-        let (name, pid) = (&self.name, identity.pid());
+        let name = &self.name;
+        let pid = identity.pid();
         ensure!(
             identity.wait_for(state, SIGNAL_TIMEOUT),
             "{name} (pid {pid}) did not react to a signal in {SIGNAL_TIMEOUT:?}: it is blocked in \

@@ -109,7 +109,8 @@ impl Probe {
                 };
                 progress.show(&waiting);
                 if Instant::now() >= deadline {
-                    let (name, log) = (&process.name, process.log_tail());
+                    let name = &process.name;
+                    let log = process.log_tail();
                     bail!("not ready after {timeout:?}: {waiting} ({name}: {error:#})\n{log}");
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
@@ -148,7 +149,9 @@ impl Probe {
             return Ok(());
         }
         // While no leader can be elected until more members are started, any answer must do.
-        let (mut running, mut voting, all) = (0, 0, self.members.len());
+        let mut running = 0;
+        let mut voting = 0;
+        let all = self.members.len();
         for other in &self.members {
             if let (ProcessState::Running, Some(other)) = (other.state()?, &other.service) {
                 running += 1;
@@ -179,14 +182,15 @@ impl Probe {
     }
 
     /// Asks for a topic that does not exist. Only a router that has the metadata can say so, or
-    /// refuse by its rules. Its Kafka listener must be open too.
+    /// refuse by its ACLs. Its Kafka listener must be open too.
     async fn check_router(&self, router: &Service) -> Result<()> {
         if let Some(addr) = router.kafka {
             let connected = tokio::net::TcpStream::connect(addr).await;
             connected.context("the Kafka listener is not open")?;
         }
         let endpoint = quic::client_endpoint(&self.tls.with_greetings(), &QuicConfig::default())?;
-        let (any, addr) = (Default::default(), router.listen.to_string());
+        let any = Default::default();
+        let addr = router.listen.to_string();
         let connection =
             quic::connect_in(&any, &endpoint, &addr, &router.name(), DIAL_TIMEOUT).await?;
         let (send, receive) = open_bi(&connection, REQUEST_TIMEOUT).await?;

@@ -44,7 +44,8 @@ impl Lab {
     pub fn signal(&self, pattern: &str, signal: Signal) -> Result<Vec<ProcessEvent>> {
         let mut chosen = self.select_with_helpers(pattern)?;
         chosen.retain(|process| pattern != "all" || process.role != LabRole::Baddisk);
-        let (is_single, mut events) = (chosen.len() == 1, Vec::new());
+        let is_single = chosen.len() == 1;
+        let mut events = Vec::new();
         for process in chosen {
             if is_single || process.state()?.is_alive() {
                 let began = SystemTime::now();
@@ -64,7 +65,8 @@ impl Lab {
     /// how the old process ended.
     pub async fn restart(&self, pattern: &str) -> Result<Vec<(ProcessEvent, Shutdown)>> {
         let _lock = self.lock()?;
-        let (silent, mut events) = (Progress::silent(), Vec::new());
+        let silent = Progress::silent();
+        let mut events = Vec::new();
         let mut chosen = self.select_with_helpers(pattern)?;
         if self.topology()?.has_relay() && chosen.iter().all(|it| it.service.is_some()) {
             for relay in self.select("relay")? {

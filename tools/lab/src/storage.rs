@@ -49,7 +49,8 @@ impl Lab {
 
     /// Lists the segment files of the node `name`, whatever their extension, sorted by segment id.
     pub fn segment_files(&self, name: &str) -> Result<Vec<SegmentFile>> {
-        let (dir, mut files) = (self.stored_dir(name)?.join("segments"), Vec::new());
+        let dir = self.stored_dir(name)?.join("segments");
+        let mut files = Vec::new();
         for entry in fs::read_dir(&dir).context(cannot("list", &dir))? {
             let path = entry.context(cannot("list", &dir))?.path();
             let id = path.file_stem().and_then(|id| id.to_str()?.parse().ok());

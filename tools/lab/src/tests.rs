@@ -21,7 +21,8 @@ fn plan(flags: &str) -> Result<Topology> {
 /// Plans a cluster and writes all its files to a temporary directory.
 fn written(flags: &str) -> Result<(tempfile::TempDir, Lab, Topology)> {
     let dir = tempfile::tempdir()?;
-    let (lab, topology) = (Lab::at(&dir.path().join("cluster"))?, plan(flags)?);
+    let lab = Lab::at(&dir.path().join("cluster"))?;
+    let topology = plan(flags)?;
     lab.create_dirs()?;
     write_toml(&lab.topology_file(), &topology)?;
     assert_eq!(lab.topology()?, topology);

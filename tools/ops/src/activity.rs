@@ -66,7 +66,9 @@ pub fn say(text: &str) {
 /// Names the present activity, such as `waiting for metad`. The thread prints it within a second,
 /// and then repeats it until the next call or [`clear`].
 pub fn set(text: impl Into<String>) {
-    let (mut current, text, since) = (current(), text.into(), Instant::now());
+    let mut current = current();
+    let text = text.into();
+    let since = Instant::now();
     if current.as_ref().is_none_or(|old| old.text != text) {
         // A row of short waits is one long wait.
         let due = current
@@ -79,7 +81,8 @@ pub fn set(text: impl Into<String>) {
 
 /// Like [`set`], for an activity that the caller has just printed itself.
 pub fn repeat(text: impl Into<String>) {
-    let (text, since) = (text.into(), Instant::now());
+    let text = text.into();
+    let since = Instant::now();
     let due = since + pause_after(Duration::ZERO);
     *current() = Some(Activity { text, since, due });
     BEGUN.notify_one();

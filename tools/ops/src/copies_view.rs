@@ -1,5 +1,5 @@
 //! Puts the state of copies into words, for the `seam` command and for the console. A holder
-//! is a node that should have a copy of a segment. It fills a lacking copy from other nodes.
+//! is a node that should have a copy of a segment. It repairs a lacking copy from other nodes.
 
 use crate::health::{Finding, FindingCode};
 use seamlog::{CopyCondition, CopyHealth, HealthState, HolderInfo, NodeInfo, NodeStatus};
@@ -25,7 +25,7 @@ pub(crate) fn abridged(items: Vec<String>) -> String {
 pub fn summary(copies: &CopyHealth) -> String {
     let causes = counted(&[
         (copies.missing, "missing"),
-        (copies.damaged, "damaged"),
+        (copies.corrupt, "corrupt"),
         (copies.away, "away"),
         (copies.disputed, "disputed"),
     ]);
@@ -140,12 +140,12 @@ pub fn node_activity(node: &NodeInfo) -> Option<String> {
         )
     } else if node.disk_failed {
         format!("the disk of {name} has failed: repair or replace it, and restart the node")
-    } else if copies.to_fill > 0 {
+    } else if copies.to_repair > 0 {
         let left = work_left(copies.bytes_left, copies.seconds_left);
         let pace = bytes_rough(copies.repair_bytes_per_s);
         format!(
             "filling {name} at up to {pace}/s: {} of {held}, {left}",
-            copies.to_fill
+            copies.to_repair
         )
     } else if copies.open_lacking > 0 {
         format!(
@@ -163,7 +163,7 @@ pub fn holder(holder: &HolderInfo) -> String {
         CopyCondition::Confirmed => "",
         CopyCondition::CatchingUp => " (catching up)",
         CopyCondition::Missing => " (missing)",
-        CopyCondition::Damaged => " (damaged)",
+        CopyCondition::Corrupt => " (corrupt)",
         CopyCondition::Disputed => " (disputed)",
         CopyCondition::Away => " (away)",
         CopyCondition::Lagging => " (lagging)",

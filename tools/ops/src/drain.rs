@@ -68,7 +68,8 @@ pub async fn run(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result
 
 async fn move_heads(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
-    let (mut next_roll, mut next_look) = (BTreeMap::new(), Instant::now() + ROLL_INTERVAL);
+    let mut next_roll = BTreeMap::new();
+    let mut next_look = Instant::now() + ROLL_INTERVAL;
     loop {
         let topics = admin.list_topics().await.map_err(OpsError::DrainFailed)?;
         let unsealed: Vec<_> = segments(&topics, node_ids)
@@ -77,7 +78,8 @@ async fn move_heads(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Res
         let Some((topic, range, SegmentInfo { id, .. })) = unsealed.first() else {
             return Ok(());
         };
-        let (left, now) = (unsealed.len(), Instant::now());
+        let left = unsealed.len();
+        let now = Instant::now();
         progress.show(&format!(
             "draining: {left} segments to move; waiting for {topic} to roll"
         ));
@@ -134,7 +136,8 @@ mod tests {
     fn a_drain_counts_on_no_reserved_or_leaving_node() {
         let mut node = NodeInfo::default();
         (node.name, node.state) = ("segd-1".into(), NodeStatus::Live);
-        let (topics, mut others) = ([topic("events", 3)], vec![node; 4]);
+        let topics = [topic("events", 3)];
+        let mut others = vec![node; 4];
         others[0].reserved = Some(seamlog::CheckFor::Stop);
         ensure_heads_can_move(&topics, others.clone()).expect("three nodes are free");
         others[1].leaving = true;

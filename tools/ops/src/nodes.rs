@@ -41,7 +41,8 @@ impl Check {
     /// Asks about the node, host or zone `name`, and returns the last answer. If metad does not
     /// answer in time, the answer is "unknown".
     pub async fn run(self, admin: &Admin, name: &str, progress: &Progress) -> Result<NodeCheck> {
-        let (began, mut limit) = (Instant::now(), self.wait.unwrap_or_default());
+        let began = Instant::now();
+        let mut limit = self.wait.unwrap_or_default();
         loop {
             let check = self.ask(admin, name).await.or_else(unknown)?;
             if check.verifying && self.wait.is_none() {

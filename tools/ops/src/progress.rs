@@ -58,7 +58,8 @@ impl Progress {
             && self.explained.lock().replace(obstacle.code) != Some(obstacle.code)
         {
             self.clear();
-            let (seconds, why) = (began.elapsed().as_secs_f64(), obstacle.sentence());
+            let seconds = began.elapsed().as_secs_f64();
+            let why = obstacle.sentence();
             let _ = writeln!(stderr(), "{seconds:5.1} s  waiting: {why}");
         }
     }

@@ -22,7 +22,7 @@ pub fn parse_wait(text: &str) -> Result<Duration, UnitError> {
     }
 }
 
-/// Gets any answer from metad. Each member of any release tells its status, but that needs a rule.
+/// Gets any answer from metad. Each member of any release tells its status, but that needs an ACL.
 /// An application that knows only routers asks for the time, so that metad logs no refusal.
 async fn ask_metad(client: &Client) -> Result<(), seamlog::Error> {
     let admin = client.admin();
@@ -76,8 +76,9 @@ impl Tier {
             }
             Tier::Metad => ("metad member", self),
         };
-        let (mut config, mut names, mut each) =
-            (client.config().clone(), Vec::new(), JoinSet::new());
+        let mut config = client.config().clone();
+        let mut names = Vec::new();
+        let mut each = JoinSet::new();
         // The client tries one address after another, and the silent ones may use up the time.
         for peer in std::mem::take(dialed.peers(&mut config)) {
             names.push(format!("{} at {}", peer.name, peer.addr));
@@ -92,7 +93,8 @@ impl Tier {
             while !matches!(each.join_next().await?, Ok(Ok(()))) {}
             Some(())
         };
-        let (names, mut cause) = (names.join(", "), String::new());
+        let names = names.join(", ");
+        let mut cause = String::new();
         activity::set(format!("waiting for a {kind}: {names}"));
         tokio::select! {
             biased;

@@ -37,7 +37,8 @@ pub async fn order(admin: &Admin, node_ids: &[u32]) -> Result<()> {
 /// cancels the removal. Also fails, and leaves the order in place, if for `PATIENCE` metad is
 /// silent or nothing moves in a cluster that needs an operator.
 pub async fn wait(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Result<()> {
-    let (mut shown, mut give_up) = (String::new(), Instant::now() + PATIENCE);
+    let mut shown = String::new();
+    let mut give_up = Instant::now() + PATIENCE;
     loop {
         match admin.health().await {
             Ok(health) => {
@@ -64,7 +65,9 @@ pub async fn wait(admin: &Admin, node_ids: &[u32], progress: &Progress) -> Resul
 
 /// Says what the nodes still hold. Returns `None` when all are gone.
 fn describe(health: &ClusterHealth, node_ids: &[u32]) -> Result<Option<String>> {
-    let (mut names, mut segments, mut bytes) = (Vec::new(), 0, 0);
+    let mut names = Vec::new();
+    let mut segments = 0;
+    let mut bytes = 0;
     for node in health.nodes.iter().filter(|one| node_ids.contains(&one.id)) {
         if !node.leaving {
             return Err(OpsError::RemovalCancelled(node.name.clone()));
@@ -73,7 +76,8 @@ fn describe(health: &ClusterHealth, node_ids: &[u32]) -> Result<Option<String>> 
         segments += node.copies.held + u64::from(node.replicas);
         bytes += node.copies.held_bytes;
     }
-    let (segments, bytes) = (count(segments, "segment"), bytes_rough(bytes));
+    let segments = count(segments, "segment");
+    let bytes = bytes_rough(bytes);
     let mut text = format!(
         "removing {}: {segments} with {bytes} to move",
         names.join(" ")

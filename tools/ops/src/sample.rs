@@ -32,7 +32,7 @@ pub struct Sample {
 pub struct TopicSample {
     pub name: String,
     pub ranges: u32,
-    /// The sum of the committed ends of all ranges.
+    /// The sum of the high watermarks of all ranges.
     pub end: Option<u64>,
     /// Since the sample before.
     pub records_per_s: Option<f64>,
@@ -57,7 +57,7 @@ pub struct GroupSample {
 
 /// What a sample found of a range.
 struct RangeMark {
-    /// The committed end, and when the answer came.
+    /// The high watermark, and when the answer came.
     end: Option<(u64, Instant)>,
     /// The highest id of a sealed segment so far.
     sealed: u64,
@@ -99,7 +99,9 @@ impl Sampler {
     /// metad does not answer.
     pub async fn take(&mut self) -> Result<Sample> {
         self.began = Instant::now();
-        let (client, admin, groups) = (&self.client, self.client.admin(), &self.client.groups());
+        let client = &self.client;
+        let admin = self.client.admin();
+        let groups = &self.client.groups();
         let (health, mut topics, names) =
             tokio::try_join!(admin.health(), admin.list_topics(), groups.list())?;
         topics.retain(|topic| !seamlog::is_internal(&topic.name));
@@ -116,7 +118,7 @@ impl Sampler {
 
         let mut queries = Vec::new();
         for topic in &topics {
-            let ask = |range| committed_end(client, routed, &topic.name, range);
+            let ask = |range| high_watermark(client, routed, &topic.name, range);
             queries.extend(topic.ranges.iter().map(ask));
         }
         let mut ends = answers(queries).await.into_iter();
@@ -167,9 +169,9 @@ async fn answers<F: Future>(queries: Vec<F>) -> Vec<F::Output> {
     stream::iter(queries).buffered(PARALLEL).collect().await
 }
 
-/// Returns the committed end of `range` and the time of the answer. Does not ask if the connection
+/// Returns the high watermark of `range` and the time of the answer. Does not ask if the connection
 /// to a router has failed, which `routed` says, or if no node serves the range.
-async fn committed_end(
+async fn high_watermark(
     client: &Client,
     routed: &Result<(), String>,
     topic: &str,
@@ -193,7 +195,8 @@ fn summarize(
     before: &BTreeMap<u64, RangeMark>,
     marks: &mut BTreeMap<u64, RangeMark>,
 ) -> TopicSample {
-    let (mut rates, mut rolls) = (Vec::new(), 0);
+    let mut rates = Vec::new();
+    let mut rolls = 0;
     for (range, end) in topic.ranges.iter().zip(ends) {
         let old = before.get(&range.id);
         let sealed = || {

@@ -41,7 +41,8 @@ impl Target {
     pub async fn plan(&self, admin: &Admin) -> Result<Plan> {
         let mut plan = Plan::default();
         if let Some(count) = self.segd {
-            let (nodes, topics) = (admin.list_nodes().await?, admin.list_topics().await?);
+            let nodes = admin.list_nodes().await?;
+            let topics = admin.list_topics().await?;
             plan.fit_nodes(count, nodes, &topics)?;
         }
         if let Some(count) = self.metad {
@@ -131,7 +132,8 @@ impl Plan {
         if members.is_empty() {
             return Ok(());
         }
-        let (mut staying, mut healthy) = (Vec::new(), 0);
+        let mut staying = Vec::new();
+        let mut healthy = 0;
         for member in members {
             let name = &member.name;
             match name.strip_prefix("metad-").map(str::parse::<u32>) {
@@ -206,7 +208,8 @@ mod tests {
             },
             ..NodeInfo::default()
         });
-        let (mut plan, mut topic) = (Plan::default(), TopicInfo::default());
+        let mut plan = Plan::default();
+        let mut topic = TopicInfo::default();
         topic.config.replicas = 3;
         plan.fit_nodes(count, nodes.collect(), &[topic])?;
         Ok(plan)

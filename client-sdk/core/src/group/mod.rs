@@ -1,5 +1,5 @@
 //! Consumer groups. Each group has a log, a topic with one range. Members append their actions to
-//! the log, and each member folds the log into the same state. No coordinator exists that could
+//! the log, and each member replays the log into the same state. No coordinator exists that could
 //! fail. [`seamlog_group`] defines the entries and the state.
 //!
 //! | module | contents |

@@ -108,7 +108,8 @@ mod tests {
             order in Just(Vec::from_iter(0..20u64)).prop_shuffle(),
             dropped in prop::collection::btree_set(0..40u64, 0..3),
         ) {
-            let (mut position, mut open) = (Position::default(), BTreeSet::from_iter(0..=20));
+            let mut position = Position::default();
+            let mut open = BTreeSet::from_iter(0..=20);
             (0..20).for_each(|n| position.deliver(Offset(n), Finish::ByAck));
             for n in order {
                 if dropped.contains(&n) {

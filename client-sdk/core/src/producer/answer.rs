@@ -1,4 +1,4 @@
-//! Handles the router's answer to an append, for the batch itself and for those behind it.
+//! Handles the router's answer to an append, for the batch itself and for those after it.
 
 use super::link::Link;
 use super::{Effect, ProduceStreamId, RangeProducer};
@@ -88,7 +88,7 @@ impl<T> RangeProducer<T> {
         now.since(since) >= self.settings.disk_full_patience_us
     }
 
-    /// Starts a backoff, unless one runs: the refusals behind the first one count as one failure.
+    /// Starts a backoff, unless one runs: the refusals after the first one count as one failure.
     fn pause_sending(&mut self, now: Tick) {
         if let Link::Open(open) = &mut self.link
             && open.resume_at.is_none()

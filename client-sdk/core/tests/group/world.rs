@@ -73,7 +73,7 @@ impl World {
 
     fn append(&mut self, (timestamp_ms, value): Sent) {
         let offset = Offset(self.log.len() as u64);
-        self.truth.fold(
+        self.truth.apply(
             offset,
             value.len(),
             GroupEntry::decode(&value).ok().as_ref(),

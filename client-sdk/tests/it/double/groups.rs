@@ -10,10 +10,11 @@ use seamlog_wire::batch::{BatchBuilder, Compression};
 
 pub fn answer(logs: &GroupLogs, request: &[u8]) -> GroupAnswer {
     let request = GroupRequest::decode(request).unwrap();
-    let (log, mut group) = (logs.log(&request.log.topic).unwrap(), Group::default());
+    let log = logs.log(&request.log.topic).unwrap();
+    let mut group = Group::default();
     for value in log.values() {
         let entry = GroupEntry::decode(&value).ok();
-        group.fold(group.next(), value.len(), entry.as_ref());
+        group.apply(group.next(), value.len(), entry.as_ref());
     }
     match request.action {
         GroupAction::Describe => GroupAnswer::Described(GroupView::of(&group, &|_| true)),

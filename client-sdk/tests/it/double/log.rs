@@ -22,13 +22,13 @@ pub struct RangeLog {
 
 impl RangeLog {
     /// Writes a batch and returns its base offset. For a retry it only returns the original offset.
-    /// Fails if the batch is damaged, of an old epoch or out of sequence.
+    /// Fails if the batch is corrupt, of an old epoch or out of sequence.
     pub fn append(&self, batch: &Bytes) -> Result<Offset, WireError> {
         let header = batch::verify(batch, 64 << 20)?;
         let mut table = self.table.lock();
         let end = *self.end.borrow();
         let claim = claim(&header).expect("the SDK always sends a producer id");
-        match table.judge(&claim) {
+        match table.check_sequence(&claim) {
             SequenceCheck::New => {
                 table.record(&claim, end);
                 let batch = batch::with_arrival(batch.clone(), *self.clock_ms.lock());

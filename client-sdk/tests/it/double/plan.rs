@@ -37,7 +37,7 @@ pub enum TailFate {
     /// Keeps the stream open and sends nothing more.
     Silent,
     /// Sends the batch with one bit flipped.
-    Damaged,
+    Corrupt,
     /// Leaves the batch out.
     Skipped,
     /// Sends the batch twice.

@@ -28,7 +28,8 @@ impl RouterDouble {
         let mut acceptor = Acceptor::new(endpoint, Duration::from_secs(5));
         let greeter = Greeter::new(Default::default(), &acceptor, Duration::from_secs(5));
         while let Some(accepted) = acceptor.accept().await {
-            let (greeter, connection) = (greeter.clone(), accepted.connection);
+            let greeter = greeter.clone();
+            let connection = accepted.connection;
             let serving = self.clone().serve(connection.clone());
             tokio::spawn(async move { greeter.serve_client(&connection, |_| serving).await });
         }
@@ -47,7 +48,8 @@ impl RouterDouble {
     }
 
     fn log(&self, topic: &str, index: u32) -> Result<Arc<RangeLog>, WireError> {
-        let (unaware, count_down) = (&self.plan.unaware, |left: u32| left.checked_sub(1));
+        let unaware = &self.plan.unaware;
+        let count_down = |left: u32| left.checked_sub(1);
         if topic != TOPIC || unaware.try_update(Relaxed, Relaxed, count_down).is_ok() {
             return Err(WireError::refused(ErrorCode::UnknownTopic, topic));
         }
@@ -118,7 +120,8 @@ impl ServedStream {
             (Ok(log), ToRouter::FindTime { by, target_ms, .. }) => {
                 let fate = (self.plan.tail.lock())(self.plan.served.fetch_add(1, Relaxed));
                 if let TailFate::NoCopy = fate {
-                    let (from, end) = (Offset(0), Some(*log.end.borrow()));
+                    let from = Offset(0);
+                    let end = Some(*log.end.borrow());
                     let error = WireError::retry(ErrorCode::NoCopy { from, end }, "on purpose");
                     return self.refuse(error).await;
                 }
@@ -227,10 +230,10 @@ impl ServedStream {
                 TailFate::Served => vec![batch],
                 TailFate::Repeated => vec![batch; 2],
                 TailFate::Skipped => Vec::new(),
-                TailFate::Damaged => {
-                    let mut damaged = batch.to_vec();
-                    *damaged.last_mut().unwrap() ^= 1;
-                    vec![damaged.into()]
+                TailFate::Corrupt => {
+                    let mut corrupt = batch.to_vec();
+                    *corrupt.last_mut().unwrap() ^= 1;
+                    vec![corrupt.into()]
                 }
                 TailFate::Broken => return self.close_connection(),
                 TailFate::Silent => std::future::pending().await,

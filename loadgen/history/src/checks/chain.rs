@@ -85,7 +85,8 @@ fn check_matches_log(chain: &ChainSnapshot, index: &Index<'_>, findings: &mut Fi
     let (Some(first), Some(head)) = (chain.segments.first(), chain.segments.last()) else {
         return;
     };
-    let (start, end) = (first.start, head.end.unwrap_or(u64::MAX));
+    let start = first.start;
+    let end = head.end.unwrap_or(u64::MAX);
     for ack in &index.acks {
         let is_trimmed = ack.offset < index.start;
         if !is_trimmed && !(start..end).contains(&ack.offset) {

@@ -8,11 +8,13 @@ use crate::violation::{Source, Violation};
 
 pub fn check(index: &Index<'_>, findings: &mut Findings) {
     for (source, delivery) in index.history.deliveries() {
-        let (op, offset) = (delivery.op(), delivery.offset);
+        let op = delivery.op();
+        let offset = delivery.offset;
         if let Some(sent) = index.sent(op)
             && sent.invoke_us > delivery.at_us
         {
-            let (read_us, invoke_us) = (delivery.at_us, sent.invoke_us);
+            let read_us = delivery.at_us;
+            let invoke_us = sent.invoke_us;
             findings.add(Violation::ReadBeforeSent {
                 source,
                 op,

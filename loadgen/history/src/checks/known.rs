@@ -8,7 +8,8 @@ use crate::violation::{Source, Violation};
 
 pub fn check(index: &Index<'_>, findings: &mut Findings) {
     for (source, delivery) in index.history.deliveries() {
-        let (offset, op) = (delivery.offset, delivery.op());
+        let offset = delivery.offset;
+        let op = delivery.op();
         // Report a bad record once, for the final read, and not again for every tail.
         if source != Source::FinalRead && index.contains(offset, op, delivery.hash) {
             continue;
@@ -23,7 +24,8 @@ pub fn check(index: &Index<'_>, findings: &mut Findings) {
             continue;
         };
         if sent.hash != delivery.hash {
-            let (sent_hash, read_hash) = (sent.hash, delivery.hash);
+            let sent_hash = sent.hash;
+            let read_hash = delivery.hash;
             findings.add(Violation::Altered {
                 source,
                 offset,

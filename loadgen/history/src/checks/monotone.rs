@@ -1,4 +1,4 @@
-//! Check 8: the log start and the committed end that queries return never decrease in real time.
+//! Check 8: the log start and the high watermark that queries return never decrease in real time.
 //! The end covers every record acked before the query, and no record that was not yet sent
 //! (invariant R7).
 
@@ -47,7 +47,8 @@ fn check_never_decreases(index: &Index<'_>, findings: &mut Findings) {
     let mut end_before = running_max(&answered, |q| q.return_us, |q| q.latest);
     let mut start_before = running_max(&answered, |q| q.return_us, |q| q.earliest);
     for query in &index.queries {
-        let (start, end) = (start_before(query.invoke_us), end_before(query.invoke_us));
+        let start = start_before(query.invoke_us);
+        let end = end_before(query.invoke_us);
         if let Some(before) = end.filter(|before| before.latest > query.latest) {
             findings.add(Violation::EndFell {
                 latest: before.latest,

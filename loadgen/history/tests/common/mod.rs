@@ -1,4 +1,4 @@
-//! A correct history for tests to damage, and assertions on verdicts.
+//! A correct history for tests to corrupt, and assertions on verdicts.
 //!
 //! The history has three producers with overlapping appends, definite and indeterminate failures,
 //! two tails of which one was reopened, offset queries, a growing chain and a fault.
@@ -123,7 +123,7 @@ pub fn good(records: u64) -> History {
     }
 }
 
-/// Returns a query that ran for the times `during_us` and got the committed end `latest`.
+/// Returns a query that ran for the times `during_us` and got the high watermark `latest`.
 pub fn query(during_us: std::ops::Range<u64>, latest: u64) -> OffsetQuery {
     OffsetQuery {
         client: 9,
@@ -193,7 +193,7 @@ pub fn assert_violated(verdict: &HistoryVerdict, checks: &[Check]) {
     assert_eq!(violated, checks, "{verdict:?}");
 }
 
-/// Damages a good history with `spoil`, and asserts that exactly `checks` find violations.
+/// Corrupts a good history with `spoil`, and asserts that exactly `checks` find violations.
 #[track_caller]
 pub fn spoiled(checks: &[Check], spoil: impl FnOnce(&mut History)) -> HistoryVerdict {
     let mut history = good(310);

@@ -90,7 +90,8 @@ pub async fn run<T: Target>(
     lab: Option<seam_lab::Lab>,
     mut machine: Environment,
 ) -> Result<RunReport, CommandError> {
-    let (clock, mut config) = (RunClock::start(), args.topic.config(1 << 30));
+    let clock = RunClock::start();
+    let mut config = args.topic.config(1 << 30);
     let segment_records = args.rate.saturating_mul(args.segment_s) / topics;
     if segment_records < MIN_SEGMENT_RECORDS {
         return Err(CommandError::Arguments(format!(

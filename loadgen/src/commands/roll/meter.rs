@@ -10,7 +10,8 @@ const SCRAPE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns what the cluster has used so far. Blocks. Fails if one of its services does not run.
 pub fn read(lab: &Lab) -> Result<Usage> {
-    let (mut usage, topology) = (Usage::new(), lab.topology()?);
+    let mut usage = Usage::new();
+    let topology = lab.topology()?;
     for (name, tier) in [
         ("processor_ms_metad", "metad"),
         ("processor_ms_router", "router"),
@@ -53,7 +54,8 @@ pub fn read(lab: &Lab) -> Result<Usage> {
 /// all programs. Returns `None` if the file system names no such device.
 fn device_requests(dir: &Path) -> Option<(f64, f64)> {
     let device = fs::metadata(dir).ok()?.dev();
-    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+    let major = rustix::fs::major(device);
+    let minor = rustix::fs::minor(device);
     let text = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat")).ok()?;
     let field = |index: usize| text.split_whitespace().nth(index)?.parse::<f64>().ok();
     field(4).zip(field(15))

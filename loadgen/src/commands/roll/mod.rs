@@ -63,7 +63,8 @@ impl<T: Target> ModeTopic<'_, T> {
     /// Returns what was recorded at the current round trip, and resets the topic for the next.
     async fn finish(&mut self) -> Result<ModeData, TargetError> {
         self.rolls.finish(self.target, &self.name).await?;
-        let (total, end) = (self.topic.integrity(), self.topic.end);
+        let total = self.topic.integrity();
+        let end = self.topic.end;
         let data = ModeData {
             warm_up_rolls: self.rolls.between(self.start, self.warm_up_end),
             rolls: self.rolls.between(self.warm_up_end, end),
@@ -90,7 +91,8 @@ pub async fn run(
     let round_trips = &args.rtt_ms.0;
     let sets_rtt = round_trips.iter().any(Option::is_some);
     let rtt_file = sets_rtt.then(|| RttFile::open(rtt_file)).transpose()?;
-    let (clock, prefix) = (RunClock::start(), topic_prefix());
+    let clock = RunClock::start();
+    let prefix = topic_prefix();
     let mut topics = Vec::new();
     for mode in Mode::ALL {
         let name = format!("{prefix}-{}", mode.key());
@@ -109,7 +111,9 @@ pub async fn run(
         });
     }
     let probe = topics[0].name.clone();
-    let (mut runs, mut records, mut measured_us) = (Vec::new(), 0, 0);
+    let mut runs = Vec::new();
+    let mut records = 0;
+    let mut measured_us = 0;
     for (index, rtt_ms) in round_trips.iter().enumerate() {
         let left_us = args.planned_us() * (round_trips.len() - index) as u64;
         progress::announce("timing calls to metad", Some(left_us));

@@ -205,7 +205,8 @@ impl RollArgs {
     /// Fails if rolls come too quickly to leave room for placebo windows, or too slowly for a
     /// block.
     pub(super) fn validate(&self) -> Result<(), CommandError> {
-        let (period_ms, window_ms) = (self.period_us() / 1_000, self.shape.len_us() / 1_000);
+        let period_ms = self.period_us() / 1_000;
+        let window_ms = self.shape.len_us() / 1_000;
         let block_ms = micros(self.block_s) / 1_000;
         let problem = if period_ms < 2 * window_ms {
             format!(

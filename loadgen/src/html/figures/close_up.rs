@@ -12,9 +12,11 @@ const PLOT_WIDTH: f64 = 468.0;
 pub fn draw(run: &Run, y: Scale) -> String {
     let mut svg = Svg::new(HEIGHT, "Append latency around a roll");
     for (mode, left) in Mode::ROLLING.into_iter().zip([64.0, 604.0]) {
-        let (series, colour) = (&run.modes.get(mode).series, mode.key());
+        let series = &run.modes.get(mode).series;
+        let colour = mode.key();
         let bins = &series.close_up;
-        let (from, width) = (bins.from_ms as f64, bins.bin_ms as f64);
+        let from = bins.from_ms as f64;
+        let width = bins.bin_ms as f64;
         let x = Scale::linear(from, from + (bins.p50_us.len() as f64 * width).max(1.0));
         let plot = Plot::new(left..left + PLOT_WIDTH, 28.0..HEIGHT - 38.0, x);
         plot.latency_grid(&mut svg, y, true);

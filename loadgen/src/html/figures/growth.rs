@@ -68,7 +68,8 @@ fn bars(svg: &mut Svg, plot: &Plot, top: f64, run: &Run) {
 
     let mut traced_us = 0;
     for (name, class, us) in phases(run) {
-        let (corner, tooltip) = (at(x(traced_us), top), format!("{name}: {}", duration(us)));
+        let corner = at(x(traced_us), top);
+        let tooltip = format!("{name}: {}", duration(us));
         svg.rect(class, corner, x(us) - x(0), BAR_HEIGHT, &tooltip);
         traced_us += us;
     }
@@ -77,7 +78,8 @@ fn bars(svg: &mut Svg, plot: &Plot, top: f64, run: &Run) {
     label(svg, "reactive", top, x(us.max(traced_us)), us);
 
     let us = run.modes.anticipatory.ack_silence_us();
-    let (top, width) = (top + BAR_HEIGHT + 8.0, x(us) - x(0));
+    let top = top + BAR_HEIGHT + 8.0;
+    let width = x(us) - x(0);
     svg.rect("fill anticipatory", at(x(0), top), width, BAR_HEIGHT, "");
     label(svg, "anticipatory", top, x(us), us);
 }

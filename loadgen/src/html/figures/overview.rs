@@ -55,7 +55,8 @@ pub fn draw(run: &Run) -> String {
     svg.text("title", at(24.0, 38.0), &title);
     svg.text("end", at(WIDTH - 28.0, 38.0), "Each dashed line is a roll.");
     for (mode, left) in Mode::ROLLING.into_iter().zip([92.0, 596.0]) {
-        let (found, colour) = (run.modes.get(mode), mode.key());
+        let found = run.modes.get(mode);
+        let colour = mode.key();
         let plot = Plot::new(left..left + PLOT_WIDTH, 118.0..HEIGHT - 38.0, x);
         svg.text(&format!("name {colour}"), at(left, 80.0), mode.label());
         let [roll, placebo] =
@@ -79,7 +80,8 @@ pub fn draw(run: &Run) -> String {
 /// Breaks a line of markup where white space changes nothing: after a space, or within a path.
 fn wrap(line: &str) -> String {
     let separator = if line.starts_with("<path") { 'L' } else { ' ' };
-    let (mut out, mut columns) = (String::new(), 0);
+    let mut out = String::new();
+    let mut columns = 0;
     for piece in line.split_inclusive(separator) {
         if columns + piece.len() > COLUMNS_MAX {
             out = format!("{}\n ", out.trim_end());

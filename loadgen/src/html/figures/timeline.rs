@@ -25,7 +25,8 @@ pub fn draw(run: &Run, y: Scale) -> String {
     let lengths_ms = all_series(run).map(|s| s.append_max_us.len() as u64 * s.bucket_ms);
     let x = Scale::linear(0.0, lengths_ms.into_iter().fold(1_000, u64::max) as f64);
     for (index, mode) in Mode::ALL.into_iter().enumerate() {
-        let (series, colour) = (&run.modes.get(mode).series, mode.key());
+        let series = &run.modes.get(mode).series;
+        let colour = mode.key();
         let top = index as f64 * (PLOT_HEIGHT + TITLE_HEIGHT) + TITLE_HEIGHT;
         let plot = Plot::new(64.0..WIDTH - 8.0, top..top + PLOT_HEIGHT, x);
         plot.latency_grid(&mut svg, y, true);

@@ -26,7 +26,8 @@ impl Attempt<'_> {
         peers: fn(&[String]) -> Vec<String>,
     ) -> Result<()> {
         let replicas = self.aim_at_head().await?;
-        let (primary, peers) = (&replicas[0], peers(&replicas[1..]));
+        let primary = &replicas[0];
+        let peers = peers(&replicas[1..]);
         self.hit(primary, |lab| lab.cut(primary, &peers, Direction::Both))?;
         self.hold(Lab::heal).await
     }

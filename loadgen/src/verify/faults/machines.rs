@@ -21,7 +21,8 @@ impl Attempt<'_> {
     /// Adds a node and removes the head's primary. If `is_dead`, kills the primary and destroys its
     /// disk before the removal. Fails if the removal outlasts the injector's timeout.
     pub(super) async fn replace_node(&mut self, is_dead: bool) -> Result<()> {
-        let (silent, limit) = (Progress::silent(), self.injector.timeout);
+        let silent = Progress::silent();
+        let limit = self.injector.timeout;
         let nodes = self.lab.topology()?.of(LabRole::Segd).count() as u32;
         let scaled = self
             .lab

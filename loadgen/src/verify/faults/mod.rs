@@ -1,6 +1,6 @@
 //! Injects faults into a local cluster under load, one at a time: pick a victim, break it, watch
-//! the cluster cope, undo the damage, and wait until the cluster is healthy. Every wait has a time
-//! limit, and a timeout counts as a failure of that fault.
+//! the cluster cope, undo the damage, and wait until the cluster is healthy. Every wait has a
+//! time limit, and a timeout counts as a failure of that fault.
 
 mod bucket;
 mod disks;
@@ -124,10 +124,8 @@ impl Attempt<'_> {
     /// Breaks the cluster and, even after a failure, repairs it. The random number `drawn`
     /// picks the victim where there is a choice, and the unsynced data that a power loss keeps.
     async fn run(mut self, drawn: u64) -> FaultOutcome {
-        let (seed, choice) = (
-            drawn.is_multiple_of(2).then_some(drawn >> 32),
-            drawn as usize,
-        );
+        let seed = drawn.is_multiple_of(2).then_some(drawn >> 32);
+        let choice = drawn as usize;
         let injected = match self.outcome.kind {
             FaultKind::KillPrimary => self.kill_primary().await,
             FaultKind::KillFollower => self.kill_follower().await,

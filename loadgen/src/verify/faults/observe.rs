@@ -43,7 +43,8 @@ impl Attempt<'_> {
         what: &str,
         mut find: impl FnMut(&[SegmentInfo]) -> Option<R>,
     ) -> Result<R> {
-        let (began, timeout) = (Instant::now(), self.injector.timeout);
+        let began = Instant::now();
+        let timeout = self.injector.timeout;
         loop {
             // An error is no failure: metad may be electing a leader.
             if let Some(found) = self.segments().await.ok().and_then(|all| find(&all)) {
@@ -92,7 +93,8 @@ impl Attempt<'_> {
     /// the deciding epoch. If no recovery was needed, returns `None` and marks the attempt as
     /// missed.
     pub(super) async fn await_recovery(&mut self) -> Result<Option<u64>> {
-        let (clock, mut appointed_us) = (self.injector.clock, None);
+        let clock = self.injector.clock;
+        let mut appointed_us = None;
         let sealed = self.await_sealed(|segment| {
             appointed_us = appointed_us.or(segment.recovery.map(|_| clock.now_us()));
             false
@@ -117,7 +119,8 @@ impl Attempt<'_> {
 
     /// Waits for the ack of a record that was sent after `since_us` on the run's clock.
     pub(super) async fn await_ack(&self, since_us: u64) -> Result<()> {
-        let (live, timeout) = (&self.injector.live, self.injector.timeout);
+        let live = &self.injector.live;
+        let timeout = self.injector.timeout;
         let acked = wait_until(timeout, || live.acked_after(since_us)).await;
         ensure!(acked, "no new record was acknowledged within {timeout:?}");
         Ok(())
@@ -126,7 +129,9 @@ impl Attempt<'_> {
     /// Waits until every process runs, metad has a leader and sees all nodes live with all their
     /// copies, the head is not in recovery, and new records are acknowledged and reach every tail.
     pub(super) async fn await_healthy(&self) -> Result<()> {
-        let (began, live, timeout) = (Instant::now(), &self.injector.live, self.injector.timeout);
+        let began = Instant::now();
+        let live = &self.injector.live;
+        let timeout = self.injector.timeout;
         while let Err(error) = self.check_health().await {
             if began.elapsed() >= timeout {
                 bail!("the cluster is not healthy after {timeout:?}: {error:#}");
@@ -146,7 +151,8 @@ impl Attempt<'_> {
 
     async fn check_health(&self) -> Result<()> {
         for process in self.lab.processes()? {
-            let (name, state) = (&process.name, process.state()?);
+            let name = &process.name;
+            let state = process.state()?;
             ensure!(state == ProcessState::Running, "{name} is {state}");
         }
         let leader = self.injector.client.admin().status().await?.leader;

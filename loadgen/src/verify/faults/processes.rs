@@ -89,14 +89,16 @@ impl Attempt<'_> {
     /// back, and waits for the recovery and a new ack.
     pub(super) async fn kill_agent(&mut self) -> Result<()> {
         let replicas = self.aim_at_head().await?;
-        let (primary, paused) = (&replicas[0], &replicas[replicas.len() - 1]);
+        let primary = &replicas[0];
+        let paused = &replicas[replicas.len() - 1];
         self.lab.signal(paused, Signal::Pause)?;
         self.signal(primary, Signal::Kill)?;
         let appointed = self.await_sealed(|segment| segment.recovery.is_some());
         let Some(recovery) = appointed.await?.recovery else {
             return Ok(());
         };
-        let (agent, epoch) = (node_name(recovery.agent), recovery.epoch);
+        let agent = node_name(recovery.agent);
+        let epoch = recovery.epoch;
         self.signal(&agent, Signal::Kill)?;
         self.note(format!(
             "{agent}, the agent of epoch {epoch}, was waiting for {paused}"
@@ -169,7 +171,8 @@ impl Attempt<'_> {
         failures.extend(compare::changed_topics(&topics, &topics_now));
         let offsets_now = compare::group_offsets(client).await?;
         failures.extend(compare::changed_offsets(&offsets, &offsets_now));
-        let (topics, offsets) = (topics.len(), offsets.len());
+        let topics = topics.len();
+        let offsets = offsets.len();
         self.note(format!(
             "compared {topics} topics and {offsets} committed offsets"
         ));

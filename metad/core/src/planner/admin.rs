@@ -417,7 +417,8 @@ fn altered_config(
     topic: &TopicView,
     patch: AlterTopic,
 ) -> Result<TopicConfig, WireError> {
-    let (old, mut new) = (&topic.config, patch.applied_to(&topic.config));
+    let old = &topic.config;
+    let mut new = patch.applied_to(&topic.config);
     let majority = |config: &TopicConfig| config.replicas / 2 + 1;
     if patch.ack_quorum.is_none() && old.ack_quorum == majority(old) {
         new.ack_quorum = majority(&new);
@@ -435,7 +436,8 @@ fn altered_config(
             "another retention could delete this group's commits; set --expire-after instead"
         }));
     }
-    let (replicas, left) = (new.replicas, meta.staying_nodes().count());
+    let replicas = new.replicas;
+    let left = meta.staying_nodes().count();
     if replicas > old.replicas && usize::from(replicas) > left {
         let topic = topic.name.clone();
         return Err(invalid(Refusal::TooFewNodes {

@@ -19,7 +19,9 @@ impl Planner {
         let proposed_at = token.and_then(|token| self.out.finish_proposal(cx, token, outcome));
         if outcome.refusal().is_none() {
             self.note_effect(cx, command, outcome, proposed_at);
-            let (nodes, copies, out) = (&self.nodes, &self.copies, &mut self.out);
+            let nodes = &self.nodes;
+            let copies = &self.copies;
+            let out = &mut self.out;
             self.compaction
                 .on_applied(cx, nodes, copies, &self.bucket, out, command);
         }
@@ -80,9 +82,7 @@ impl Planner {
             }
             (Command::DeleteTopic { .. }, _) => self.forget_finished_segments(cx.meta),
             // New retention settings take effect immediately, and so does a request.
-            (Command::AlterTopic { .. } | Command::RequestCompaction(_), _) => {
-                self.next_sweep = now
-            }
+            (Command::AlterTopic { .. } | Command::RequestCompaction(_), _) => self.next_tick = now,
             _ => {}
         }
     }

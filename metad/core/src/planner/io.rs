@@ -83,7 +83,7 @@ pub enum Input {
         report: Report,
         reply: ReplyId,
     },
-    /// A node asks whether it may give up its damaged journal. The answer is `Checked`.
+    /// A node asks whether it may give up its corrupt journal. The answer is `Checked`.
     GiveUpJournal(NodeId, ReplyId),
     /// An operator asks for a change.
     Admin {

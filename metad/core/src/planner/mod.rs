@@ -4,7 +4,7 @@
 //! from [`Meta`] and from the nodes, which repeat every report until it is answered.
 //!
 //! An input only marks ranges as dirty. The planner then compares each dirty range with the state
-//! that the range should have, and proposes the next missing step. Periodic sweeps go round all
+//! that the range should have, and proposes the next missing step. Periodic ticks go round all
 //! ranges, so a lost event delays a roll but never blocks it.
 //!
 //! Eight parts make the decisions: `nodes`, `rolls`, `recoveries`, `copies`, `bucket`, `balance`,
@@ -70,8 +70,8 @@ pub struct Planner {
     bucket: Bucket,
     balance: Balance,
     compaction: Compaction,
-    /// When the planner sweeps next.
-    next_sweep: Tick,
+    /// When the planner ticks next.
+    next_tick: Tick,
     /// When the planner goes on with the ranges that its last step has left, if any.
     next_step: Option<Tick>,
 }
@@ -106,7 +106,7 @@ impl Machine for Planner {
                 self.leads = true;
                 self.clock.uptime_at_election = (now, meta.uptime_ms());
                 self.nodes = Nodes::new(now, meta);
-                self.next_sweep = now;
+                self.next_tick = now;
             }
             Input::LostLeadership => self.stop_leading(),
             Input::Tick => {}
@@ -186,8 +186,8 @@ impl Machine for Planner {
             self.copies.note_input(None);
         }
         self.count_copies(cx);
-        if now >= self.next_sweep {
-            self.sweep(cx);
+        if now >= self.next_tick {
+            self.tick(cx);
         }
         self.out.schedule.wake_due(now);
         self.reconcile_step(cx);
@@ -196,7 +196,7 @@ impl Machine for Planner {
     }
 
     fn next_deadline(&self) -> Option<Tick> {
-        let periodic = self.next_sweep.min(self.nodes.next_check());
+        let periodic = self.next_tick.min(self.nodes.next_check());
         let timeout = self
             .out
             .next_proposal_timeout(&self.timing)
@@ -248,35 +248,37 @@ impl Planner {
 
     /// Does the periodic work: marks ranges as dirty, trims and compacts them, moves heads for
     /// load, and proposes waiting measurements.
-    fn sweep(&mut self, cx: Context<'_>) {
-        self.next_sweep = cx.now.after_ms(cx.timing.sweep_ms);
+    fn tick(&mut self, cx: Context<'_>) {
+        self.next_tick = cx.now.after_ms(cx.timing.tick_ms);
         self.commit_uptime(cx);
         self.rolls.expire_turns(cx);
         self.rolls.expire_quota_waits(cx);
         self.rolls.expire_renewals(cx);
         self.nodes.commit_journal_ends(cx, &mut self.out);
-        let (ranges, ends_round) = self.out.schedule.start_sweep(cx.meta);
+        let (ranges, ends_round) = self.out.schedule.start_tick(cx.meta);
         if ends_round {
             self.forget_finished_segments(cx.meta);
         }
         let group_roll_age_ms = bucket::group_roll_age_ms(cx.meta);
         self.bucket.note_disks(cx, &self.nodes);
         for range in &ranges {
-            retention::sweep(cx, &mut self.out, *range);
+            retention::tick(cx, &mut self.out, *range);
             if let Some(roll) = self.bucket.due_draining_roll(cx, &self.copies, *range) {
                 self.out.propose(cx, roll);
             }
-            self.compaction.sweep(cx, &mut self.out, *range);
-            bucket::sweep_group(cx, &mut self.out, *range, group_roll_age_ms);
+            self.compaction.tick(cx, &mut self.out, *range);
+            bucket::tick_group(cx, &mut self.out, *range, group_roll_age_ms);
         }
         let outputs = self.compaction.built_outputs(cx, &self.nodes, &self.copies);
         self.bucket
-            .sweep(cx, &self.rolls, &self.copies, &mut self.out, &outputs);
+            .tick(cx, &self.rolls, &self.copies, &mut self.out, &outputs);
         self.compaction
             .advance(cx, &self.nodes, &self.copies, &self.bucket, &mut self.out);
         if self.balance.starts_round(cx) {
             let movable = self.nodes.refresh_loads(cx);
-            let (nodes, rolls, out) = (&self.nodes, &mut self.rolls, &mut self.out);
+            let nodes = &self.nodes;
+            let rolls = &mut self.rolls;
+            let out = &mut self.out;
             for step in self.balance.choose(cx, nodes, rolls, out, &movable) {
                 rolls.start_move(cx, out, step);
             }
@@ -284,7 +286,7 @@ impl Planner {
         let heads_move = self.balance.is_moving(cx, &self.nodes);
         let object_changes = self.bucket.object_changes(cx, &self.copies);
         self.copies
-            .sweep(cx, &self.nodes, &mut self.out, heads_move, object_changes);
+            .tick(cx, &self.nodes, &mut self.out, heads_move, object_changes);
         self.rolls.propose_timings(cx, &mut self.out);
     }
 
@@ -332,7 +334,8 @@ impl Planner {
         let Ok(config) = cx.meta.live_config(range) else {
             return;
         };
-        let (nodes, out) = (&self.nodes, &mut self.out);
+        let nodes = &self.nodes;
+        let out = &mut self.out;
         let Some(id) = cx.meta.ranges[&range].head else {
             return self
                 .rolls
@@ -363,14 +366,14 @@ impl Planner {
         if page.number == 0 {
             self.bucket.forget(node);
         }
-        let filling = BTreeSet::from_iter(std::mem::take(&mut inventory.filling));
+        let repairing = BTreeSet::from_iter(std::mem::take(&mut inventory.repairing));
         let silent = std::mem::take(&mut inventory.silent_peers);
         if let Some(report) = inventory.load.take() {
             let lagging = inventory.lagging.iter().map(|(_, follower)| *follower);
             self.nodes
-                .on_load(cx, node, &report, !filling.is_empty(), lagging);
+                .on_load(cx, node, &report, !repairing.is_empty(), lagging);
         }
-        if let Some(report) = inventory.builder.clone() {
+        if let Some(report) = inventory.compactor.clone() {
             self.compaction
                 .note_report(cx.now, node, page.incarnation, report);
         }
@@ -385,16 +388,16 @@ impl Planner {
                 self.copies.note_object(cx, id, event);
             }
         }
-        let orders = self.orders_for(cx, node, &filling);
+        let orders = self.orders_for(cx, node, &repairing);
         self.out.reply(reply, Answer::Orders(orders));
     }
 
-    /// Collects the parts' orders for a node that is `filling` these segments.
+    /// Collects the parts' orders for a node that is `repairing` these segments.
     fn orders_for(
         &mut self,
         cx: Context<'_>,
         node: NodeId,
-        filling: &BTreeSet<SegmentId>,
+        repairing: &BTreeSet<SegmentId>,
     ) -> Vec<CopyOrder> {
         let Planner {
             nodes,
@@ -405,7 +408,7 @@ impl Planner {
             ..
         } = self;
         let jobs = bucket.orders_for(cx, copies, node);
-        let mut orders = copies.orders_for(cx, nodes, node, filling, bucket.is_reached_by(node));
+        let mut orders = copies.orders_for(cx, nodes, node, repairing, bucket.is_reached_by(node));
         orders.extend(jobs);
         orders.extend(compaction.answer(cx, nodes, copies, bucket, out, node));
         orders

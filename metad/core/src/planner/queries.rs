@@ -63,7 +63,7 @@ impl Planner {
         self.write_wait(cx, range).map(|wait| wait.why)
     }
 
-    /// Describes the compaction of a range. `None` if it needs no passes.
+    /// Describes the compaction of a range. `None` if it needs no compactions.
     pub fn compaction(&self, now: Tick, meta: &Meta, range: RangeId) -> Option<CompactionInfo> {
         self.compaction.describe(self.context(now, meta), range)
     }
@@ -73,7 +73,7 @@ impl Planner {
         self.bucket.health(self.context(now, meta), &self.copies)
     }
 
-    /// Returns the number of ranges that wait for a pass of compaction. 0 on other members.
+    /// Returns the number of ranges that wait for a compaction. 0 on other members.
     pub fn compactions_waiting(&self) -> usize {
         self.compaction.waiting()
     }
@@ -174,7 +174,8 @@ impl Planner {
 
     /// Looks at `count` ranges from the id `from` on, and lists the degraded ones.
     pub fn range_page(&self, now: Tick, meta: &Meta, from: RangeId, count: usize) -> RangePage {
-        let (cx, mut ranges) = (self.context(now, meta), meta.ranges.range(from..));
+        let cx = self.context(now, meta);
+        let mut ranges = meta.ranges.range(from..);
         let degraded = ranges.by_ref().take(count).filter_map(|(&range, record)| {
             let head = record.head?;
             let good_copies = self.copies.fewest_copies(cx, &self.rolls, head);
@@ -233,9 +234,9 @@ impl Planner {
         self.copies.segment_copies(cx, &self.rolls, id)
     }
 
-    /// Returns how many fills have succeeded and how many have failed since the last call.
-    pub fn take_fill_counts(&mut self) -> [u64; 2] {
-        self.copies.take_fill_counts()
+    /// Returns how many repairs have succeeded and how many have failed since the last call.
+    pub fn take_repair_counts(&mut self) -> [u64; 2] {
+        self.copies.take_repair_counts()
     }
 
     /// Lists the unreadable sealed records of range number `index` of `topic`, except those given

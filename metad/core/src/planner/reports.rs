@@ -203,9 +203,9 @@ impl Planner {
                 }
                 self.on_stalled(cx, id)
             }
-            Report::Undecidable { epoch, damaged, .. } => {
+            Report::Undecidable { epoch, corrupt, .. } => {
                 if agent_in(epoch) == Some(node) {
-                    self.recoveries.note_damaged(id, damaged);
+                    self.recoveries.note_corrupt(id, corrupt);
                     self.out.schedule.wake_at(cx.now, cx.meta.record(id).range);
                 }
                 ReportAction::Done
@@ -215,7 +215,8 @@ impl Planner {
 
     /// Handles the end and successor that a primary or an agent reported.
     fn on_decision(&mut self, cx: Context<'_>, mut roll: RollDecision) -> ReportAction {
-        let (subject, next) = (Subject::CommitRoll(roll.segment), roll.next);
+        let subject = Subject::CommitRoll(roll.segment);
+        let next = roll.next;
         // A repeated report would get a later `sealed_at_ms`, so compare only the decision.
         if let Some(Command::CommitRoll(first)) = self.out.proposed_command(&subject)
             && (first.decision(), first.by) == (roll.decision(), roll.by)

@@ -26,7 +26,8 @@ pub(super) fn find_topic(meta: &Meta, name: &str) -> Result<TopicView, WireError
 /// Returns the range of `topic` at `index`, or an `UnknownRange` error.
 pub(super) fn find_range(topic: &TopicView, index: u32) -> Result<RangeId, WireError> {
     topic.ranges.get(index as usize).copied().ok_or_else(|| {
-        let (name, last) = (&topic.name, topic.ranges.len() - 1);
+        let name = &topic.name;
+        let last = topic.ranges.len() - 1;
         let why = format!("topic {name:?} has ranges 0 to {last}, not {index}");
         WireError::refused(ErrorCode::UnknownRange, why)
     })

@@ -4,20 +4,20 @@ use crate::Meta;
 use seamlog_wire::{RangeId, Tick};
 use std::collections::BTreeSet;
 
-/// A sweep looks at this many ranges in turn, beside those that have changed since the last one.
-const RANGES_PER_SWEEP: usize = 512;
-/// A sweep looks at this many changed ranges at most. The others wait for the next sweep.
-const CHANGED_PER_SWEEP: usize = 4096;
+/// A tick looks at this many ranges in turn, beside those that have changed since the last one.
+const RANGES_PER_TICK: usize = 512;
+/// A tick looks at this many changed ranges at most. The others wait for the next tick.
+const CHANGED_PER_TICK: usize = 4096;
 /// A step of the planner reconciles at most this many ranges, so that it holds no heartbeat up.
 pub(super) const RANGES_PER_STEP: usize = 1024;
 
-/// The ranges that wait to be reconciled: now, at a timer, or in a sweep.
+/// The ranges that wait to be reconciled: now, at a timer, or in a tick.
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
-    /// The ranges for which a command was applied or proposed since the last sweep.
+    /// The ranges for which a command was applied or proposed since the last tick.
     changed: BTreeSet<RangeId>,
-    /// The range at which the next sweep continues the round.
-    sweep_from: RangeId,
+    /// The range at which the next tick continues the round.
+    tick_from: RangeId,
     /// Ranges that the next `settle` reconciles.
     dirty: BTreeSet<RangeId>,
     /// The range at which the running pass over all ranges continues.
@@ -63,7 +63,7 @@ impl Schedule {
         self.wakeups.insert((at, range));
     }
 
-    /// Includes the ranges in the next sweep.
+    /// Includes the ranges in the next tick.
     pub fn note_changed(&mut self, ranges: impl IntoIterator<Item = RangeId>) {
         self.changed.extend(ranges);
     }
@@ -86,14 +86,14 @@ impl Schedule {
         self.dirty.pop_first()
     }
 
-    /// Marks the ranges of the next sweep as dirty. Returns them, and whether they end a round.
-    pub fn start_sweep(&mut self, meta: &Meta) -> (BTreeSet<RangeId>, bool) {
+    /// Marks the ranges of the next tick as dirty. Returns them, and whether they end a round.
+    pub fn start_tick(&mut self, meta: &Meta) -> (BTreeSet<RangeId>, bool) {
         let changed = std::iter::from_fn(|| self.changed.pop_first());
-        let mut ranges = BTreeSet::from_iter(changed.take(CHANGED_PER_SWEEP));
-        let mut round = meta.ranges.range(self.sweep_from..).map(|(id, _)| *id);
-        ranges.extend(round.by_ref().take(RANGES_PER_SWEEP));
-        self.sweep_from = round.next().unwrap_or_default();
+        let mut ranges = BTreeSet::from_iter(changed.take(CHANGED_PER_TICK));
+        let mut round = meta.ranges.range(self.tick_from..).map(|(id, _)| *id);
+        ranges.extend(round.by_ref().take(RANGES_PER_TICK));
+        self.tick_from = round.next().unwrap_or_default();
         self.dirty.extend(&ranges);
-        (ranges, self.sweep_from == RangeId::default())
+        (ranges, self.tick_from == RangeId::default())
     }
 }

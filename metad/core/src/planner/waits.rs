@@ -52,7 +52,8 @@ impl Planner {
         if meta.nodes().any(|node| self.nodes.is_ahead(cx, node.id)) {
             return waits;
         }
-        let (working, mut by_reason) = (self.working_nodes(cx), BTreeMap::new());
+        let working = self.working_nodes(cx);
+        let mut by_reason = BTreeMap::new();
         for topic in meta.topics() {
             for (index, range) in topic.ranges.iter().enumerate() {
                 let own = self.range_waits(cx, &working, *range).into_iter();
@@ -88,7 +89,7 @@ impl Planner {
         }
         // The nodes' copies do not depend on the bucket, so their state ignores most of these.
         for (code, nodes, why) in self.bucket.troubles(cx, &self.copies) {
-            let needs_operator = !matches!(code, BucketFailing | BucketBehind | ObjectsDamaged);
+            let needs_operator = !matches!(code, BucketFailing | BucketBehind | ObjectsCorrupt);
             waits.push(if needs_operator { lasting } else { passing }(
                 code, nodes, why,
             ));
@@ -163,7 +164,8 @@ impl Planner {
             Some(passing(NoPlacement, Vec::new(), why))
         };
         let waiting = if let Some(id) = record.head {
-            let (head, unserved) = (cx.meta.record(id), nodes.unserved(cx, range));
+            let head = cx.meta.record(id);
+            let unserved = nodes.unserved(cx, range);
             if unserved.is_some() || recoveries.needs_recovery(cx, nodes, &self.out, id) {
                 let refused = head
                     .replicas
@@ -179,8 +181,8 @@ impl Planner {
                         RecoveryWaiting,
                         awaited,
                         format!(
-                            "the cluster was founded again, and waits up to {time} until all of \
-                         {replicas} have registered: start them"
+                            "the cluster was bootstrapped again, and waits up to {time} until all \
+                         of {replicas} have registered: start them"
                         ),
                     ))
                 } else {
@@ -256,7 +258,8 @@ impl Planner {
     /// Returns for how long the repairs of an absent node's sealed segments wait for it.
     fn absence_wait(&self, cx: Context<'_>, node: &NodeView) -> Option<Wait> {
         let left_ms = self.copies.patience_left_ms(cx, node.id)?;
-        let (name, time) = (&node.name, span(Duration::from_millis(left_ms)));
+        let name = &node.name;
+        let time = span(Duration::from_millis(left_ms));
         (cx.meta.holdings.by_node.get(node.id).count > 0).then(|| {
             let why = format!(
                 "{name} has at least {time} left to return, and then metad replaces its copies \
@@ -287,7 +290,8 @@ impl Planner {
 
     /// Warns if a failure has made a reserved node indispensable since its check said yes.
     fn maintenance_wait(&self, cx: Context<'_>, node: &NodeView) -> Option<Wait> {
-        let (id, name) = (node.id, &node.name);
+        let id = node.id;
+        let name = &node.name;
         let reserved = cx.meta.reservation(id)?;
         let runs = reserved.incarnation == node.incarnation && self.nodes.is_reachable(cx, id);
         let check = self.check_node(cx.now, cx.meta, id, reserved.purpose);

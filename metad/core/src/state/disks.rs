@@ -49,7 +49,8 @@ impl Meta {
         if self.disk(new.id, new.incarnation).is_some() {
             return disks;
         }
-        let (claim, next) = (&new.disk, self.next_segment());
+        let claim = &new.disk;
+        let next = self.next_segment();
         let any_fits = traps::active(Trap::OldImageTrusted) && !claim.earlier.is_empty();
         let is_named = |disk: &DiskRecord| any_fits || claim.earlier.contains(&disk.incarnation);
         let is_whole = |at: &usize| {

@@ -3,7 +3,7 @@
 //! A state that was restored from a backup goes on to reuse versions and ids. Each leader therefore
 //! commits a random tag first, and a version counts only together with its tag (invariant H6).
 //!
-//! A lineage is the history from one founding on. `metad --force-new-cluster` starts the next one.
+//! A lineage is the history from one bootstrap on. `metad --force-new-cluster` starts the next one.
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
@@ -50,8 +50,8 @@ pub enum HistoryMismatch {
     )]
     Lineage { ours: Lineage, theirs: Lineage },
     /// The state belongs to a later lineage, which the caller must adopt.
-    #[error("the cluster was founded again, as {}: register again", .0.lineage)]
-    FoundedAgain(HistoryPoint),
+    #[error("the cluster was bootstrapped again, as {}: register again", .0.lineage)]
+    BootstrappedAgain(HistoryPoint),
     /// The state has not reached the caller's version, or has had no term yet. On a member that
     /// only lags, the mismatch ends by itself.
     #[error(
@@ -85,18 +85,21 @@ impl Meta {
         if traps::active(Trap::AnyHistoryAccepted) {
             return Ok(());
         }
-        let (ours, theirs) = (self.version, seen.version);
+        let ours = self.version;
+        let theirs = seen.version;
         let behind = HistoryMismatch::Behind { ours, theirs };
         let now = self.history_point().ok_or(behind.clone())?;
         if now.cluster != seen.cluster {
-            let (ours, theirs) = (now.cluster, seen.cluster);
+            let ours = now.cluster;
+            let theirs = seen.cluster;
             return Err(HistoryMismatch::Cluster { ours, theirs });
         }
         if now.succeeds(seen) {
-            return Err(HistoryMismatch::FoundedAgain(now));
+            return Err(HistoryMismatch::BootstrappedAgain(now));
         }
         if now.lineage != seen.lineage {
-            let (ours, theirs) = (now.lineage, seen.lineage);
+            let ours = now.lineage;
+            let theirs = seen.lineage;
             return Err(HistoryMismatch::Lineage { ours, theirs });
         }
         if ours < theirs {

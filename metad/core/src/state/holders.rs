@@ -46,7 +46,7 @@ pub enum CopyStep {
     /// Gives the segment its first object, or replaces a bad one. Skipped unless the topic uploads,
     /// and all older segments have objects.
     SetObject(Object),
-    /// Records whether the segment's object is missing or damaged.
+    /// Records whether the segment's object is missing or corrupt.
     MarkObject { is_bad: bool },
     /// Removes all holders of a segment with a good object. Their copies stay until the leader
     /// orders the deletion.

@@ -74,7 +74,7 @@ impl Meta {
             segment.holes = new.holes.clone();
             segment.digest = Some(new.digest);
             self.set_holders(new.segment, new.holders.clone());
-            // The object keeps the sound records for the fills, and a new upload replaces it.
+            // The object keeps the sound records for the repairs, and a new upload replaces it.
             self.mark_object(new.segment, true);
         }
         Ok(Outcome::Done)
@@ -83,7 +83,8 @@ impl Meta {
     /// Returns whether `new` is current and well formed; `None` unless the segment is sealed.
     fn fits(&self, new: &SegmentHoles) -> Option<bool> {
         let segment = self.sealed(new.segment)?;
-        let (start, end) = (segment.state.start()?, segment.state.decision()?.end);
+        let start = segment.state.start()?;
+        let end = segment.state.decision()?.end;
         let borders = new.holes.iter().flat_map(|hole| [hole.start, hole.end]);
         let known = new
             .holders

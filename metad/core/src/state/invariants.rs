@@ -108,7 +108,8 @@ impl Meta {
 
     fn check_segment(&self, id: SegmentId, s: &SegmentRecord) -> Result<(), BrokenInvariant> {
         let check = checker((id, s));
-        let (replicas, ack_quorum) = (s.replicas.len(), usize::from(s.ack_quorum));
+        let replicas = s.replicas.len();
+        let ack_quorum = usize::from(s.ack_quorum);
         let distinct = BTreeSet::from_iter(&s.replicas).len() == replicas;
         check(distinct, "R1: replicas are on distinct nodes")?;
         let holders = s.holders();
@@ -134,7 +135,8 @@ impl Meta {
             check(!stale, "R13: a replaced agent's candidate is reclaimed")?;
         }
 
-        let (range, deleted) = (&self.ranges[&s.range], self.topics[&s.topic].deleted);
+        let range = &self.ranges[&s.range];
+        let deleted = self.topics[&s.topic].deleted;
         let opened = s.primary_incarnation.is_some();
         match s.state {
             SegmentState::Planned => {}
@@ -189,8 +191,11 @@ impl Meta {
     /// Checks that the chain runs from the log start to the head without a hole.
     fn check_chain(&self, id: RangeId) -> Result<(), BrokenInvariant> {
         let range = &self.ranges[&id];
-        let (mut offset, mut last) = (range.start, None);
-        let (mut sealed_bytes, mut last_filled, mut last_uploaded) = (0, None, None);
+        let mut offset = range.start;
+        let mut last = None;
+        let mut sealed_bytes = 0;
+        let mut last_filled = None;
+        let mut last_uploaded = None;
         for id in self.chain(id) {
             let segment = self.record(id);
             let dense = segment.state.retained_start() == Some(offset);
@@ -243,10 +248,11 @@ impl Meta {
                 *replicas += 1;
             }
         }
-        let (scanned, stored) = ((counts, &discarded), (self.counters, &self.discarded));
+        let scanned = (counts, &discarded);
+        let stored = (self.counters, &self.discarded);
         checker((scanned, stored))(scanned == stored, "R10: the totals match the segments")?;
         let listed = BTreeSet::from_iter(self.compaction.off_chain());
-        let rule = "C3: a segment off the chain belongs to a pass or a swap";
+        let rule = "C3: a segment off the chain belongs to a compaction or a swap";
         checker((&off_chain, &listed))(off_chain == listed, rule)?;
         let check = checker((&holdings, &self.holdings));
         check(holdings == self.holdings, "the holdings match the segments")?;

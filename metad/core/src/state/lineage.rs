@@ -1,9 +1,9 @@
-//! Founds the cluster again from a state that may be older than what the nodes hold, and keeps
+//! Bootstraps the cluster again from a state that may be older than what the nodes hold, and keeps
 //! track of the orphans: segments that are in no chain, and that nobody may delete.
 //!
-//! A lineage is the cluster's history from one founding on.
+//! A lineage is the cluster's history from one bootstrap on.
 
-use super::compaction::Pass;
+use super::compaction::RunningCompaction;
 use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
 use seamlog_wire::identity::Lineage;
@@ -20,16 +20,23 @@ impl Meta {
     ///
     /// Refuses a state that never had a leader, and a number that is not above the state's or is
     /// above [`Lineage::MAX_NUMBER`].
-    pub fn found_again(&mut self, lineage: Lineage) -> Result<(), Refusal> {
-        let current = self.history_point().ok_or(Refusal::NeverFounded)?.lineage;
+    pub fn bootstrap_again(&mut self, lineage: Lineage) -> Result<(), Refusal> {
+        let current = self
+            .history_point()
+            .ok_or(Refusal::NeverBootstrapped)?
+            .lineage;
         if !(current.number + 1..=Lineage::MAX_NUMBER).contains(&lineage.number) {
             let given = lineage;
             return Err(Refusal::BadLineage { current, given });
         }
         for range in Vec::from_iter(self.ranges.keys().copied()) {
             self.orphan_candidates(range);
-            // The pass may have been swapped in since, and its inputs deleted.
-            for output in self.drop_pass(range).iter().flat_map(Pass::outputs) {
+            // The compaction may have been swapped in since, and its inputs deleted.
+            for output in self
+                .drop_compaction(range)
+                .iter()
+                .flat_map(RunningCompaction::outputs)
+            {
                 self.add_orphan(output);
             }
         }

@@ -33,7 +33,7 @@ mod transitions;
 mod trim;
 
 pub use bucket::{BucketStep, RestorePoint, Restored, backup_reuse_ms};
-pub use compaction::{CompactionStep, PassFailure, PassPlan};
+pub use compaction::{CompactionFailure, CompactionPlan, CompactionStep};
 pub use departures::{Departure, Reservation};
 pub use history::HistoryMismatch;
 pub use holders::{CopyChange, CopyStep};
@@ -205,7 +205,7 @@ impl Meta {
     /// refused one raises the version.
     ///
     /// # Panics
-    /// Panics if an invariant is broken, because continuing would spread the damage.
+    /// Panics if an invariant is broken, because continuing would spread the corruption.
     pub fn apply(&mut self, command: &Command) -> Applied {
         self.version += 1;
         let result = self.dispatch(command);

@@ -1,4 +1,4 @@
-//! The rules, users, quotas and mode in the state (ADR 70).
+//! The ACLs, users, quotas and mode in the state (ADR 70).
 //!
 //! Snapshots leave the policy out until its first change.
 
@@ -23,7 +23,7 @@ impl PolicyRecord {
     }
 }
 
-/// The form in a snapshot, which does not depend on how the rules are indexed.
+/// The form in a snapshot, which does not depend on how the ACLs are indexed.
 #[derive(Serialize, Deserialize)]
 struct StoredPolicy {
     version: u64,
@@ -79,15 +79,13 @@ mod tests {
     use super::*;
     use crate::Command;
     use seamlog_wire::meta::MetaItem;
-    use seamlog_wire::policy::{MAX_USERS, Mode, Quota, Rule};
+    use seamlog_wire::policy::{Acl, MAX_USERS, Mode, Quota};
 
     #[test]
     fn watchers_get_only_what_has_changed_and_a_snapshot_keeps_all() {
         let mut meta = Meta::default();
         assert!(!String::from_utf8_lossy(&meta.snapshot()).contains("policy"));
-        let mut changes = Rule::everything("User:a")
-            .map(PolicyChange::AddRule)
-            .to_vec();
+        let mut changes = Acl::everything("User:a").map(PolicyChange::AddAcl).to_vec();
         meta.apply(&Command::ChangePolicy(changes.clone()));
         changes.push(PolicyChange::SetMode(Mode::Warn));
         let command = Command::ChangePolicy(changes.clone());

@@ -102,7 +102,8 @@ impl Meta {
             return Ok(Outcome::Appointed { epoch, candidate });
         }
         let start = self.check_is_head(id)?;
-        let (current, given) = (segment.epoch(), new.expected_epoch);
+        let current = segment.epoch();
+        let given = new.expected_epoch;
         if current != given {
             return Err(Refusal::WrongEpoch { current, given });
         }

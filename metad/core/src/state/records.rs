@@ -150,7 +150,7 @@ pub(crate) struct SegmentRecord {
     /// The segment is or was in the chain, or is an output. Only retention, compaction or the
     /// deletion of its topic may delete it.
     pub chosen: bool,
-    /// A pass of compaction has made the segment. It was never a candidate.
+    /// A compaction has made the segment. It was never a candidate.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_output: bool,
     /// The segment is an output before its swap, or an input after it.

@@ -87,7 +87,9 @@ mod tests {
     use seamlog_wire::meta::MetaItem;
 
     fn upgraded() -> Meta {
-        let (mut meta, number, release) = (Meta::default(), LEVEL_OF_0_2, "0.2.0".to_owned());
+        let mut meta = Meta::default();
+        let number = LEVEL_OF_0_2;
+        let release = "0.2.0".to_owned();
         meta.apply(&Command::RaiseLevel(FormatLevel { number, release }));
         meta
     }

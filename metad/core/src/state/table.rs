@@ -92,7 +92,8 @@ impl SegmentTable {
             .pages
             .range((page(ids.start_bound()), page(ids.end_bound())));
         pages.flat_map(move |(_, page)| {
-            let (start, end) = (ids.start_bound(), ids.end_bound());
+            let start = ids.start_bound();
+            let end = ids.end_bound();
             let from = page
                 .rows()
                 .partition_point(|(id, _)| !(start, Bound::Unbounded).contains(id));
@@ -162,7 +163,8 @@ mod tests {
     fn a_change_reaches_the_next_snapshot_but_no_earlier_clone() {
         let ids = [1, 2, 64, 128, 192];
         let mut table = table_of(&ids);
-        let (stored, clone) = (codec::store(&table), table.clone());
+        let stored = codec::store(&table);
+        let clone = table.clone();
         table.remove(&SegmentId(1));
         table.insert(SegmentId(65), sample());
         table.get_mut(&SegmentId(128)).expect("inserted").bytes += 1;

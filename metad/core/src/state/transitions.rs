@@ -189,7 +189,8 @@ impl Meta {
         }
         segment.state = SegmentState::Reclaimed;
         let waiting_prior = segment.prior.filter(|_| !segment.chosen);
-        let (is_chosen, was_candidate) = (segment.chosen, !segment.is_output);
+        let is_chosen = segment.chosen;
+        let was_candidate = !segment.is_output;
         if is_chosen {
             self.removed_chosen += u64::from(was_candidate);
         } else {

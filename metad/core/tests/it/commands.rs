@@ -281,7 +281,8 @@ fn commit_roll_goes_in_chain_order_and_the_first_one_wins() {
 
     meta.accepts_twice(by_primary(1, 10, 2));
     for other in [by_primary(1, 11, 2), by_primary(1, 10, 3)] {
-        let (end, next) = (Offset(10), SegmentId(2));
+        let end = Offset(10);
+        let next = SegmentId(2);
         assert_eq!(
             meta.refuses(other),
             Decided(SegmentId(1), Decision { end, next })
@@ -380,7 +381,8 @@ fn recover_appoints_once_per_epoch() {
     assert_refused!(meta, recover(1, 4, 0, &[3, 4, 5]), NotAReplica { .. });
     assert_refused!(meta, recover(1, 2, 1, &[3, 4, 5]), WrongEpoch { .. });
     let outcome = meta.accepts_twice(recover(1, 2, 0, &[3, 4, 5])).outcome;
-    let (epoch, candidate) = (Epoch(1), SegmentId(2));
+    let epoch = Epoch(1);
+    let candidate = SegmentId(2);
     assert_eq!(outcome, Outcome::Appointed { epoch, candidate });
     assert_refused!(meta, recover(1, 3, 0, &[3, 4, 5]), WrongEpoch { .. });
     assert_refused!(meta, recover(2, 3, 0, &[3, 4, 5]), NotInChain { .. });
@@ -568,7 +570,7 @@ fn history_keeps_the_phases_and_the_newest_rolls() {
 }
 
 #[test]
-fn a_snapshot_of_another_format_or_with_damage_is_refused() {
+fn a_snapshot_of_another_format_or_with_corruption_is_refused() {
     let meta = one_range();
     let bytes = meta.snapshot();
     assert_eq!(Meta::restore(&bytes).expect("its own snapshot"), meta);

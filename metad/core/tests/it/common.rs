@@ -220,7 +220,8 @@ impl ApplyChecked for Meta {
     }
 
     fn is_unchanged_by(&mut self, command: Command) -> Outcome {
-        let (before, applied) = (self.clone(), self.apply(&command));
+        let before = self.clone();
+        let applied = self.apply(&command);
         assert_eq!(applied.items, [], "{command:?}");
         assert_only_version_changed(before, self.clone());
         applied.outcome
@@ -261,7 +262,9 @@ pub fn range(meta: &Meta) -> RangeView {
 }
 
 pub fn sealed(start: u64, end: u64, next: u64) -> SegmentState {
-    let (start, end, next) = (Offset(start), Offset(end), SegmentId(next));
+    let start = Offset(start);
+    let end = Offset(end);
+    let next = SegmentId(next);
     SegmentState::Sealed { start, end, next }
 }
 

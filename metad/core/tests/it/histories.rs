@@ -1,4 +1,4 @@
-//! Tests how the state tells clusters and histories apart, and how a cluster is founded again.
+//! Tests how the state tells clusters and histories apart, and how a cluster is bootstrapped again.
 
 use crate::common::*;
 use crate::rig::{Rig, recovered_report};
@@ -21,15 +21,15 @@ fn check(state: &Meta, seen: &Meta) -> Result<(), HistoryMismatch> {
     state.check_history(&seen.history_point().unwrap())
 }
 
-fn founded_again(old: &Meta, lineage: Lineage) -> Meta {
+fn bootstrapped_again(old: &Meta, lineage: Lineage) -> Meta {
     let mut meta = old.clone();
-    meta.found_again(lineage).unwrap();
+    meta.bootstrap_again(lineage).unwrap();
     Meta::restore(&meta.snapshot()).unwrap()
 }
 
-/// Founds the rig's cluster again, and restarts all nodes except `absent`.
-fn found_again(rig: &mut Rig, absent: &[NodeId]) {
-    rig.meta = founded_again(&after_terms(rig.meta.clone(), &[1]), SECOND);
+/// Bootstraps the rig's cluster again, and restarts all nodes except `absent`.
+fn bootstrap_again(rig: &mut Rig, absent: &[NodeId]) {
+    rig.meta = bootstrapped_again(&after_terms(rig.meta.clone(), &[1]), SECOND);
     rig.running.clear();
     rig.new_leader();
     (1..=5)
@@ -68,25 +68,25 @@ fn a_restored_state_is_noticed_even_after_it_has_passed_the_seen_version() {
 #[test]
 fn only_a_higher_lineage_replaces_the_one_that_a_node_knows() {
     let old = after_terms(one_range(), &[1]);
-    let mut new = founded_again(&old, SECOND);
+    let mut new = bootstrapped_again(&old, SECOND);
     assert!(matches!(
         check(&new, &old),
-        Err(HistoryMismatch::FoundedAgain(_))
+        Err(HistoryMismatch::BootstrappedAgain(_))
     ));
-    for other in [founded_again(&old, Lineage { tag: 5, ..SECOND }), old] {
+    for other in [bootstrapped_again(&old, Lineage { tag: 5, ..SECOND }), old] {
         assert!(matches!(
             check(&other, &new),
             Err(HistoryMismatch::Lineage { .. })
         ));
     }
-    assert!(new.found_again(SECOND).is_err());
+    assert!(new.bootstrap_again(SECOND).is_err());
 }
 
 #[test]
-fn founding_again_ends_the_head_with_new_ids_and_deletes_nothing_newer() {
+fn bootstrapping_again_ends_the_head_with_new_ids_and_deletes_nothing_newer() {
     let mut rig = Rig::with_topic(5);
     rig.prepare_successor(1);
-    found_again(&mut rig, &[]);
+    bootstrap_again(&mut rig, &[]);
     let recovery = rig.await_recovery(2000, SECOND.first_id());
     assert!(recovery.loss_accepted && recovery.candidate.0 >= SECOND.first_id());
     rig.report(recovery.agent.0, recovered_report(1, &recovery, 9));
@@ -105,7 +105,7 @@ fn a_range_that_had_no_head_yet_does_not_begin_at_offset_zero_again() {
     let mut rig = Rig::with_timing(5, Default::default());
     rig.create("t", Default::default());
     assert_eq!(rig.head(), None);
-    found_again(&mut rig, &[]);
+    bootstrap_again(&mut rig, &[]);
     assert!(rig.await_recovery(2000, 1).loss_accepted);
 }
 
@@ -114,7 +114,7 @@ fn an_inherited_head_waits_for_all_replicas_and_then_for_a_quorum() {
     for absent in [1, 2] {
         let mut rig = Rig::with_topic(5);
         let replicas = rig.view(1).spec.replicas;
-        found_again(&mut rig, &replicas[..absent]);
+        bootstrap_again(&mut rig, &replicas[..absent]);
         rig.advance(20_000);
         assert_eq!(rig.recovery(), None);
         rig.advance(20_000);
@@ -130,7 +130,8 @@ fn an_inherited_head_waits_for_all_replicas_and_then_for_a_quorum() {
 fn a_segment_that_a_node_refuses_to_delete_becomes_an_orphan() {
     let mut rig = Rig::with_topic(5);
     rig.prepare_successor(1);
-    let (segment, node) = (SegmentId(2), rig.primary(2));
+    let segment = SegmentId(2);
+    let node = rig.primary(2);
     assert!(rig.is_handled(node, Report::Disputed { segment }));
     assert!(!rig.meta.is_orphan(segment), "it is still in use");
     rig.meta.accepts(ask_release(2));

@@ -33,7 +33,8 @@ fn rolls_take_turns_and_none_is_forgotten() {
 
 #[test]
 fn a_drain_takes_turns_too() {
-    let (mut rig, node) = (crowded(4), NodeId(1));
+    let mut rig = crowded(4);
+    let node = NodeId(1);
     rig.call(AdminChange::DrainNode { node, drain: true });
     let asked = |rig: &Rig| {
         (1..=24)
@@ -63,7 +64,7 @@ fn rolls_that_are_stuck_give_up_their_turns() {
 }
 
 #[test]
-fn sweeps_reach_an_idle_range_behind_more_ranges_than_one_sweep_covers() {
+fn ticks_reach_an_idle_range_behind_more_ranges_than_one_tick_covers() {
     let mut rig = Rig::with_config(3, config_with(|config| config.ranges = 256));
     rig.create("u", config_with(|config| config.ranges = 256));
     rig.create("v", config_with(|config| config.retention_ms = 4000));

@@ -132,7 +132,7 @@ fn report_overload(rig: &mut Rig, node: u32, number: u64) {
     rig.input(Input::Inventory(page, reply));
 }
 
-/// Under a low limit of processor time, heads once left nodes that were only busy.
+/// Under a low limit of CPU time, heads once left nodes that were only busy.
 #[test]
 fn an_overloaded_primary_is_left_only_after_a_longer_stall() {
     let unreachable = |rig: &mut Rig, node| {

@@ -134,7 +134,7 @@ fn a_roll_is_recorded_in_chain_order_with_its_phases() {
     assert!(rig.seal(1, 0..10, 2));
     assert!(rig.seal(1, 0..10, 2), "a repeated report succeeds");
     assert!(rig.seal(2, 10..20, 3));
-    // The commit's own duration is stored later, at the latest by the next sweep.
+    // The commit's own duration is stored later, at the latest by the next tick.
     rig.run_until(2000, |rig| {
         rig.meta
             .history(RANGE, 0)

@@ -24,7 +24,8 @@ fn limited() -> Rig {
 }
 
 fn create(rig: &mut Rig, tenant: &str, name: &str, ranges: u32) -> ReplyId {
-    let (name, config) = (name.to_owned(), config_with(|it| it.ranges = ranges));
+    let name = name.to_owned();
+    let config = config_with(|it| it.ranges = ranges);
     rig.admin_as(Some(tenant), AdminChange::create_topic(name, config))
 }
 

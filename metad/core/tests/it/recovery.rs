@@ -167,23 +167,23 @@ fn replicas_that_lost_their_copy_make_a_range_stuck() {
     let mut rig = Rig::with_topic(6);
     rig.restart(rig.primary(1));
     let first = rig.await_recovery(1000, 1);
-    let mut damaged = rig.view(1).spec.replicas;
-    damaged.retain(|node| *node != first.agent);
+    let mut corrupt = rig.view(1).spec.replicas;
+    corrupt.retain(|node| *node != first.agent);
     let report = Report::Undecidable {
         segment: SegmentId(1),
         epoch: first.epoch,
-        damaged: damaged.clone(),
+        corrupt: corrupt.clone(),
     };
-    assert!(rig.is_handled(damaged[0].0, report.clone()));
+    assert!(rig.is_handled(corrupt[0].0, report.clone()));
     assert_eq!(stuck(&rig), None, "only the agent's report counts");
     assert!(rig.is_handled(first.agent.0, report));
     assert!(stuck(&rig).is_some_and(|why| why.contains("lost its copy")));
 
-    // A damaged replica has no records to copy to the others, so it does not become the agent.
+    // A corrupt replica has no records to copy to the others, so it does not become the agent.
     let answer = accept_loss(&mut rig, 1);
     assert!(matches!(answer, Answer::LossAccepted { .. }));
     let second = rig.recovery().unwrap();
-    assert!(second.epoch > first.epoch && !damaged.contains(&second.agent));
+    assert!(second.epoch > first.epoch && !corrupt.contains(&second.agent));
 }
 
 #[test]
@@ -192,12 +192,13 @@ fn a_running_primary_takes_over_from_followers_that_crashed_before_their_sync() 
         ack: seamlog_wire::topic::AckMode::Replicated,
         ..Default::default()
     };
-    let (mut rig, segment) = (Rig::with_config(3, config), SegmentId(1));
+    let mut rig = Rig::with_config(3, config);
+    let segment = SegmentId(1);
     let replicas = rig.view(1).spec.replicas;
     let undecidable = |epoch| Report::Undecidable {
         segment,
         epoch,
-        damaged: replicas[1..].to_vec(),
+        corrupt: replicas[1..].to_vec(),
     };
     assert!(rig.is_handled(replicas[0].0, Report::Stalled { segment }));
     let first = rig.await_recovery(1000, 1);
@@ -261,7 +262,8 @@ fn idle_groups_delay_neither_a_topic_nor_a_group_that_a_client_waits_for() {
     }
     rig.run_until(1000, |rig| rig.meta.counters().used == 33);
     let heads = rig.segments();
-    let (logs, topic) = (&heads[..30], &heads[32].spec);
+    let logs = &heads[..30];
+    let topic = &heads[32].spec;
     let hit = logs
         .iter()
         .filter(|it| it.spec.primary() == topic.primary());

@@ -198,7 +198,8 @@ fn command(meta: &Meta, d: Dice) -> Command {
             Command::ConfirmReclaimed { segment, node }
         }
         18 => {
-            let (segment, expected) = (target(meta, d[1], is_open), d[2] % 3);
+            let segment = target(meta, d[1], is_open);
+            let expected = d[2] % 3;
             Command::RequestRoll {
                 segment,
                 expected,
@@ -291,7 +292,8 @@ fn assert_valid_change(before: &Meta, command: &Command, after: &Meta) {
         };
         assert_eq!(old.spec, new.spec);
         let deleted = after.topic(old.spec.topic).unwrap().deleted;
-        let (old, new) = (old.state, new.state);
+        let old = old.state;
+        let new = new.state;
         let same_start = old.start().is_none() || old.start() == new.start();
         assert!(deleted || same_start, "R3: {old:?} became {new:?}");
         let same_end = old.decision().is_none() || old.decision() == new.decision();
@@ -322,7 +324,9 @@ fn replay(mut meta: Meta, log: &[Command]) -> Meta {
 }
 
 fn check_history(history: &[Dice]) {
-    let (mut meta, mut log, mut watcher) = (Meta::default(), initial_log(), Watcher::default());
+    let mut meta = Meta::default();
+    let mut log = initial_log();
+    let mut watcher = Watcher::default();
     for command in &log {
         watcher.take(meta.apply(command).items);
     }
@@ -332,7 +336,8 @@ fn check_history(history: &[Dice]) {
             halfway = meta.snapshot();
         }
         let command = command(&meta, *dice);
-        let (before, applied) = (meta.clone(), meta.apply(&command));
+        let before = meta.clone();
+        let applied = meta.apply(&command);
         watcher.take(applied.items);
         match applied.outcome.refusal() {
             Some(_) => assert_only_version_changed(before, meta.clone()),

@@ -444,7 +444,8 @@ impl Rig {
             }
         }
         for view in self.segments() {
-            let (segment, primary) = (view.spec.id, view.spec.primary());
+            let segment = view.spec.id;
+            let primary = view.spec.primary();
             let mut running = view.spec.replicas.clone();
             running.retain(|node| self.running.contains_key(&node.0));
             let can_open = running.contains(&primary) && running.len() >= view.spec.quorum().open();
@@ -478,7 +479,8 @@ impl Rig {
     /// Takes the next step toward sealing the head after three records, as its agent or its
     /// primary.
     pub fn drive_head(&mut self, head: &SegmentView, start: u64) {
-        let (id, end) = (head.spec.id.0, start + 3);
+        let id = head.spec.id.0;
+        let end = start + 3;
         let successor = self
             .segments()
             .into_iter()

@@ -40,7 +40,8 @@ fn a_head_leaves_a_disk_without_room_once_under_every_policy() {
 #[test]
 fn with_all_disks_full_nothing_moves_and_no_topic_is_created_but_recoveries_run() {
     let mut rig = Rig::with_topic(3);
-    let (topic, primary) = (rig.view(1).spec.topic, rig.primary(1));
+    let topic = rig.view(1).spec.topic;
+    let primary = rig.primary(1);
     for node in (1..=3).filter(|node| *node != primary).chain([primary]) {
         let space = rig.space.entry(node).or_default();
         (space.disk.level, space.largest[0]) = (Full, Some((topic, 7)));

@@ -25,7 +25,8 @@ fn rolled(last: u64) -> Rig {
 }
 
 fn report(rig: &mut Rig, id: u64, gate_us: u64) {
-    let (segment, gate) = (SegmentId(id), gate(gate_us));
+    let segment = SegmentId(id);
+    let gate = gate(gate_us);
     rig.report(rig.primary(id), Report::GateOpened { segment, gate });
 }
 

@@ -10,7 +10,8 @@ use seamlog_wire::topic::{AlterDefaults, AlterTopic, Cleanup, TopicConfig};
 use seamlog_wire::{Offset, RangeId, TopicId};
 
 pub fn set_cleanup(cleanup: Cleanup) -> AdminChange {
-    let (name, cleanup) = ("t".into(), Some(cleanup));
+    let name = "t".into();
+    let cleanup = Some(cleanup);
     let patch = AlterTopic {
         cleanup,
         ..AlterTopic::default()
@@ -19,7 +20,9 @@ pub fn set_cleanup(cleanup: Cleanup) -> AdminChange {
 }
 
 pub fn delete_before(offset: u64) -> AdminChange {
-    let (name, id, starts) = ("t".into(), TopicId(1), vec![(0, Offset(offset))]);
+    let name = "t".into();
+    let id = TopicId(1);
+    let starts = vec![(0, Offset(offset))];
     AdminChange::DeleteRecords { name, id, starts }
 }
 
@@ -65,10 +68,8 @@ fn added_ranges_follow_the_old_ones_and_a_repetition_adds_none() {
 }
 
 fn set_key(key: &str, value: &str) -> AdminChange {
-    let (name, edits) = (
-        "t".into(),
-        KafkaEdits([(key.into(), Some(value.into()))].into()),
-    );
+    let name = "t".into();
+    let edits = KafkaEdits([(key.into(), Some(value.into()))].into());
     AdminChange::AlterKafkaSettings { name, edits }
 }
 
@@ -124,12 +125,11 @@ fn a_late_deletion_spares_a_newer_topic_of_that_name() {
 fn defaults_wait_for_the_upgrade_which_sets_none() {
     let mut change = AlterDefaults::default();
     change.set.retention_ms = Some(7);
-    let (mut rig, request) = (
-        Rig::with_topic(3),
-        AdminChange::AlterTopicDefaults(change.clone()),
-    );
+    let mut rig = Rig::with_topic(3);
+    let request = AdminChange::AlterTopicDefaults(change.clone());
     assert!(format!("{:?}", rig.call(request.clone())).contains("finish-upgrade"));
-    let (number, release) = (seamlog_wire::codec::LEVEL_OF_0_4, "0.4.0".into());
+    let number = seamlog_wire::codec::LEVEL_OF_0_4;
+    let release = "0.4.0".into();
     rig.commit(None, Command::RaiseLevel(FormatLevel { number, release }));
     assert_eq!(rig.meta.topic_defaults(), Default::default());
     rig.call(request);

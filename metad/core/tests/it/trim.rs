@@ -100,7 +100,9 @@ fn the_open_segment_and_the_newest_with_records_stay() {
     grow(&mut empty, 2, 0);
     // No sealed segment has records.
     assert_refused!(empty, trim(1, 2), NotTrimmable { .. });
-    let (range, first, keep) = (RangeId(9), SegmentId(1), SegmentId(2));
+    let range = RangeId(9);
+    let first = SegmentId(1);
+    let keep = SegmentId(2);
     assert_refused!(empty, Command::Trim { range, first, keep }, UnknownRange(_));
 }
 

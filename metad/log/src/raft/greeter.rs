@@ -80,10 +80,12 @@ pub async fn greet_all(raft: Raft, peers: Arc<Peers>) {
 
 /// Greets `contact` until it is dropped. Logs each change of what is wrong with it.
 async fn keep_greeting(raft: Raft, peers: Arc<Peers>, contact: Weak<Contact>) {
-    let (timing, mut last_problem) = (peers.settings.timing, None);
+    let timing = peers.settings.timing;
+    let mut last_problem = None;
     while let Some(contact) = contact.upgrade() {
         let (peer, addr) = (&contact.member.name, &contact.member.addr);
-        let (own, started) = (own_greeting(&raft, &peers), Instant::now());
+        let own = own_greeting(&raft, &peers);
+        let started = Instant::now();
         let first = greet(contact.control.clone(), peer, &own, &peers.cluster);
         // One connection is enough to notice that a dead member has returned.
         let has_answered = contact.answer.lock().is_some();
@@ -125,7 +127,8 @@ async fn keep_greeting(raft: Raft, peers: Arc<Peers>, contact: Weak<Contact>) {
             }
         }
         *contact.answer.lock() = answer.ok();
-        // A member that returns with an empty folder must hear of this log before it founds one.
+        // A member that returns with an empty folder must hear of this log before it bootstraps
+        // one.
         let settled = both_logs.filter(|_| has_answered);
         tokio::time::sleep(settled.map_or(timing.retry_pause(), |_| INTERVAL)).await;
     }

@@ -1,5 +1,5 @@
 //! What members tell each other about themselves, outside of Raft, and what follows from it: who
-//! may found a cluster, and who must stop. This file does no I/O.
+//! may bootstrap a cluster, and who must stop. This file does no I/O.
 
 use super::member_file::LogName;
 use super::types::RaftId;
@@ -24,15 +24,18 @@ pub struct Greeting {
 
 impl Greeting {
     /// Returns why this member must stop, if `answer` is from a leader and shows that the cluster
-    /// was founded again or has removed this member. A blank member never stops. The member must
-    /// have made this greeting before the other one made its answer.
+    /// was bootstrapped again or has removed this member. A blank member never stops. The member
+    /// must have made this greeting before the other one made its answer.
     pub fn reason_to_stop(&self, answer: &Greeting) -> Option<String> {
-        let (own, other, members) = (self.log?, answer.log?, answer.leads.as_ref()?);
-        let (name, leader) = (&self.member.name, &answer.member.name);
+        let own = self.log?;
+        let other = answer.log?;
+        let members = answer.leads.as_ref()?;
+        let name = &self.member.name;
+        let leader = &answer.member.name;
         if other.lineage > own.lineage {
             return Some(format!(
-                "the cluster was founded again, and {leader} leads it; to let {name} join, empty \
-                 its data folder"
+                "the cluster was bootstrapped again, and {leader} leads it; to let {name} join, \
+                 empty its data folder"
             ));
         }
         // A deposed leader does not know the members that were added after its term.
@@ -102,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn blank_members_found_no_cluster_beside_one_that_they_heard_of() {
+    fn blank_members_bootstrap_no_cluster_beside_one_that_they_heard_of() {
         let blank = greeting("b", None, 0);
         let others = [blank.member.clone()];
         assert!(cofounders(&others, std::slice::from_ref(&blank)).is_ok());
@@ -116,7 +119,7 @@ mod tests {
     fn a_leader_proves_the_log_safe_only_together_with_most_members() {
         let own = Some((1, 0));
         let leader = Greeting {
-            leads: Some(["a", "b", "damaged"].map(str::to_owned).into()),
+            leads: Some(["a", "b", "corrupt"].map(str::to_owned).into()),
             ..greeting("a", own, 5)
         };
         let log = leader.log.unwrap();

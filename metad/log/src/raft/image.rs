@@ -48,7 +48,8 @@ impl LogImage {
     /// Returns the kept entries with an index in `start..end`, up to `max_bytes` in total. The
     /// first entry is returned whatever its size.
     pub fn read(&self, start: u64, end: u64, max_bytes: u64) -> Vec<Entry> {
-        let (mut bytes, mut read) = (0, Vec::new());
+        let mut bytes = 0;
+        let mut read = Vec::new();
         for stored in self.entries.range(self.count_below(start)..) {
             bytes += stored.bytes;
             if stored.entry.log_id.index >= end || (bytes > max_bytes && !read.is_empty()) {

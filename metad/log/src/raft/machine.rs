@@ -28,7 +28,8 @@ pub struct AppliedProgress {
 
 impl AppliedProgress {
     fn note_snapshot(&self, snapshot: &Snapshot) {
-        let (index, bytes) = (last_index(snapshot), snapshot.snapshot.len() as u64);
+        let index = last_index(snapshot);
+        let bytes = snapshot.snapshot.len() as u64;
         self.snapshot_index.store(index, Ordering::Relaxed);
         self.snapshot_bytes.store(bytes, Ordering::Relaxed);
     }
@@ -104,7 +105,7 @@ pub struct RaftMachine {
 
 impl RaftMachine {
     /// Restores the empty `state` from `file`, if a snapshot exists. Blocks on the disk. Fails if
-    /// the snapshot is damaged.
+    /// the snapshot is corrupt.
     pub fn open(state: Box<dyn StateMachine>, file: SnapshotFile) -> io::Result<Self> {
         let on_disk = file.read()?;
         let newest = on_disk.map(|(meta, snapshot)| Snapshot { meta, snapshot });

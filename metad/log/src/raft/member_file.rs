@@ -20,9 +20,9 @@ pub const WENT_BACK_NAME: &str = "member.went-back";
 /// Tells one Raft log from all others, also from the one that it replaced after a disaster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogName {
-    /// The folder that founded the log.
+    /// The folder that bootstrapped the log.
     pub founder: RaftId,
-    /// 0 for a new cluster. It rises each time the cluster is founded again.
+    /// 0 for a new cluster. It rises each time the cluster is bootstrapped again.
     pub lineage: u64,
 }
 
@@ -35,13 +35,14 @@ pub struct MemberFile {
     pub id: RaftId,
     /// The log to which the folder belongs. `None` for a blank folder, which has never voted.
     pub log: Option<LogName>,
-    /// Founding again has begun in this folder and has not finished.
-    pub founding_again: bool,
+    /// Bootstrapping again has begun in this folder and has not finished.
+    #[serde(rename = "founding_again")]
+    pub bootstrapping_again: bool,
 }
 
 impl MemberFile {
     /// Reads the file, or durably gives an empty folder a new identity and a first journal record.
-    /// Fails if the file is damaged or names another member than `name`, or if the folder has lost
+    /// Fails if the file is corrupt or names another member than `name`, or if the folder has lost
     /// either the file or the journal.
     pub async fn claim(
         home: &Arc<dyn Disk>,
@@ -74,7 +75,7 @@ impl MemberFile {
                     name: name.to_owned(),
                     id,
                     log: None,
-                    founding_again: false,
+                    bootstrapping_again: false,
                 };
                 file.write(home).await?;
                 Ok(file)
@@ -82,7 +83,7 @@ impl MemberFile {
         }
     }
 
-    /// Returns `None` if there is no file. Fails if it is damaged.
+    /// Returns `None` if there is no file. Fails if it is corrupt.
     pub fn read(home: &dyn Disk) -> Result<Option<MemberFile>, StartError> {
         let Some(bytes) = whole::read(home, NAME)? else {
             return Ok(None);
@@ -91,7 +92,7 @@ impl MemberFile {
             Some((body, sum)) if crc32c::crc32c(body).to_le_bytes() == *sum => {
                 Ok(Some(codec::load(body).map_err(io::Error::other)?))
             }
-            _ => Err(StartError::Incomplete("the file `member` is damaged")),
+            _ => Err(StartError::Incomplete("the file `member` is corrupt")),
         }
     }
 
@@ -102,7 +103,8 @@ impl MemberFile {
 
     /// Replaces the file durably.
     pub async fn write(&self, home: &Arc<dyn Disk>) -> io::Result<()> {
-        let (home, bytes) = (home.clone(), self.encode());
+        let home = home.clone();
+        let bytes = self.encode();
         let writing = seamlog_work::blocking(move || whole::replace(&*home, NAME, &[&bytes]));
         writing.await.map_err(io::Error::other)?
     }
@@ -156,7 +158,8 @@ impl FolderIdentity {
 
     /// Durably makes [`MemberFile::has_gone_back`] true.
     pub async fn mark_as_gone_back(&self) -> io::Result<()> {
-        let (home, mut file) = (self.home.clone(), self.file.clone());
+        let home = self.home.clone();
+        let mut file = self.file.clone();
         file.log = self.log();
         let write = move || whole::replace(&*home, WENT_BACK_NAME, &[&file.encode()]);
         seamlog_work::blocking(write)

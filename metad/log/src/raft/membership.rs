@@ -53,7 +53,9 @@ async fn survey(
     peers: &Peers,
     members: &StoredMembership,
 ) -> Result<Roster, ProposeError> {
-    let (leader, started, mut changes) = (peers.identity.id(), Types::now(), raft.metrics());
+    let leader = peers.identity.id();
+    let started = Types::now();
+    let mut changes = raft.metrics();
     let target = changes.borrow_watched().local_committed;
     let limit = Duration::from_millis(peers.settings.timing.election_min_ms).min(LONGEST_SURVEY);
     let deadline = tokio::time::Instant::now() + limit;
@@ -164,11 +166,13 @@ async fn next_step(raft: &Raft, peers: &Peers, members: &StoredMembership) -> Op
         return Some(Step::Finish);
     }
     // The leader does not greet itself, so only its settings show that it has moved.
-    let (id, own) = (peers.identity.id(), peers.settings.own());
+    let id = peers.identity.id();
+    let own = peers.settings.own();
     if members.get_node(&id).is_some_and(|logged| *logged != own) {
         return Some(Step::Move(id, own));
     }
-    let (answers, mut newcomers) = (peers.answers(), Vec::new());
+    let answers = peers.answers();
+    let mut newcomers = Vec::new();
     for (at, answer) in &answers {
         match members.get_node(&answer.id) {
             Some(logged) if answer.member == *at && answers.iter().all(|(at, _)| at != logged) => {

@@ -11,14 +11,14 @@
 //! | `greeting`, `greeter` | which folder is behind each address |
 //! | `leader_probe`, `takeover` | noticing a lost leader, and replacing it early |
 //! | `roster`, `membership` | adding, replacing and removing members |
-//! | `bootstrap`, `found_again` | the first start, restarts, and the start after a disaster |
+//! | `bootstrap`, `bootstrap_again` | the first start, restarts, and the start after a disaster |
 //! | `ready` | whether this member does its share, and its wait after a removal |
-//! | `damage`, `rollback` | files that were cut, changed or deleted; an older copy of the folder |
+//! | `corruption`, `rollback` | cut, changed or deleted files; an older copy of the folder |
 //! | `upkeep`, `space` | background tasks; a full disk |
 
 mod bootstrap;
-mod damage;
-mod found_again;
+mod bootstrap_again;
+mod corruption;
 #[cfg(test)]
 mod golden;
 mod greeter;
@@ -47,9 +47,9 @@ mod tests;
 mod types;
 mod upkeep;
 
-pub use bootstrap::{Founding, founding};
-pub use damage::{CHECK_FILES_EVERY, give_up_folder};
-pub use found_again::StoppedMember;
+pub use bootstrap::{Bootstrap, check_bootstrap};
+pub use bootstrap_again::StoppedMember;
+pub use corruption::{CHECK_FILES_EVERY, give_up_folder};
 pub use membership::MembersError;
 pub use peers::Dialer;
 pub use service::RaftService;
@@ -92,17 +92,17 @@ pub enum StartError {
     /// A part of the data folder is lost, so the member may have forgotten a vote.
     #[error(
         "{0}. If most members are intact, empty the whole data folder, and this member copies \
-         their log. Otherwise found the cluster again (see docs/operating/metad-members.md)"
+         their log. Otherwise bootstrap the cluster again (see docs/operating/metad-members.md)"
     )]
     Incomplete(&'static str),
     /// The journal or the snapshot has lost something. [`give_up_folder`] is the way on.
     #[error(
         "{0}; this folder must not vote again. If the other members can never be a majority, empty \
-         it and found the cluster again (see docs/operating/metad-members.md)"
+         it and bootstrap the cluster again (see docs/operating/metad-members.md)"
     )]
-    Damaged(String),
+    Corrupt(String),
     #[error("`metad --force-new-cluster` was interrupted in this data folder; run it again")]
-    HalfFounded,
+    HalfBootstrapped,
     /// openraft rejects the configuration that was derived from the settings.
     #[error("raft settings: {0}")]
     Config(#[from] openraft::ConfigError),
@@ -178,29 +178,29 @@ impl RaftLog {
         let config = Arc::new(config_of(&settings)?);
         let home =
             seamlog_journal::open_shared_dir(&settings.data_dir).map_err(io::Error::other)?;
-        damage::finish_giving_up(&settings, &*home)?;
+        corruption::finish_giving_up(&settings, &*home)?;
         let snapshot = SnapshotFile::new(home.clone());
         let cluster = state.cluster();
         let opening = seamlog_work::blocking(move || RaftMachine::open(state, snapshot));
         let machine = opening.await.map_err(io::Error::other)?;
-        let machine = machine.map_err(damage::classify)?;
+        let machine = machine.map_err(corruption::classify)?;
         let progress = machine.progress.clone();
         let covered = progress.snapshot_index.load(Ordering::Relaxed);
         let store = LogStore::open(&settings, covered).await;
-        let store = store.map_err(damage::classify)?;
+        let store = store.map_err(corruption::classify)?;
         let file = MemberFile::claim(&home, &settings.own().name, &store).await?;
-        if file.founding_again {
-            return Err(StartError::HalfFounded);
+        if file.bootstrapping_again {
+            return Err(StartError::HalfBootstrapped);
         }
         let purged = store.image().purged;
         if purged.is_some_and(|last| last.index > covered) {
             store.close().await;
             let why = "the file `snapshot` is missing, or older than the journal";
-            return Err(StartError::Damaged(why.to_owned()));
+            return Err(StartError::Corrupt(why.to_owned()));
         }
         if file.has_gone_back(&*home)? {
             store.close().await;
-            return Err(StartError::Damaged(rollback::WENT_BACK.to_owned()));
+            return Err(StartError::Corrupt(rollback::WENT_BACK.to_owned()));
         }
         let id = file.id;
         let peers = Peers::new(
@@ -209,7 +209,8 @@ impl RaftLog {
             FolderIdentity::new(file, home.clone()),
             dial,
         );
-        let (startup_index, was_leader) = (store.last_index(), store.was_led_by(id));
+        let startup_index = store.last_index();
+        let was_leader = store.was_led_by(id);
         let network = network::Network(peers.clone());
         let raft = Raft::new(id, config, network, store.clone(), machine).await;
         let raft = raft.map_err(|why| StartError::Raft(why.to_string()))?;
@@ -254,7 +255,7 @@ impl RaftLog {
             store.clone(),
             keep_bytes,
         )));
-        tasks.spawn(seamlog_work::task(damage::watch_files(
+        tasks.spawn(seamlog_work::task(corruption::watch_files(
             store.clone(),
             progress.clone(),
             peers.clone(),
@@ -292,8 +293,10 @@ impl RaftLog {
 
     /// Returns the gRPC service that the other members call.
     pub fn service(&self) -> RaftServer<RaftService> {
-        let (raft, peers) = (self.raft.clone(), self.peers.clone());
-        let (store, progress) = (self.store.clone(), self.progress.clone());
+        let raft = self.raft.clone();
+        let peers = self.peers.clone();
+        let store = self.store.clone();
+        let progress = self.progress.clone();
         RaftServer::new(RaftService {
             raft,
             peers,
@@ -334,7 +337,8 @@ impl RaftLog {
     /// Returns the other voter with the longest log; of several, the one that answered last.
     fn best_follower(&self) -> Option<u64> {
         let metrics = self.raft.metrics().borrow_watched().clone();
-        let (matched, acked) = (metrics.replication?, metrics.heartbeat?);
+        let matched = metrics.replication?;
+        let acked = metrics.heartbeat?;
         let others = metrics
             .membership_config
             .voter_ids()

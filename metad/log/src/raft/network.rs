@@ -97,7 +97,8 @@ impl MemberLink {
         if self.peers.went_back.load(Ordering::Acquire) {
             return Err(rpc_error(Status::unavailable(WENT_BACK)));
         }
-        let (from, to) = (self.peers.identity.id(), self.target);
+        let from = self.peers.identity.id();
+        let to = self.target;
         let missing = || rpc_error(Status::unavailable("the member has no known address yet"));
         let found = self
             .peers

@@ -172,7 +172,8 @@ impl Peers {
             }
         }
         let own = self.settings.own();
-        let (mut all, mut new) = (Vec::<Arc<Contact>>::new(), Vec::new());
+        let mut all = Vec::<Arc<Contact>>::new();
+        let mut new = Vec::new();
         for member in wanted {
             if member.name == own.name || all.iter().any(|known| known.member == member) {
                 continue;

@@ -1,7 +1,7 @@
 //! Decides whether this member is ready, and lets a removed one wait for its return (ADR 52).
 
 use super::RaftLog;
-use super::damage::{ASK_EVERY, ask_all};
+use super::corruption::{ASK_EVERY, ask_all};
 use super::greeting::removal_notice;
 use super::rollback::WENT_BACK;
 use crate::MetaLog;
@@ -58,7 +58,8 @@ impl RaftLog {
     /// Waits until a leader counts this member again. Asks the members in the settings and in the
     /// log, and also works after the shutdown.
     pub async fn added_again(&self) {
-        let (own, mut others) = (self.settings.own(), self.settings.others());
+        let own = self.settings.own();
+        let mut others = self.settings.others();
         for member in self.members() {
             if member.name != own.name && !others.contains(&member) {
                 others.push(member);

@@ -1,7 +1,7 @@
 //! Notices a member whose folder is whole, but older than what it has confirmed (ADR 90).
 //!
 //! With each append, the leader names the last entry that the member has confirmed to it. A member
-//! that lacks this entry may have forgotten a vote too, so its folder counts as damaged from then
+//! that lacks this entry may have forgotten a vote too, so its folder counts as corrupt from then
 //! on (invariant H8).
 
 use super::machine::AppliedProgress;

@@ -71,7 +71,8 @@ impl Roster {
                 return Some(Step::DropLearner(learner.id));
             }
             if learner.is_current {
-                let (learner, replaces) = (learner.id, voter.map(|voter| voter.id));
+                let learner = learner.id;
+                let replaces = voter.map(|voter| voter.id);
                 return Some(Step::Promote { learner, replaces });
             }
         }

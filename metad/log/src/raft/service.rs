@@ -41,10 +41,8 @@ impl RaftService {
     /// Returns the request's body if a metad sent it to this folder. The first such request binds a
     /// blank folder to the sender's log. Refuses all once the log is known to have gone back.
     async fn authorize<T>(&self, request: Request<T>) -> Result<T, Status> {
-        let (caller, own) = (
-            authorize(&request, Action::ActAsMember)?,
-            &self.peers.identity,
-        );
+        let caller = authorize(&request, Action::ActAsMember)?;
+        let own = &self.peers.identity;
         let route = Route::of(&request);
         let failed = |why| Status::unavailable(format!("cannot write the file `member`: {why}"));
         if let Some(route) = route.filter(|route| route.to == own.id())

@@ -9,7 +9,7 @@ use thiserror::Error;
 /// One member of the Raft cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftMember {
-    /// Unique in the cluster. The member with the lowest id founds the cluster.
+    /// Unique in the cluster. The member with the lowest id bootstraps the cluster.
     pub id: u64,
     /// The name in the member's certificate.
     pub name: String,
@@ -132,7 +132,8 @@ impl RaftSettings {
                 return Err(SettingsError::Twice(member.name.clone()));
             }
         }
-        let (timing, min_ms) = (self.timing, self.timing.election_min_ms);
+        let timing = self.timing;
+        let min_ms = self.timing.election_min_ms;
         if timing.heartbeat_ms < 20 {
             return Err(SettingsError::Heartbeat(timing.heartbeat_ms));
         }

@@ -82,14 +82,14 @@ impl SnapshotFile {
         Ok(())
     }
 
-    /// Returns the snapshot's metadata and state, or `None` if there is no file. A damaged file is
+    /// Returns the snapshot's metadata and state, or `None` if there is no file. A corrupt file is
     /// an error, because the entries that it covers may be purged.
     pub fn read(&self) -> io::Result<Option<(SnapshotMeta, Bytes)>> {
         *self.known.lock() = self.stamp()?;
         let Some(bytes) = whole::read(&*self.home, NAME)? else {
             return Ok(None);
         };
-        let (meta, state) = parse(&bytes.into()).ok_or_else(damaged)?;
+        let (meta, state) = parse(&bytes.into()).ok_or_else(corrupt)?;
         let unreadable = |why| io::Error::other(format!("cannot read the snapshot: {why}"));
         let twin = codec::load(&meta).map_err(|why| unreadable(why.to_string()))?;
         Ok(Some((Stored::from_twin(twin).map_err(unreadable)?, state)))
@@ -97,11 +97,11 @@ impl SnapshotFile {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("the file `snapshot` is damaged")]
-pub struct DamagedSnapshot;
+#[error("the file `snapshot` is corrupt")]
+pub struct CorruptSnapshot;
 
-fn damaged() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, DamagedSnapshot)
+fn corrupt() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, CorruptSnapshot)
 }
 
 /// Returns the encoded metadata and state, if lengths and checksum are right.

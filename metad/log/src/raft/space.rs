@@ -42,7 +42,8 @@ impl SpaceWatch {
         let mut gauge = SpaceGauge::new(0, FULL_BELOW_FILES * file_bytes, TREND_MS);
         let began = Instant::now();
         loop {
-            let (home, progress) = (self.home.clone(), self.progress.clone());
+            let home = self.home.clone();
+            let progress = self.progress.clone();
             let read = seamlog_work::blocking(move || {
                 progress.keep_reserve();
                 home.free_bytes().ok().zip(home.total_bytes().ok())

@@ -223,7 +223,8 @@ impl RaftLogStorage<Types> for LogStore {
     {
         let committed = self.image().committed;
         let mut entries = entries.into_iter().peekable();
-        let (mut callback, mut added) = (Some(callback), 0);
+        let mut callback = Some(callback);
+        let mut added = 0;
         while let Some(entry) = entries.next() {
             // The journal completes records in order, and fails all records after a failed one. So
             // the last entry's outcome stands for all.
@@ -257,7 +258,8 @@ impl RaftLogStorage<Types> for LogStore {
         let (lsn, _) = self.queue(&base, |result| _ = done.send(result)).await?;
         self.image.write().apply(base, lsn.0, 0)?;
         // Older records may be deleted only when the base that replaces them is durable.
-        let (journal, below) = (self.journal.clone(), self.image().release_below());
+        let journal = self.journal.clone();
+        let below = self.image().release_below();
         seamlog_work::spawn(async move {
             if let (Ok(Ok(_)), Some(below)) = (durable.await, below) {
                 journal.release(Lsn(below));

@@ -61,7 +61,8 @@ fn last_log_id(raft: &Raft) -> Option<LogId> {
 
 /// Greets the leader of `vote` again and again, and sets `lost_leader` after each round.
 async fn keep_probing(raft: &Raft, peers: &Peers, vote: Vote) {
-    let (timing, mut probe) = (peers.settings.timing, LeaderProbe::default());
+    let timing = peers.settings.timing;
+    let mut probe = LeaderProbe::default();
     let mut note = |round: Round| {
         probe.note(round);
         peers
@@ -119,7 +120,8 @@ async fn campaign_while_lost(raft: &Raft, peers: &Arc<Peers>) {
 /// Returns whether this member votes, and a majority would elect it in place of the `lost` leader.
 async fn most_voters_agree(raft: &Raft, peers: &Arc<Peers>, lost: Vote) -> bool {
     let metrics = raft.server_metrics().borrow_watched().clone();
-    let (members, own) = (metrics.membership_config.membership(), peers.identity.id());
+    let members = metrics.membership_config.membership();
+    let own = peers.identity.id();
     let mut voters = BTreeSet::from_iter(members.voter_ids());
     if !voters.remove(&own) {
         return false;

@@ -45,10 +45,13 @@ pub async fn purge_by_bytes(raft: Raft, store: LogStore, keep_bytes: u64) {
 /// answer from a majority for two leases, or a follower none from its leader.
 pub async fn publish_leadership(raft: Raft, peers: Arc<Peers>, out: watch::Sender<Leadership>) {
     let lease = Duration::from_millis(peers.settings.timing.election_max_ms);
-    let (mut metrics, mut last_vote, mut confirmed_at) = (raft.metrics(), None, Types::now());
+    let mut metrics = raft.metrics();
+    let mut last_vote = None;
+    let mut confirmed_at = Types::now();
     loop {
         let leadership = {
-            let (metrics, now) = (metrics.borrow_and_update(), Types::now());
+            let metrics = metrics.borrow_and_update();
+            let now = Types::now();
             let is_alone = metrics.membership_config.voter_ids().eq([metrics.id]);
             let is_followed = metrics.current_leader.is_some_and(|id| peers.reaches(id));
             if last_vote.replace(metrics.vote) != Some(metrics.vote) || is_alone || is_followed {

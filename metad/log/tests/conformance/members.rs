@@ -1,4 +1,4 @@
-//! Members of the Raft log lose their folders, leave, join, and found the log again.
+//! Members of the Raft log lose their folders, leave, join, and bootstrap the log again.
 
 use crate::raft::Embedded;
 use metad_log::raft::{MembersError, RaftLog, StartError, StoppedMember, give_up_folder};
@@ -46,13 +46,14 @@ async fn await_stop(cluster: &Cluster<Embedded>, at: usize, reason: &str) {
     until(reason, || failed().is_some_and(|why| why.contains(reason))).await;
 }
 
-async fn damage_at_start(cluster: &Cluster<Embedded>, at: usize) -> String {
-    let (settings, dial) = (cluster.backend.settings(at), cluster.backend.dialer(at));
+async fn corruption_at_start(cluster: &Cluster<Embedded>, at: usize) -> String {
+    let settings = cluster.backend.settings(at);
+    let dial = cluster.backend.dialer(at);
     eventually(async || {
         let state = Box::new(Recorder::default());
         match RaftLog::start(settings.clone(), state, dial.clone()).await {
             Ok(_) => panic!("H8: a member that forgot an entry has started"),
-            Err(StartError::Damaged(why)) => Ok(why),
+            Err(StartError::Corrupt(why)) => Ok(why),
             Err(other) => Err(other),
         }
     })
@@ -65,7 +66,7 @@ async fn a_stale_member_and_a_blank_one_are_no_majority() {
     cluster.kill(2).await;
     cluster.commit("missed").await;
     cluster.kill(1).await;
-    // The blank member is the one that would found a new cluster.
+    // The blank member is the one that would bootstrap a new cluster.
     wipe(&mut cluster, 0).await;
     cluster.restart(2).await;
     cluster.restart(0).await;
@@ -160,7 +161,8 @@ async fn a_member_with_an_emptied_journal_file_waits_for_a_leader_and_joins_anew
     cluster.commit("missed").await;
     cluster.kill(0).await;
     cluster.kill(1).await;
-    let (settings, dial) = (cluster.backend.settings(1), cluster.backend.dialer(1));
+    let settings = cluster.backend.settings(1);
+    let dial = cluster.backend.dialer(1);
     for file in std::fs::read_dir(settings.data_dir.join("journal")).unwrap() {
         let path = file.unwrap().path();
         if String::from_utf8_lossy(&std::fs::read(&path).unwrap()).contains("missed") {
@@ -168,7 +170,7 @@ async fn a_member_with_an_emptied_journal_file_waits_for_a_leader_and_joins_anew
         }
     }
     cluster.restart(2).await;
-    let why = damage_at_start(&cluster, 1).await;
+    let why = corruption_at_start(&cluster, 1).await;
     let mut giving_up = Box::pin(give_up_folder(&settings, &dial, why));
     let early = tokio::time::timeout(Duration::from_secs(1), &mut giving_up).await;
     assert!(early.is_err(), "the folder must stay while nobody leads");
@@ -180,7 +182,7 @@ async fn a_member_with_an_emptied_journal_file_waits_for_a_leader_and_joins_anew
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_survivor_founds_the_log_again_and_a_member_of_the_old_log_stops() {
+async fn a_survivor_bootstraps_the_log_again_and_a_member_of_the_old_log_stops() {
     let mut cluster = started().await;
     wipe(&mut cluster, 0).await;
     cluster.kill(1).await;
@@ -191,9 +193,12 @@ async fn a_survivor_founds_the_log_again_and_a_member_of_the_old_log_stops() {
     for (command, index) in survivor.commands.iter().zip(1..) {
         state.apply(index, command);
     }
-    survivor.found_again(1, &state.snapshot()).await.unwrap();
+    survivor
+        .bootstrap_again(1, &state.snapshot())
+        .await
+        .unwrap();
     cluster.restart_all().await;
-    await_stop(&cluster, 2, "founded again").await;
+    await_stop(&cluster, 2, "bootstrapped again").await;
     wipe(&mut cluster, 2).await;
     rejoin(&mut cluster, 2).await;
     cluster.commit_everywhere("last").await;
@@ -205,10 +210,8 @@ async fn neither_a_leader_nor_a_follower_names_a_leader_without_a_majority() {
     let mut cluster = started().await;
     for distance in [0, 1] {
         let left = (cluster.leader().await + distance) % 3;
-        let (known, others) = (
-            cluster.log(left).leadership(),
-            [1, 2].map(|n| (left + n) % 3),
-        );
+        let known = cluster.log(left).leadership();
+        let others = [1, 2].map(|n| (left + n) % 3);
         for at in others {
             cluster.kill(at).await;
         }
@@ -227,8 +230,10 @@ async fn a_member_from_an_older_copy_of_its_folder_joins_anew() {
         0 => (1, 2),
         leader => (0, 3 - leader),
     };
-    let (settings, dial) = (cluster.backend.settings(at), cluster.backend.dialer(at));
-    let (folder, copy) = (&settings.data_dir, settings.data_dir.with_extension("old"));
+    let settings = cluster.backend.settings(at);
+    let dial = cluster.backend.dialer(at);
+    let folder = &settings.data_dir;
+    let copy = settings.data_dir.with_extension("old");
     // With the third member down, a commit proves that this one has confirmed it.
     cluster.kill(other).await;
     cluster.kill(at).await;
@@ -252,7 +257,7 @@ async fn a_member_from_an_older_copy_of_its_folder_joins_anew() {
     until("the member notices", || cluster.log(at).has_gone_back()).await;
 
     cluster.kill(at).await;
-    let why = damage_at_start(&cluster, at).await;
+    let why = corruption_at_start(&cluster, at).await;
     cluster.restart(other).await;
     give_up_folder(&settings, &dial, why).await.unwrap();
     rejoin(&mut cluster, at).await;

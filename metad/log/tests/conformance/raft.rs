@@ -166,7 +166,8 @@ async fn a_dead_member_is_not_dialed_without_pause() {
     });
 
     // Propose without barriers, since each barrier sends a heartbeat of its own.
-    let (started, mut log) = (Instant::now(), cluster.leader_log().await);
+    let started = Instant::now();
+    let mut log = cluster.leader_log().await;
     while started.elapsed() < Duration::from_secs(3) {
         if log.propose("more".into()).await.is_err() {
             log = cluster.leader_log().await;

@@ -24,14 +24,17 @@ pub async fn order(cluster: Cluster<impl Backend>) {
 
 /// Each of many concurrent proposals gets its own index and its own response.
 pub async fn concurrent(cluster: Cluster<impl Backend>) {
-    let (mut indexes, mut numbers, started) = (BTreeSet::new(), 0.., Instant::now());
+    let mut indexes = BTreeSet::new();
+    let mut numbers = 0..;
+    let started = Instant::now();
     // On a busy machine the leader may lose its lease before it commits any of them.
     while indexes.is_empty() {
         assert!(started.elapsed() < PATIENCE, "no proposal succeeded");
         let leader = cluster.leader().await;
         let mut proposals = tokio::task::JoinSet::new();
         for number in numbers.by_ref().take(200) {
-            let (log, command) = (cluster.log(leader), format!("n{number}"));
+            let log = cluster.log(leader);
+            let command = format!("n{number}");
             proposals.spawn(async move { (command.clone(), log.propose(command.into()).await) });
         }
         for (command, outcome) in proposals.join_all().await {
@@ -94,7 +97,8 @@ pub async fn leader_change(mut cluster: Cluster<impl Backend>) {
 pub async fn hand_over(cluster: Cluster<impl Backend>) {
     cluster.commit("before").await;
     let old = cluster.leader().await;
-    let (log, started) = (cluster.log(old), Instant::now());
+    let log = cluster.log(old);
+    let started = Instant::now();
     // A transfer may fail, and the old leader may win the next election.
     while cluster.leader().await == old {
         assert!(started.elapsed() < PATIENCE, "the leader never changed");
@@ -135,7 +139,8 @@ pub async fn snapshot_to_laggard(mut cluster: Cluster<impl Backend>) {
     cluster.kill(laggard).await;
 
     // Commit until the leader has purged the first entry that the stopped member lacks.
-    let (mut number, started) = (0, Instant::now());
+    let mut number = 0;
+    let started = Instant::now();
     while cluster.leader_log().await.status().purged_index < missing {
         assert!(started.elapsed() < PATIENCE, "{missing} was never purged");
         number += 1;

@@ -221,7 +221,8 @@ impl<B: Backend> Cluster<B> {
     /// Returns its index and response. Panics if the command is too large or the leader is
     /// stopping.
     pub async fn commit(&self, command: &str) -> (u64, Bytes) {
-        let (started, command) = (Instant::now(), Bytes::from(command.to_owned()));
+        let started = Instant::now();
+        let command = Bytes::from(command.to_owned());
         loop {
             match self.leader_log().await.propose(command.clone()).await {
                 Ok(done) => return done,

@@ -1,4 +1,4 @@
-//! Checks metad's callers: services by their role, and clients by the admins and the rules.
+//! Checks metad's callers: services by their role, and clients by the admins and the ACLs.
 //!
 //! Every refusal of a permission is `PermissionDenied`, is audited, and counts as a bad request.
 
@@ -58,7 +58,8 @@ fn check_role(
     resource: Resource<'_>,
 ) -> Result<(), Status> {
     permit(principal, action, resource).map_err(|denied| {
-        let (operation, why) = (format!("{action:?}"), denied.to_string());
+        let operation = format!("{action:?}");
+        let why = denied.to_string();
         engine.access.audit.refusal(source, &operation, &why, true);
         refusal(engine, why)
     })
@@ -88,7 +89,8 @@ impl Caller {
     pub fn of<T>(engine: &Engine, call: &Request<T>) -> Result<Caller, Status> {
         crate::api::history::check_cluster(engine, call.metadata())?;
         let peer = seamlog_transport::grpc::peer(call)?;
-        let (sender, addr) = (peer.principal.clone(), peer.addr);
+        let sender = peer.principal.clone();
+        let addr = peer.addr;
         let (principal, via) = match client_named_in(call.metadata()) {
             Ok(None) => (sender, None),
             Ok(Some(client)) => {
@@ -141,18 +143,19 @@ impl Caller {
 
     /// Returns whether a list may show the topic to the caller. It audits nothing.
     pub fn sees(&self, policy: &Policy, topic: &str) -> bool {
-        let (describe, topic) = (Operation::Describe, Resource::Topic(topic));
+        let describe = Operation::Describe;
+        let topic = Resource::Topic(topic);
         self.is_admin || policy.decide(&self.principal, describe, topic).allows()
     }
 
-    /// Refuses unless the caller may ask for this member's status. The member uses the rules that
+    /// Refuses unless the caller may ask for this member's status. The member uses the ACLs that
     /// it has, because it must answer without a leader too.
     pub fn check_status(&self, engine: &Engine) -> Result<(), Status> {
         self.check(engine, Action::AskStatus, Resource::Cluster)?;
         if self.is_admin || self.principal.role == Role::Metad {
             return Ok(());
         }
-        self.check_rule(engine, Operation::Describe, Resource::Cluster)
+        self.check_acl(engine, Operation::Describe, Resource::Cluster)
     }
 
     /// Refuses unless the caller has what it needs. It looks up no topic, so a refusal does not
@@ -165,33 +168,33 @@ impl Caller {
         if self.is_admin {
             return Ok(());
         }
-        // Only the leader is sure to have the newest rules.
+        // Only the leader is sure to have the newest ACLs.
         if !*engine.leads.borrow() {
             return Err(not_leader(engine));
         }
         let mode = engine.lock().meta().policy().mode();
         match (need, mode) {
             (Need::Role(action, resource), _) => self.check(engine, *action, *resource),
-            (Need::Rules(all), _) => all
+            (Need::Acls(all), _) => all
                 .iter()
-                .try_for_each(|(it, on)| self.check_rule(engine, *it, *on)),
+                .try_for_each(|(it, on)| self.check_acl(engine, *it, *on)),
             (Need::Operate, Mode::Off) if self.via.is_none() => Ok(()),
             (Need::Operate, _) => {
                 let enforced = mode == Mode::Enforce || self.via.is_some();
                 self.refuse_as_no_admin(engine, "operate the cluster", enforced)
             }
             (Need::ChangePolicy, Mode::Enforce) => {
-                self.check_rule(engine, Operation::Alter, Resource::Cluster)
+                self.check_acl(engine, Operation::Alter, Resource::Cluster)
             }
             (Need::ChangePolicy, Mode::Off | Mode::Warn) => {
-                let what = "change rules, users or quotas before `seam access enforce`";
+                let what = "change ACLs, users or quotas before `seam access enforce`";
                 self.refuse_as_no_admin(engine, what, true)
             }
             (Need::SetMode, _) => self.refuse_as_no_admin(engine, "set the mode", true),
         }
     }
 
-    fn check_rule(&self, engine: &Engine, it: Operation, on: Resource<'_>) -> Result<(), Status> {
+    fn check_acl(&self, engine: &Engine, it: Operation, on: Resource<'_>) -> Result<(), Status> {
         let verdict = engine
             .lock()
             .meta()

@@ -13,19 +13,19 @@ use seamlog_wire::txn;
 pub enum Need<'a> {
     /// A service's certificate.
     Role(Action, Resource<'a>),
-    /// Rules for all of these. Every client passes an empty list.
-    Rules(Vec<(Operation, Resource<'a>)>),
+    /// ACLs for all of these. Every client passes an empty list.
+    Acls(Vec<(Operation, Resource<'a>)>),
     /// An admin. Before `enforce`, each client that dials metad passes.
     Operate,
-    /// Alter on the cluster in `enforce`, and an admin before: a tenant could else plant rules.
+    /// Alter on the cluster in `enforce`, and an admin before: a tenant could else plant ACLs.
     ChangePolicy,
     /// An admin, in every mode.
     SetMode,
 }
 
 impl<'a> Need<'a> {
-    pub fn rule(operation: Operation, resource: Resource<'a>) -> Self {
-        Need::Rules(vec![(operation, resource)])
+    pub fn acl(operation: Operation, resource: Resource<'a>) -> Self {
+        Need::Acls(vec![(operation, resource)])
     }
 }
 
@@ -53,23 +53,23 @@ pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
         AdminRequest::Members(MembersRequest::Add(_) | MembersRequest::Remove(_))
         | AdminRequest::FinishUpgrade => Need::Operate,
         // The answer lists only what the caller may describe.
-        AdminRequest::ListTopics | AdminRequest::SummarizeTopics => Need::Rules(Vec::new()),
-        AdminRequest::ClusterTime | AdminRequest::TopicDefaults => Need::Rules(Vec::new()),
+        AdminRequest::ListTopics | AdminRequest::SummarizeTopics => Need::Acls(Vec::new()),
+        AdminRequest::ClusterTime | AdminRequest::TopicDefaults => Need::Acls(Vec::new()),
         AdminRequest::Members(MembersRequest::List)
         | AdminRequest::ListNodes
         | AdminRequest::ListRouters
         | AdminRequest::ListOrphans
         | AdminRequest::CheckZone(_)
         | AdminRequest::CheckHost(_)
-        | AdminRequest::Health => Need::rule(Describe, Cluster),
+        | AdminRequest::Health => Need::acl(Describe, Cluster),
         AdminRequest::DescribeHeads(name) if role != Role::Client => {
             Need::Role(Action::DescribeHeads, Topic(name))
         }
-        AdminRequest::DescribeRecent(span) => Need::rule(Describe, Topic(&span.topic)),
+        AdminRequest::DescribeRecent(span) => Need::acl(Describe, Topic(&span.topic)),
         AdminRequest::DescribeTopic(name)
         | AdminRequest::DescribeHeads(name)
         | AdminRequest::SealedLoss { name, .. }
-        | AdminRequest::RollHistory { name, .. } => Need::rule(Describe, Topic(name)),
+        | AdminRequest::RollHistory { name, .. } => Need::acl(Describe, Topic(name)),
     }
 }
 
@@ -81,23 +81,23 @@ fn needed_for_group(needs: &GroupNeeds) -> Need<'_> {
     }
     // An expiry has metad delete the group.
     all.extend(needs.expire_ms.map(|_| (Delete, group)));
-    Need::Rules(all)
+    Need::Acls(all)
 }
 
 fn needed_for_change(change: &AdminChange) -> Need<'_> {
     match change {
-        AdminChange::CreateTopic { name, .. } => Need::rule(Create, Topic(name)),
+        AdminChange::CreateTopic { name, .. } => Need::acl(Create, Topic(name)),
         AdminChange::AlterTopic { name, .. } | AdminChange::AlterKafkaSettings { name, .. } => {
-            Need::rule(AlterConfigs, Topic(name))
+            Need::acl(AlterConfigs, Topic(name))
         }
         AdminChange::AddRanges { name, .. }
         | AdminChange::RollTopic { name, .. }
-        | AdminChange::CompactTopic { name } => Need::rule(Alter, Topic(name)),
+        | AdminChange::CompactTopic { name } => Need::acl(Alter, Topic(name)),
         AdminChange::DeleteTopic { name, .. } | AdminChange::DeleteRecords { name, .. } => {
-            Need::rule(Delete, Topic(name))
+            Need::acl(Delete, Topic(name))
         }
-        AdminChange::AlterTopicDefaults(_) => Need::rule(AlterConfigs, Cluster),
-        AdminChange::CheckNode { reserve: false, .. } => Need::rule(Describe, Cluster),
+        AdminChange::AlterTopicDefaults(_) => Need::acl(AlterConfigs, Cluster),
+        AdminChange::CheckNode { reserve: false, .. } => Need::acl(Describe, Cluster),
         AdminChange::RegisterRouter(router) => {
             Need::Role(Action::ActAsRouter, ProcessName(&router.name))
         }
@@ -120,10 +120,10 @@ fn needed_for_access(request: &AccessRequest) -> Need<'_> {
     match request {
         AccessRequest::Change(changes) if changes.iter().any(sets_mode) => Need::SetMode,
         AccessRequest::Change(_) => Need::ChangePolicy,
-        AccessRequest::ListRules(_)
+        AccessRequest::ListAcls(_)
         | AccessRequest::ListUsers
         | AccessRequest::ListQuotas
-        | AccessRequest::Describe => Need::rule(Describe, Cluster),
+        | AccessRequest::Describe => Need::acl(Describe, Cluster),
         AccessRequest::Version => Need::Role(Action::ActAsRouter, Cluster),
         AccessRequest::Report(report) => {
             Need::Role(Action::ActAsRouter, ProcessName(&report.router))

@@ -23,7 +23,7 @@ impl AuditLine {
     pub fn begin(caller: &Caller, request: &AdminRequest, need: &Need<'_>) -> Option<AuditLine> {
         let only_reads = match need {
             Need::Role(action, _) => *action == Action::DescribeHeads,
-            Need::Rules(all) => all.iter().all(|(it, _)| *it == Operation::Describe),
+            Need::Acls(all) => all.iter().all(|(it, _)| *it == Operation::Describe),
             Need::Operate | Need::ChangePolicy | Need::SetMode => false,
         };
         // These come at intervals. `EnsureGroup` gets a line if it leads to a change.
@@ -72,7 +72,8 @@ impl AuditLine {
 
 impl Drop for AuditLine {
     fn drop(&mut self) {
-        let (source, outcome) = (self.caller.source(), self.outcome.as_deref());
+        let source = self.caller.source();
+        let outcome = self.outcome.as_deref();
         for change in &self.changes {
             tracing::info!(
                 target: "audit",

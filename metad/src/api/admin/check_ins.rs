@@ -79,7 +79,8 @@ impl CheckIns {
 
 #[test]
 fn a_check_in_counts_for_a_while_and_blames_no_router_for_a_dead_node() {
-    let (all, start) = (CheckIns::default(), Instant::now());
+    let all = CheckIns::default();
+    let start = Instant::now();
     let nodes = [("a", NodeStatus::Live), ("b", NodeStatus::Dead)].map(|(name, state)| NodeInfo {
         name: name.into(),
         state,
@@ -105,7 +106,8 @@ fn a_check_in_counts_for_a_while_and_blames_no_router_for_a_dead_node() {
 
 #[test]
 fn a_router_without_a_kafka_listener_shows_its_load_and_is_no_broker() {
-    let (all, start) = (CheckIns::default(), Instant::now());
+    let all = CheckIns::default();
+    let start = Instant::now();
     let check_in = CheckIn {
         router: "one".into(),
         unheard: vec!["one".into()],

@@ -158,7 +158,8 @@ impl AdminService {
             (EndReservation { .. }, Answer::Recorded) => answer_to::<request::EndReservation>(&()),
             (AcceptLoss { .. }, Answer::LossAccepted { epoch, candidate }) => {
                 tracing::warn!(?change, %epoch, %candidate, "an operator accepted a loss");
-                let (epoch, candidate) = (epoch.0, candidate.0);
+                let epoch = epoch.0;
+                let candidate = candidate.0;
                 answer_to::<request::AcceptLoss>(&AcceptedLoss { epoch, candidate })
             }
             (AcceptSealedLoss { .. }, Answer::Recorded) => {
@@ -374,10 +375,8 @@ impl Admin for AdminService {
         let (version, counters, mode, unmatchable_principals) = {
             let guard = self.engine.lock();
             let meta = guard.meta();
-            let (mode, unmatchable) = (
-                meta.policy().mode(),
-                meta.policy().unmatchable_principals(8),
-            );
+            let mode = meta.policy().mode();
+            let unmatchable = meta.policy().unmatchable_principals(8);
             (meta.version(), meta.counters(), mode, unmatchable)
         };
         let time = self.engine.node_clocks.cluster_time();

@@ -1,4 +1,4 @@
-//! Serves the admin requests about rules, users, quotas and the mode. metad checks the caller's
+//! Serves the admin requests about ACLs, users, quotas and the mode. metad checks the caller's
 //! permission before it calls this code.
 
 use crate::api::admin::{AdminService, answer_to};
@@ -8,8 +8,8 @@ use metad_log::ProposeError;
 use seamlog_grpc::AdminMessage;
 use seamlog_wire::admin::request;
 use seamlog_wire::policy::{
-    AccessInfo, AccessRequest, InvalidPolicy, MAX_CHANGES, Mode, Policy, PolicyChange,
-    PolicyChanged, RuleFilter,
+    AccessInfo, AccessRequest, AclFilter, InvalidPolicy, MAX_CHANGES, Mode, Policy, PolicyChange,
+    PolicyChanged,
 };
 use std::sync::Arc;
 use tonic::Status;
@@ -21,7 +21,7 @@ impl AdminService {
             AccessRequest::Change(changes) => {
                 answer_to::<request::ChangePolicy>(&self.change_policy(changes).await?)
             }
-            AccessRequest::ListRules(filter) => self.list_rules(filter).await?,
+            AccessRequest::ListAcls(filter) => self.list_acls(filter).await?,
             AccessRequest::ListUsers => {
                 let policy = self.current_policy().await?;
                 answer_to::<request::ListUsers>(&Vec::from_iter(policy.users().keys().cloned()))
@@ -35,7 +35,7 @@ impl AdminService {
                 answer_to::<request::DescribeAccess>(&AccessInfo {
                     mode: policy.mode(),
                     admins: access.config.sorted_admins(),
-                    rules: policy.rule_count() as u64,
+                    acls: policy.acl_count() as u64,
                     users: policy.users().len() as u64,
                     would_refuse: access.audit.would_refuse(),
                 })
@@ -57,20 +57,20 @@ impl AdminService {
         })
     }
 
-    /// Returns the newest policy. Drop it soon: until then, a change must copy all rules.
+    /// Returns the newest policy. Drop it soon: until then, a change must copy all ACLs.
     async fn current_policy(&self) -> Result<Arc<Policy>, Status> {
         Ok(Arc::clone(self.lock_current().await?.meta().policy()))
     }
 
     /// Builds the list outside the engine's lock and off the network threads, because it may be
     /// long. One list at a time bounds the memory.
-    async fn list_rules(&self, filter: RuleFilter) -> Result<AdminMessage, Status> {
+    async fn list_acls(&self, filter: AclFilter) -> Result<AdminMessage, Status> {
         let turn = self.engine.access.listing.clone().lock_owned().await;
         let policy = self.current_policy().await?;
         let list = seamlog_work::blocking(move || {
             let _turn = turn;
-            let rules = policy.rules().filter(|rule| filter.matches(rule));
-            answer_to::<request::ListRules>(&Vec::from_iter(rules))
+            let acls = policy.acls().filter(|acl| filter.matches(acl));
+            answer_to::<request::ListAcls>(&Vec::from_iter(acls))
         });
         list.await
             .map_err(|_| Status::unavailable("this member is stopping"))
@@ -90,7 +90,7 @@ impl AdminService {
         let changed = {
             let policy = self.current_policy().await?;
             if policy.mode() == Mode::Off {
-                let why = "rules, users and quotas need `seam cluster finish-upgrade` first";
+                let why = "ACLs, users and quotas need `seam cluster finish-upgrade` first";
                 return Err(bad_request(engine, why));
             }
             policy.check_room(&changes).map_err(invalid)?;

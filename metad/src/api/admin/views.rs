@@ -145,7 +145,9 @@ fn segment_info(guard: &EngineGuard<'_>, id: SegmentId) -> Option<SegmentInfo> {
 
 /// Describes the copies of the whole cluster.
 pub fn cluster_health(guard: &EngineGuard<'_>) -> ClusterHealth {
-    let (planner, now, meta) = (guard.planner(), guard.now, guard.meta());
+    let planner = guard.planner();
+    let now = guard.now;
+    let meta = guard.meta();
     let unprotected = meta.topics().filter(|topic| topic.config.replicas == 1);
     ClusterHealth {
         copies: planner.copy_health(now, meta, None),
@@ -177,7 +179,8 @@ pub fn node_infos(guard: &EngineGuard<'_>) -> Vec<NodeInfo> {
 /// Describes a node. Figures that this leader has not received yet become 0. The state is `silent`
 /// if the node's heartbeats have stopped but it is not marked dead.
 fn node_info(guard: &EngineGuard<'_>, copies: NodeCopies, report: NodeReport) -> NodeInfo {
-    let (meta, id) = (guard.meta(), report.view.id);
+    let meta = guard.meta();
+    let id = report.view.id;
     let state = match report.view.state {
         NodeState::Live | NodeState::Draining if report.silent => NodeStatus::Silent,
         NodeState::Live if guard.planner().is_filling(meta, id, &copies) => NodeStatus::Filling,

@@ -50,7 +50,8 @@ impl Metadata for NodesService {
         let principal = authorize(engine, &request, Action::ActAsNode)?;
         let seen = history::seen_by(engine, request.metadata())?;
         let request = request.into_inner();
-        let (id, name) = (NodeId(request.node_id), request.name);
+        let id = NodeId(request.node_id);
+        let name = request.name;
         check_node(engine, &principal, id)?;
         let claimed = Resource::ProcessName(&name);
         check(engine, &principal, Action::ActAsNode, claimed)?;
@@ -77,7 +78,7 @@ impl Metadata for NodesService {
             return Err(bad_request(engine, "too many earlier incarnations"));
         }
         let admission = match history::leaders_mismatch(engine, seen).await? {
-            Some(HistoryMismatch::FoundedAgain(at)) => Admission::FoundedAgain { at },
+            Some(HistoryMismatch::BootstrappedAgain(at)) => Admission::BootstrappedAgain { at },
             Some(why) => {
                 let refusal = history::refuse(engine, &why);
                 engine.handle(Input::Refused(node, why));
@@ -101,13 +102,14 @@ impl Metadata for NodesService {
         &self,
         request: Request<GiveUpJournalRequest>,
     ) -> Result<Response<GiveUpJournalResponse>, Status> {
-        let (engine, node) = (&self.engine, NodeId(request.get_ref().node_id));
+        let engine = &self.engine;
+        let node = NodeId(request.get_ref().node_id);
         let principal = authorize(engine, &request, Action::ActAsNode)?;
         check_node(engine, &principal, node)?;
         match history::leaders_mismatch(engine, history::seen_by(engine, request.metadata())?)
             .await?
         {
-            None | Some(HistoryMismatch::FoundedAgain(_)) => {}
+            None | Some(HistoryMismatch::BootstrappedAgain(_)) => {}
             Some(why) => return Err(history::refuse(engine, &why)),
         }
         match engine.ask(|reply| Input::GiveUpJournal(node, reply)).await {
@@ -132,7 +134,8 @@ impl Metadata for NodesService {
         }
         history::check_caller(&self.engine, request.metadata()).await?;
         let (answers, stream) = mpsc::channel(session::ANSWER_CAPACITY);
-        let (engine, heartbeats) = (self.engine.clone(), request.into_inner());
+        let engine = self.engine.clone();
+        let heartbeats = request.into_inner();
         seamlog_work::spawn(session::serve(engine, principal, heartbeats, answers));
         let mut response = Response::new(ReceiverStream::new(stream));
         name_leader(&self.engine, response.metadata_mut());

@@ -70,7 +70,8 @@ async fn answer_heartbeat(
             let why = format!("the name of a host may have at most {MAX_HOST_BYTES} bytes");
             return Err(bad_request(engine, why));
         }
-        let (node, process) = (NodeId(beat.node_id), Incarnation(beat.incarnation));
+        let node = NodeId(beat.node_id);
+        let process = Incarnation(beat.incarnation);
         engine.handle(Input::Host(node, process, beat.host.clone()));
     }
     let space = match &beat.space[..] {
@@ -117,7 +118,8 @@ fn start_or_stop_news(engine: &Engine, beat: &HeartbeatRequest) -> HeartbeatResp
         return HeartbeatResponse::default();
     }
     let (guard, node) = (engine.lock(), NodeId(beat.node_id));
-    let (planner, meta) = (guard.planner(), guard.meta());
+    let planner = guard.planner();
+    let meta = guard.meta();
     let others = meta.nodes().filter(|other| other.id != node);
     let peers = others
         .filter(|other| other.state != NodeState::Dead)

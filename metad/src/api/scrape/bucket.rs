@@ -9,7 +9,7 @@ seamlog_service::metric_struct! {
     struct Plain {
         /// The age of the oldest record that a restore from the bucket may lack; +Inf if unbounded
         bucket_restore_loss_seconds: FloatGauge,
-        /// Segments whose objects are missing or damaged
+        /// Segments whose objects are missing or corrupt
         bucket_bad_objects: Gauge,
         /// Running nodes that have no bucket, or whose work in it keeps failing
         bucket_failing_nodes: Gauge,
@@ -44,11 +44,13 @@ impl BucketMetrics {
 
     pub fn show(&self, bucket: Option<BucketHealth>) {
         let loss_ms = bucket.as_ref().map_or(Some(0), BucketHealth::loss_ms);
-        let (plain, bucket) = (&self.plain, bucket.unwrap_or_default());
+        let plain = &self.plain;
+        let bucket = bucket.unwrap_or_default();
         let loss_s = loss_ms.map_or(f64::INFINITY, |ms| ms as f64 / 1e3);
         plain.bucket_restore_loss_seconds.set(loss_s);
         let fails = |node: &&BucketNode| node.url.is_none() || node.failure.is_some();
-        let (failing, total) = (bucket.nodes.iter().filter(fails).count(), bucket.total);
+        let failing = bucket.nodes.iter().filter(fails).count();
+        let total = bucket.total;
         set(&plain.bucket_failing_nodes, failing);
         set(&plain.bucket_bad_objects, total.bad.segments);
         set(&plain.bucket_read_only, bucket.read_only.is_some());
@@ -75,7 +77,8 @@ fn a_loss_without_a_bound_is_above_every_threshold() {
         (None, 0.0),
     ] {
         metrics.show(bucket);
-        let (text, name) = (registry.render(), "test_bucket_restore_loss_seconds ");
+        let text = registry.render();
+        let name = "test_bucket_restore_loss_seconds ";
         let shown = text.lines().find_map(|line| line.strip_prefix(name));
         assert_eq!(shown.map(str::parse), Some(Ok(expected)));
     }

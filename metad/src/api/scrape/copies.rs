@@ -40,7 +40,8 @@ seamlog_service::metric_struct! {
 
 /// Registers the gauges, and refreshes them at each scrape.
 pub fn register(registry: &Registry, engine: Arc<Engine>) {
-    let (metrics, bucket) = (CopyMetrics::new(registry), BucketMetrics::new(registry));
+    let metrics = CopyMetrics::new(registry);
+    let bucket = BucketMetrics::new(registry);
     let by_cause = ["missing", "damaged", "away", "disputed", "open"].map(|cause| {
         let help = "Segments with fewer good copies than their topic asks for";
         registry.gauge_with("segments_under_replicated", help, &[("cause", cause)])
@@ -71,7 +72,7 @@ pub fn register(registry: &Registry, engine: Arc<Engine>) {
         set(&metrics.topics_unprotected, health.unprotected.len());
         let counts = [
             copies.missing,
-            copies.damaged,
+            copies.corrupt,
             copies.away,
             copies.disputed,
             copies.open_under_replicated,

@@ -20,7 +20,8 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
         .map(|state| by_state("candidates", "Candidates by what became of them", state));
     let nodes = [(Live, "live"), (Draining, "draining"), (Dead, "dead")]
         .map(|(state, label)| (state, by_state("nodes", "Registered nodes by state", label)));
-    let (help, peers) = ("Latest round-trip time to another member", log.clone());
+    let help = "Latest round-trip time to another member";
+    let peers = log.clone();
     let round_trips = move || {
         let trips = peers.round_trips_us().into_iter();
         Vec::from_iter(trips.map(|(member, us)| (member, us as f64 / 1e6)))
@@ -28,7 +29,8 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
     registry.gauges_by("member_round_trip_seconds", help, "member", round_trips);
 
     registry.on_scrape(move || {
-        let (metrics, status) = (&engine.metrics, engine.log().status());
+        let metrics = &engine.metrics;
+        let status = engine.log().status();
         let apply_lag = status.last_index.saturating_sub(status.applied_index);
         set(&metrics.raft_term, status.term);
         set(&metrics.apply_lag_entries, apply_lag);
@@ -39,7 +41,8 @@ pub fn register(registry: &Registry, engine: Arc<Engine>, log: Log) {
         set(&metrics.snapshot_bytes, status.snapshot_bytes);
         let has_majority = engine.log().leadership().borrow().has_majority();
         let guard = engine.lock();
-        let (meta, counts) = (guard.meta(), guard.meta().counters());
+        let meta = guard.meta();
+        let counts = guard.meta().counters();
         set(&metrics.leader, has_majority && guard.planner().leads());
         set(&metrics.version, meta.version());
         set(

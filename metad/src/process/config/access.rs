@@ -1,8 +1,8 @@
-//! The table `[access]`: the admins, and the rules with which a cluster starts.
+//! The table `[access]`: the admins, and the ACLs with which a cluster starts.
 
 use seamlog_service::settings::Mistakes;
 use seamlog_wire::access::{Principal, Role, USER_PREFIX};
-use seamlog_wire::policy::{MAX_CHANGES, Mode, PolicyChange, Rule, SaltKey, check_principal};
+use seamlog_wire::policy::{Acl, MAX_CHANGES, Mode, PolicyChange, SaltKey, check_principal};
 use serde::Deserialize;
 
 /// The table `[access]`.
@@ -13,8 +13,8 @@ pub struct AccessConfig {
     /// The common names of the client certificates that may make every admin call when they dial
     /// metad. A new cluster and `seam cluster finish-upgrade` need one. Give all members the same.
     pub admins: Vec<String>,
-    /// Up to 1,000 rules such as `allow User:CN=app read topic:orders`. The cluster gets them once,
-    /// when it is founded. After that, use `seam acl`.
+    /// Up to 1,000 ACLs such as `allow User:CN=app read topic:orders`. The cluster gets them once,
+    /// when it is bootstrapped. After that, use `seam acl`.
     pub first_rules: Vec<String>,
 }
 
@@ -28,10 +28,11 @@ impl AccessConfig {
                 format!("{name:?} is no common name; write only the name, such as \"ops\""),
             );
         }
-        let (key, fits) = ("access.first_rules", self.first_rules.len() <= MAX_CHANGES);
+        let key = "access.first_rules";
+        let fits = self.first_rules.len() <= MAX_CHANGES;
         mistakes.require(key, fits, "they are too many; add them with `seam acl add`");
         for text in &self.first_rules {
-            if let Err(why) = text.parse::<Rule>() {
+            if let Err(why) = text.parse::<Acl>() {
                 mistakes.add(key, format!("{text:?}: {why}"));
             }
         }
@@ -54,14 +55,9 @@ impl AccessConfig {
     /// Returns the changes that take a cluster from the mode `off` to `mode`.
     pub(crate) fn first_changes(&self, mode: Mode) -> Vec<PolicyChange> {
         let key = SaltKey(rand::random::<[u8; 32]>().to_vec());
-        let parse = |text: &String| text.parse::<Rule>().expect("the settings are checked");
-        let rules = self
-            .first_rules
-            .iter()
-            .map(parse)
-            .map(PolicyChange::AddRule);
-        rules
-            .chain([PolicyChange::SetSaltKey(key), PolicyChange::SetMode(mode)])
+        let parse = |text: &String| text.parse::<Acl>().expect("the settings are checked");
+        let acls = self.first_rules.iter().map(parse).map(PolicyChange::AddAcl);
+        acls.chain([PolicyChange::SetSaltKey(key), PolicyChange::SetMode(mode)])
             .collect()
     }
 }

@@ -27,6 +27,13 @@ impl Settings for MetadConfig {
         "limits.backup_bytes_per_s",
     ];
 
+    const RENAMED: &'static [(&'static str, &'static str)] = &[
+        ("repair.fill_patience_ms", "repair.patience_ms"),
+        ("repair.fill_retry_ms", "repair.retry_ms"),
+        ("repair.queued_fills", "repair.queued_repairs"),
+        ("timing.sweep_ms", "timing.tick_ms"),
+    ];
+
     fn default_memory_bytes() -> usize {
         LimitsConfig::default().memory_bytes
     }
@@ -52,7 +59,7 @@ impl Settings for MetadConfig {
         );
         mistakes.positive("limits.rolls_per_node", self.limits.rolls_per_node as u64);
         mistakes.positive("limits.watch_idle_ms", self.limits.watch_idle_ms);
-        mistakes.positive("repair.queued_fills", self.repair.queued_fills as u64);
+        mistakes.positive("repair.queued_repairs", self.repair.queued_repairs as u64);
         mistakes.within("bucket.backup_ms", self.bucket.backup_ms, 100..=1_800_000);
         mistakes.within("bucket.keep_ms", self.bucket.keep_ms, 1000..=1 << 40);
         self.access.check(mistakes);
@@ -64,10 +71,8 @@ impl Settings for MetadConfig {
     }
 
     fn advise(&self, mistakes: &mut Mistakes) {
-        let (ms, stall_ms) = (
-            self.limits.watch_idle_ms,
-            MetaClientConfig::default().stall_ms,
-        );
+        let ms = self.limits.watch_idle_ms;
+        let stall_ms = MetaClientConfig::default().stall_ms;
         mistakes.require(
             "limits.watch_idle_ms",
             ms < stall_ms,
@@ -109,7 +114,7 @@ fn check_timing(timing: &TimingConfig, mistakes: &mut Mistakes) {
     mistakes.positive("timing.node_heartbeat_ms", timing.node_heartbeat_ms);
     mistakes.positive("timing.ready_timeout_ms", timing.ready_timeout_ms);
     mistakes.positive("timing.recovery_patience_ms", timing.recovery_patience_ms);
-    mistakes.positive("timing.sweep_ms", timing.sweep_ms);
+    mistakes.positive("timing.tick_ms", timing.tick_ms);
     mistakes.positive("timing.propose_timeout_ms", timing.propose_timeout_ms);
 
     let election_min = ("timing.election_min_ms", timing.election_min_ms);

@@ -54,7 +54,8 @@ impl EtcdConfig {
             },
             _ => None,
         };
-        let (ca, client) = (self.ca.clone(), self.cert.clone().zip(self.key.clone()));
+        let ca = self.ca.clone();
+        let client = self.cert.clone().zip(self.key.clone());
         Ok(EtcdSettings {
             name: config.name.clone(),
             endpoints: self.endpoints.clone(),

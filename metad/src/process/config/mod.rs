@@ -23,7 +23,7 @@ use std::path::PathBuf;
 #[serde(deny_unknown_fields)]
 pub struct MetadConfig {
     /// This member's number. It must appear in `[[members]]`. The member with the lowest number
-    /// founds a new cluster.
+    /// bootstraps a new cluster.
     #[cfg_attr(feature = "schema", schemars(extend("derived" = "from the name")))]
     pub id: u64,
     /// This member's name. It must match its certificate and its entry in `[[members]]`.
@@ -40,14 +40,14 @@ pub struct MetadConfig {
     pub metrics_listen: Option<SocketAddr>,
     /// The certificate files for mutual TLS.
     pub tls: TlsPaths,
-    /// All members of the metadata service, including this one. They found a new cluster together.
-    /// After that, `seam metad add` and `remove` change who is a member, and this list only says
-    /// where to look for them first.
+    /// All members of the metadata service, including this one. They bootstrap a new cluster
+    /// together. After that, `seam metad add` and `remove` change who is a member, and this list
+    /// only says where to look for them first.
     pub members: Vec<MemberConfig>,
     /// If present, the metadata log is stored in this etcd cluster instead of the embedded Raft
     /// log.
     pub etcd: Option<EtcdConfig>,
-    /// The admins, and the first rules.
+    /// The admins, and the first ACLs.
     #[serde(default)]
     pub access: AccessConfig,
     /// Whether the leader moves heads from busy nodes to calm ones. Without it, a range follows
@@ -140,7 +140,7 @@ pub struct TimingConfig {
     pub recovery_patience_ms: u64,
     /// Milliseconds between the leader's periodic checks of ranges, which also apply retention.
     /// Each covers the ranges that have changed, and 512 others in turn.
-    pub sweep_ms: u64,
+    pub tick_ms: u64,
     /// Milliseconds between two commits of the cluster's uptime while no segment rolls. Retention
     /// ages count in uptime, so each change of leader can delay a deletion by this much.
     pub uptime_commit_ms: u64,
@@ -151,7 +151,8 @@ pub struct TimingConfig {
 
 impl Default for TimingConfig {
     fn default() -> Self {
-        let (log, nodes) = (RaftTiming::default(), PlannerTiming::default());
+        let log = RaftTiming::default();
+        let nodes = PlannerTiming::default();
         TimingConfig {
             heartbeat_ms: log.heartbeat_ms,
             election_min_ms: log.election_min_ms,
@@ -164,7 +165,7 @@ impl Default for TimingConfig {
             journal_commit_ms: nodes.journal_commit_ms,
             ready_timeout_ms: nodes.ready_timeout_ms,
             recovery_patience_ms: nodes.recovery_patience_ms,
-            sweep_ms: nodes.sweep_ms,
+            tick_ms: nodes.tick_ms,
             uptime_commit_ms: nodes.uptime_commit_ms,
             propose_timeout_ms: nodes.propose_timeout_ms,
         }
@@ -206,7 +207,8 @@ pub struct LimitsConfig {
 
 impl Default for LimitsConfig {
     fn default() -> Self {
-        let (log, storage) = (LogLimits::default(), RaftStorageLimits::default());
+        let log = LogLimits::default();
+        let storage = RaftStorageLimits::default();
         LimitsConfig {
             snapshot_log_bytes: log.snapshot_log_bytes,
             snapshot_log_entries: log.snapshot_log_entries,
@@ -235,7 +237,7 @@ impl MetadConfig {
             journal_commit_ms: timing.journal_commit_ms,
             ready_timeout_ms: timing.ready_timeout_ms,
             recovery_patience_ms: timing.recovery_patience_ms,
-            sweep_ms: timing.sweep_ms,
+            tick_ms: timing.tick_ms,
             balance: self.balance,
             repair: self.repair,
             bucket: self.bucket,

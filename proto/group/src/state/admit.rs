@@ -1,7 +1,7 @@
 //! Decides which records a native client may append to a group's log (ADR 71).
 //!
-//! Members stop at an entry that they cannot read, and routers fold these logs too. So a client may
-//! append only what the SDK could have written.
+//! Members stop at an entry that they cannot read, and routers replay these logs too. So a client
+//! may append only what the SDK could have written.
 
 use super::{Group, MAX_MEMBERS, MAX_RANGES};
 use crate::entry::{Action, FORMAT_OF_0_3, GroupEntry};
@@ -61,7 +61,7 @@ fn admit_value(value: &[u8]) -> Result<(), &'static str> {
 }
 
 impl Group {
-    /// Whether a native member could have this state, as far as a fold relies on that.
+    /// Whether a native member could have this state, as far as a state machine relies on that.
     fn is_plausible(&self) -> bool {
         let (records, bytes) = self.since_snapshot();
         let mut topics = self.topics.values();
@@ -71,7 +71,7 @@ impl Group {
         self.generation.max(records).max(bytes) < MAX_COUNTER
             && listed.all(|text| text.len() <= MAX_NAME_BYTES)
             && self.kafka_members().is_empty()
-            && !self.has_slots()
+            && !self.has_txn_states()
             && self.members.len() <= MAX_MEMBERS
             && self.members.values().all(|it| it.topics.len() == 1)
             && topics.all(|it| it.ownerships.len() <= MAX_RANGES as usize)
@@ -120,13 +120,11 @@ mod tests {
         assert!(is_admitted(&join(1)) && !is_admitted(&join(2)));
         let grow = GroupEntry::Grow { topic: topic() };
         assert!(is_admitted(&grow));
-        let (writer, change) = (
-            Writer {
-                id: 1,
-                read_until: Offset(0),
-            },
-            KafkaChange::Alive,
-        );
+        let writer = Writer {
+            id: 1,
+            read_until: Offset(0),
+        };
+        let change = KafkaChange::Alive;
         assert!(!is_admitted(&GroupEntry::Kafka { writer, change }));
     }
 
@@ -139,9 +137,10 @@ mod tests {
         assert_eq!((old[0], new[0], admit_value(&new)), (3, 4, Ok(())));
         new[0] = old[0];
         assert!(admit_value(&new).is_err());
-        let (at, mut group) = (Offset(2), Group::default());
-        group.fold(Offset(0), 1, Some(&join(1)));
-        group.fold(Offset(1), 1, Some(&grow(MAX_RANGES)));
+        let at = Offset(2);
+        let mut group = Group::default();
+        group.apply(Offset(0), 1, Some(&join(1)));
+        group.apply(Offset(1), 1, Some(&grow(MAX_RANGES)));
         assert_eq!(GroupEntry::Snapshot { at, group }.encode()[0], 4);
     }
 
@@ -157,7 +156,8 @@ mod tests {
                 topics[0].topic = "t".repeat(MAX_NAME_LEN + excess);
             }
             assert_eq!(is_admitted(&entry), excess == 0);
-            let (at, mut group) = (Offset(0), Group::default());
+            let at = Offset(0);
+            let mut group = Group::default();
             let round = Round {
                 protocol_type: "p".repeat(MAX_NAME_BYTES + excess),
                 ..Round::default()
@@ -177,8 +177,9 @@ mod tests {
     #[test]
     fn a_snapshot_whose_fold_would_overflow_is_refused() {
         let snapshot = |forge: fn(&mut Group)| {
-            let (at, mut group) = (Offset(1), Group::default());
-            group.fold(Offset(0), 1, Some(&join(1)));
+            let at = Offset(1);
+            let mut group = Group::default();
+            group.apply(Offset(0), 1, Some(&join(1)));
             forge(&mut group);
             is_admitted(&GroupEntry::Snapshot { at, group })
         };

@@ -1,11 +1,11 @@
-//! Folds the entries of Kafka coordinators (ADR 63).
+//! Applies the entries of Kafka coordinators (ADR 63).
 //!
 //! - An entry applies only if its writer wrote, or had read, the last one that applied. So a
 //!   coordinator changes nothing once its successor has written.
 //! - A group never has native and Kafka members at once. Both kinds use the same committed offsets.
 
 use super::topics::snapshot_bytes;
-use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, RangeOwnership, TopicState};
+use super::{ApplyOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, RangeOwnership, TopicState};
 use crate::entry::Writer;
 use crate::kafka::{
     DELETION, KafkaChange, KafkaMember, MAX_NAME_BYTES, MAX_ROUND_BYTES, RangeCommit, Round,
@@ -104,7 +104,7 @@ impl Group {
         let members = self.kafka_members().iter();
         let members = members.map(|it| it.memory_bytes() + it.assignment.len());
         let texts: usize = texts.map(String::len).chain(members).sum();
-        2 * self.topic_bytes() + texts + self.slot_bytes()
+        2 * self.topic_bytes() + texts + self.txn_state_bytes()
     }
 
     /// Whether any range has a committed or a pending offset.
@@ -123,31 +123,31 @@ impl Group {
     }
 
     /// Returns why `change` cannot apply to this state, whoever writes it.
-    pub fn refusal_of_change(&self, change: &KafkaChange) -> Option<FoldOutcome> {
+    pub fn refusal_of_change(&self, change: &KafkaChange) -> Option<ApplyOutcome> {
         if !self.members.is_empty() {
-            return Some(FoldOutcome::OtherKind);
+            return Some(ApplyOutcome::OtherKind);
         }
         match change {
             KafkaChange::Round(round) => (codec::store(round).len() > MAX_ROUND_BYTES)
-                .then_some(FoldOutcome::Full("bytes of members and assignments")),
+                .then_some(ApplyOutcome::Full("bytes of members and assignments")),
             KafkaChange::Offsets(topics) => self.refusal_of_commits(topics),
             KafkaChange::Pending(pending) => self.refusal_of_pending(pending),
             KafkaChange::Alive => None,
             KafkaChange::Name(name) => {
-                (name.len() > MAX_NAME_BYTES).then_some(FoldOutcome::Full("bytes in its name"))
+                (name.len() > MAX_NAME_BYTES).then_some(ApplyOutcome::Full("bytes in its name"))
             }
         }
     }
 
-    pub(super) fn refusal_of_commits(&self, topics: &[TopicCommits]) -> Option<FoldOutcome> {
+    pub(super) fn refusal_of_commits(&self, topics: &[TopicCommits]) -> Option<ApplyOutcome> {
         let (mut added_topics, mut added_metadata) = (0, 0);
         for TopicCommits { topic, commits, .. } in topics {
             let known = self.topics.get(&topic.topic);
             if known.is_some_and(|it| it.id > topic.id) {
-                return Some(FoldOutcome::Stale);
+                return Some(ApplyOutcome::Stale);
             }
             if topic.ranges > MAX_RANGES || commits.iter().any(|it| it.range >= topic.ranges) {
-                return Some(FoldOutcome::Full("ranges in a topic"));
+                return Some(ApplyOutcome::Full("ranges in a topic"));
             }
             let before = known.map_or(0, |it| snapshot_bytes(&topic.topic, it.ownerships.len()));
             let after = snapshot_bytes(&topic.topic, topic.ranges as usize);
@@ -158,12 +158,12 @@ impl Group {
             }
         }
         if added_topics > 0 && added_topics + self.topic_bytes() > MAX_TOPIC_BYTES {
-            return Some(FoldOutcome::Full("ranges in existing topics"));
+            return Some(ApplyOutcome::Full("ranges in existing topics"));
         }
         let stored = self.topics.values().flat_map(|it| it.metadata.values());
         let is_full = added_metadata > 0
             && added_metadata + stored.map(String::len).sum::<usize>() > MAX_ALL_METADATA_BYTES;
-        is_full.then_some(FoldOutcome::Full("bytes of metadata in commits"))
+        is_full.then_some(ApplyOutcome::Full("bytes of metadata in commits"))
     }
 
     pub(super) fn apply_change(
@@ -171,14 +171,14 @@ impl Group {
         at: Offset,
         writer: Writer,
         change: &KafkaChange,
-    ) -> FoldOutcome {
+    ) -> ApplyOutcome {
         if let KafkaChange::Pending(pending) = change
             && let Origin::Counted(_) = pending.origin
         {
             return self.add_pending_of_sdk(at, pending);
         }
         if self.has_superseded(writer) {
-            return FoldOutcome::Stale;
+            return ApplyOutcome::Stale;
         }
         if let Some(refusal) = self.refusal_of_change(change) {
             return refusal;
@@ -195,7 +195,7 @@ impl Group {
             KafkaChange::Alive => {}
             KafkaChange::Name(name) => kafka.name = Some(name.clone()),
         }
-        FoldOutcome::Applied
+        ApplyOutcome::Applied
     }
 
     /// Also adds the topic or its new ranges, and removes a topic that loses its last commit.
@@ -231,7 +231,7 @@ impl Group {
     /// Drops what only Kafka clients use, because a native member joins. Its commits would outdate
     /// the metadata, and its snapshots must fit into a record of 1 MiB.
     pub(super) fn become_native(&mut self) {
-        self.slots.clear();
+        self.txn_states.clear();
         if let Some(kafka) = &mut self.kafka {
             kafka.round = Round {
                 generation: kafka.round.generation,

@@ -12,8 +12,8 @@
 mod admit;
 mod kafka;
 mod ownership;
-mod slots;
 mod topics;
+mod transactions;
 
 pub use admit::admit_batch;
 pub use ownership::RangeOwnership;
@@ -23,8 +23,8 @@ use super::entry::{Action, GroupEntry, MemberId, RangeOffset, Subscription};
 use kafka::KafkaState;
 use seamlog_wire::{Offset, ProducerId, TopicId};
 use serde::{Deserialize, Serialize};
-use slots::GroupSlot;
 use std::collections::{BTreeMap, BTreeSet};
+use transactions::GroupTxnState;
 
 // These limits keep a snapshot small enough for one record.
 pub const MAX_MEMBERS: usize = 512;
@@ -74,9 +74,9 @@ pub struct TopicState {
     leader_epochs: BTreeMap<u32, i32>,
 }
 
-/// The result of folding one record, which means applying it to the group's state.
+/// The result of applying one record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum FoldOutcome {
+pub enum ApplyOutcome {
     Applied,
     /// Ignored, because the author is not a member.
     NotAMember,
@@ -100,7 +100,7 @@ pub enum FoldOutcome {
 /// The state of a consumer group at one offset of its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
-    /// The offset of the next record to fold.
+    /// The offset of the next record to apply.
     next: Offset,
     /// Rises with each change of the members or of a term.
     generation: u64,
@@ -114,11 +114,12 @@ pub struct Group {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     kafka: Option<KafkaState>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    slots: BTreeMap<ProducerId, GroupSlot>,
+    #[serde(rename = "slots")]
+    txn_states: BTreeMap<ProducerId, GroupTxnState>,
 }
 
 impl Group {
-    /// Returns the offset of the next record to fold.
+    /// Returns the offset of the next record to apply.
     pub fn next(&self) -> Offset {
         self.next
     }
@@ -157,7 +158,7 @@ impl Group {
     }
 
     /// Skips the offsets `from..next` of a gap entry. Returns false, and changes nothing, unless
-    /// `from` is the next offset to fold.
+    /// `from` is the next offset to apply.
     #[must_use]
     pub fn skip(&mut self, from: Offset, next: Offset) -> bool {
         let fits = self.next == from;
@@ -171,21 +172,21 @@ impl Group {
     /// Applies the record at `offset`, and advances [`Group::next`] whatever the outcome. `bytes`
     /// is the length of the record's value, and `entry` is `None` if the value is not an entry.
     /// Panics unless `offset` is the next one.
-    pub fn fold(
+    pub fn apply(
         &mut self,
         offset: Offset,
         bytes: usize,
         entry: Option<&GroupEntry>,
-    ) -> FoldOutcome {
-        assert_eq!(offset, self.next, "records must be folded in order");
+    ) -> ApplyOutcome {
+        assert_eq!(offset, self.next, "records must be applied in order");
         self.next = offset.plus(1);
         self.records_since_snapshot += 1;
         self.bytes_since_snapshot += bytes as u64;
         match entry {
-            Some(GroupEntry::Member { member, act, .. }) => self.apply(offset, *member, act),
+            Some(GroupEntry::Member { member, act, .. }) => self.apply_action(offset, *member, act),
             Some(GroupEntry::Evict { member, last_seen }) => match self.members.get(member) {
                 Some(suspect) if suspect.last_seen == *last_seen => self.remove(*member),
-                Some(_) | None => FoldOutcome::Stale,
+                Some(_) | None => ApplyOutcome::Stale,
             },
             Some(GroupEntry::Reset {
                 ticket: _,
@@ -196,22 +197,22 @@ impl Group {
             Some(GroupEntry::Grow { topic }) => self.grow(topic),
             Some(GroupEntry::Forget { topics }) => {
                 self.forget(&topics.iter().copied().collect());
-                FoldOutcome::Applied
+                ApplyOutcome::Applied
             }
             Some(GroupEntry::Snapshot { .. }) => {
                 self.records_since_snapshot = 0;
                 self.bytes_since_snapshot = 0;
-                FoldOutcome::Applied
+                ApplyOutcome::Applied
             }
             Some(GroupEntry::Kafka { writer, change }) => {
                 self.apply_change(offset, *writer, change)
             }
             Some(GroupEntry::Marker(marker)) => self.apply_marker(offset, marker),
-            None => FoldOutcome::Stale,
+            None => ApplyOutcome::Stale,
         }
     }
 
-    fn apply(&mut self, at: Offset, id: MemberId, action: &Action) -> FoldOutcome {
+    fn apply_action(&mut self, at: Offset, id: MemberId, action: &Action) -> ApplyOutcome {
         let is_member = self.members.contains_key(&id);
         self.members.entry(id).and_modify(|it| it.last_seen = at);
         match action {
@@ -230,8 +231,8 @@ impl Group {
                 };
                 self.join(id, member, topics)
             }
-            _ if !is_member => FoldOutcome::NotAMember,
-            Action::Join { .. } | Action::Heartbeat => FoldOutcome::Applied,
+            _ if !is_member => ApplyOutcome::NotAMember,
+            Action::Join { .. } | Action::Heartbeat => ApplyOutcome::Applied,
             Action::Leave => self.remove(id),
             Action::Commit {
                 generation,
@@ -241,11 +242,11 @@ impl Group {
                 let term = self.generation + 1;
                 let ownership = self.ownership_mut(&to.topic, to.range);
                 let Some(ownership) = ownership.filter(|it| it.is_owned_by(id, *generation)) else {
-                    return FoldOutcome::Fenced(vec![to.range]);
+                    return ApplyOutcome::Fenced(vec![to.range]);
                 };
                 ownership.restart_at(to.offset, term);
                 self.generation = term;
-                FoldOutcome::Applied
+                ApplyOutcome::Applied
             }
             Action::Release {
                 generation,
@@ -264,19 +265,19 @@ impl Group {
                     ownership.committed = ownership.committed.max(*offset);
                     ownership.pass_to(next_owner, term);
                     self.generation = term;
-                    return FoldOutcome::Applied;
+                    return ApplyOutcome::Applied;
                 }
-                FoldOutcome::Stale
+                ApplyOutcome::Stale
             }
         }
     }
 
-    fn join(&mut self, id: MemberId, member: MemberInfo, topics: &[Subscription]) -> FoldOutcome {
+    fn join(&mut self, id: MemberId, member: MemberInfo, topics: &[Subscription]) -> ApplyOutcome {
         if !self.kafka_members().is_empty() || self.pending().next().is_some() {
-            return FoldOutcome::OtherKind;
+            return ApplyOutcome::OtherKind;
         }
         if member.label.len() > MAX_LABEL_BYTES {
-            return FoldOutcome::Full("bytes in a label");
+            return ApplyOutcome::Full("bytes in a label");
         }
         if let Some(refusal) = self.refusal_of(topics) {
             return refusal;
@@ -291,24 +292,24 @@ impl Group {
             self.remove(earlier);
         }
         if self.members.len() >= MAX_MEMBERS {
-            return FoldOutcome::Full("members");
+            return ApplyOutcome::Full("members");
         }
         topics.iter().for_each(|topic| self.add_topic(topic));
         self.become_native();
         self.members.insert(id, member);
         self.generation += 1;
         topics.iter().for_each(|it| self.rebalance(&it.topic));
-        FoldOutcome::Applied
+        ApplyOutcome::Applied
     }
 
-    fn remove(&mut self, id: MemberId) -> FoldOutcome {
+    fn remove(&mut self, id: MemberId) -> ApplyOutcome {
         let member = self.members.remove(&id).expect("the caller found it");
         self.generation += 1;
         member.topics.iter().for_each(|topic| self.rebalance(topic));
-        FoldOutcome::Applied
+        ApplyOutcome::Applied
     }
 
-    fn commit(&mut self, id: MemberId, generation: u64, offsets: &[RangeOffset]) -> FoldOutcome {
+    fn commit(&mut self, id: MemberId, generation: u64, offsets: &[RangeOffset]) -> ApplyOutcome {
         let mut fenced = Vec::new();
         for commit in offsets {
             let ownership = self.ownership_mut(&commit.topic, commit.range);
@@ -320,9 +321,9 @@ impl Group {
             }
         }
         if fenced.is_empty() {
-            return FoldOutcome::Applied;
+            return ApplyOutcome::Applied;
         }
-        FoldOutcome::Fenced(fenced)
+        ApplyOutcome::Fenced(fenced)
     }
 
     fn ownership_mut(&mut self, topic: &str, range: u32) -> Option<&mut RangeOwnership> {
@@ -338,10 +339,10 @@ impl Group {
         force: bool,
         topic: &Subscription,
         offsets: &[(u32, Offset)],
-    ) -> FoldOutcome {
+    ) -> ApplyOutcome {
         let subscribers = self.subscribers(&topic.topic).len() + self.kafka_members().len();
         if subscribers > 0 && !force {
-            return FoldOutcome::InUse(subscribers);
+            return ApplyOutcome::InUse(subscribers);
         }
         if let Some(refusal) = self.refusal_of(std::slice::from_ref(topic)) {
             return refusal;
@@ -357,7 +358,7 @@ impl Group {
             }
         }
         self.drop_pending_before(at, topic.id, &offsets.iter().map(|it| it.0).collect());
-        FoldOutcome::Applied
+        ApplyOutcome::Applied
     }
 
     /// Distributes the ranges of the topic `name` among its subscribers.

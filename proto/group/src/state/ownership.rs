@@ -22,7 +22,9 @@ pub struct RangeOwnership {
     pub committed: Option<Offset>,
 }
 
-seamlog_wire::stored_as_row!(RangeOwnership: owner, next_owner, term, handover_generation, committed);
+seamlog_wire::stored_as_row!(
+    RangeOwnership: owner, next_owner, term, handover_generation, committed
+);
 
 impl RangeOwnership {
     /// Returns the member that owns the range once any pending hand-over is complete.

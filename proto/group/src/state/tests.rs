@@ -1,23 +1,23 @@
-//! Tests the fold of coordinators' entries, alone and beside native members and operators.
+//! Tests the state machine of coordinators' entries, alone and beside native members and operators.
 
-use super::FoldOutcome::{Applied, Full, InUse, OtherKind, Stale};
-use super::{FoldOutcome, Group};
+use super::ApplyOutcome::{Applied, Full, InUse, OtherKind, Stale};
+use super::{ApplyOutcome, Group};
 use crate::admin::{GroupAnswer, Reset, Silence};
 use crate::entry::{Action, GroupEntry, MemberId, Subscription, Writer};
 use crate::kafka::{KafkaChange, KafkaMember, MAX_ROUND_BYTES, RangeCommit, Round, TopicCommits};
 use crate::replay::{LogRecord, Replay};
 use seamlog_wire::{Offset, TopicId};
 
-fn fold(group: &mut Group, entry: &GroupEntry) -> FoldOutcome {
+fn apply(group: &mut Group, entry: &GroupEntry) -> ApplyOutcome {
     let bytes = entry.encode();
     assert_eq!(GroupEntry::decode(&bytes).as_ref(), Ok(entry));
-    let outcome = group.fold(group.next(), bytes.len(), Some(entry));
+    let outcome = group.apply(group.next(), bytes.len(), Some(entry));
     group.assert_invariants();
     outcome
 }
 
-fn write(group: &mut Group, writer: Writer, change: KafkaChange) -> FoldOutcome {
-    fold(group, &GroupEntry::Kafka { writer, change })
+fn write(group: &mut Group, writer: Writer, change: KafkaChange) -> ApplyOutcome {
+    apply(group, &GroupEntry::Kafka { writer, change })
 }
 
 /// Returns a coordinator that has read all of the log so far.
@@ -31,7 +31,8 @@ fn new_group() -> (Group, Writer) {
 }
 
 fn topic(id: u64, ranges: u32) -> Subscription {
-    let (topic, id) = ("t".to_owned(), TopicId(id));
+    let topic = "t".to_owned();
+    let id = TopicId(id);
     Subscription { topic, id, ranges }
 }
 
@@ -81,7 +82,8 @@ fn join() -> GroupEntry {
 }
 
 fn snapshot(group: &Group) -> GroupEntry {
-    let (at, group) = (group.next(), group.clone());
+    let at = group.next();
+    let group = group.clone();
     GroupEntry::Snapshot { at, group }
 }
 
@@ -130,13 +132,13 @@ fn the_kinds_take_turns_and_share_their_offsets() {
     let (mut group, writer) = new_group();
     write(&mut group, writer, round(1, 0));
     write(&mut group, writer, commit(5));
-    assert_eq!(fold(&mut group, &join()), OtherKind);
+    assert_eq!(apply(&mut group, &join()), OtherKind);
     write(&mut group, writer, round(0, 0));
-    assert_eq!(fold(&mut group, &join()), Applied);
+    assert_eq!(apply(&mut group, &join()), Applied);
     assert_eq!(write(&mut group, writer, round(1, 0)), OtherKind);
     assert_eq!(write(&mut group, writer, commit(6)), OtherKind);
     assert_eq!(commit_of(&group), Some((Offset(5), "")));
-    fold(&mut group, &native(Action::Leave));
+    apply(&mut group, &native(Action::Leave));
     assert_eq!(write(&mut group, writer, round(1, 0)), Applied);
 }
 
@@ -151,9 +153,9 @@ fn a_forced_reset_ends_the_round_and_fences_commits_in_flight() {
     let (mut group, writer) = new_group();
     write(&mut group, writer, round(2, 0));
     write(&mut group, writer, commit(5));
-    assert_eq!(fold(&mut group, &reset(false)), InUse(2));
+    assert_eq!(apply(&mut group, &reset(false)), InUse(2));
     let reader = take_over(&group, 2);
-    assert_eq!(fold(&mut group, &reset(true)), Applied);
+    assert_eq!(apply(&mut group, &reset(true)), Applied);
     assert!(group.kafka_members().is_empty() && group.has_superseded(reader));
     assert_eq!(write(&mut group, writer, commit(6)), Stale);
     assert_eq!(commit_of(&group), Some((Offset(2), "")));
@@ -165,9 +167,10 @@ fn a_snapshot_carries_the_round_the_metadata_and_the_fence() {
     write(&mut group, writer, KafkaChange::Name("a b".into()));
     write(&mut group, writer, round(1, 3));
     write(&mut group, writer, commit(5));
-    let (taken, mut replay) = (snapshot(&group), Replay::new());
+    let taken = snapshot(&group);
+    let mut replay = Replay::new();
     replay.take(&record(3, &taken)).unwrap();
-    fold(&mut group, &taken);
+    apply(&mut group, &taken);
     assert_eq!(replay.group(), Some(&group));
 }
 
@@ -211,9 +214,9 @@ fn added_ranges_get_an_owner_and_start_at_offset_0() {
         topic: topic(id, ranges),
     };
     let mut group = Group::default();
-    fold(&mut group, &join());
+    apply(&mut group, &join());
     let first = group.ownerships("t")[0];
-    assert_eq!(fold(&mut group, &grow(1, 3)), Applied);
+    assert_eq!(apply(&mut group, &grow(1, 3)), Applied);
     let ownerships = group.ownerships("t").to_vec();
     assert_eq!((ownerships.len(), ownerships[0]), (3, first));
     assert_eq!(
@@ -221,9 +224,9 @@ fn added_ranges_get_an_owner_and_start_at_offset_0() {
         (first.owner, Some(Offset(0)))
     );
     for late in [grow(1, 3), grow(1, 2), grow(2, 4)] {
-        assert_eq!(fold(&mut group, &late), Stale);
+        assert_eq!(apply(&mut group, &late), Stale);
     }
-    assert_eq!(fold(&mut group, &grow(1, 1025)), Full("ranges in a topic"));
+    assert_eq!(apply(&mut group, &grow(1, 1025)), Full("ranges in a topic"));
 }
 
 #[test]
@@ -232,7 +235,7 @@ fn of_a_deletion_and_a_new_member_only_the_first_in_the_log_counts() {
     let (mut group, coordinator) = new_group();
     let deleter = take_over(&group, 2);
     let (mut with_native, mut with_kafka) = (group.clone(), group.clone());
-    assert_eq!(fold(&mut with_native, &join()), Applied);
+    assert_eq!(apply(&mut with_native, &join()), Applied);
     assert_eq!(write(&mut with_native, deleter, deletion()), OtherKind);
     assert_eq!(write(&mut with_kafka, coordinator, round(1, 0)), Applied);
     assert_eq!(write(&mut with_kafka, deleter, deletion()), Stale);
@@ -245,23 +248,24 @@ fn of_a_deletion_and_a_new_member_only_the_first_in_the_log_counts() {
     };
     let late_reset = reset.entries(&group, 0).unwrap();
     assert_eq!(write(&mut group, deleter, deletion()), Applied);
-    assert_eq!(fold(&mut group, &join()), OtherKind);
+    assert_eq!(apply(&mut group, &join()), OtherKind);
     assert_eq!(write(&mut group, coordinator, commit(1)), Stale);
-    assert_eq!(fold(&mut group, &late_reset[0]), InUse(1));
+    assert_eq!(apply(&mut group, &late_reset[0]), InUse(1));
     assert!(group.is_deleted());
 }
 
 #[test]
 fn an_operator_evicts_only_a_member_that_stays_silent_for_its_session() {
-    let (mut group, end) = (Group::default(), Offset(1));
-    fold(&mut group, &join());
+    let mut group = Group::default();
+    let end = Offset(1);
+    apply(&mut group, &join());
     let first = |topic| GroupAnswer::unless_idle(&group, topic, None);
     assert_eq!(first(None), Some(GroupAnswer::Silent { end }));
     assert_eq!(first(Some("another")), None);
     let after = |waited_ms| Silence { end, waited_ms };
     assert_eq!(after(7_999).evictions(&group), []);
     assert_eq!(after(8_000).evictions(&group).len(), 1);
-    fold(&mut group, &native(Action::Heartbeat));
+    apply(&mut group, &native(Action::Heartbeat));
     assert_eq!(after(8_000).evictions(&group), []);
     let answer = GroupAnswer::unless_idle(&group, None, Some(after(8_000)));
     assert!(matches!(answer, Some(GroupAnswer::InUse { .. })));

@@ -1,6 +1,6 @@
 //! Adds topics to a group's state and removes them.
 
-use super::{FoldOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, RangeOwnership, TopicState};
+use super::{ApplyOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, RangeOwnership, TopicState};
 use crate::entry::{GroupEntry, Subscription};
 use seamlog_wire::{Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +29,7 @@ impl Group {
     }
 
     /// Returns why the group cannot take `topics`: it has no room, or knows a newer one.
-    pub(super) fn refusal_of(&self, topics: &[Subscription]) -> Option<FoldOutcome> {
+    pub(super) fn refusal_of(&self, topics: &[Subscription]) -> Option<ApplyOutcome> {
         let mut added = 0;
         for topic in topics.iter().filter(|it| !self.knows(it)) {
             if self
@@ -37,15 +37,15 @@ impl Group {
                 .get(&topic.topic)
                 .is_some_and(|it| it.id > topic.id)
             {
-                return Some(FoldOutcome::Stale);
+                return Some(ApplyOutcome::Stale);
             }
             if !(1..=MAX_RANGES).contains(&topic.ranges) {
-                return Some(FoldOutcome::Full("ranges in a topic"));
+                return Some(ApplyOutcome::Full("ranges in a topic"));
             }
             added += snapshot_bytes(&topic.topic, topic.ranges as usize);
         }
         let is_full = added > 0 && added + self.topic_bytes() > MAX_TOPIC_BYTES;
-        is_full.then_some(FoldOutcome::Full("ranges in existing topics"))
+        is_full.then_some(ApplyOutcome::Full("ranges in existing topics"))
     }
 
     /// Returns an upper bound for the bytes that all topics take in a snapshot, without metadata.
@@ -85,7 +85,8 @@ impl Group {
     /// Returns the entry that adds the ranges of `topic` which the group lacks. `None` if it lacks
     /// none, or does not know the topic. Fails with the limit that they would exceed.
     pub fn growth(&self, topic: &Subscription) -> Result<Option<GroupEntry>, &'static str> {
-        let (old, new) = (self.ownerships(&topic.topic).len(), topic.ranges as usize);
+        let old = self.ownerships(&topic.topic).len();
+        let new = topic.ranges as usize;
         if !self.knows(topic) || new <= old {
             return Ok(None);
         }
@@ -100,11 +101,11 @@ impl Group {
         Ok(Some(GroupEntry::Grow { topic }))
     }
 
-    pub(super) fn grow(&mut self, topic: &Subscription) -> FoldOutcome {
+    pub(super) fn grow(&mut self, topic: &Subscription) -> ApplyOutcome {
         match self.growth(topic) {
             Ok(Some(_)) => {}
-            Ok(None) => return FoldOutcome::Stale,
-            Err(what) => return FoldOutcome::Full(what),
+            Ok(None) => return ApplyOutcome::Stale,
+            Err(what) => return ApplyOutcome::Full(what),
         }
         let unread = RangeOwnership {
             committed: Some(Offset(0)),
@@ -114,7 +115,7 @@ impl Group {
         known.ownerships.resize(topic.ranges as usize, unread);
         self.generation += 1;
         self.rebalance(&topic.topic);
-        FoldOutcome::Applied
+        ApplyOutcome::Applied
     }
 
     pub(super) fn forget(&mut self, ids: &BTreeSet<TopicId>) {

@@ -158,7 +158,8 @@ impl SimDisk {
         let mut sim = self.sim.lock();
         let id = sim.names[name];
         let inode = sim.inode(id);
-        let (byte, mask) = ((bit / 8) as usize, 1 << (bit % 8));
+        let byte = (bit / 8) as usize;
+        let mask = 1 << (bit % 8);
         inode.current[byte] ^= mask;
         if let Some(durable) = inode.durable.get_mut(byte) {
             *durable ^= mask;
@@ -446,7 +447,8 @@ impl DiskFile for SimFile {
     }
 
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
-        let (mut sim, at) = (self.running()?, offset as usize);
+        let mut sim = self.running()?;
+        let at = offset as usize;
         let data = sim.inode(self.id).current.get(at..at + buf.len());
         buf.copy_from_slice(data.ok_or(io::ErrorKind::UnexpectedEof)?);
         Ok(())

@@ -1,5 +1,5 @@
-//! An open never mistakes damage to synced entries for a torn tail, or the reverse. Also tests the
-//! recycling of files.
+//! An open never mistakes corruption of synced entries for a torn tail, or the reverse. Also tests
+//! the recycling of files.
 
 use super::engine::{JournalEngine, open, reopen, small_config};
 use crate::format::{BLOCK_BYTES, HEADER_BYTES};
@@ -43,7 +43,7 @@ fn every_flipped_bit_of_a_live_group_or_header_fails_the_open() {
 }
 
 #[test]
-fn a_damaged_last_group_that_no_header_covers_is_a_torn_tail() {
+fn a_corrupt_last_group_that_no_header_covers_is_a_torn_tail() {
     let disk = SimDisk::new(1);
     let (mut engine, ..) = reopen(&disk);
     (1..=2).for_each(|stamp| engine.write_and_sync(&[entry(stamp, 100)]));

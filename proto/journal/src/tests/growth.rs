@@ -29,7 +29,8 @@ fn a_fast_writer_keeps_step_with_the_zeroes_of_its_next_file() {
     let mut writes = WriteLoop::new(queue.clone(), engine.writer);
     let mut spares = SpareFileLoop::new(pool.clone());
     while queue.bytes() > 0 {
-        let (queued, made) = (queue.bytes(), pool.counters.lock().stats.files_made);
+        let queued = queue.bytes();
+        let made = pool.counters.lock().stats.files_made;
         spares.turn();
         if pool.counters.lock().stats.files_made > made {
             spares.turn(); // The loop begins the next file at once.

@@ -63,7 +63,7 @@ fn a_folder_of_emptied_files_is_no_new_journal() {
 
 /// Release 0.1.0 leaves no end file, or an outdated one.
 #[test]
-fn a_missing_damaged_or_outdated_end_file_costs_nothing_even_on_a_full_disk() {
+fn a_missing_corrupt_or_outdated_end_file_costs_nothing_even_on_a_full_disk() {
     for how in [None, Some(Delete), Some(CutTo(0)), Some(ZeroFrom(0))] {
         let (disk, mut engine) = written(1);
         let outdated = disk.contents(END).unwrap();

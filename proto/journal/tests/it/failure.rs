@@ -145,7 +145,8 @@ fn completed_entries_survive_power_cuts_under_load() {
             disk.fault_after(20 + (seed * 31 + round * 17) % 200, Fault::Crash);
             std::thread::scope(|scope| {
                 for writer in 0..4u8 {
-                    let (journal, durable) = (&journal, durable.clone());
+                    let journal = &journal;
+                    let durable = durable.clone();
                     scope.spawn(move || {
                         loop {
                             let bytes = vec![writer + 1; 700 * (usize::from(writer) + 1)];

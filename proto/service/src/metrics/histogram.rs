@@ -57,10 +57,8 @@ impl EncodeMetric for Histogram {
         let seconds = |us: u64| us as f64 / 1e6;
         let bounds = BOUNDS_US.into_iter().map(seconds).chain([f64::INFINITY]);
         let counts = self.0.buckets.each_ref().map(|count| count.load(Relaxed));
-        let (sum, buckets) = (
-            seconds(self.0.sum_us.load(Relaxed)),
-            Vec::from_iter(bounds.zip(counts)),
-        );
+        let sum = seconds(self.0.sum_us.load(Relaxed));
+        let buckets = Vec::from_iter(bounds.zip(counts));
         encoder.encode_histogram::<NoLabelSet>(sum, counts.iter().sum(), &buckets, None)
     }
 

@@ -6,6 +6,7 @@
 mod histogram;
 mod pool;
 mod registry;
+mod renamed;
 mod server;
 mod tls;
 mod udp;
@@ -18,7 +19,7 @@ pub use server::{MetricsServer, serve_health, serve_metrics};
 /// A gauge for fractions, such as a time in seconds.
 pub type FloatGauge = Gauge<f64, std::sync::atomic::AtomicU64>;
 
-/// The label of all topics or groups beyond the limit, together. It is no valid name.
+/// The label of all topics or groups beyond the limit, together. No real one can have it.
 pub const OTHER: &str = "(other)";
 
 /// Raises `counter` to `count`, unless it is that high already.

@@ -12,7 +12,8 @@ impl Registry {
 
     /// Shows `pool` with the label `name`, and returns it.
     pub fn show_pool(&self, name: &str, pool: Arc<Pool>) -> Arc<Pool> {
-        let (limit, labels) = (pool.limit(), [("pool", name)]);
+        let limit = pool.limit();
+        let labels = [("pool", name)];
         let help = "The most that one principal may hold of a pool";
         self.gauge_with("pool_limit", help, &labels)
             .set(limit as i64);

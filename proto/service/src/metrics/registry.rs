@@ -1,5 +1,6 @@
 //! The metrics of a process. Asking for a name again returns the same metric.
 
+use super::renamed::old_name;
 use super::{Counter, FloatGauge, Gauge};
 use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode;
@@ -46,8 +47,13 @@ impl Registry {
     {
         let mut families = self.families.lock();
         let family = families.entry(name.to_owned()).or_insert_with(|| {
-            let (family, help) = (Labelled::<M>::default(), help.trim().trim_end_matches('.'));
-            self.encoder.lock().register(name, help, family.clone());
+            let family = Labelled::<M>::default();
+            let help = help.trim().trim_end_matches('.');
+            let mut encoder = self.encoder.lock();
+            encoder.register(name, help, family.clone());
+            if let Some(old) = old_name(name) {
+                encoder.register(old, format!("The old name of {name}"), family.clone());
+            }
             Box::new(family)
         });
         let family: &Labelled<M> = family.downcast_ref().expect("a name has one metric type");
@@ -141,7 +147,8 @@ mod tests {
     /// metad once named the other members at its start, when it might know none of them yet.
     #[test]
     fn series_may_come_and_go_after_their_registration() {
-        let (registry, members) = (Registry::new("test"), Arc::new(Mutex::new(Vec::new())));
+        let registry = Registry::new("test");
+        let members = Arc::new(Mutex::new(Vec::new()));
         let series = members.clone();
         registry.gauges_by("trip", "A trip", "member", move || series.lock().clone());
         for (name, former) in [("one", "two"), ("two", "one")] {
@@ -150,6 +157,16 @@ mod tests {
             assert!(text.contains(&format!("test_trip{{member=\"{name}\"}} 0.25")));
             assert!(!text.contains(former), "{text}");
         }
+    }
+
+    #[test]
+    fn a_renamed_metric_has_both_names() {
+        let registry = Registry::new("segd");
+        registry.counter("repairs", "Repairs").inc_by(4);
+        let text = registry.render();
+        assert!(
+            text.contains("\nsegd_repairs_total 4\n") && text.contains("\nsegd_fills_total 4\n")
+        );
     }
 
     #[test]

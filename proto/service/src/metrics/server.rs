@@ -66,7 +66,8 @@ pub async fn serve_health(
 ) -> io::Result<MetricsServer> {
     if !HAS_SOCKETS {
         // The simulator has no sockets, and nobody scrapes it.
-        let (local_addr, task) = (addr, seamlog_work::spawn(async {}));
+        let local_addr = addr;
+        let task = seamlog_work::spawn(async {});
         return Ok(MetricsServer { local_addr, task });
     }
     let explain = |error: io::Error| {
@@ -77,7 +78,9 @@ pub async fn serve_health(
     };
     let listener = TcpListener::bind(addr).await.map_err(explain)?;
     let local_addr = listener.local_addr()?;
-    let (health, ready, status) = (Arc::new(health), Arc::new(ready), Arc::new(status));
+    let health = Arc::new(health);
+    let ready = Arc::new(ready);
+    let status = Arc::new(status);
     let task = spawn_server(listener, registry, health, ready, status);
     Ok(MetricsServer { local_addr, task })
 }
@@ -114,7 +117,8 @@ fn page_of(verdict: Result<String, String>) -> (StatusCode, String) {
 }
 
 async fn accept_loop(listener: TcpListener, routes: Router) {
-    let (mut tasks, slots) = (JoinSet::new(), HandshakeSlots::new(MAX_CONNECTIONS));
+    let mut tasks = JoinSet::new();
+    let slots = HandshakeSlots::new(MAX_CONNECTIONS);
     loop {
         let Ok((tcp, peer)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_PAUSE).await;

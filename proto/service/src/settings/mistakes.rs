@@ -33,6 +33,8 @@ pub struct Mistakes {
     pub(super) replaced: Vec<String>,
     /// The retired keys that the user gave. They are no mistakes, and get a warning.
     pub(super) retired: Vec<&'static str>,
+    /// The old names that the user gave, each with its new one. They get a warning too.
+    pub(super) renamed: Vec<(&'static str, &'static str)>,
     /// The keys that `--set` gives.
     overridden: Vec<String>,
     /// The result of loading `[tls]`. The default of `name` and the check share it, because the
@@ -58,8 +60,8 @@ impl Mistakes {
         }
     }
 
-    /// Warns of each retired key, and returns `settings` if there are no mistakes. `path` names
-    /// the file in both.
+    /// Warns of each retired or renamed key, and returns `settings` if there are no mistakes.
+    /// `path` names the file in both.
     pub(super) fn verdict<T>(
         mut self,
         settings: Option<T>,
@@ -71,8 +73,16 @@ impl Mistakes {
             Origin::Line(line) => format!("{}:{line}: {text}", path.display()),
             Origin::Flag => format!("--set {text}"),
         };
-        for key in &self.retired {
-            let text = format!("{key}: this setting is retired and has no effect; remove it");
+        let retired = self
+            .retired
+            .iter()
+            .map(|key| (key, "is retired and has no effect; remove it".to_owned()));
+        let renamed = self
+            .renamed
+            .iter()
+            .map(|(old, new)| (old, format!("is now called {new}; rename it")));
+        for (key, news) in retired.chain(renamed) {
+            let text = format!("{key}: this setting {news}");
             let line = describe((self.origin_of(key), text));
             seamlog_transport::telemetry::log_early(|| tracing::warn!("{line}"))?;
         }

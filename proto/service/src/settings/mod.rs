@@ -44,6 +44,9 @@ pub trait Settings: DeserializeOwned {
     /// The keys that only earlier releases of this service have, such as `limits.input_queue`.
     const RETIRED: &'static [&'static str];
 
+    /// The old and the new name of each key that this release has renamed within its table.
+    const RENAMED: &'static [(&'static str, &'static str)] = &[];
+
     /// Returns the default of `limits.memory_bytes` for a process whose cgroup has no limit.
     fn default_memory_bytes() -> usize;
 
@@ -72,11 +75,14 @@ fn examine<T: Settings>(
         return Ok((None, mistakes));
     };
     paths::anchor(&mut given, path, &mut mistakes);
+    // A flag overrides the file, whichever of the two has the old name.
+    mistakes.renamed = retired::rename::<T>(&mut given);
     for change in overrides {
         if let Err(why) = change.apply::<T>(&mut given) {
             mistakes.add(&change.key, why);
         }
     }
+    mistakes.renamed.extend(retired::rename::<T>(&mut given));
     mistakes.retired = retired::take::<T>(&mut given);
     derived::fill::<T>(&mut given, &mut mistakes);
     let settings = shape::parse::<T>(given, &mut mistakes);

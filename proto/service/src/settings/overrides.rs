@@ -20,7 +20,8 @@ impl std::str::FromStr for Override {
         let usage = "write KEY=VALUE, as in limits.memory_bytes=1GiB";
         let (key, text) = text.split_once('=').context(usage)?;
         ensure!(!key.split('.').any(str::is_empty), usage);
-        let (key, text) = (key.to_owned(), text.to_owned());
+        let key = key.to_owned();
+        let text = text.to_owned();
         Ok(Override { key, text })
     }
 }
@@ -31,9 +32,9 @@ impl Override {
     pub(super) fn apply<T: Settings>(&self, given: &mut Table) -> Result<()> {
         let value = parse_value(&self.key, &self.text)?;
         let text = Value::String(self.text.clone());
-        let mut trial = placeholders::<T>();
-        insert(&mut trial, &self.key, &text)?;
-        let is_bare_text = !value.is_str() && trial.try_into::<T>().is_ok();
+        let mut test = placeholders::<T>();
+        insert(&mut test, &self.key, &text)?;
+        let is_bare_text = !value.is_str() && test.try_into::<T>().is_ok();
         insert(given, &self.key, if is_bare_text { &text } else { &value })
     }
 }

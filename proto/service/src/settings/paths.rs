@@ -30,7 +30,8 @@ pub(super) fn anchor(given: &mut Table, file: &Path, mistakes: &mut Mistakes) {
     if !mistakes.is_overridden("data_dir")
         && let Some(Value::String(path)) = given.get("data_dir")
     {
-        let (mut used, mut other) = (folder.join(path), Path::new(".").join(path));
+        let mut used = folder.join(path);
+        let mut other = Path::new(".").join(path);
         if !is_anchored {
             std::mem::swap(&mut used, &mut other);
         }

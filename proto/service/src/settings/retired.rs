@@ -1,7 +1,7 @@
-//! The keys that an earlier release had. A service ignores them and warns, so that its old
-//! settings still start it (ADR 83).
+//! The keys that an earlier release had. A service ignores a retired one, takes a renamed one
+//! under its new name, and warns of both, so that its old settings still start it (ADR 83).
 
-use super::Settings;
+use super::{Settings, insert};
 use toml::Table;
 
 /// The retired keys of the tables that all services have.
@@ -19,6 +19,14 @@ pub fn retired_keys<T: Settings>() -> impl Iterator<Item = &'static str> {
 /// Removes the retired keys from `given`, and returns those that it had.
 pub(super) fn take<T: Settings>(given: &mut Table) -> Vec<&'static str> {
     Vec::from_iter(retired_keys::<T>().filter(|key| remove(given, key).is_some()))
+}
+
+/// Moves the values of renamed keys to their new names, and returns the renames that it has made.
+pub(super) fn rename<T: Settings>(given: &mut Table) -> Vec<(&'static str, &'static str)> {
+    let moves = |(old, new): &(&str, &str)| {
+        remove(given, old).is_some_and(|value| insert(given, new, &value).is_ok())
+    };
+    Vec::from_iter(T::RENAMED.iter().copied().filter(moves))
 }
 
 fn remove(table: &mut Table, key: &str) -> Option<toml::Value> {

@@ -13,14 +13,14 @@ const MAX_BAD_LINES: usize = 20;
 const UNKNOWN_KEY: &str = "unknown field";
 
 /// Returns serde's complaint, if any, about the placeholders with this table put into them.
-type Trial<'a> = &'a dyn Fn(Table) -> Option<String>;
+type Test<'a> = &'a dyn Fn(Table) -> Option<String>;
 
 /// Converts `given`, with defaults or placeholders in place of the mistakes. Returns `None`
 /// if the file is too broken for that.
 pub(super) fn parse<T: Settings>(mut given: Table, mistakes: &mut Mistakes) -> Option<T> {
     let placeholders = super::placeholders::<T>();
-    let trial = |table: Table| Some(table.try_into::<T>().err()?.message().to_owned());
-    mend(&mut given, &placeholders, "", &trial, mistakes);
+    let test = |table: Table| Some(table.try_into::<T>().err()?.message().to_owned());
+    mend(&mut given, &placeholders, "", &test, mistakes);
     let settings = given.try_into::<T>();
     settings.map_err(|why| mistakes.add("", why.message())).ok()
 }
@@ -52,28 +52,29 @@ fn mend(
     given: &mut Table,
     placeholders: &Table,
     at: &str,
-    trial: Trial<'_>,
+    test: Test<'_>,
     mistakes: &mut Mistakes,
 ) {
     for (key, mut value) in std::mem::take(given) {
-        let (path, model) = (format!("{at}{key}"), placeholders.get(&key));
+        let path = format!("{at}{key}");
+        let model = placeholders.get(&key);
         let with = |value: Value| {
             let mut table = placeholders.clone();
             table.insert(key.clone(), value);
-            trial(table)
+            test(table)
         };
         if let Value::Table(inner) = &mut value {
             let model = model.and_then(Value::as_table).cloned().unwrap_or_default();
-            let trial = |table| with(Value::Table(table));
-            if trial(model.clone()).is_none() {
-                mend(inner, &model, &format!("{path}."), &trial, mistakes);
+            let test = |table| with(Value::Table(table));
+            if test(model.clone()).is_none() {
+                mend(inner, &model, &format!("{path}."), &test, mistakes);
             }
         } else if let Value::Array(items) = &mut value
             && let Some(model) = model.and_then(|list| list.get(0)?.as_table())
         {
-            let trial = |table| with(Value::Array(vec![Value::Table(table)]));
+            let test = |table| with(Value::Array(vec![Value::Table(table)]));
             for (index, item) in items.iter_mut().filter_map(Value::as_table_mut).enumerate() {
-                mend(item, model, &format!("{path}.{index}."), &trial, mistakes);
+                mend(item, model, &format!("{path}.{index}."), &test, mistakes);
             }
         }
         let kept = match with(value.clone()) {
@@ -91,7 +92,7 @@ fn mend(
     for (key, model) in placeholders {
         let mut without = placeholders.clone();
         without.remove(key);
-        if !given.contains_key(key) && trial(without).is_some() {
+        if !given.contains_key(key) && test(without).is_some() {
             let path = format!("{at}{key}");
             if !mistakes.unparsed.contains(key) {
                 mistakes.add(

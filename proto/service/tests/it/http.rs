@@ -94,7 +94,8 @@ async fn silent_connections_are_bounded_and_keep_no_scraper_out() {
 async fn a_healthy_process_says_whether_it_is_ready() {
     for expected in [Ok(()), Err("it lacks copies".to_owned())] {
         let told = expected.clone();
-        let (health, ready) = (|| Ok("ok".to_owned()), move || told.clone());
+        let health = || Ok("ok".to_owned());
+        let ready = move || told.clone();
         let server = serve_health(any_port(), Registry::new("x"), health, ready, String::new)
             .await
             .unwrap();

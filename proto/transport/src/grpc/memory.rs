@@ -132,7 +132,8 @@ impl Channel {
         if let Some(open) = cached.as_ref().filter(|c| c.close_reason().is_none()) {
             return Ok(open.clone());
         }
-        let (name, timeout) = (&self.server_name, self.connect_timeout);
+        let name = &self.server_name;
+        let timeout = self.connect_timeout;
         match quic::connect(&self.endpoint, &self.addr, name, timeout).await {
             Ok(connection) => Ok(cached.insert(connection).clone()),
             Err(why) => Err(NoConnection::Unreachable(why.to_string())),
@@ -206,8 +207,10 @@ impl GrpcServer {
     ) -> Result<(), GrpcError> {
         let routes = routes.prepare();
         while let Some(accepted) = self.acceptor.accept().await {
-            let (principal, addr) = (accepted.principal, ([0; 4], 0).into());
-            let (routes, peer) = (routes.clone(), Peer { principal, addr });
+            let principal = accepted.principal;
+            let addr = ([0; 4], 0).into();
+            let routes = routes.clone();
+            let peer = Peer { principal, addr };
             tokio::spawn(async move {
                 while let Ok(stream) = accepted.connection.accept_bi().await {
                     tokio::spawn(serve_call(routes.clone(), peer.clone(), stream));

@@ -70,7 +70,8 @@ impl SendStream {
 
     /// Waits until the peer stops the stream (`Some` code) or this side finishes it (`None`).
     pub fn stopped(&self) -> impl Future<Output = Result<Option<VarInt>, StoppedError>> + use<> {
-        let (connection, id) = (self.0.clone(), self.1);
+        let connection = self.0.clone();
+        let id = self.1;
         std::future::poll_fn(move |context| {
             connection.with_end(id, |end, open| {
                 open?;

@@ -38,7 +38,7 @@ impl TlsMaterial {
         Err(rustls::Error::General("the simulator has no TLS".to_owned()).into())
     }
 
-    /// Changes nothing, because all simulated processes greet.
+    /// Changes nothing, because all simulated processes name their cluster in a greeting.
     pub fn with_greetings(&self) -> TlsMaterial {
         self.clone()
     }

@@ -144,7 +144,9 @@ impl MetaClient {
         attempt: &(dyn Fn(Channel) -> Attempt<'a> + Sync),
         unsure: &mut bool,
     ) -> Result<AnyAnswer, MetaError> {
-        let (config, members, started) = (&self.config, &self.members, Instant::now());
+        let config = &self.config;
+        let members = &self.members;
+        let started = Instant::now();
         let deadline = started + Duration::from_millis(config.call_timeout_ms);
         let mut changes = members.follow_leader();
         let start_at = |leader| MemberRotation::new(members.count(), Some(leader), None);
@@ -225,7 +227,8 @@ impl MetaClient {
             }
             let distrusting = failures.values().filter(|failure| failure.untrusted);
             if distrusting.count() * 2 > members.count() {
-                let (members, unsure) = (describe(&failures, members), *unsure);
+                let members = describe(&failures, members);
+                let unsure = *unsure;
                 return Err(MetaError::Untrusted { members, unsure });
             }
             if next == AfterFailure::Elsewhere {

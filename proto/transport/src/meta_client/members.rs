@@ -35,7 +35,8 @@ impl MemberChannel {
         grpc: &GrpcConfig,
     ) -> Result<Arc<Self>, ChannelError> {
         let channel = channel(addr, name, tls, grpc)?;
-        let (name, addr) = (name.to_owned(), addr.to_owned());
+        let name = name.to_owned();
+        let addr = addr.to_owned();
         Ok(Arc::new(MemberChannel {
             name,
             addr,
@@ -205,7 +206,8 @@ impl Members {
     pub fn named_in(&self, metadata: &MetadataMap, from: Option<usize>) -> Option<usize> {
         let text = |key| metadata.get(key)?.to_str().ok();
         self.learn(text(MEMBERS_KEY).unwrap_or_default());
-        let (name, all) = (text(LEADER_KEY)?, self.all.lock());
+        let name = text(LEADER_KEY)?;
+        let all = self.all.lock();
         let is_leader = |at: &usize| all.get(*at).is_some_and(|member| member.name == name);
         from.into_iter().chain(0..all.len()).find(is_leader)
     }

@@ -144,7 +144,7 @@ impl MetaClient {
         })
     }
 
-    /// Asks the leader whether the other nodes can do without the damaged journal of `node`. A yes
+    /// Asks the leader whether the other nodes can do without the corrupt journal of `node`. A yes
     /// also reserves `node` for a wipe, so that checks of other nodes count it as absent.
     pub fn give_up_journal(
         &self,
@@ -261,7 +261,8 @@ impl MetaClient {
         name: &str,
         settings: impl Into<NewTopic>,
     ) -> Result<TopicInfo, MetaError> {
-        let (new, mut unsure) = (settings.into(), false);
+        let new = settings.into();
+        let mut unsure = false;
         let create = CreateTopic {
             name: name.to_owned(),
             topic: new.clone(),
@@ -280,7 +281,8 @@ impl MetaClient {
     /// is 0 or too old. It never fails or ends, because it moves on to another member. `who` names
     /// this process in metad's log.
     pub fn watch(&self, after_version: u64, who: &str) -> MetaWatch {
-        let (members, config) = (self.members.clone(), self.config.clone());
+        let members = self.members.clone();
+        let config = self.config.clone();
         MetaWatch::start(members, config, after_version, who.to_owned())
     }
 

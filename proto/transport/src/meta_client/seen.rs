@@ -1,7 +1,7 @@
 //! The newest point of metad's history that this process knows. The client names it in its calls,
 //! and a member whose state does not contain it refuses them.
 //!
-//! A lineage is the cluster's history since it was last founded, anew or again from a backup.
+//! A lineage is the cluster's history since it was last bootstrapped, anew or again from a backup.
 
 use super::MetaClient;
 use crate::cluster::KnownCluster;
@@ -74,15 +74,15 @@ impl MetaClient {
 
     /// Notes a point that was stored earlier or came with an answer, and keeps the higher version.
     /// Returns false if it belongs to another lineage or cluster than the first point; the caller
-    /// must then ignore the answer. A later lineage also wakes [`Self::founded_again`].
+    /// must then ignore the answer. A later lineage also wakes [`Self::bootstrapped_again`].
     pub fn note_seen(&self, point: HistoryPoint) -> bool {
         self.members.seen.note(point)
     }
 
-    /// Waits until a member shows that the cluster was founded again, and returns a point of the
-    /// new lineage. Nothing that the process has learned from metad holds any longer, so it must
-    /// start again.
-    pub async fn founded_again(&self) -> HistoryPoint {
+    /// Waits until a member shows that the cluster was bootstrapped again, and returns a point of
+    /// the new lineage. Nothing that the process has learned from metad holds any longer, so it
+    /// must start again.
+    pub async fn bootstrapped_again(&self) -> HistoryPoint {
         let mut successor = self.members.seen.successor.subscribe();
         let point = successor.wait_for(Option::is_some).await;
         point

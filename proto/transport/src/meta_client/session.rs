@@ -87,7 +87,8 @@ impl MetaSession {
     /// The connection broke, or the leader stepped down or did not answer in time. The session has
     /// then ended, and the caller opens a new one.
     pub async fn answer(&mut self) -> Result<rpc::HeartbeatResponse, Status> {
-        let (members, member) = (&self.members, self.member);
+        let members = &self.members;
+        let member = self.member;
         let overdue = self.sent + self.patience_if_replaced;
         let replaced = async move {
             tokio::time::sleep_until(overdue).await;

@@ -120,7 +120,8 @@ struct WatchLoop {
 impl WatchLoop {
     async fn run(mut self) {
         let mut at = self.members.leader().unwrap_or(0);
-        let (mut tries, mut warned) = (0, false);
+        let mut tries = 0;
+        let mut warned = false;
         loop {
             match self.open(at).await {
                 Ok(mut source) => {
@@ -133,7 +134,8 @@ impl WatchLoop {
                 }
                 Err(why) if why.code() == Code::FailedPrecondition && !warned => {
                     warned = true;
-                    let (member, why) = (&self.members.get(at).name, why.message());
+                    let member = &self.members.get(at).name;
+                    let why = why.message();
                     tracing::warn!(%member, why, "a member has another history; ignoring it");
                 }
                 Err(why) => {
@@ -177,13 +179,15 @@ impl WatchLoop {
             release: Some(self.config.release.clone()),
         };
         let request = self.members.seen.attach(Request::new(request));
-        let (members, patience) = (self.members.clone(), self.config.attempt_timeout());
+        let members = self.members.clone();
+        let patience = self.config.attempt_timeout();
         async move {
             let answer = tokio::time::timeout(patience, client.watch(request)).await;
             let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))?;
             let answer = answer.inspect_err(|why| members.level.note_failure(why))?;
             let leader = members.named_in(answer.metadata(), Some(at));
-            let (stream, parts) = (answer.into_inner(), Vec::new());
+            let stream = answer.into_inner();
+            let parts = Vec::new();
             Ok(MemberStream {
                 at,
                 stream,
@@ -276,20 +280,20 @@ impl WatchLoop {
 }
 
 #[test]
-fn half_a_snapshot_reaches_nobody_so_no_rule_comes_without_its_exception() {
-    let rules = ["allow User:a read topic:*", "deny User:a read topic:wages"];
-    let add = seamlog_wire::policy::PolicyChange::AddRule;
-    let rules = rules.map(|it| MetaItem::Policy(add(it.parse().expect("valid"))));
+fn half_a_snapshot_reaches_nobody_so_no_acl_comes_without_its_exception() {
+    let acls = ["allow User:a read topic:*", "deny User:a read topic:wages"];
+    let add = seamlog_wire::policy::PolicyChange::AddAcl;
+    let acls = acls.map(|it| MetaItem::Policy(add(it.parse().expect("valid"))));
     let part = |version: u64, items: &[MetaItem]| MetaUpdate {
         version,
         reset: true,
         items: items.to_vec(),
     };
     let mut parts = Vec::new();
-    assert_eq!(assemble(&mut parts, part(0, &rules[..1])), None);
+    assert_eq!(assemble(&mut parts, part(0, &acls[..1])), None);
     assert_eq!(
-        assemble(&mut parts, part(9, &rules[1..])),
-        Some(part(9, &rules))
+        assemble(&mut parts, part(9, &acls[1..])),
+        Some(part(9, &acls))
     );
     assert!(parts.is_empty());
 }

@@ -65,7 +65,8 @@ where
         let attempts: Vec<F> = targets.into_iter().map(&attempt).collect();
         first_success(attempts, deadline)
     };
-    let (mut running, mut errors) = (FuturesUnordered::new(), Vec::new());
+    let mut running = FuturesUnordered::new();
+    let mut errors = Vec::new();
     running.push(start(known.clone()));
     loop {
         let next_lookup = async {

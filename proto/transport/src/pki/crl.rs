@@ -34,7 +34,8 @@ impl Authority {
     /// lists of other CAs stay. The new list does not become outdated before the CA expires.
     pub fn revoke(&self, crls: &str, serials: &[Serial]) -> Result<String, PkiError> {
         let bad = |why: &dyn ToString| PkiError::Crl(why.to_string());
-        let (mut text, mut revoked) = (String::new(), BTreeMap::new());
+        let mut text = String::new();
+        let mut revoked = BTreeMap::new();
         for block in crls.trim().split_inclusive(END) {
             let block = format!("{}\n", block.trim());
             let der = CertificateRevocationListDer::from_pem_slice(block.as_bytes());
@@ -92,7 +93,8 @@ impl DevCa {
     pub fn revoke(&self, name: &str) -> Result<(), PkiError> {
         let serial = self.issuer.serial_of(&read(&self.paths(name).cert)?);
         let foreign = || PkiError::Unusable(self.dir.clone(), format!("it has not issued {name}"));
-        let (path, aside) = (self.dir.join(DEFAULT_CRL), self.dir.join("crl.new"));
+        let path = self.dir.join(DEFAULT_CRL);
+        let aside = self.dir.join("crl.new");
         let old = if path.exists() {
             read(&path)?
         } else {

@@ -46,7 +46,7 @@ pub enum PkiError {
          another role's name nor \"localhost\""
     )]
     Name(String),
-    #[error("revoked.crl is damaged: {0}; restore it from a server")]
+    #[error("revoked.crl is corrupt: {0}; restore it from a server")]
     Crl(String),
     #[error("the CA has more than a plain common name; make the CRL with the CA's own tools")]
     ForeignName,
@@ -104,7 +104,8 @@ impl Authority {
                     .distinguished_name
                     .push(DnType::CommonName, DnValue::PrintableString(name));
             }
-            let (issuer, name) = (Issuer::new(params, key), name.to_owned());
+            let issuer = Issuer::new(params, key);
+            let name = name.to_owned();
             return Ok(Authority { issuer, name });
         }
         Err("ca.key does not belong to ca.crt".to_owned())

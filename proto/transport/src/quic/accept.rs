@@ -124,9 +124,11 @@ async fn accept_loop(
             incoming.ignore(); // The dialer repeats its packet.
             continue;
         }
-        let (slot, failures) = (slots.enter(peer), Arc::clone(&failures));
+        let slot = slots.enter(peer);
+        let failures = Arc::clone(&failures);
         let opening = handshake(incoming, tls.clone(), sender.clone());
-        let (failed, finished) = (Arc::clone(&failed), Arc::clone(&finished));
+        let failed = Arc::clone(&failed);
+        let finished = Arc::clone(&finished);
         seamlog_work::spawn(async move {
             match slot
                 .hold(tokio::time::timeout(handshake_timeout, opening))

@@ -94,7 +94,8 @@ impl Dialer {
         server_name: &str,
         timeout: Duration,
     ) -> Result<(Connection, Guard), ConnectError> {
-        let (cluster, trust) = (Some(&self.cluster), Some((&self.tls, self.role)));
+        let cluster = Some(&self.cluster);
+        let trust = Some((&self.tls, self.role));
         let (connection, guard, _) =
             dial(cluster, trust, &self.endpoint, addr, server_name, timeout).await?;
         Ok((connection, guard.expect("a dial for a role has a guard")))
@@ -148,7 +149,8 @@ pub async fn connect_from_new_sockets(
         if delay_ms > 0 {
             tokio::time::sleep(Duration::from_millis(delay_ms)).await;
         }
-        let (endpoint, trust) = (client_endpoint(tls, config)?, Some((tls, Role::Router)));
+        let endpoint = client_endpoint(tls, config)?;
+        let trust = Some((tls, Role::Router));
         let (connection, guard, levels) =
             dial(Some(cluster), trust, &endpoint, addr, server_name, timeout).await?;
         let guard = guard.expect("a dial for a role has a guard");

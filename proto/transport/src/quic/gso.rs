@@ -43,7 +43,8 @@ struct Joined {
 impl Joined {
     /// Copies `first` if it is a full burst that leaves room for a second one.
     fn begin(first: &Transmit<'_>) -> Option<Joined> {
-        let (datagram_bytes, bytes) = (first.segment_size?, first.contents.len());
+        let datagram_bytes = first.segment_size?;
+        let bytes = first.contents.len();
         if bytes != BURST_DATAGRAMS * datagram_bytes || 2 * bytes > CALL_BYTES {
             return None;
         }
@@ -71,7 +72,8 @@ impl Joined {
 
     /// Returns whether `next` fits, and the kernel would cut the same datagrams out of the whole.
     fn accepts(&self, next: &Transmit<'_>) -> bool {
-        let (head, bytes) = (&self.head, next.contents.len());
+        let head = &self.head;
+        let bytes = next.contents.len();
         let has_same_size = match next.segment_size {
             Some(size) => size == self.datagram_bytes,
             None => bytes <= self.datagram_bytes,
@@ -135,7 +137,8 @@ impl JoiningSocket {
 
     /// Runs one of quinn's tasks, and sends its datagrams whenever it yields.
     async fn run(self, mut task: Task) {
-        let (mut poller, mut is_done) = (Arc::clone(&self.inner).create_io_poller(), false);
+        let mut poller = Arc::clone(&self.inner).create_io_poller();
+        let mut is_done = false;
         let turns = poll_fn(move |cx| {
             is_done = is_done || task.as_mut().poll(cx).is_ready();
             // quinn yields after two bursts, and a system call has room for four.
@@ -282,15 +285,14 @@ mod tests {
     /// Sends bursts as quinn does, each given by its port, its datagrams' size and its bytes.
     /// Checks that all datagrams leave unchanged and in order, and returns how many each call has.
     async fn calls(bursts: Vec<(u16, usize, usize)>) -> Vec<usize> {
-        let (kernel, sent) = (
-            Arc::new(Kernel::default()),
-            Arc::new(Mutex::new(Vec::<Datagram>::new())),
-        );
+        let kernel = Arc::new(Kernel::default());
+        let sent = Arc::new(Mutex::new(Vec::<Datagram>::new()));
         let socket = JoiningSocket {
             inner: kernel.clone(),
             max_datagram_bytes: 1500,
         };
-        let (sender, noted) = (socket.clone(), sent.clone());
+        let sender = socket.clone();
+        let noted = sent.clone();
         let task = async move {
             for (index, (port, size, bytes)) in bursts.into_iter().enumerate() {
                 let contents = vec![index as u8; bytes];
@@ -351,7 +353,8 @@ mod tests {
                 segment_size: Some(1200),
                 src_ip: None,
             })?;
-            let (mut received, mut meta) = (Vec::new(), [RecvMeta::default()]);
+            let mut received = Vec::new();
+            let mut meta = [RecvMeta::default()];
             while received.len() < contents.len() {
                 let next = poll_fn(|cx| {
                     socket.poll_recv(cx, &mut [IoSliceMut::new(&mut buffer)], &mut meta)

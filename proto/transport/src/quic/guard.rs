@@ -30,8 +30,10 @@ pub(super) fn dialed(
     shown: Chain,
 ) -> Result<Guard, Distrust> {
     let lease = Lease::new(tls, Side::Listener(role), peer_chain(connection))?;
-    let (endpoint, tls) = (endpoint.clone(), tls.clone());
-    let (addr, id) = (connection.remote_address(), lease_id(connection));
+    let endpoint = endpoint.clone();
+    let tls = tls.clone();
+    let addr = connection.remote_address();
+    let id = lease_id(connection);
     let redial: Redial =
         Box::new(move || renew(endpoint.clone(), tls.clone(), addr, role, id).boxed());
     let ended = lease.ended_unrenewed(shown, redial);

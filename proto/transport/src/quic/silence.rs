@@ -23,10 +23,8 @@ impl SilenceWatch {
     /// Takes one look, and returns whether the peer has owed an answer for `patience` plus three
     /// round trips. That takes three looks at least, so a pause of this process blames no peer.
     pub fn is_silent(&mut self, stats: &ConnectionStats, patience: Duration) -> bool {
-        let (received, sent) = (
-            stats.udp_rx.datagrams,
-            stats.frame_tx.stream + stats.frame_tx.ping,
-        );
+        let received = stats.udp_rx.datagrams;
+        let sent = stats.frame_tx.stream + stats.frame_tx.ping;
         if received != self.received || sent == self.sent {
             *self = SilenceWatch {
                 received,
@@ -47,7 +45,8 @@ mod tests {
 
     #[test]
     fn only_a_peer_that_owes_an_answer_is_silent() {
-        let (mut watch, mut stats) = (SilenceWatch::default(), ConnectionStats::default());
+        let mut watch = SilenceWatch::default();
+        let mut stats = ConnectionStats::default();
         let mut looks = |stats, patience| [(); 3].map(|()| watch.is_silent(&stats, patience));
         stats.frame_tx.acks += 1;
         assert_eq!(looks(stats, Duration::ZERO), [false; 3]);

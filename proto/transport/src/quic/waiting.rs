@@ -82,7 +82,9 @@ mod tests {
 
     #[test]
     fn a_flood_from_one_address_displaces_and_delays_only_itself() {
-        let (mut waiting, client, stranger) = (WaitingDials::new(), host(1), host(2));
+        let mut waiting = WaitingDials::new();
+        let client = host(1);
+        let stranger = host(2);
         waiting.push(client, 0);
         let dropped = Vec::from_iter((1..1000).filter_map(|dial| waiting.push(stranger, dial)));
         assert_eq!(dropped, Vec::from_iter(1..=1000 - MAX_WAITING));

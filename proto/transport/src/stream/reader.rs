@@ -84,7 +84,8 @@ impl FrameReader {
             ("message", header.meta_len, max_message_bytes),
             ("payload", header.payload_len, max_payload_bytes),
         ] {
-            let (len, limit) = (u64::from(len), limit as u64);
+            let len = u64::from(len);
+            let limit = limit as u64;
             if len > limit {
                 let error = StreamError::Frame(FrameError::TooLarge { what, len, limit });
                 self.fail(error.clone());

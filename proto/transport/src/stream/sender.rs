@@ -49,7 +49,8 @@ pub fn spawn_writer_with<M: Message>(stream: SendStream, limits: WriterLimits) -
         limits.frames > 0 && limits.bytes > 0,
         "a queue without room sends nothing: {limits:?}"
     );
-    let (stopped, outbox) = (stream.stopped(), Arc::new(Outbox::new(stream, limits)));
+    let stopped = stream.stopped();
+    let outbox = Arc::new(Outbox::new(stream, limits));
     let ((owner, mut wake_ups), (report, outcome)) = (mpsc::channel(1), watch::channel(None));
     let owned = CloseOnDrop(Arc::clone(&outbox));
     seamlog_work::spawn(async move {

@@ -69,8 +69,11 @@ async fn accept_loop(
             }
         };
         let slot = slots.enter(addr.ip());
-        let (tls, failures) = (server.tls.clone(), server.failures.clone());
-        let (sender, killed, clients) = (sender.clone(), killed.clone(), server.clients.clone());
+        let tls = server.tls.clone();
+        let failures = server.failures.clone();
+        let sender = sender.clone();
+        let killed = killed.clone();
+        let clients = server.clients.clone();
         let TlsListener {
             protocol, timeout, ..
         } = server;

@@ -100,7 +100,8 @@ impl TlsDialer {
         let lease = Lease::new(&self.tls, Side::Listener(self.role), peer_chain(&stream));
         let lease = lease.map_err(io::Error::other)?;
         let id = lease_id(stream.get_ref().1)?;
-        let (name, tls) = (self.name.clone(), self.tls.clone());
+        let name = self.name.clone();
+        let tls = self.tls.clone();
         let redial: Redial = Box::new(move || renew(addr, name.clone(), tls.clone(), id).boxed());
         let cut = async move {
             let why = lease.ended_unrenewed(shown, redial).await;

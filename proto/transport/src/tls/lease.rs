@@ -60,7 +60,8 @@ struct Holder {
 impl Holder {
     /// Takes the chain of `newer` and returns true, if it names the same holder.
     fn renew(&self, newer: &Holder) -> bool {
-        let (old, new) = (&self.principal, &newer.principal);
+        let old = &self.principal;
+        let new = &newer.principal;
         let is_same = old.role == new.role
             && match old.role {
                 Role::Client => old.user == new.user,
@@ -281,7 +282,8 @@ pub(crate) async fn ask_renewal(
 #[tokio::test(start_paused = true)]
 async fn a_dialer_takes_the_listeners_new_certificate_before_the_old_one_expires() {
     use futures::FutureExt;
-    let (dir, hour) = (tempfile::tempdir().unwrap(), Duration::from_secs(3600));
+    let dir = tempfile::tempdir().unwrap();
+    let hour = Duration::from_secs(3600);
     let ca = crate::pki::DevCa::create(dir.path()).unwrap();
     let [old, new] = [hour, hour * 9].map(|life| {
         let paths = ca.issue_until("segd-1", Role::Segd, std::time::SystemTime::now() + life);
@@ -289,7 +291,8 @@ async fn a_dialer_takes_the_listeners_new_certificate_before_the_old_one_expires
     });
     let tls = TlsMaterial::load(&ca.issue("router-1", Role::Router).unwrap()).unwrap();
     let lease = Lease::new(&tls, Side::Listener(Role::Segd), old).unwrap();
-    let (holder, offered) = (lease.holder.clone(), new.clone());
+    let holder = lease.holder.clone();
+    let offered = new.clone();
     let redial: Redial =
         Box::new(move || std::future::ready(io::Result::Ok(offered.clone())).boxed());
     let ended = lease.ended_unrenewed(tls.chain(), redial);

@@ -124,7 +124,9 @@ impl Credentials {
     /// Returns `self` if our own CA accepts our own certificate now, else `NotTrusted`. A service's
     /// certificate must be valid for both ends of a connection.
     pub fn trusted(self, paths: &TlsPaths) -> Result<Credentials, TlsError> {
-        let (leaf, rest, now) = (&self.key.cert[0], &self.key.cert[1..], UnixTime::now());
+        let leaf = &self.key.cert[0];
+        let rest = &self.key.cert[1..];
+        let now = UnixTime::now();
         let refused = |why| TlsError::NotTrusted(paths.cert.clone(), paths.ca.clone(), why);
         self.trust.admit(leaf, rest, now).map_err(refused)?;
         if self.principal.role != Role::Client {

@@ -106,7 +106,8 @@ impl Trust {
     /// Returns who holds `chain`, if the chain is good for that `side` now.
     pub fn verify(&self, side: Side, chain: &[CertificateDer<'_>]) -> Result<Verified, Distrust> {
         let (leaf, rest) = chain.split_first().ok_or(IdentityError::NoCertificate)?;
-        let (key, now) = ((side, digest(chain)), UnixTime::now());
+        let key = (side, digest(chain));
+        let now = UnixTime::now();
         let now_s = now.as_secs() as i64;
         let known = self.verified.lock().get(&key).cloned();
         if let Some(known) = known.filter(|known| known.expires_at >= now_s) {
@@ -197,7 +198,8 @@ fn parse_crls(pem: &[u8]) -> Result<(Vec<CertificateRevocationListDer<'static>>,
     if crls.is_empty() {
         return Err("it holds no CRL".to_owned());
     }
-    let (mut issuers, mut due_at) = (BTreeSet::new(), i64::MAX);
+    let mut issuers = BTreeSet::new();
+    let mut due_at = i64::MAX;
     for der in &crls {
         let (_, crl) = x509_parser::parse_x509_crl(der).map_err(|why| why.to_string())?;
         // rustls would read only the first, and miss what the second revokes.

@@ -89,7 +89,8 @@ impl CertWatch {
         polls.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             polls.tick().await;
-            let (current, to_read) = (self.current.upgrade()?, paths.clone());
+            let current = self.current.upgrade()?;
+            let to_read = paths.clone();
             let read = seamlog_work::blocking(move || PemFiles::read(&to_read));
             let files = read.await.ok()?.map_err(|error| error.to_string());
             if files.as_ref() == Ok(&current.load().files) {
@@ -132,8 +133,10 @@ fn reload(current: &ArcSwap<Credentials>, paths: &TlsPaths, files: PemFiles) -> 
         Credentials::parse(paths, files).and_then(|new| new.trusted(paths))
     };
     let new = new.map_err(|error| error.to_string())?;
-    let (us, holder) = (&current.load().principal, &new.principal);
-    let (ours, theirs) = (cluster_names(us), cluster_names(holder));
+    let us = &current.load().principal;
+    let holder = &new.principal;
+    let ours = cluster_names(us);
+    let theirs = cluster_names(holder);
     if us.role != Role::Client && (us.role, &ours) != (holder.role, &theirs) {
         let role = holder.role;
         return Err(format!(

@@ -1,4 +1,4 @@
-//! Tests whole, damaged and truncated frames on real QUIC streams.
+//! Tests whole, corrupt and truncated frames on real QUIC streams.
 
 use crate::world::{PATIENCE, Pair, eventually, expect_append, pair, read, soon};
 use bytes::Bytes;
@@ -51,7 +51,8 @@ async fn frames_round_trip_in_order_both_ways() {
     let server = pair.server.clone();
     let echo = tokio::spawn(async move {
         let (send, receive) = server.accept_bi().await.unwrap();
-        let (mut writer, mut reader) = (FrameWriter::new(send), FrameReader::new(receive));
+        let mut writer = FrameWriter::new(send);
+        let mut reader = FrameReader::new(receive);
         let mut got = Vec::new();
         while let Some(frame) = reader.read::<ToSegd>().await.unwrap() {
             let ToSegd::Append { seq } = frame.msg else {
@@ -72,7 +73,8 @@ async fn frames_round_trip_in_order_both_ways() {
     });
 
     let (send, receive) = open_bi(&pair.client, PATIENCE).await.unwrap();
-    let (mut writer, mut reader) = (FrameWriter::new(send), FrameReader::new(receive));
+    let mut writer = FrameWriter::new(send);
+    let mut reader = FrameReader::new(receive);
     for frame in &frames {
         writer.write(frame).await.unwrap();
     }
@@ -189,7 +191,8 @@ async fn a_dropped_read_loses_nothing() {
         send.finish().unwrap();
         send.stopped().await
     });
-    let (mut got, mut dropped) = (Vec::new(), 0);
+    let mut got = Vec::new();
+    let mut dropped = 0;
     loop {
         let read = tokio::select! {
             biased;
@@ -290,7 +293,8 @@ async fn a_paced_frame_leaves_in_pieces_whose_pauses_share_one_limit() {
 async fn a_stalled_write_releases_its_payload_and_goes_on_where_it_stopped() {
     let pair = pair(&QuicConfig::default().with_independent_streams(64 << 10)).await;
     let mut writer = FrameWriter::new(open_uni(&pair.client, PATIENCE).await.unwrap());
-    let (pool, bytes) = (Pool::new(1), Bytes::from(pattern(1 << 20, 0)));
+    let pool = Pool::new(1);
+    let bytes = Bytes::from(pattern(1 << 20, 0));
     let held = pool.share(&"writer".into()).force(1);
     let mut unsent = append(0, held.attach_to(bytes.clone())).encode().unwrap();
     let frame = append(0, bytes.clone());

@@ -60,10 +60,8 @@ async fn a_dialer_keeps_its_first_cluster_and_is_refused_by_others() {
     let node = world.member("segd-1", Role::Segd).with_greetings();
     let [ours, theirs] = [1, 2].map(|id| listen(&node, &cluster(id)));
     for (name, role) in [("app", Role::Client), ("router-1", Role::Router)] {
-        let (tls, own) = (
-            world.member(name, role).with_greetings(),
-            KnownCluster::default(),
-        );
+        let tls = world.member(name, role).with_greetings();
+        let own = KnownCluster::default();
         assert!(is_served(&dial(&tls, &ours, &own).await.unwrap()).await);
         let error = dial(&tls, &theirs, &own).await.unwrap_err();
         let names = |id| error.to_string().contains(&ClusterId(id).to_string());
@@ -73,7 +71,8 @@ async fn a_dialer_keeps_its_first_cluster_and_is_refused_by_others() {
 
 #[tokio::test]
 async fn another_node_of_the_same_cluster_is_not_taken_for_the_one_that_was_dialed() {
-    let (world, own) = (World::new(), cluster(1));
+    let world = World::new();
+    let own = cluster(1);
     let addr = listen(&world.member("segd-2", Role::Segd).with_greetings(), &own);
     let router = world.member("router-1", Role::Router).with_greetings();
     assert!(dial(&router, &addr, &own).await.is_err());
@@ -81,7 +80,9 @@ async fn another_node_of_the_same_cluster_is_not_taken_for_the_one_that_was_dial
 
 #[tokio::test]
 async fn a_listener_that_learns_its_cluster_late_keeps_no_stranger() {
-    let (world, late, own) = (World::new(), KnownCluster::default(), cluster(1));
+    let world = World::new();
+    let late = KnownCluster::default();
+    let own = cluster(1);
     let addr = listen(&world.member("segd-1", Role::Segd).with_greetings(), &late);
     let client = world.member("app", Role::Client).with_greetings();
     let router = world.member("router-1", Role::Router).with_greetings();
@@ -96,10 +97,13 @@ async fn a_listener_that_learns_its_cluster_late_keeps_no_stranger() {
 
 #[tokio::test]
 async fn a_service_of_the_first_release_is_refused_in_both_directions_with_the_remedy() {
-    let (world, own, none) = (World::new(), cluster(1), KnownCluster::default());
+    let world = World::new();
+    let own = cluster(1);
+    let none = KnownCluster::default();
     let node = world.member("segd-1", Role::Segd);
     let router = world.member("router-1", Role::Router);
-    let (old, new) = (listen(&node, &none), listen(&node.with_greetings(), &own));
+    let old = listen(&node, &none);
+    let new = listen(&node.with_greetings(), &own);
     let to_old = dial(&router.with_greetings(), &old, &own)
         .await
         .unwrap_err();
@@ -115,7 +119,9 @@ async fn a_service_of_the_first_release_is_refused_in_both_directions_with_the_r
 
 #[tokio::test]
 async fn both_ends_name_their_levels_and_release_0_2_names_none() {
-    let (world, own, config) = (World::new(), cluster(1), QuicConfig::default());
+    let world = World::new();
+    let own = cluster(1);
+    let config = QuicConfig::default();
     own.note_level(7);
     let router = world.member("router-1", Role::Router).with_greetings();
     let endpoint = quic::endpoint(any_port(), &router, &config).unwrap();
@@ -125,7 +131,8 @@ async fn both_ends_name_their_levels_and_release_0_2_names_none() {
     let (tell, mut heard) = tokio::sync::mpsc::unbounded_channel();
     tokio::spawn(async move {
         while let Some(accepted) = acceptor.accept().await {
-            let (greeter, tell) = (greeter.clone(), tell.clone());
+            let greeter = greeter.clone();
+            let tell = tell.clone();
             let serving = move |levels| {
                 let _ = tell.send(levels);
                 std::future::pending()
@@ -134,10 +141,8 @@ async fn both_ends_name_their_levels_and_release_0_2_names_none() {
         }
     });
 
-    let (tls, name) = (
-        world.member("app", Role::Client).with_greetings(),
-        "router-1",
-    );
+    let tls = world.member("app", Role::Client).with_greetings();
+    let name = "router-1";
     let endpoint = quic::client_endpoint(&tls, &config).unwrap();
     let old = quic::connect(&endpoint, &addr, name, PATIENCE)
         .await
@@ -153,7 +158,8 @@ async fn both_ends_name_their_levels_and_release_0_2_names_none() {
         Some(Levels::UNNAMED)
     );
 
-    let (none, known) = (KnownCluster::default(), seamlog_wire::codec::NEWEST_LEVEL);
+    let none = KnownCluster::default();
+    let known = seamlog_wire::codec::NEWEST_LEVEL;
     let new = quic::connect_from_new_sockets(&none, &tls, &config, &addr, name, PATIENCE);
     assert_eq!(new.await.unwrap().2, Levels { known, cluster: 7 });
     assert_eq!(heard.recv().await, Some(Levels { known, cluster: 0 }));

@@ -54,7 +54,8 @@ pub async fn serve(tls: &TlsMaterial, config: GrpcConfig) -> Server {
         }),
     );
     let server = GrpcServer::bind(any_port(), tls, config).await.unwrap();
-    let (addr, failures) = (server.local_addr().unwrap().to_string(), server.failures());
+    let addr = server.local_addr().unwrap().to_string();
+    let failures = server.failures();
     let (shutdown, told) = oneshot::channel::<()>();
     let task = tokio::spawn(async move {
         server

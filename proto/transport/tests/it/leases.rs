@@ -139,10 +139,8 @@ async fn a_replaced_ca_ends_only_the_connections_that_were_not_renewed() {
 
     // `changed` gets the certificate of another holder, which must not vouch for its connections.
     for ((name, role), holder) in holders.into_iter().zip(["metad-1", "app", "other"]) {
-        let (from, to) = (
-            world.other.issue(holder, role).unwrap(),
-            world.ca.paths(name),
-        );
+        let from = world.other.issue(holder, role).unwrap();
+        let to = world.ca.paths(name);
         fs::copy(from.cert, to.cert).unwrap();
         fs::copy(from.key, to.key).unwrap();
     }
@@ -198,10 +196,8 @@ async fn a_lease_ends_when_its_certificate_expires() {
 #[tokio::test]
 async fn a_client_with_the_name_of_a_server_does_not_pass_for_it() {
     let world = World::new();
-    let (liar, router) = (
-        world.member("metad-1", Role::Client),
-        world.member("router-1", Role::Router),
-    );
+    let liar = world.member("metad-1", Role::Client);
+    let router = world.member("router-1", Role::Router);
     let (_acceptor, addr) = listen(&liar);
     let server = grpc::serve(&liar, GrpcConfig::default()).await;
     let on_quic = dial(&router, &addr).await.unwrap_err().to_string();

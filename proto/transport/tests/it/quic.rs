@@ -206,7 +206,8 @@ async fn packets_grow_to_the_bound_and_not_beyond() {
     };
     let pair = pair(&config).await;
     // Path discovery needs traffic to send its probes.
-    let (client, server) = (pair.client.clone(), pair.server.clone());
+    let client = pair.client.clone();
+    let server = pair.server.clone();
     tokio::spawn(async move {
         while let Ok(mut receive) = server.accept_uni().await {
             receive.read_to_end(1 << 20).await.unwrap();

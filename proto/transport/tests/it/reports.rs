@@ -27,7 +27,8 @@ async fn a_session_opens_while_the_leader_answers_none_of_512_reports() {
     let routes = axum::Router::new()
         .route("/seamlog.v1.Metadata/Report", hang(&reports))
         .route("/seamlog.v1.Metadata/Session", hang(&sessions));
-    let (tls, grpc) = (world.member("metad-1", Role::Metad), GrpcConfig::default());
+    let tls = world.member("metad-1", Role::Metad);
+    let grpc = GrpcConfig::default();
     let server = GrpcServer::bind(any_port(), &tls, grpc.clone())
         .await
         .unwrap();
@@ -45,7 +46,8 @@ async fn a_session_opens_while_the_leader_answers_none_of_512_reports() {
     let client = MetaClient::new(&[member], &tls, &grpc, patient).unwrap();
 
     for segment in (0..512).map(SegmentId) {
-        let (client, report) = (client.clone(), Report::Disputed { segment });
+        let client = client.clone();
+        let report = Report::Disputed { segment };
         tokio::spawn(async move {
             client
                 .report(NodeId(1), Incarnation(1), &report, None)

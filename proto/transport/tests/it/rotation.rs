@@ -268,7 +268,8 @@ impl CompanyCa {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_renewal_may_change_host_names_but_must_serve_and_name_no_other_node() {
     use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
-    let (dir, company) = (TempDir::new().unwrap(), CompanyCa::new());
+    let dir = TempDir::new().unwrap();
+    let company = CompanyCa::new();
     let ca = DevCa::create(dir.path().join("ca")).unwrap();
     let segd = Process::new(dir.path(), "segd-1", Role::Segd, &ca);
     let both = [ClientAuth, ServerAuth];

@@ -27,7 +27,8 @@ impl Machine for Sleeper {
 
 #[tokio::test]
 async fn an_earlier_deadline_wakes_a_task_that_already_waits() {
-    let (clock, far) = (Clock::new(), Tick(3_600_000_000));
+    let clock = Clock::new();
+    let far = Tick(3_600_000_000);
     let mut runner = Runner::new(Sleeper(None), clock);
     // The second round sets a deadline that has already passed.
     for near in [Tick(20_000), Tick(0)] {

@@ -61,7 +61,8 @@ async fn frames_of_many_tasks_stay_whole_and_in_order() {
             }
         });
     }
-    let (mut reader, mut next) = (pair.accept().await, Vec::from_iter(0..TASKS));
+    let mut reader = pair.accept().await;
+    let mut next = Vec::from_iter(0..TASKS);
     while let Some(frame) = read(&mut reader).await.unwrap() {
         let ToSegd::Append { seq } = frame.msg else {
             panic!("{:?} is no append", frame.msg);
@@ -182,7 +183,8 @@ fn a_sender_that_outlives_its_runtime_frees_the_udp_port() {
 /// The test has one thread, so nothing is acknowledged before it yields.
 #[tokio::test]
 async fn frames_count_against_a_share_until_the_peer_acknowledges_them() {
-    let (pair, share) = (narrow().await, Pool::new(1).share(&"app".into()));
+    let pair = narrow().await;
+    let share = Pool::new(1).share(&"app".into());
     let sender = spawn_writer::<ToSegd>(open_uni(&pair.client, PATIENCE).await.unwrap(), 1);
     sender.count_against(share.clone());
     assert!((0..20).all(|seq| sender.try_send(append(seq, 1_000)).is_ok()));

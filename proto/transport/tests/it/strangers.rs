@@ -37,14 +37,16 @@ async fn silent_sockets_keep_nobody_from_metad() {
 
 #[tokio::test]
 async fn unproven_addresses_get_only_half_the_slots() {
-    let (world, config) = (World::new(), never_idle());
+    let world = World::new();
+    let config = never_idle();
     let tls = world.member("segd-1", Role::Segd);
     let server = quic::endpoint(any_port(), &tls, &config).unwrap();
     let mut acceptor = Acceptor::guarded(server.clone(), &tls, Duration::from_millis(HOUR_MS));
     let client = quic::client_endpoint(&world.member("router-1", Role::Router), &config).unwrap();
     // The server gets the first packet of each dial from this socket, which never answers.
     let forger = UdpSocket::bind(any_port()).await.unwrap();
-    let (mut packet, mut dials) = ([0; 16_384], Vec::new());
+    let mut packet = [0; 16_384];
+    let mut dials = Vec::new();
     for sent in 0..150 {
         eventually("it has begun", || {
             server.open_connections() >= sent.min(128)
@@ -72,12 +74,14 @@ async fn unproven_addresses_get_only_half_the_slots() {
 
 #[tokio::test]
 async fn after_many_failed_handshakes_a_dialer_must_prove_its_address() {
-    let (world, config) = (World::new(), QuicConfig::default());
+    let world = World::new();
+    let config = QuicConfig::default();
     let tls = world.member("segd-1", Role::Segd);
     let server = quic::endpoint(any_port(), &tls, &config).unwrap();
     let acceptor = Acceptor::guarded(server.clone(), &tls, Duration::from_millis(HOUR_MS));
     let client = quic::client_endpoint(&world.member("router-1", Role::Router), &config).unwrap();
-    let (tap, mut packet) = (UdpSocket::bind(any_port()).await.unwrap(), [0_u8; 16_384]);
+    let tap = UdpSocket::bind(any_port()).await.unwrap();
+    let mut packet = [0_u8; 16_384];
     let _dialing = client.connect(tap.local_addr().unwrap(), "segd-1").unwrap();
     let (bytes, _) = soon("a first packet", tap.recv_from(&mut packet))
         .await
@@ -105,13 +109,16 @@ fn connection_ids(packet: &[u8]) -> (&[u8], &[u8]) {
 /// dialer had given up. The clients dialed again, and so the router never recovered.
 #[tokio::test]
 async fn the_newest_dial_of_a_burst_is_answered_first() {
-    let (world, config) = (World::new(), never_idle());
+    let world = World::new();
+    let config = never_idle();
     let tls = world.member("segd-1", Role::Segd);
     let server = quic::endpoint(any_port(), &tls, &config).unwrap();
     let client = quic::client_endpoint(&world.member("router-1", Role::Router), &config).unwrap();
     let forger = UdpSocket::bind(any_port()).await.unwrap();
     forger.connect(server.local_addr().unwrap()).await.unwrap();
-    let (mut packet, mut answer, mut senders) = ([0; 1200], [0; 16_384], Vec::new());
+    let mut packet = [0; 1200];
+    let mut answer = [0; 16_384];
+    let mut senders = Vec::new();
     let mut dials = Vec::new();
     for _ in 0..20 {
         let tap = UdpSocket::bind(any_port()).await.unwrap();

@@ -46,11 +46,11 @@ pub enum AdminRequest {
     CheckZone(String),
     /// Asks for the routers that have registered to serve Kafka clients.
     ListRouters,
-    /// Lists or changes rules, users, quotas and the mode.
+    /// Lists or changes ACLs, users, quotas and the mode.
     Access(crate::policy::AccessRequest),
     /// Creates a group's log, or raises its settings. A retry is safe.
     EnsureGroup(GroupNeeds),
-    /// Asks for the cluster's time in Unix milliseconds. It needs no rule.
+    /// Asks for the cluster's time in Unix milliseconds. It needs no ACL.
     ClusterTime,
     /// Like `ListTopics`, but lists neither ranges nor segments, so it costs far less.
     SummarizeTopics,
@@ -62,7 +62,7 @@ pub enum AdminRequest {
     CheckHost(String),
     /// A node asks which objects in the bucket are garbage.
     FindGarbage(crate::bucket::GarbageQuestion),
-    /// Asks for the cluster's defaults for new topics. It needs no rule.
+    /// Asks for the cluster's defaults for new topics. It needs no ACL.
     TopicDefaults,
 }
 
@@ -128,7 +128,7 @@ pub enum AdminChange {
     /// Adds ranges until the topic has `total`. Refused if it has more.
     AddRanges { name: String, total: u32 },
     /// Deletes the records below each offset in the range with that index. Refused unless the topic
-    /// has this `id`. metad knows no committed ends, so the caller must check the offsets.
+    /// has this `id`. metad knows no high watermarks, so the caller must check the offsets.
     #[serde(rename = "RaiseStarts")]
     DeleteRecords {
         name: String,
@@ -143,16 +143,16 @@ pub enum AdminChange {
     /// Has passes compact each range up to its present end. metad answers as soon as the request is
     /// recorded.
     CompactTopic { name: String },
-    /// Lets a cluster that was founded again write to its bucket. Without `force` it is refused if
-    /// the old cluster has written a backup since, or if the bucket lacks the cluster's backups,
-    /// and must be repeated until the old cluster's next backup is overdue.
+    /// Lets a cluster that was bootstrapped again write to its bucket. Without `force` it is
+    /// refused if the old cluster has written a backup since, or if the bucket lacks the cluster's
+    /// backups, and must be repeated until the old cluster's next backup is overdue.
     AdoptBucket { force: bool },
     /// Changes the defaults for new topics. It needs format level 5.
     AlterTopicDefaults(crate::topic::AlterDefaults),
     /// Starts to compare the bucket with the metadata, and with `read` to read all its objects.
     /// metad answers at once, and its health shows the progress. It needs format level 5.
     VerifyBucket { read: bool },
-    /// Lets sweeps delete the bucket's orphan objects. It needs format level 5.
+    /// Lets the garbage collector delete the bucket's orphan objects. It needs format level 5.
     DeleteOrphanObjects,
 }
 
@@ -177,7 +177,8 @@ impl AdminChange {
         else {
             return None;
         };
-        let (config, options) = (config.clone(), options.as_deref().copied());
+        let config = config.clone();
+        let options = options.as_deref().copied();
         Some((name, NewTopic { config, options }))
     }
 }
@@ -269,7 +270,7 @@ pub struct RangeInfo {
     pub segments: Vec<SegmentInfo>,
     /// `segments` lacks the oldest of the chain, because of metad's `limits.listed_segments`.
     pub truncated: bool,
-    /// `None` unless the topic is compacted, or a pass is due to erase deleted records.
+    /// `None` unless the topic is compacted, or a compaction is due to erase deleted records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compaction: Option<crate::compaction::CompactionInfo>,
 }

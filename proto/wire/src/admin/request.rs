@@ -13,7 +13,7 @@ use crate::health::{CheckFor, ClusterHealth, NodeCheck};
 use crate::loss::{self, LossConsent};
 use crate::members::{MemberAddr, MemberInfo, MembersRequest};
 use crate::policy::{
-    AccessInfo, AccessRequest, PolicyChange, PolicyChanged, Quota, RouterReport, Rule, RuleFilter,
+    AccessInfo, AccessRequest, Acl, AclFilter, PolicyChange, PolicyChanged, Quota, RouterReport,
 };
 use crate::routers::{CheckIn, CheckedIn, RouterRegistration, RouterView};
 use crate::topic;
@@ -101,7 +101,7 @@ requests! {
 
     ChangePolicy { changes: Vec<PolicyChange> } -> PolicyChanged
         = Self::Access(AccessRequest::Change(changes));
-    ListRules { filter: RuleFilter } -> Vec<Rule> = Self::Access(AccessRequest::ListRules(filter));
+    ListAcls { filter: AclFilter } -> Vec<Acl> = Self::Access(AccessRequest::ListAcls(filter));
     ListUsers -> Vec<String> = Self::Access(AccessRequest::ListUsers);
     ListQuotas -> Vec<(String, Quota)> = Self::Access(AccessRequest::ListQuotas);
     DescribeAccess -> AccessInfo = Self::Access(AccessRequest::Describe);

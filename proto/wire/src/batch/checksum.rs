@@ -68,7 +68,9 @@ const fn multiply(mut a: u32, mut b: u32) -> u32 {
 }
 
 const fn shifts() -> [[u32; 256]; 4] {
-    let (mut table, mut step, mut place) = ([[ONE; 256]; 4], ONE >> 8, 0);
+    let mut table = [[ONE; 256]; 4];
+    let mut step = ONE >> 8;
+    let mut place = 0;
     while place < 4 {
         let mut digit = 1;
         while digit < 256 {

@@ -79,7 +79,7 @@ impl Codec {
     ///
     /// # Errors
     /// Fails with `TooLarge` as soon as they exceed `max_bytes`, and with `Decompress` if `section`
-    /// is damaged, truncated or followed by other bytes.
+    /// is corrupt, truncated or followed by other bytes.
     pub fn decompress(self, section: &[u8], max_bytes: usize) -> Result<Cow<'_, [u8]>, BatchError> {
         let records = match self {
             Codec::None => {
@@ -143,7 +143,8 @@ pub(super) fn check_size(bytes: usize, max_bytes: usize) -> Result<(), BatchErro
 /// Reads one or more gzip members.
 fn read_gzip(section: &[u8], max_bytes: usize) -> Result<Vec<u8>, BatchError> {
     let mut decoder = flate2::bufread::MultiGzDecoder::new(section);
-    let (mut out, mut chunk) = (Vec::new(), [0; 16 << 10]);
+    let mut out = Vec::new();
+    let mut chunk = [0; 16 << 10];
     loop {
         let len = decoder.read(&mut chunk);
         let len = len.map_err(|cause| Codec::Gzip.error(cause))?;
@@ -173,7 +174,8 @@ fn read_snappy(section: &[u8], max_bytes: usize) -> Result<Vec<u8>, BatchError> 
         size = size.saturating_add(claimed);
         check_size(size, max_bytes)
     })?;
-    let (mut out, mut filled) = (vec![0; size], 0);
+    let mut out = vec![0; size];
+    let mut filled = 0;
     for_snappy_blocks(section, |block| {
         let written = snap::raw::Decoder::new().decompress(block, &mut out[filled..]);
         filled += written.map_err(invalid)?;

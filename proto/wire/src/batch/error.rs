@@ -16,7 +16,7 @@ pub enum BatchError {
     Truncated { need: usize, have: usize },
     #[error("{extra} bytes follow a batch of {length} bytes; send exactly one batch")]
     TrailingBytes { length: usize, extra: usize },
-    #[error("batch length field {0} is below the minimum of 49; the batch is damaged")]
+    #[error("batch length field {0} is below the minimum of 49; the batch is corrupt")]
     Length(i32),
     #[error("magic byte {0} is not 2; only record batch format v2 is supported")]
     Magic(i8),

@@ -94,7 +94,8 @@ impl BatchHeader {
             return Err(BatchError::Magic(magic));
         }
         let length = parse_length(bytes)?;
-        let (attributes, mut producer) = (attributes(bytes), parse_producer(bytes)?);
+        let attributes = attributes(bytes);
+        let mut producer = parse_producer(bytes)?;
         let kind = match attributes {
             GAP_BIT => EntryKind::Gap,
             EMPTY_BITS => EntryKind::Empty,
@@ -115,7 +116,8 @@ impl BatchHeader {
                 (check_offsets(base, span)?, span.into(), record_count)
             }
             EntryKind::Gap | EntryKind::Empty => {
-                let (span, base_offset) = (parse_span(bytes, length)?, check_offsets(base, 0)?);
+                let span = parse_span(bytes, length)?;
+                let base_offset = check_offsets(base, 0)?;
                 check_span(base_offset, span)?;
                 (base_offset, span, 0)
             }

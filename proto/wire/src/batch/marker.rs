@@ -1,7 +1,8 @@
 //! The marker: the entry that ends a transaction in a range. It takes one offset, as in Kafka.
 //!
 //! It has the attributes of Kafka's marker and a record count of 0. Its body is one byte for the
-//! ending, and a big-endian u64: the transaction's number, or the offset of a stray's last batch.
+//! ending, and a big-endian u64: the transaction's number, or the offset of a hanging transaction's
+//! last batch.
 
 use super::error::BatchError;
 use super::header::{BATCH_HEADER_LEN, MARKER_BITS, ProducerStamp};
@@ -16,7 +17,7 @@ const MARKER_LEN: usize = BATCH_HEADER_LEN + 9;
 // The values of the body's first byte.
 const ABORT: u8 = 0;
 const COMMIT: u8 = 1;
-const STRAY: u8 = 2;
+const HANGING: u8 = 2;
 
 /// Builds the entry for `marker`. Fails if its producer or its epoch is out of range.
 pub fn marker(marker: &Marker) -> Result<Bytes, BatchError> {
@@ -25,7 +26,7 @@ pub fn marker(marker: &Marker) -> Result<Bytes, BatchError> {
             Outcome::Abort => (ABORT, number),
             Outcome::Commit => (COMMIT, number),
         },
-        Ending::Stray { last } => (STRAY, last.0),
+        Ending::Hanging { last } => (HANGING, last.0),
     };
     let mut entry = vec![0; BATCH_HEADER_LEN];
     entry.push(ending);
@@ -46,7 +47,7 @@ pub(super) fn parse(entry: &[u8], producer: Option<ProducerStamp>) -> Result<Mar
     let ending = match entry[BATCH_HEADER_LEN] {
         ABORT => decided(Outcome::Abort),
         COMMIT => decided(Outcome::Commit),
-        STRAY => Ending::Stray {
+        HANGING => Ending::Hanging {
             last: Offset(number),
         },
         _ => return Err(foreign),

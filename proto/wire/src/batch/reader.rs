@@ -181,7 +181,8 @@ pub(super) fn walk<'s>(
     let mut largest = i64::MIN;
     let mut keyless = Vec::new();
     // The offsets of a batch rise and end at its last one, so the skipped ones only add up.
-    let (mut skipped, all_skipped) = (0, header.span as u32 - header.record_count);
+    let mut skipped = 0;
+    let all_skipped = header.span as u32 - header.record_count;
     for index in 0..header.record_count {
         let before = section.len();
         let missing = BatchError::record(index, "is missing or truncated");

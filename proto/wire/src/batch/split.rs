@@ -46,7 +46,9 @@ pub fn has_transactions(mut entries: &[u8]) -> bool {
 /// Divides `bytes` at its empty entries and markers, and leaves those out. Returns each run of
 /// other entries with the offset after it, without copying.
 pub fn without_empty(bytes: &Bytes) -> Result<Vec<(Bytes, Offset)>, BatchError> {
-    let (mut runs, mut run, mut run_end) = (Vec::new(), 0..0, Offset(0));
+    let mut runs = Vec::new();
+    let mut run = 0..0;
+    let mut run_end = Offset(0);
     while run.end < bytes.len() {
         let header = BatchHeader::parse(&bytes[run.end..])?;
         let after = run.end + header.length as usize;

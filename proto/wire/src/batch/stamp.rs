@@ -50,7 +50,7 @@ pub fn with_append_time(batch: Bytes, unix_ms: i64) -> Bytes {
     with_max_timestamp(own.freeze(), unix_ms)
 }
 
-/// Makes exactly one batch with a producer part of that producer's transaction.
+/// Sets the transactional flag of `batch`, which must be a single batch with a producer id.
 pub fn in_transaction(batch: Bytes) -> Bytes {
     let marked = attributes(&batch) | TRANSACTIONAL_BIT;
     let mut own = BytesMut::from(batch);

@@ -168,7 +168,8 @@ mod tests {
     fn stored(codec: Codec) -> Result<Bytes, BatchError> {
         let mut builder = BatchBuilder::default().producer(Some((crate::ProducerId(7), 1, 2)));
         for n in 0..200_u8 {
-            let (value, headers) = ([n; 40], [("h".to_owned(), Bytes::from(vec![n]))]);
+            let value = [n; 40];
+            let headers = [("h".to_owned(), Bytes::from(vec![n]))];
             let value = (n % 3 > 0).then_some(&value[..]);
             builder.push(9_000 - i64::from(n), Some(&[n]), value, &headers)?;
         }
@@ -206,7 +207,7 @@ mod tests {
         Ok(())
     }
 
-    /// Regression: such a record made each pass of its range fail.
+    /// Regression: such a record made each compaction of its range fail.
     #[test]
     fn a_record_that_outgrows_its_batch_in_our_compression_gets_a_stronger_one()
     -> Result<(), BatchError> {
@@ -230,8 +231,10 @@ mod tests {
     #[test]
     fn a_batch_that_would_be_too_large_is_halved() -> Result<(), BatchError> {
         let old = stored(Codec::None)?;
-        let (header, mut kept) = (BatchHeader::parse(&old)?, Vec::new());
-        let (section, limits) = (&old[BATCH_HEADER_LEN..], BatchLimits::of_stored());
+        let header = BatchHeader::parse(&old)?;
+        let mut kept = Vec::new();
+        let section = &old[BATCH_HEADER_LEN..];
+        let limits = BatchLimits::of_stored();
         walk(section, &header, &limits, |raw, _| {
             kept.push(Kept {
                 offset_delta: raw.offset_delta,

@@ -54,7 +54,7 @@ impl OrphanObjects {
 }
 
 /// How far the leader has compared the bucket with the metadata. An object that it finds missing or
-/// damaged counts in [`TopicBucket::bad`].
+/// corrupt counts in [`TopicBucket::bad`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verification {
     /// Whether the nodes also read every byte.
@@ -92,7 +92,7 @@ pub struct TopicBucket {
     pub uploaded: BucketUse,
     /// Those of them that have no holders.
     pub offloaded: BucketUse,
-    /// Those of them whose object is missing or damaged.
+    /// Those of them whose object is missing or corrupt.
     pub bad: BucketUse,
     /// The segments that wait for their first upload.
     pub pending: BucketUse,

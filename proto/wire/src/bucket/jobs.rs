@@ -40,9 +40,11 @@ pub enum BucketTask {
     PutBackup { kept: Vec<u64>, unix_ms: u64 },
     /// Read the whole backup, and answer `BackupSound` or `Bad`.
     CheckBackup { name: DatedName, bytes: u64 },
-    /// Delete what was garbage in the oldest kept backup, list the new garbage, and answer `Swept`.
-    Sweep { oldest_kept: u64 },
-    /// Like `Sweep`, but neither write nor delete. It needs format level 5.
+    /// Delete what was garbage in the oldest kept backup, list the new garbage, and answer
+    /// `Collected`.
+    #[serde(rename = "Sweep")]
+    CollectGarbage { oldest_kept: u64 },
+    /// Like `CollectGarbage`, but neither write nor delete. It needs format level 5.
     List,
 }
 
@@ -68,7 +70,8 @@ pub enum JobResult {
     /// Has the name and the size; `None` if metad has no newer backup yet.
     BackupPut(Option<(DatedName, u64)>),
     BackupSound,
-    Swept {
+    #[serde(rename = "Swept")]
+    Collected {
         /// The listing has lacked objects that metad names. The node reports them as suspects.
         lacks_objects: bool,
         #[serde(default)]
@@ -110,7 +113,7 @@ impl BackupListing {
         self.newest().map(|it| it.version) >= expected
     }
 
-    /// Returns a backup which shows that another founding has taken the bucket from `lineage`.
+    /// Returns a backup which shows that another bootstrap has taken the bucket from `lineage`.
     pub fn rival(&self, lineage: Lineage) -> Option<DatedName> {
         self.other.filter(|it| it.lineage.number >= lineage.number)
     }
@@ -123,6 +126,7 @@ pub struct BucketReport {
     pub url: String,
     /// The jobs that have ended, by id. The node lists each once.
     pub results: Vec<(u64, JobResult)>,
-    /// The segments whose objects a read or a sweep has found missing, damaged or refused.
+    /// The segments whose objects a read or a garbage collection has found missing, corrupt or
+    /// refused.
     pub suspects: Vec<SegmentId>,
 }

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
-/// Stands for the segment's object among the sources of a fill. No node has this id.
+/// Stands for the segment's object among the sources of a repair. No node has this id.
 pub const OBJECT_SOURCE: NodeId = NodeId(0);
 
 /// The object of a sealed segment. A second node has read it back (invariant B1).
@@ -34,7 +34,7 @@ pub struct Object {
     pub footer_at: u64,
     /// The largest timestamp of the records, in Unix milliseconds; `i64::MIN` if there are none.
     pub largest_ms: i64,
-    /// Two nodes have found the object missing or damaged, or an accepted loss has changed the
+    /// Two nodes have found the object missing or corrupt, or an accepted loss has changed the
     /// segment. The segment then needs holders again.
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub is_bad: bool,

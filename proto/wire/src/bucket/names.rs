@@ -21,7 +21,7 @@ pub enum Folder {
     Segments,
     /// The backups of metad. They hold the verifiers of the users' passwords.
     Backups,
-    /// The lists of the objects that a sweep will delete.
+    /// The lists of the objects that a garbage collection will delete.
     Garbage,
 }
 
@@ -58,7 +58,8 @@ impl ObjectName {
 
     /// Returns the name of the view's object, unless it has none or the segment is being deleted.
     pub fn of(view: &SegmentView) -> Option<ObjectName> {
-        let (start, object) = (view.state.retained_start()?, view.object.as_ref()?);
+        let start = view.state.retained_start()?;
+        let object = view.object.as_ref()?;
         Some(Self::new(view.spec.id, view.spec.range, start, object))
     }
 
@@ -68,7 +69,9 @@ impl ObjectName {
 
     /// Returns the last part of the path.
     pub fn file_name(&self) -> String {
-        let (range, start, segment) = (self.range.0, self.start.0, self.segment.0);
+        let range = self.range.0;
+        let start = self.start.0;
+        let segment = self.segment.0;
         let (version, tag) = (self.version, self.tag);
         format!("{range}-{start:020}-{segment}-{version}-{tag:016x}")
     }
@@ -109,7 +112,9 @@ impl DatedName {
     }
 
     pub fn path(&self, folder: Folder) -> String {
-        let (folder, version, unix_ms) = (self.folder(folder), self.version, self.unix_ms);
+        let folder = self.folder(folder);
+        let version = self.version;
+        let unix_ms = self.unix_ms;
         format!("{folder}{version:020}-{unix_ms}-{:016x}", self.tag)
     }
 

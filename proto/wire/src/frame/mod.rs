@@ -196,7 +196,8 @@ impl<M: Message> Frame<M> {
 
     /// Decodes a buffer that holds exactly one frame.
     pub fn from_bytes(mut frame: Bytes) -> Result<Self, FrameError> {
-        let (need, have) = (HEADER_LEN, frame.len());
+        let need = HEADER_LEN;
+        let have = frame.len();
         let Some(&header_bytes) = frame.first_chunk() else {
             return Err(FrameError::Length { need, have });
         };
@@ -223,7 +224,8 @@ pub fn decode<M: Message>(
     if computed != stored {
         return Err(FrameError::Crc { stored, computed });
     }
-    let (expected, found) = (M::FAMILY, header.family);
+    let expected = M::FAMILY;
+    let found = header.family;
     if found != expected {
         return Err(FrameError::WrongFamily { expected, found });
     }

@@ -41,7 +41,9 @@ pub(crate) struct SpecWithoutSettings {
 impl MetaUpdate {
     /// Encodes the update for gRPC, behind the byte of the named form.
     pub fn encode(&self) -> Vec<u8> {
-        let (mut settings, mut indices, mut listed) = (Vec::new(), Vec::new(), HashMap::new());
+        let mut settings = Vec::new();
+        let mut indices = Vec::new();
+        let mut listed = HashMap::new();
         for item in &self.items {
             if let MetaItem::Segment(view) = item {
                 indices.push(*listed.entry(&view.spec.config).or_insert_with(|| {
@@ -61,7 +63,8 @@ impl MetaUpdate {
     /// Decodes what [`Self::encode`] wrote.
     pub fn decode(bytes: &[u8]) -> Result<MetaUpdate, CodecError> {
         let named: NamedUpdate<'_> = codec::load_compressed(codec::body(bytes, NAMED)?)?;
-        let (mut update, mut indices) = (named.update.into_owned(), named.indices.into_iter());
+        let mut update = named.update.into_owned();
+        let mut indices = named.indices.into_iter();
         for item in &mut update.items {
             if let MetaItem::Segment(view) = item {
                 let config = indices.next().and_then(|index| named.settings.get(index));

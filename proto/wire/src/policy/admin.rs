@@ -1,6 +1,6 @@
 //! The admin requests about the policy, and their answers.
 
-use super::{Mode, PolicyChange, RuleFilter};
+use super::{AclFilter, Mode, PolicyChange};
 use serde::{Deserialize, Serialize};
 
 /// A router sends a [`RouterReport`] at this interval, and after each change of the policy.
@@ -11,7 +11,8 @@ pub const REPORT_EVERY_MS: u64 = 5_000;
 pub enum AccessRequest {
     /// Makes all of these changes, or none. A retry is safe. Refused in the mode `off`.
     Change(Vec<PolicyChange>),
-    ListRules(RuleFilter),
+    #[serde(rename = "ListRules")]
+    ListAcls(AclFilter),
     /// Asks for the users' names.
     ListUsers,
     /// Asks for each principal that has a quota, with that quota.
@@ -39,8 +40,9 @@ pub struct AccessInfo {
     pub mode: Mode,
     /// The common names in the `access.admins` of metad's leader.
     pub admins: Vec<String>,
-    /// The number of rules.
-    pub rules: u64,
+    /// The number of ACLs.
+    #[serde(rename = "rules")]
+    pub acls: u64,
     /// The number of users.
     pub users: u64,
     /// Whom `enforce` would have refused in the last day. A process forgets these when it restarts.

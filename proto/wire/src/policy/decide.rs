@@ -1,9 +1,9 @@
-//! Decides a client's request by the rules, for routers and metad and for both protocols.
+//! Decides a client's request by the ACLs, for routers and metad and for both protocols.
 
-use super::rule::MAX_NAME_BYTES;
+use super::acl::MAX_NAME_BYTES;
 use super::{
-    ANY_NAME, CLUSTER_NAME, EVERYBODY, Effect, Mode, Operation, Pattern, Policy, ResourceType,
-    Rule, check_principal,
+    ANY_NAME, Acl, CLUSTER_NAME, EVERYBODY, Effect, Mode, Operation, Pattern, Policy, ResourceType,
+    check_principal,
 };
 use crate::access::{Principal, Resource};
 use crate::topic::{GROUP_PREFIX, HASHED_PREFIX, is_internal};
@@ -44,12 +44,12 @@ pub struct Refusal {
     pub resource_type: ResourceType,
     /// The first 255 characters of the resource's name, with `?` for each control character.
     pub name: String,
-    /// The rule that denies it, or `None` if no rule allows it.
-    pub rule: Option<Box<Rule>>,
+    /// The ACL that denies it, or `None` if no ACL allows it.
+    pub acl: Option<Box<Acl>>,
 }
 
 impl Refusal {
-    fn of(who: &Principal, asked: Question<'_>, rule: Option<Box<Rule>>) -> Self {
+    fn of(who: &Principal, asked: Question<'_>, acl: Option<Box<Acl>>) -> Self {
         let (operation, resource_type, name) = asked;
         let printable = |it: char| if it.is_control() { '?' } else { it };
         Refusal {
@@ -57,7 +57,7 @@ impl Refusal {
             operation,
             resource_type,
             name: name.chars().take(MAX_NAME_BYTES).map(printable).collect(),
-            rule,
+            acl,
         }
     }
 }
@@ -72,7 +72,9 @@ impl From<Refusal> for WireError {
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (principal, operation, kind) = (&self.principal, self.operation, self.resource_type);
+        let principal = &self.principal;
+        let operation = self.operation;
+        let kind = self.resource_type;
         let (resource, flag) = match kind {
             ResourceType::Cluster => ("the cluster".to_owned(), "--cluster".to_owned()),
             ResourceType::Topic | ResourceType::Group | ResourceType::TransactionalId => {
@@ -81,14 +83,14 @@ impl fmt::Display for Refusal {
             }
         };
         write!(f, "{principal} may not {operation} {resource}; ")?;
-        if let Some(rule) = &self.rule {
+        if let Some(acl) = &self.acl {
             write!(
                 f,
-                "the rule `{rule}` denies it, and an admin can end that with "
+                "the ACL `{acl}` denies it, and an admin can end that with "
             )?;
             f.write_str("`seam acl remove`")
         } else if check_principal(principal).is_err() {
-            f.write_str("rules need a certificate with exactly one printable common name")
+            f.write_str("ACLs need a certificate with exactly one printable common name")
         } else if kind == ResourceType::Topic && is_internal(&self.name) {
             f.write_str("the topic is internal, so only an admin that dials metad may change it")
         } else {
@@ -107,7 +109,7 @@ fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
-/// An operation on one resource, in the terms of rules.
+/// An operation on one resource, in the terms of ACLs.
 type Question<'a> = (Operation, ResourceType, &'a str);
 
 /// Returns the group whose log is `topic`. A log that is named by a hash may belong to any group.
@@ -135,10 +137,10 @@ fn question(operation: Operation, resource: Resource<'_>) -> Question<'_> {
 }
 
 impl Policy {
-    /// Decides whether `principal` may do `operation` to `resource`, which need not exist. A rule
-    /// that denies wins, and without a rule that allows, the answer is no. The role plays no part.
+    /// Decides whether `principal` may do `operation` to `resource`, which need not exist. An ACL
+    /// that denies wins, and without an ACL that allows, the answer is no. The role plays no part.
     ///
-    /// No rule for topics matches an internal one. A group's rules stand in for its log: Read lets
+    /// No ACL for topics matches an internal one. A group's ACLs stand in for its log: Read lets
     /// a member append, Describe lets it read, and Delete deletes the log. The log of
     /// transactions holds those of all tenants, so no mode lets a client do more than see it.
     pub fn decide(
@@ -156,28 +158,30 @@ impl Policy {
         }
         match self.judge(&principal.user, asked) {
             Ok(()) => AccessDecision::Allowed,
-            Err(rule) => self.refuse(principal, asked, rule),
+            Err(acl) => self.refuse(principal, asked, acl),
         }
     }
 
     /// Decides whether `principal` may get a producer id. It needs Write on some topic, or
     /// IdempotentWrite on the cluster (KIP-679).
     pub fn decide_any_write(&self, principal: &Principal) -> AccessDecision {
-        let (user, write, topic) = (&*principal.user, Operation::Write, ResourceType::Topic);
-        let lets_write = |rule: Rule| {
-            // No literal rule has a line break, so this name stands for the rest of a prefix.
-            let rest = if rule.pattern == Pattern::Prefixed {
+        let user = &*principal.user;
+        let write = Operation::Write;
+        let topic = ResourceType::Topic;
+        let lets_write = |acl: Acl| {
+            // No literal ACL has a line break, so this name stands for the rest of a prefix.
+            let rest = if acl.pattern == Pattern::Prefixed {
                 "\n"
             } else {
                 ""
             };
-            (rule.resource_type, rule.effect) == (topic, Effect::Allow)
-                && rule.effect.covers(rule.operation, write)
+            (acl.resource_type, acl.effect) == (topic, Effect::Allow)
+                && acl.effect.covers(acl.operation, write)
                 && self
-                    .judge(user, (write, topic, &format!("{}{rest}", rule.name)))
+                    .judge(user, (write, topic, &format!("{}{rest}", acl.name)))
                     .is_ok()
         };
-        let mut own = self.rules.of(user).chain(self.rules.of(EVERYBODY));
+        let mut own = self.acls.of(user).chain(self.acls.of(EVERYBODY));
         let on_cluster = question(Operation::IdempotentWrite, Resource::Cluster);
         if own.any(lets_write) || self.judge(user, on_cluster).is_ok() {
             return AccessDecision::Allowed;
@@ -185,24 +189,24 @@ impl Policy {
         self.refuse(principal, (write, topic, ANY_NAME), None)
     }
 
-    /// Succeeds if the rules allow what is asked. Fails with the rule that denies it, if one does.
-    fn judge(&self, user: &str, asked: Question<'_>) -> Result<(), Option<Box<Rule>>> {
+    /// Succeeds if the ACLs allow what is asked. Fails with the ACL that denies it, if one does.
+    fn judge(&self, user: &str, asked: Question<'_>) -> Result<(), Option<Box<Acl>>> {
         let (operation, kind, name) = asked;
         if check_principal(user).is_err() || (kind == ResourceType::Topic && is_internal(name)) {
             return Err(None);
         }
         let mut found = Vec::new();
         for principal in [user, EVERYBODY] {
-            self.rules.find(principal, kind, name, &mut found);
+            self.acls.find(principal, kind, name, &mut found);
         }
         if (kind, name) == (ResourceType::Group, ANY_NAME) && !found.is_empty() {
-            // The question is about all groups, so each rule that denies one counts.
-            let own = self.rules.of(user).chain(self.rules.of(EVERYBODY));
+            // The question is about all groups, so each ACL that denies one counts.
+            let own = self.acls.of(user).chain(self.acls.of(EVERYBODY));
             found.extend(own.filter(|it| (it.resource_type, it.effect) == (kind, Effect::Deny)));
         }
-        found.retain(|rule| rule.effect.covers(rule.operation, operation));
-        if let Some(rule) = found.iter().find(|rule| rule.effect == Effect::Deny) {
-            return Err(Some(Box::new(rule.clone())));
+        found.retain(|acl| acl.effect.covers(acl.operation, operation));
+        if let Some(acl) = found.iter().find(|acl| acl.effect == Effect::Deny) {
+            return Err(Some(Box::new(acl.clone())));
         }
         let may_create_any = || {
             (operation, kind) == (Operation::Create, ResourceType::Topic)
@@ -219,9 +223,9 @@ impl Policy {
         &self,
         who: &Principal,
         asked: Question<'_>,
-        rule: Option<Box<Rule>>,
+        acl: Option<Box<Acl>>,
     ) -> AccessDecision {
-        let refusal = Refusal::of(who, asked, rule);
+        let refusal = Refusal::of(who, asked, acl);
         match self.mode {
             Mode::Off => AccessDecision::Allowed,
             Mode::Warn => AccessDecision::WouldRefuse(refusal),
@@ -231,16 +235,17 @@ impl Policy {
 }
 
 #[test]
-fn a_hashed_log_needs_a_rule_for_all_groups_and_none_against_any() {
+fn a_hashed_log_needs_a_acl_for_all_groups_and_none_against_any() {
     let mut policy = Policy::default();
     policy.apply(&super::PolicyChange::SetMode(Mode::Enforce));
-    let (who, log) = (Principal::user("a"), Resource::Topic("seam.kgroup.00"));
-    for (rule, is_allowed) in [
+    let who = Principal::user("a");
+    let log = Resource::Topic("seam.kgroup.00");
+    for (acl, is_allowed) in [
         ("allow User:a all group:seam*", false),
         ("allow User:a all group:*", true),
         ("deny User:* all group:pay-*", false),
     ] {
-        policy.apply(&super::PolicyChange::AddRule(rule.parse().expect("valid")));
+        policy.apply(&super::PolicyChange::AddAcl(acl.parse().expect("valid")));
         assert_eq!(
             policy.decide(&who, Operation::Read, log).allows(),
             is_allowed
@@ -250,12 +255,13 @@ fn a_hashed_log_needs_a_rule_for_all_groups_and_none_against_any() {
 
 #[test]
 fn no_mode_lets_a_client_use_the_log_of_transactions() {
-    let (who, log) = (Principal::user("a"), Resource::Topic(txn::LOG_TOPIC));
+    let who = Principal::user("a");
+    let log = Resource::Topic(txn::LOG_TOPIC);
     for mode in [Mode::Off, Mode::Warn, Mode::Enforce] {
         let mut policy = Policy::default();
         policy.apply(&super::PolicyChange::SetMode(mode));
-        for rule in Rule::everything(&who.user) {
-            policy.apply(&super::PolicyChange::AddRule(rule));
+        for acl in Acl::everything(&who.user) {
+            policy.apply(&super::PolicyChange::AddAcl(acl));
         }
         for operation in [Operation::Read, Operation::Write, Operation::Delete] {
             assert!(!policy.decide(&who, operation, log).allows());

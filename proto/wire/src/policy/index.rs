@@ -1,6 +1,6 @@
-//! Holds the rules in sorted maps, so that a look-up or a change takes logarithmic time.
+//! Holds the ACLs in sorted maps, so that a look-up or a change takes logarithmic time.
 
-use super::rule::{ANY_NAME, Effect, Operation, Pattern, ResourceType, Rule};
+use super::acl::{ANY_NAME, Acl, Effect, Operation, Pattern, ResourceType};
 use super::user::check_new_principal;
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -8,17 +8,17 @@ use std::ops::Bound;
 /// Stands between the principal and the name in a key. No valid principal contains it.
 const SEPARATOR: &str = "\0";
 
-/// What a rule says about its principal and resource.
+/// What an ACL says about its principal and resource.
 type Permission = (Effect, Operation);
 /// The sorted permissions under each [`key_of`]. No list is empty.
 type Table = BTreeMap<String, Vec<Permission>>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct RuleIndex {
-    /// No table is empty, so equal rules give equal indexes.
+pub(super) struct AclIndex {
+    /// No table is empty, so equal ACLs give equal indexes.
     tables: BTreeMap<(ResourceType, Pattern), Table>,
     pub(super) count: usize,
-    /// The number of rules of each principal that no client can have.
+    /// The number of ACLs of each principal that no client can have.
     pub(super) unmatchable: BTreeMap<String, usize>,
 }
 
@@ -26,13 +26,13 @@ fn key_of(principal: &str, name: &str) -> String {
     [principal, SEPARATOR, name].concat()
 }
 
-/// Returns the rules that one entry of a table stands for.
-fn rules_in<'a>(
+/// Returns the ACLs that one entry of a table stands for.
+fn acls_in<'a>(
     (resource_type, pattern): (ResourceType, Pattern),
     (key, permissions): (&'a String, &'a Vec<Permission>),
-) -> impl Iterator<Item = Rule> + 'a {
+) -> impl Iterator<Item = Acl> + 'a {
     let (principal, name) = key.split_once(SEPARATOR).expect("a key has a separator");
-    permissions.iter().map(move |&(effect, operation)| Rule {
+    permissions.iter().map(move |&(effect, operation)| Acl {
         principal: principal.to_owned(),
         effect,
         operation,
@@ -42,29 +42,29 @@ fn rules_in<'a>(
     })
 }
 
-impl RuleIndex {
-    pub(super) fn contains(&self, rule: &Rule) -> bool {
-        let table = self.tables.get(&(rule.resource_type, rule.pattern));
-        let list = table.and_then(|table| table.get(&key_of(&rule.principal, &rule.name)));
-        list.is_some_and(|list| list.contains(&(rule.effect, rule.operation)))
+impl AclIndex {
+    pub(super) fn contains(&self, acl: &Acl) -> bool {
+        let table = self.tables.get(&(acl.resource_type, acl.pattern));
+        let list = table.and_then(|table| table.get(&key_of(&acl.principal, &acl.name)));
+        list.is_some_and(|list| list.contains(&(acl.effect, acl.operation)))
     }
 
-    /// Adds or removes `rule`, and returns whether that was a change.
-    pub(super) fn set(&mut self, rule: &Rule, is_present: bool) -> bool {
-        if self.contains(rule) == is_present {
+    /// Adds or removes `acl`, and returns whether that was a change.
+    pub(super) fn set(&mut self, acl: &Acl, is_present: bool) -> bool {
+        if self.contains(acl) == is_present {
             return false;
         }
-        let kind = (rule.resource_type, rule.pattern);
-        let key = key_of(&rule.principal, &rule.name);
+        let kind = (acl.resource_type, acl.pattern);
+        let key = key_of(&acl.principal, &acl.name);
         let table = self.tables.entry(kind).or_default();
         let mut list = table.remove(&key).unwrap_or_default();
-        match list.binary_search(&(rule.effect, rule.operation)) {
+        match list.binary_search(&(acl.effect, acl.operation)) {
             Ok(at) => {
                 list.remove(at);
                 self.count -= 1;
             }
             Err(at) => {
-                list.insert(at, (rule.effect, rule.operation));
+                list.insert(at, (acl.effect, acl.operation));
                 self.count += 1;
             }
         }
@@ -73,45 +73,40 @@ impl RuleIndex {
         } else if table.is_empty() {
             self.tables.remove(&kind);
         }
-        if check_new_principal(&rule.principal).is_err() {
-            let before = self.unmatchable.remove(&rule.principal).unwrap_or(0);
+        if check_new_principal(&acl.principal).is_err() {
+            let before = self.unmatchable.remove(&acl.principal).unwrap_or(0);
             let count = if is_present { before + 1 } else { before - 1 };
             if count > 0 {
-                self.unmatchable.insert(rule.principal.clone(), count);
+                self.unmatchable.insert(acl.principal.clone(), count);
             }
         }
         true
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = Rule> {
+    pub(super) fn all(&self) -> impl Iterator<Item = Acl> {
         let tables = self.tables.iter();
-        tables.flat_map(|(&kind, table)| table.iter().flat_map(move |entry| rules_in(kind, entry)))
+        tables.flat_map(|(&kind, table)| table.iter().flat_map(move |entry| acls_in(kind, entry)))
     }
 
-    /// Returns the rules that name exactly this principal.
-    pub(super) fn of(&self, principal: &str) -> impl Iterator<Item = Rule> {
+    /// Returns the ACLs that name exactly this principal.
+    pub(super) fn of(&self, principal: &str) -> impl Iterator<Item = Acl> {
         self.tables.iter().flat_map(move |(&kind, table)| {
             let start = key_of(principal, "");
             let entries = table.range(start.clone()..);
             let own = entries.take_while(move |(key, _)| key.starts_with(&start));
-            own.flat_map(move |entry| rules_in(kind, entry))
+            own.flat_map(move |entry| acls_in(kind, entry))
         })
     }
 
-    /// Adds to `found` the rules of exactly this principal whose patterns match `name`.
-    pub(super) fn find(
-        &self,
-        principal: &str,
-        of: ResourceType,
-        name: &str,
-        found: &mut Vec<Rule>,
-    ) {
-        let (literal, prefixed) = ((of, Pattern::Literal), (of, Pattern::Prefixed));
+    /// Adds to `found` the ACLs of exactly this principal whose patterns match `name`.
+    pub(super) fn find(&self, principal: &str, of: ResourceType, name: &str, found: &mut Vec<Acl>) {
+        let literal = (of, Pattern::Literal);
+        let prefixed = (of, Pattern::Prefixed);
         let key = key_of(principal, name);
         if let Some(table) = self.tables.get(&literal) {
             let any = table.get_key_value(&key_of(principal, ANY_NAME));
             for entry in any.into_iter().chain(table.get_key_value(&key)) {
-                found.extend(rules_in(literal, entry));
+                found.extend(acls_in(literal, entry));
             }
         }
         let Some(table) = self.tables.get(&prefixed) else {
@@ -128,7 +123,7 @@ impl RuleIndex {
                 break;
             }
             end = if shared == entry.0.len() {
-                found.extend(rules_in(prefixed, entry));
+                found.extend(acls_in(prefixed, entry));
                 Bound::Excluded(&key[..shared])
             } else {
                 Bound::Included(&key[..shared])

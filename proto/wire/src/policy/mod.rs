@@ -1,36 +1,36 @@
-//! The policy for clients: rules, users, quotas and the mode (ADR 70).
+//! The policy for clients: ACLs, users, quotas and the mode (ADR 70).
 //!
 //! metad commits each [`PolicyChange`], and its watch carries them to the routers. Both then ask
 //! [`Policy::decide`]. What the services may do depends on their [roles](crate::access) alone.
 
+mod acl;
 mod admin;
 mod decide;
 mod index;
 mod quota;
-mod rule;
 mod user;
 
+pub use acl::{
+    ANY_NAME, Acl, AclFilter, CLUSTER_NAME, Effect, MAX_NAME_BYTES, Mode, Operation, Pattern,
+    ResourceType,
+};
 pub use admin::{
     AccessInfo, AccessRequest, PolicyChanged, REPORT_EVERY_MS, RouterReport, WouldRefuse,
 };
 pub use decide::{AccessDecision, Refusal};
 pub use quota::{ByteRate, Quota};
-pub use rule::{
-    ANY_NAME, CLUSTER_NAME, Effect, MAX_NAME_BYTES, Mode, Operation, Pattern, ResourceType, Rule,
-    RuleFilter,
-};
 pub use user::{EVERYBODY, SaltKey, ScramHash, User, Verifier, check_principal, check_user_name};
 
 use crate::choice::UnknownWord;
 use crate::meta::{MetaItem, MetaUpdate};
-use index::RuleIndex;
+use index::AclIndex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use thiserror::Error;
 use user::check_new_principal;
 
-/// The most rules of a cluster.
-pub const MAX_RULES: usize = 100_000;
+/// The most ACLs of a cluster.
+pub const MAX_ACLS: usize = 100_000;
 /// The most users of a cluster, and also the most quotas.
 pub const MAX_USERS: usize = 10_000;
 /// The most changes in one request.
@@ -49,21 +49,21 @@ pub enum InvalidPolicy {
          common name, unescaped, or User:NAME for a password; the only wildcard is User:*"
     )]
     NoSuchLogin,
-    #[error("the name in a rule needs 1 to 255 printable bytes")]
+    #[error("the name in an ACL needs 1 to 255 printable bytes")]
     Name,
-    #[error("no rule matches a topic under `seam.`; give the rule to the group instead")]
+    #[error("no ACL matches a topic under `seam.`; give the ACL to the group instead")]
     InternalTopic,
-    #[error("a rule for the cluster needs the name kafka-cluster")]
+    #[error("an ACL for the cluster needs the name kafka-cluster")]
     ClusterName,
-    #[error("write a rule like `allow User:CN=app read topic:orders`")]
-    RuleText,
+    #[error("write an ACL like `allow User:CN=app read topic:orders`")]
+    AclText,
     #[error(transparent)]
     Word(#[from] UnknownWord),
     #[error("a user's name needs 1 to 128 of `a-z A-Z 0-9 . _ - @`, and cannot be ANONYMOUS")]
     UserName,
     #[error("a SCRAM verifier is malformed; create the user with `seam user create`")]
     Verifier,
-    #[error("a rate must be above 0; to stop a principal, remove its rules")]
+    #[error("a rate must be above 0; to stop a principal, remove its ACLs")]
     ZeroRate,
     #[error("the mode can be set to warn or enforce only")]
     ModeOff,
@@ -78,18 +78,17 @@ pub enum InvalidPolicy {
 /// One change of the policy. Making it twice is the same as making it once.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum PolicyChange {
-    AddRule(Rule),
-    RemoveRule(Rule),
+    #[serde(rename = "AddRule")]
+    AddAcl(Acl),
+    #[serde(rename = "RemoveRule")]
+    RemoveAcl(Acl),
     /// Creates the user, or replaces its password.
     SetUser(Box<User>),
-    /// Removes the user with this name. Its rules and its quota stay.
+    /// Removes the user with this name. Its ACLs and its quota stay.
     RemoveUser(String),
     /// Replaces the quota of `principal`, or the default for [`EVERYBODY`]. An empty quota removes
     /// the entry.
-    SetQuota {
-        principal: String,
-        quota: Quota,
-    },
+    SetQuota { principal: String, quota: Quota },
     /// Only an admin may ask for it.
     SetMode(Mode),
     /// metad makes this change itself, with the first mode.
@@ -114,8 +113,8 @@ impl PolicyChange {
     /// what an earlier release has stored for a principal that never matches.
     pub fn check(&self) -> Result<(), InvalidPolicy> {
         match self {
-            Self::AddRule(rule) => rule.check().and(check_new_principal(&rule.principal)),
-            Self::RemoveRule(rule) => rule.check(),
+            Self::AddAcl(acl) => acl.check().and(check_new_principal(&acl.principal)),
+            Self::RemoveAcl(acl) => acl.check(),
             Self::SetUser(user) => user.check(),
             Self::RemoveUser(name) => check_user_name(name),
             Self::SetQuota { principal, quota } if *quota == Quota::default() => {
@@ -144,13 +143,13 @@ impl PolicyChange {
     }
 }
 
-/// All rules, users and quotas, and the mode. A clone copies them all.
+/// All ACLs, users and quotas, and the mode. A clone copies them all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Policy {
     version: u64,
     mode: Mode,
     salt_key: SaltKey,
-    rules: RuleIndex,
+    acls: AclIndex,
     users: BTreeMap<String, User>,
     /// By principal. No quota is empty.
     quotas: BTreeMap<String, Quota>,
@@ -171,23 +170,23 @@ impl Policy {
         &self.salt_key.0
     }
 
-    /// Lists the rules, ordered by resource type, pattern, principal and name.
-    pub fn rules(&self) -> impl Iterator<Item = Rule> {
-        self.rules.all()
+    /// Lists the ACLs, ordered by resource type, pattern, principal and name.
+    pub fn acls(&self) -> impl Iterator<Item = Acl> {
+        self.acls.all()
     }
 
-    pub fn rule_count(&self) -> usize {
-        self.rules.count
+    pub fn acl_count(&self) -> usize {
+        self.acls.count
     }
 
-    /// Returns up to `most` principals that have a rule or a quota, but that no client can have.
+    /// Returns up to `most` principals that have an ACL or a quota, but that no client can have.
     pub fn unmatchable_principals(&self, most: usize) -> Vec<String> {
         let with_quota = self
             .quotas
             .keys()
             .filter(|it| check_new_principal(it).is_err());
-        let with_rules = self.rules.unmatchable.keys().take(most);
-        let found = BTreeSet::from_iter(with_rules.chain(with_quota.take(most)));
+        let with_acls = self.acls.unmatchable.keys().take(most);
+        let found = BTreeSet::from_iter(with_acls.chain(with_quota.take(most)));
         found.into_iter().take(most).cloned().collect()
     }
 
@@ -211,12 +210,12 @@ impl Policy {
     }
 
     /// Like [`Self::quota_of`], over the built-in limits. These apply only in the mode `enforce`,
-    /// so that an upgrade takes nothing from anybody. They spare a principal with its own rule
+    /// so that an upgrade takes nothing from anybody. They spare a principal with its own ACL
     /// `all topic:*`: that is the one client of a small cluster, and no tenant.
     pub fn limits_of(&self, user: &str) -> Quota {
-        let all_topics = || Rule::allow(user, Operation::All, ResourceType::Topic, ANY_NAME);
+        let all_topics = || Acl::allow(user, Operation::All, ResourceType::Topic, ANY_NAME);
         match self.mode() {
-            Mode::Enforce if !self.rules.contains(&all_topics()) => {
+            Mode::Enforce if !self.acls.contains(&all_topics()) => {
                 self.quota_of(user).or(Quota::BUILT_IN)
             }
             Mode::Off | Mode::Warn | Mode::Enforce => self.quota_of(user),
@@ -230,8 +229,8 @@ impl Policy {
     /// Returns whether `change` is in force already.
     pub fn holds(&self, change: &PolicyChange) -> bool {
         match change {
-            PolicyChange::AddRule(rule) => self.rules.contains(rule),
-            PolicyChange::RemoveRule(rule) => !self.rules.contains(rule),
+            PolicyChange::AddAcl(acl) => self.acls.contains(acl),
+            PolicyChange::RemoveAcl(acl) => !self.acls.contains(acl),
             PolicyChange::SetUser(user) => self.user(&user.name) == Some(&**user),
             PolicyChange::RemoveUser(name) => !self.users.contains_key(name),
             PolicyChange::SetQuota { principal, quota } => self.own_quota(principal) == *quota,
@@ -256,21 +255,22 @@ impl Policy {
     /// Refuses `changes` if their additions exceed a limit. Their removals make no room.
     pub fn check_room(&self, changes: &[PolicyChange]) -> Result<(), InvalidPolicy> {
         use PolicyChange::*;
-        let (mut rules, mut users) = (self.rules.count, self.users.len());
+        let mut acls = self.acls.count;
+        let mut users = self.users.len();
         let mut quotas = self.quotas.len();
         for change in changes.iter().filter(|change| !self.holds(change)) {
             match change {
-                AddRule(_) => rules += 1,
+                AddAcl(_) => acls += 1,
                 SetUser(user) => users += usize::from(!self.users.contains_key(&user.name)),
                 SetVerifier { name, .. } => users += usize::from(!self.users.contains_key(name)),
                 SetQuota { principal, .. } | SetByteRate { principal, .. } => {
                     quotas += usize::from(!self.quotas.contains_key(principal))
                 }
-                RemoveRule(_) | RemoveUser(_) | SetMode(_) | SetSaltKey(_) => {}
+                RemoveAcl(_) | RemoveUser(_) | SetMode(_) | SetSaltKey(_) => {}
             }
         }
         let counts = [
-            (rules, MAX_RULES, "rules"),
+            (acls, MAX_ACLS, "ACLs"),
             (users, MAX_USERS, "users"),
             (quotas, MAX_USERS, "quotas"),
         ];
@@ -284,8 +284,8 @@ impl Policy {
     pub fn apply(&mut self, change: &PolicyChange) -> bool {
         use PolicyChange::*;
         match change {
-            AddRule(rule) => self.rules.set(rule, true),
-            RemoveRule(rule) => self.rules.set(rule, false),
+            AddAcl(acl) => self.acls.set(acl, true),
+            RemoveAcl(acl) => self.acls.set(acl, false),
             SetUser(user) => {
                 let old = self.users.insert(user.name.clone(), User::clone(user));
                 old.as_ref() != Some(&**user)
@@ -312,7 +312,8 @@ impl Policy {
                 rate,
                 per_s,
             } => {
-                let (mut quota, principal) = (self.own_quota(principal), principal.clone());
+                let mut quota = self.own_quota(principal);
+                let principal = principal.clone();
                 *quota.byte_rate(*rate) = *per_s;
                 self.apply(&SetQuota { principal, quota })
             }
@@ -342,7 +343,7 @@ impl Policy {
         use PolicyChange::*;
         let mut changes = vec![SetMode(self.mode), SetSaltKey(self.salt_key.clone())];
         changes.retain(|change| !Policy::default().holds(change));
-        changes.extend(self.rules().map(AddRule));
+        changes.extend(self.acls().map(AddAcl));
         changes.extend(self.users.values().cloned().map(Box::new).map(SetUser));
         let quotas = self.quotas.clone().into_iter();
         changes.extend(quotas.map(|(principal, quota)| SetQuota { principal, quota }));

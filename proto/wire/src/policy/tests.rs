@@ -10,23 +10,24 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 fn add(text: &str) -> PolicyChange {
-    let rule: Rule = text.parse().expect(text);
-    assert_eq!(rule.to_string(), text);
-    PolicyChange::AddRule(rule)
+    let acl: Acl = text.parse().expect(text);
+    assert_eq!(acl.to_string(), text);
+    PolicyChange::AddAcl(acl)
 }
 
-fn enforcing(rules: &[&str]) -> Policy {
+fn enforcing(acls: &[&str]) -> Policy {
     let mut policy = Policy::default();
     policy.apply(&PolicyChange::SetMode(Mode::Enforce));
-    for rule in rules {
-        policy.apply(&add(rule));
+    for acl in acls {
+        policy.apply(&add(acl));
     }
     policy
 }
 
 /// Returns what `User:CN=a` may do to `resource`.
-fn allowed(rules: &[&str], resource: Resource<'_>) -> Vec<Operation> {
-    let (policy, client) = (enforcing(rules), Principal::client("a"));
+fn allowed(acls: &[&str], resource: Resource<'_>) -> Vec<Operation> {
+    let policy = enforcing(acls);
+    let client = Principal::client("a");
     let mut all = <Operation as strum::VariantArray>::VARIANTS.to_vec();
     all.retain(|it| policy.decide(&client, *it, resource).allows());
     all
@@ -52,7 +53,7 @@ fn only_a_quota_that_was_set_limits_the_owner_of_all_topics() {
 
 #[test]
 fn an_allowed_operation_implies_only_describing_and_a_denied_one_nothing() {
-    let on_topic = |rules: &[&str]| allowed(rules, Topic("t"));
+    let on_topic = |acls: &[&str]| allowed(acls, Topic("t"));
     let (read, write) = ("allow User:CN=a read topic:t", "allow User:* write topic:*");
     assert!(on_topic(&[]).is_empty());
     assert_eq!(on_topic(&[read, write]), [Read, Write, Describe]);
@@ -67,7 +68,7 @@ fn an_allowed_operation_implies_only_describing_and_a_denied_one_nothing() {
 }
 
 #[test]
-fn only_a_groups_rules_open_its_log() {
+fn only_a_groups_acls_open_its_log() {
     let log = Topic("seam.group.g");
     let others = ["topic:*", "topic:s*", "cluster"].map(|it| format!("allow User:* all {it}"));
     assert!(allowed(&others.each_ref().map(String::as_str), log).is_empty());
@@ -101,8 +102,8 @@ fn no_user_passes_for_a_certificate_and_a_nameless_certificate_gets_nothing() {
 
 #[test]
 fn a_producer_id_needs_write_on_some_topic() {
-    let may = |rules: &[&str]| {
-        enforcing(rules)
+    let may = |acls: &[&str]| {
+        enforcing(acls)
             .decide_any_write(&Principal::user("a"))
             .allows()
     };
@@ -119,18 +120,19 @@ fn a_producer_id_needs_write_on_some_topic() {
 fn a_refusal_names_a_command_that_is_safe_to_paste() {
     let verdict = enforcing(&[]).decide(&Principal::client("a"), Read, Group("$(x)\n"));
     assert_eq!(
-        verdict.into_result().expect_err("no rule").to_string(),
+        verdict.into_result().expect_err("no ACL").to_string(),
         "User:CN=a may not read the group '$(x)?'; an admin can allow it with `seam acl add \
          --principal User:CN=a --operation read --group '$(x)?'`"
     );
 }
 
 #[test]
-fn a_snapshot_replaces_all_earlier_rules() {
+fn a_snapshot_replaces_all_earlier_acls() {
     let mut policy = enforcing(&["allow User:a read topic:old"]);
     let new = enforcing(&["allow User:a read topic:new"]);
     let items = new.as_changes().into_iter().map(MetaItem::Policy).collect();
-    let (version, reset) = (7, true);
+    let version = 7;
+    let reset = true;
     assert!(policy.follow(&MetaUpdate {
         version,
         reset,
@@ -140,14 +142,12 @@ fn a_snapshot_replaces_all_earlier_rules() {
 }
 
 #[test]
-fn a_decision_among_the_most_rules_takes_microseconds() {
-    let (mut policy, client) = (
-        enforcing(&["allow User:a read topic:f*"]),
-        Principal::user("a"),
-    );
-    for number in 1..MAX_RULES {
-        let rule = Rule::allow("User:a", Write, ResourceType::Topic, &format!("f{number}*"));
-        policy.apply(&PolicyChange::AddRule(rule));
+fn a_decision_among_the_most_acls_takes_microseconds() {
+    let mut policy = enforcing(&["allow User:a read topic:f*"]);
+    let client = Principal::user("a");
+    for number in 1..MAX_ACLS {
+        let acl = Acl::allow("User:a", Write, ResourceType::Topic, &format!("f{number}*"));
+        policy.apply(&PolicyChange::AddAcl(acl));
     }
     assert!(
         policy
@@ -161,7 +161,7 @@ fn a_decision_among_the_most_rules_takes_microseconds() {
     };
     // The quickest of many tries does not depend on the machine's load.
     let quickest = (0..200).map(time).min().expect("there are tries");
-    // The benchmark `acl-decision` reads this line. The bound here only rules out a scan.
+    // The benchmark `acl-decision` reads this line. The bound here only ACLs out a scan.
     println!("the decision took {} ns", quickest.as_nanos());
     assert!(quickest < Duration::from_micros(300), "{quickest:?}");
 }
@@ -170,34 +170,33 @@ const NAMES: &[&str] = &[
     "f", "fo", "foo", "fooa", "foobar", "fooc", "fä", "fö", "g", "*",
 ];
 
-fn any_rule() -> impl Strategy<Value = Rule> {
+fn any_acl() -> impl Strategy<Value = Acl> {
     let principal = select(vec!["User:a", "User:ab", EVERYBODY]);
     let effect = select(vec![Effect::Allow, Effect::Allow, Effect::Deny]);
     let pattern = select(vec![Pattern::Literal, Pattern::Prefixed]);
-    (principal, effect, pattern, select(NAMES)).prop_map(|(principal, effect, pattern, name)| {
-        Rule {
-            effect,
-            pattern,
-            ..Rule::allow(principal, Read, ResourceType::Group, name)
-        }
+    (principal, effect, pattern, select(NAMES)).prop_map(|(principal, effect, pattern, name)| Acl {
+        effect,
+        pattern,
+        ..Acl::allow(principal, Read, ResourceType::Group, name)
     })
 }
 
 proptest! {
     #[test]
-    fn the_index_agrees_with_a_scan(rules in prop::collection::vec(any_rule(), 1..12)) {
-        let (mut policy, mut plain) = (enforcing(&[]), BTreeSet::new());
-        // Each occurrence of a rule adds or removes it, so two passes leave none.
-        for rule in rules.iter().chain(&rules) {
-            if plain.remove(rule) {
-                assert!(policy.apply(&PolicyChange::RemoveRule(rule.clone())));
+    fn the_index_agrees_with_a_scan(acls in prop::collection::vec(any_acl(), 1..12)) {
+        let mut policy = enforcing(&[]);
+        let mut plain = BTreeSet::new();
+        // Each occurrence of an ACL adds or removes it, so two passes leave none.
+        for acl in acls.iter().chain(&acls) {
+            if plain.remove(acl) {
+                assert!(policy.apply(&PolicyChange::RemoveAcl(acl.clone())));
             } else {
-                plain.insert(rule.clone());
-                assert!(policy.apply(&PolicyChange::AddRule(rule.clone())));
+                plain.insert(acl.clone());
+                assert!(policy.apply(&PolicyChange::AddAcl(acl.clone())));
             }
-            assert_eq!(BTreeSet::from_iter(policy.rules()), plain);
+            assert_eq!(BTreeSet::from_iter(policy.acls()), plain);
             for name in NAMES {
-                // The name `*` asks about all groups, so each rule that denies one counts.
+                // The name `*` asks about all groups, so each ACL that denies one counts.
                 let own = plain.iter().filter(|it| {
                     let denies_one = *name == "*" && it.effect == Effect::Deny;
                     it.principal != "User:ab" && (it.covers(name) || denies_one)
@@ -233,7 +232,8 @@ fn a_verifier_keeps_the_other_unless_both_had_one_password() {
         (Sha512, None, Some([Some(3), None])),
         (Sha256, None, None),
     ] {
-        let (name, verifier) = ("ann".into(), new.map(verifier).map(Box::new));
+        let name = "ann".into();
+        let verifier = new.map(verifier).map(Box::new);
         let change = PolicyChange::SetVerifier {
             name,
             hash,
@@ -249,16 +249,17 @@ fn a_verifier_keeps_the_other_unless_both_had_one_password() {
 #[test]
 fn nothing_is_added_for_a_principal_that_never_matches_and_what_is_stored_can_go() {
     let changes = |principal: &str, adds: bool| {
-        let rule = |name| Rule::allow(principal, Operation::Read, ResourceType::Topic, name);
-        let (principal, rate) = (principal.to_owned(), ByteRate::Producer);
-        let to_change = [PolicyChange::RemoveRule, PolicyChange::AddRule][usize::from(adds)];
+        let acl = |name| Acl::allow(principal, Operation::Read, ResourceType::Topic, name);
+        let principal = principal.to_owned();
+        let rate = ByteRate::Producer;
+        let to_change = [PolicyChange::RemoveAcl, PolicyChange::AddAcl][usize::from(adds)];
         let per_s = adds.then_some(5);
         let limit = PolicyChange::SetByteRate {
             principal,
             rate,
             per_s,
         };
-        [to_change(rule("a")), to_change(rule("b")), limit]
+        [to_change(acl("a")), to_change(acl("b")), limit]
     };
     for sound in [
         "*",
@@ -288,7 +289,8 @@ fn nothing_is_added_for_a_principal_that_never_matches_and_what_is_stored_can_go
         "team-*",
         "kafka/host@REALM",
     ] {
-        let (principal, mut policy) = (format!("User:{name}"), Policy::default());
+        let principal = format!("User:{name}");
+        let mut policy = Policy::default();
         for change in changes(&principal, true) {
             assert_eq!(change.check(), Err(InvalidPolicy::NoSuchLogin), "{name}");
             policy.apply(&change);

@@ -1,12 +1,12 @@
 //! The names of principals, and the users that log in with a password.
 
 use super::InvalidPolicy;
-use super::rule::{ANY_NAME, is_printable};
+use super::acl::{ANY_NAME, is_printable};
 use crate::access::{ANONYMOUS, CERTIFICATE_PREFIX, USER_PREFIX};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The principal whose rules apply to all, and whose quota is the default.
+/// The principal whose ACLs apply to all, and whose quota is the default.
 pub const EVERYBODY: &str = "User:*";
 
 /// The hash function of a SCRAM mechanism.
@@ -133,7 +133,7 @@ pub fn check_principal(principal: &str) -> Result<(), InvalidPolicy> {
 }
 
 /// Refuses what [`check_principal`] refuses, and a form that no login has, such as a certificate's
-/// whole subject or a prefix. A rule that denies something to it would deny nothing.
+/// whole subject or a prefix. An ACL that denies something to it would deny nothing.
 pub fn check_new_principal(principal: &str) -> Result<(), InvalidPolicy> {
     check_principal(principal)?;
     let can_match = match principal.strip_prefix(CERTIFICATE_PREFIX) {

@@ -89,7 +89,8 @@ impl TopicOptions {
         let yields = |name: &str| expires && matches!(name, "ranges" | "retention_ms");
         let mut config = self.or(defaults, yields).applied_to(base);
         if self.ack_quorum.is_none() {
-            let (replicas, least) = (config.replicas, defaults.ack_quorum);
+            let replicas = config.replicas;
+            let least = defaults.ack_quorum;
             config.ack_quorum = least.map_or(replicas / 2 + 1, |it| it.max(2).min(replicas));
         }
         config

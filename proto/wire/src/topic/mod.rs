@@ -295,13 +295,13 @@ impl TopicConfig {
         self.uploads() && self.local_age_ms < FOREVER_MS
     }
 
-    /// Returns whether passes of compaction run for the topic.
+    /// Returns whether compactions run for the topic.
     pub fn is_compacted(&self) -> bool {
         self.cleanup.needs_keys() && self.min_compaction_lag_ms < FOREVER_MS
     }
 
     /// Returns half of the maximal lag, if one applies. A head with records rolls at this age, and
-    /// a pass is due this long after the roll.
+    /// a compaction is due this long after the roll.
     #[doc(hidden)]
     pub fn half_compaction_lag_ms(&self) -> Option<u64> {
         let applies = self.is_compacted() && self.max_compaction_lag_ms > 0;

@@ -69,7 +69,8 @@ impl TopicSetting {
     }
 
     fn bounds_text(&self) -> String {
-        let (min, max) = (*self.bounds.start(), *self.bounds.end());
+        let min = *self.bounds.start();
+        let max = *self.bounds.end();
         format!("{} to {}", self.unit.format(min), self.unit.format(max))
     }
 
@@ -172,7 +173,8 @@ macro_rules! topic_settings {
             /// Returns a copy in which the settings above this format level have their defaults.
             #[doc(hidden)]
             pub fn at_level(&self, level: u32) -> TopicConfig {
-                let (mut config, default) = (self.clone(), Self::default());
+                let mut config = self.clone();
+                let default = Self::default();
                 $($(if level < $level {
                     config.$name = default.$name;
                 })?)*

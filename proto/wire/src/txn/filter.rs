@@ -5,7 +5,7 @@
 //! them twice. It looks only forward, so it may start at any offset.
 //!
 //! Compaction removes markers and aborted batches, and a reader may get some entries from before a
-//! pass and some from after it. The filter starts again wherever it has met both.
+//! compaction and some from after it. The filter starts again wherever it has met both.
 
 use super::Outcome;
 use crate::batch::{self, BatchError, BatchHeader, EntryKind};
@@ -25,7 +25,7 @@ pub struct Filter {
     max_aborted: usize,
     /// The first offset of the first transaction for which `aborted` had no room.
     full_at: Option<Offset>,
-    /// The end of the last scanned entry that a pass has made.
+    /// The end of the last scanned entry that a compaction has made.
     compacted_end: Offset,
 }
 
@@ -80,12 +80,13 @@ impl Filter {
         48 * (self.open.len() + self.aborted.len())
     }
 
-    /// Notes the next entry, and ignores one that it has scanned. Returns false if a pass may have
-    /// removed a marker that the filter waits for. The reader must then drop the entries that it
-    /// has read, and go on from [`Self::scanned`].
+    /// Notes the next entry, and ignores one that it has scanned. Returns false if a compaction may
+    /// have removed a marker that the filter waits for. The reader must then drop the entries that
+    /// it has read, and go on from [`Self::scanned`].
     #[must_use]
     pub fn scan(&mut self, header: &BatchHeader) -> bool {
-        let (first, next) = (header.base_offset.max(self.scanned), header.next_offset());
+        let first = header.base_offset.max(self.scanned);
+        let next = header.next_offset();
         if next <= self.scanned {
             return true;
         }
@@ -174,11 +175,13 @@ impl Filter {
         let end = self.decided_end();
         let end = until.map_or(end, |until| until.min(end));
         // `changed` has the result for the bytes below `copied`.
-        let (mut changed, mut copied) = (Vec::new(), 0);
-        let (mut at, mut next) = (0, from);
+        let mut changed = Vec::new();
+        let mut copied = 0;
+        let mut at = 0;
+        let mut next = from;
         while at < entries.len() && next < end {
             let header = BatchHeader::parse(&entries[at..])?;
-            // The scan has seen this batch only after a pass, and so has not seen its marker.
+            // The scan has seen this batch only after a compaction, and so has not seen its marker.
             if header.is_transactional && header.base_offset < self.compacted_end {
                 if at == 0 {
                     *self = Filter::new(from, self.max_aborted);

@@ -1,18 +1,18 @@
 //! What ranges, groups, readers and clients know of transactions (ADR 101).
 //!
-//! A producer's first transactional write in a log opens its [`Slot`] there, and a [`Marker`]
-//! closes it. A [`Filter`] finds each transaction's outcome by reading on to its marker. The
-//! coordinator, which decides the outcomes, is in `router-core`.
+//! A producer's first transactional write in a log opens a transaction in its [`TxnState`], and a
+//! [`Marker`] closes it. A [`Filter`] finds each transaction's outcome by reading on to its marker.
+//! The coordinator, which decides the outcomes, is in `router-core`.
 
 mod filter;
 mod origin;
 mod request;
-mod slot;
+mod state;
 
 pub use filter::{Filter, Passed};
 pub use origin::{Instance, LastRequest, Origin, Timeliness};
 pub use request::{Status, TransactionInfo, TransactionName, TxnAnswer, TxnRequest};
-pub use slot::{Ending, MAX_OPEN_SLOTS, Marker, OpenSlot, ProducerState, Slot};
+pub use state::{Ending, MAX_OPEN_TXNS, Marker, OpenTxn, ProducerState, TxnState};
 
 use serde::{Deserialize, Serialize};
 

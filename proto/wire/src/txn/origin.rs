@@ -5,7 +5,7 @@
 //! applies a request from another connection than the last only if the client sends it again.
 //!
 //! An `Add` counts at once. If it changes the connection inside a transaction, it may be late and
-//! have an abort behind it. So it proves its connection only for a commit, which no client sends
+//! have an abort after it. So it proves its connection only for a commit, which no client sends
 //! behind an unanswered `Add` (ADR 110).
 
 use super::Outcome;
@@ -31,7 +31,7 @@ pub enum Origin {
 
 impl Origin {
     /// Returns the origin that the log has for a connection whose abort must ask twice. It is the
-    /// number of another connection, so that routers of 0.3.0 fold the log in the same way.
+    /// number of another connection, so that routers of 0.3.0 replay the log in the same way.
     fn unproven(self) -> Origin {
         match self {
             Origin::Connection(number) if !traps::active(Trap::LateAddVouches) => {

@@ -1,7 +1,7 @@
 //! Tells how many good copies a range has, and whether it is dead (ADR 86).
 //!
-//! Only metad's leader knows of damaged, missing and lagging copies. The router reads that page by
-//! page, and adds what the watch says about the head's nodes, because the watch is quicker.
+//! Only metad's leader knows of corrupt, missing and lagging copies. The router gets that list in
+//! pages, and adds what the watch says about the head's nodes, because the watch is quicker.
 
 use super::{Chains, Changes};
 use seamlog_wire::meta::{SegmentSpec, TopicView};
@@ -12,9 +12,9 @@ use seamlog_wire::{NodeId, RangeId};
 /// The state of one range's copies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RangeCopies {
-    /// How many of the topic's replicas the segment with the fewest good copies lacks.
+    /// The number of good copies that the range's worst segment lacks.
     pub lacking: u8,
-    /// How many of the head's replicas are on nodes that are away.
+    /// How many of the head's replicas are on nodes that do not work now.
     pub offline: u8,
     /// The range has no primary, and gets none until a node returns or an operator acts.
     pub is_dead: bool,
@@ -26,7 +26,8 @@ impl Chains {
         self.next_page.unwrap_or(RangeId(0))
     }
 
-    /// Takes the page that starts at [`Self::next_page`]. Names its ranges that are or were stuck.
+    /// Takes the page that starts at [`Self::next_page`]. Returns the ranges in it that wait, or
+    /// have waited, for an operator.
     pub fn take_page(&mut self, page: RangePage) -> Changes {
         let end = page.next.unwrap_or(RangeId(u64::MAX));
         let later = self.degraded.range(self.next_page()..).map(|(_, it)| *it);

@@ -308,13 +308,11 @@ impl Chains {
         let end = view.state.decision().map(|sealed| sealed.end);
         let rest = end.map_or("later ones".to_owned(), |end| format!("others below {end}"));
         let topic = self.topics.get(&self.ranges.get(&range)?.topic?)?;
-        let (name, index) = (
-            &topic.name,
-            topic.ranges.iter().position(|id| *id == range)?,
-        );
+        let name = &topic.name;
+        let index = topic.ranges.iter().position(|id| *id == range)?;
         let place = self.describe(view.spec.id);
         let accept = format!("`seam range accept-loss {name} --range {index}`");
-        // The router cannot tell a damaged copy from a live node that it does not reach.
+        // The router cannot tell a corrupt copy from a live node that it does not reach.
         let detail = if view.object.as_ref().is_some_and(|it| !it.is_bad) {
             format!(
                 "no node can read offset {from} from the bucket, and perhaps {rest}: {place}; the \
@@ -322,8 +320,8 @@ impl Chains {
             )
         } else if let Some(object) = ObjectName::of(view) {
             format!(
-                "the bucket has lost or damaged offset {from}, and perhaps {rest}; put the object \
-                 {} back, or give the records up with {accept}",
+                "the bucket has lost or corrupted offset {from}, and perhaps {rest}; put the \
+                 object {} back, or give the records up with {accept}",
                 object.file_name()
             )
         } else if view.holders.iter().any(|id| self.is_alive(*id)) {

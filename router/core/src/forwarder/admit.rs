@@ -6,7 +6,7 @@ use seamlog_wire::{ErrorCode, WireError};
 
 /// Remembers that a client's batch was refused as `Overloaded`.
 ///
-/// The forwarder also refuses the batches that the client had already sent behind it, because segd
+/// The forwarder also refuses the batches that the client had already sent after it, because segd
 /// would reject them as out of sequence. This ends when the client starts to resend.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RefusedBatch {
@@ -67,7 +67,9 @@ impl RangeForwarder {
                 format!("sequence {number} was refused before this one; send that one first");
             (Some(first), detail)
         } else if !self.has_room(append.payload.len()) {
-            let (range, batches, bytes) = (self.range, self.inflight.len(), self.inflight.bytes());
+            let range = self.range;
+            let batches = self.inflight.len();
+            let bytes = self.inflight.bytes();
             let detail = format!(
                 "{range} has {batches} batches of {bytes} bytes in flight; try again later"
             );

@@ -12,7 +12,8 @@ impl RangeForwarder {
         let Some(stream) = self.streams.get_mut(&up) else {
             return;
         };
-        let (segment, opening) = (stream.segment, stream.state == UpstreamState::Opening);
+        let segment = stream.segment;
+        let opening = stream.state == UpstreamState::Opening;
         match msg {
             FromSegd::AppendOpened if opening => stream.state = UpstreamState::Open,
             FromSegd::AppendAck { seq, base_offset } => {

@@ -96,7 +96,9 @@ impl RangeForwarder {
     }
 
     fn verdict(&self, cx: &Context<'_>, stream: &Upstream, needed: &[SegmentId]) -> StreamVerdict {
-        let (chains, segment, drained) = (cx.chains, stream.segment, stream.sent.is_empty());
+        let chains = cx.chains;
+        let segment = stream.segment;
+        let drained = stream.sent.is_empty();
         if chains.never_chosen(segment) {
             return StreamVerdict::End(Certainty::Definite);
         }

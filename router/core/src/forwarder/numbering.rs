@@ -19,7 +19,7 @@ pub(super) struct Numbering {
     next_sequence: i32,
     /// The numbered batches from the oldest unanswered one on. The range remembers them all.
     window: VecDeque<BatchId>,
-    /// A primary has refused a batch, and so refuses those behind it. Nothing is sent until all
+    /// A primary has refused a batch, and so refuses those after it. Nothing is sent until all
     /// are back.
     is_rewinding: bool,
     /// The end of the backoff after a primary had no room.
@@ -92,7 +92,8 @@ impl RangeForwarder {
         id: BatchId,
         error: WireError,
     ) {
-        let (batch, numbering) = (self.inflight.get(id), &mut self.numbering);
+        let batch = self.inflight.get(id);
+        let numbering = &mut self.numbering;
         let may_exist = batch.may_exist || error.certainty == Certainty::Indeterminate;
         if error.code == ErrorCode::OutOfSequence {
             if batch.resumes {

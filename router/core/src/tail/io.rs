@@ -13,8 +13,8 @@ pub struct TailStream(pub u64);
 pub struct RelaySettings {
     /// The relay leaves a replica that sends nothing for this long although more is due.
     pub stall_us: u64,
-    /// After this much silence on an open segment the relay asks the primary for the committed end.
-    /// The wait doubles each time that nothing is new.
+    /// After this much silence on an open segment the relay asks the primary for the high
+    /// watermark. The wait doubles each time that nothing is new.
     pub silence_us: u64,
     /// The longest wait between two such questions.
     pub silence_max_us: u64,
@@ -74,7 +74,7 @@ pub enum Input {
     /// The result of [`Effect::AskEnd`].
     Committed {
         segment: SegmentId,
-        /// The committed end, and the segment's final end if decided. `None` if the query failed.
+        /// The high watermark, and the segment's final end if decided. `None` if the query failed.
         bounds: Option<(Offset, Option<Offset>)>,
     },
     /// A slow client has taken the last delivery, or more of a large frame has arrived. The relay
@@ -98,7 +98,7 @@ pub enum Effect {
     Close { stream: TailStream },
     /// Send whole batches to the client. `next` is the offset after their last record.
     Deliver { next: Offset, payload: Bytes },
-    /// Ask `node` for the segment's committed end, and report back with [`Input::Committed`].
+    /// Ask `node` for the segment's high watermark, and report back with [`Input::Committed`].
     AskEnd { segment: SegmentId, node: NodeId },
     /// Tell the client that its bounded tail has all records below `end`. No effect follows.
     Finished { end: Offset },

@@ -33,7 +33,7 @@ struct SourceReplica {
     stream: TailStream,
     /// The relay chose the node for a sealed segment although it is avoided, and so stays there.
     last_resort: bool,
-    /// Decides when silence on `stream` makes the relay ask for the committed end or leave.
+    /// Decides when silence on `stream` makes the relay ask for the high watermark or leave.
     silence: SilenceTimer,
 }
 

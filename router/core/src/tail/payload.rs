@@ -16,8 +16,11 @@ pub(super) fn undelivered_batches(
     until: Option<Offset>,
     claimed_end: Offset,
 ) -> Result<(Bytes, Offset), String> {
-    let (mut skipped, mut kept, mut kept_end) = (0, 0, from);
-    let (mut at, mut end) = (0, from);
+    let mut skipped = 0;
+    let mut kept = 0;
+    let mut kept_end = from;
+    let mut at = 0;
+    let mut end = from;
     while at < payload.len() {
         let header = BatchHeader::parse(&payload[at..])
             .map_err(|error| format!("the batch at {end} does not parse: {error}"))?;

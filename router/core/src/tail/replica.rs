@@ -39,7 +39,8 @@ impl TailRelay {
     pub(super) fn leave_replica(&mut self, cx: &mut Context<'_>, error: Option<WireError>) {
         let earlier = self.failures.checked_sub(1);
         let wait_us = earlier.map_or(0, |earlier| self.settings.backoff_us(earlier));
-        let (segment, retry_at) = (self.segment(), Some(cx.now.after_us(wait_us)));
+        let segment = self.segment();
+        let retry_at = Some(cx.now.after_us(wait_us));
         self.stop_reading(cx, RelayState::Searching { segment, retry_at });
         self.set_mode(cx.now, TailMode::Live);
         self.failures = self.failures.saturating_add(1);
@@ -76,7 +77,8 @@ impl TailRelay {
         let RelayState::Searching { segment, retry_at } = self.state else {
             return;
         };
-        let (chains, from) = (cx.chains, self.next_offset);
+        let chains = cx.chains;
+        let from = self.next_offset;
         if chains.deleted(self.range) {
             return self.fail(cx, chains.topic_deleted(self.range));
         }

@@ -9,7 +9,7 @@ use seamlog_wire::{ErrorCode, Offset, SegmentId, Tick, WireError};
 /// What the relay knows about the silence on the stream that it reads.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum SilenceTimer {
-    /// The segment is open. The relay asks for the committed end `wait_us` after `since`.
+    /// The segment is open. The relay asks for the high watermark `wait_us` after `since`.
     Idle { since: Tick, wait_us: u64 },
     /// The relay asked after waiting `wait_us`, and the answer is outstanding.
     Asking { wait_us: u64 },
@@ -55,12 +55,13 @@ impl TailRelay {
         }
     }
 
-    /// If the timer is due, asks the primary for the committed end or leaves the silent replica.
+    /// If the timer is due, asks the primary for the high watermark or leaves the silent replica.
     pub(super) fn check_silence(&mut self, cx: &mut Context<'_>) {
         let RelayState::Reading(source) = &mut self.state else {
             return;
         };
-        let (segment, due) = (source.segment, source.silence.due(&self.settings));
+        let segment = source.segment;
+        let due = source.silence.due(&self.settings);
         if due.is_none_or(|due| cx.now < due) {
             return;
         }
@@ -82,7 +83,7 @@ impl TailRelay {
         self.leave_replica(cx, Some(WireError::retry(ErrorCode::Unavailable, detail)));
     }
 
-    /// Takes the primary's answer: its committed end and, if decided, the segment's final end. The
+    /// Takes the primary's answer: its high watermark and, if decided, the segment's final end. The
     /// timer becomes `Behind` if records or the end are due. Otherwise, and after a failed query
     /// (`None`), the wait doubles up to its bound. Ignores the answer if a message has arrived
     /// meanwhile.

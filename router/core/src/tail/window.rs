@@ -65,7 +65,8 @@ mod tests {
 
     /// Takes 100 messages of `bytes`, one each `pause_us`. Checks that the node can always go on.
     fn read(window: &mut TailWindow, now: &mut Tick, bytes: u64, pause_us: u64) {
-        let (mut credit, mut at_node) = (window.bytes(), window.bytes() as i64);
+        let mut credit = window.bytes();
+        let mut at_node = window.bytes() as i64;
         for _ in 0..100 {
             *now = now.after_us(pause_us);
             at_node += window.take(*now, &mut credit, bytes).unwrap_or(0) as i64 - bytes as i64;
@@ -77,7 +78,8 @@ mod tests {
     #[test]
     fn the_window_follows_the_speed_of_its_reader() {
         for message_bytes in [30_000, 128 << 10, 8 << 20] {
-            let (mut window, mut now) = (TailWindow::new(Tick(0), 1 << 20), Tick(0));
+            let mut window = TailWindow::new(Tick(0), 1 << 20);
+            let mut now = Tick(0);
             read(&mut window, &mut now, message_bytes, 1_000);
             assert_eq!(window.bytes(), 1 << 20);
             read(&mut window, &mut now, message_bytes, SLOW_US);
@@ -87,7 +89,8 @@ mod tests {
 
     #[test]
     fn small_messages_cause_few_credits() {
-        let (mut window, mut credit) = (TailWindow::new(Tick(0), 1 << 20), MIN_BYTES);
+        let mut window = TailWindow::new(Tick(0), 1 << 20);
+        let mut credit = MIN_BYTES;
         let credits = (1..=1000).filter_map(|s| window.take(Tick(s * SLOW_US), &mut credit, 1024));
         assert_eq!(credits.count(), 15);
     }

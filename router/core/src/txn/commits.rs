@@ -1,8 +1,9 @@
-//! Remembers the last commit of each transactional id that the fold has no room for (ADR 113).
+//! Remembers the last commit of each transactional id that the state machine has no room for (ADR
+//! 113).
 //!
 //! Flink repeats its last commit when a job starts again, and takes a new id for each checkpoint.
-//! Such a repetition needs only the instance. These records change no other state of the fold, so
-//! routers that lack them still agree on every transaction.
+//! Such a repetition needs only the instance. These records change no other state of the state
+//! machine, so routers that lack them still agree on every transaction.
 
 use bytes::Bytes;
 use seamlog_wire::txn::Instance;

@@ -1,5 +1,5 @@
 //! Decides what one router does for one range of the log: what it appends and when, whose markers
-//! it sends, when it answers, and when it stops to follow the range.
+//! it sends, when it answers, and when it stops following the range.
 //!
 //! Markers leave only for a decision that the router has read back, and an answer that depends on
 //! markers waits for them (invariant T2).
@@ -174,7 +174,7 @@ impl<Reply> Driver<Reply> {
         oldest.is_some_and(|number| number < self.responsible_below)
     }
 
-    /// Returns whether the router may stop to follow the range.
+    /// Returns whether the router may stop following the range.
     pub fn is_idle(&self, now: Tick) -> bool {
         !self.is_responsible() && self.idle_at <= now
     }

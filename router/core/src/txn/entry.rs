@@ -1,4 +1,4 @@
-//! The entries of the coordinator's log, and the answers that the fold gives to them.
+//! The entries of the coordinator's log, and the answers that the state machine gives to them.
 
 use super::Transactions;
 use seamlog_wire::txn::{Instance, Origin, Outcome};

@@ -1,4 +1,4 @@
-//! The coordinator of transactions: a log, and a pure fold of it (ADR 101).
+//! The coordinator of transactions: a log, and a pure state machine (ADR 101).
 //!
 //! Each request is one [`Entry`] in a range of the topic `seam.txn`, and its router answers when it
 //! has read the entry back. The log orders all requests, so several routers may act at once.

@@ -1,7 +1,7 @@
 //! Rebuilds the state of one range from a log that retention may have trimmed.
 //!
 //! A replay that starts above offset 0 keeps its records until it meets a snapshot that was taken
-//! among them. An accepted loss makes it forget all ids, and their open slots become strays.
+//! among them. An accepted loss makes it forget all ids, and their open transactions hang.
 
 use super::entry::{Entry, Verdict};
 use super::state::Transactions;
@@ -24,49 +24,49 @@ const RECORD_OVERHEAD: usize = BATCH_HEADER_LEN + 16;
 #[derive(Debug, Default)]
 pub struct Replay {
     /// The state and the offset of its next record. `None` until the replay has found its start.
-    folded: Option<(Transactions, Offset)>,
-    /// The offset, the timestamp and the value of each record that is not folded yet.
-    unfolded: VecDeque<(Offset, i64, Bytes)>,
-    unfolded_bytes: usize,
-    /// The number of folded records since the last snapshot, and their bytes.
+    applied: Option<(Transactions, Offset)>,
+    /// The offset, the timestamp and the value of each record that is not applied yet.
+    unapplied: VecDeque<(Offset, i64, Bytes)>,
+    unapplied_bytes: usize,
+    /// The number of applied records since the last snapshot, and their bytes.
     since_snapshot: (u64, usize),
 }
 
 impl Replay {
     /// Returns the state and the offset of its next record, once the replay has found its start.
-    pub fn folded(&self) -> Option<(&Transactions, Offset)> {
-        self.folded.as_ref().map(|(state, next)| (state, *next))
+    pub fn applied(&self) -> Option<(&Transactions, Offset)> {
+        self.applied.as_ref().map(|(state, next)| (state, *next))
     }
 
     pub fn memory_bytes(&self) -> usize {
-        self.unfolded_bytes + self.folded().map_or(0, |(state, _)| state.memory_bytes())
+        self.unapplied_bytes + self.applied().map_or(0, |(state, _)| state.memory_bytes())
     }
 
-    /// Takes the next record of the log. Call [`Self::fold_one`] until it returns `None` before
+    /// Takes the next record of the log. Call [`Self::apply_one`] until it returns `None` before
     /// you give the replay anything else.
     pub fn push(&mut self, offset: Offset, timestamp_ms: i64, value: Bytes) {
-        if self.folded.is_none() {
-            let start = self.unfolded.front().map_or(offset, |first| first.0);
+        if self.applied.is_none() {
+            let start = self.unapplied.front().map_or(offset, |first| first.0);
             if start == Offset(0) {
-                self.folded = Some(Default::default());
+                self.applied = Some(Default::default());
             } else if let Ok(Entry::Snapshot { at, state }) = codec::load(&value)
                 && (start..=offset).contains(&at)
             {
-                self.folded = Some((state, at));
+                self.applied = Some((state, at));
             }
         }
-        self.unfolded_bytes += value.len();
-        self.unfolded.push_back((offset, timestamp_ms, value));
+        self.unapplied_bytes += value.len();
+        self.unapplied.push_back((offset, timestamp_ms, value));
     }
 
-    /// Folds the next record that was pushed. Returns `None` if there is none, or no state yet.
+    /// Applies the next record that was pushed. Returns `None` if there is none, or no state yet.
     /// Fails at a record that it cannot read, because other routers may have applied it.
-    pub fn fold_one(&mut self) -> Result<Option<Verdict>, CodecError> {
-        let Some((state, next)) = &mut self.folded else {
+    pub fn apply_one(&mut self) -> Result<Option<Verdict>, CodecError> {
+        let Some((state, next)) = &mut self.applied else {
             return Ok(None);
         };
-        while let Some((offset, timestamp_ms, value)) = self.unfolded.pop_front() {
-            self.unfolded_bytes -= value.len();
+        while let Some((offset, timestamp_ms, value)) = self.unapplied.pop_front() {
+            self.unapplied_bytes -= value.len();
             if offset < *next {
                 continue;
             }
@@ -82,12 +82,12 @@ impl Replay {
         Ok(None)
     }
 
-    /// Takes a gap entry. Returns false if the replay has folded some of the lost records.
+    /// Takes a gap entry. Returns false if the replay has applied some of the lost records.
     #[must_use]
     pub fn skip(&mut self, lost: Range<Offset>) -> bool {
-        let fits = self.folded().is_none_or(|(_, next)| next == lost.start);
+        let fits = self.applied().is_none_or(|(_, next)| next == lost.start);
         *self = Replay {
-            folded: Some((Transactions::default(), lost.end)),
+            applied: Some((Transactions::default(), lost.end)),
             ..Replay::default()
         };
         fits
@@ -95,14 +95,14 @@ impl Replay {
 
     /// Declares that the whole log has been read. An empty log then has an empty state.
     pub fn at_end(&mut self) {
-        if self.unfolded.is_empty() {
-            self.folded.get_or_insert_default();
+        if self.unapplied.is_empty() {
+            self.applied.get_or_insert_default();
         }
     }
 
     /// Returns the encoded snapshot that must lead the next append, if one is due.
     pub fn due_snapshot(&self) -> Option<Vec<u8>> {
-        let ((state, at), (records, bytes)) = (self.folded()?, self.since_snapshot);
+        let ((state, at), (records, bytes)) = (self.applied()?, self.since_snapshot);
         let is_due = records >= SNAPSHOT_RECORDS || bytes >= SNAPSHOT_BYTES;
         let nears_trim = bytes + records as usize * RECORD_OVERHEAD >= LOG_BYTES;
         (nears_trim || (is_due && bytes >= state.memory_bytes())).then(|| {

@@ -2,7 +2,7 @@
 //!
 //! An id is *busy* while it has an open or a decided transaction. A principal's busy ids may take
 //! as much as remains free (ADR 69). Idle ids make way: first the oldest of the principal that
-//! holds most. The fold then keeps only their [last commits](super::commits).
+//! holds most. The state machine then keeps only their [last commits](super::commits).
 
 use super::entry::{Answer, Participants, Request, Verdict};
 use super::state::{IdState, Transactions};
@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 /// The most bytes of all ids. The log's retention holds two snapshots of them and the commits.
 pub(super) const MAX_BYTES: usize = 2 << 20;
 const MAX_BUSY_BYTES: usize = MAX_BYTES / 2;
-/// The fold forgets an id that has been idle for this long, as Kafka does.
+/// The state machine forgets an id that has been idle for this long, as Kafka does.
 const MAX_IDLE_MS: i64 = 7 * 24 * 3_600_000;
 
 // These estimates cover both the memory and a snapshot.
@@ -70,7 +70,7 @@ impl Transactions {
         ids.map(|id| (id.as_str(), &self.ids[id]))
     }
 
-    /// Returns the busy ids by the producers whose slots they may close.
+    /// Returns the busy ids by the producers whose transactions they may end.
     pub fn busy_by_producer(&self) -> BTreeMap<ProducerId, (&str, &IdState)> {
         let mut found = BTreeMap::new();
         for (id, state) in self.busy() {
@@ -116,7 +116,8 @@ impl Transactions {
     }
 
     pub(super) fn insert(&mut self, id: String, state: IdState) {
-        let (room, bytes) = (&mut self.room, bytes_of(&id, &state));
+        let room = &mut self.room;
+        let bytes = bytes_of(&id, &state);
         room.bytes += bytes;
         if is_busy(&state) {
             room.busy.insert(id.clone());
@@ -130,7 +131,8 @@ impl Transactions {
 
     fn remove(&mut self, id: &str) -> Option<(String, IdState)> {
         let (id, state) = self.ids.remove_entry(id)?;
-        let (room, bytes) = (&mut self.room, bytes_of(&id, &state));
+        let room = &mut self.room;
+        let bytes = bytes_of(&id, &state);
         room.bytes -= bytes;
         if room.busy.remove(&id) {
             let held = room.busy_bytes.get_mut(&state.principal);
@@ -154,7 +156,8 @@ impl Transactions {
             own.sort_unstable_by(|a, b| b.cmp(a));
             (own.iter().map(|it| it.1).sum::<usize>(), own)
         }));
-        let (mut left, mut forgotten) = (self.room.bytes, Vec::new());
+        let mut left = self.room.bytes;
+        let mut forgotten = Vec::new();
         while left > MAX_BYTES / 8 * 7
             && let Some((held, mut own)) = holders.pop()
             && let Some((_, bytes, oldest)) = own.pop()

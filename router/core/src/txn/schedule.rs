@@ -49,7 +49,8 @@ impl Schedule {
 
     /// Looks at the present state. This router has just written entries for the ids in `own`.
     pub fn follow(&mut self, now: Tick, state: &Transactions, own: &BTreeSet<String>) -> Due {
-        let (before, mut due) = (std::mem::take(self), Due::default());
+        let before = std::mem::take(self);
+        let mut due = Due::default();
         let mut is_due = |at: Tick| {
             let later = (at > now).then_some(at);
             due.next = due.next.into_iter().chain(later).min();

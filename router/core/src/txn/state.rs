@@ -72,7 +72,8 @@ impl Transaction {
 
 impl Decided {
     pub fn marker(&self) -> Marker {
-        let (number, outcome) = (self.transaction.number, self.outcome);
+        let number = self.transaction.number;
+        let outcome = self.outcome;
         Marker {
             producer: self.by.id,
             epoch: self.by.epoch,
@@ -217,8 +218,8 @@ impl IdState {
         }
     }
 
-    /// Returns whether a transaction of this id will close the slot of `owner` in a range. If no id
-    /// will, the slot is a stray, provided that it was open before the last entry was written.
+    /// Returns whether this id will end the transaction that `owner` has open in a range. If no id
+    /// will, that transaction hangs, provided that it was open before the last entry was written.
     pub fn closes(&self, owner: Instance, topic: &str, index: u32) -> bool {
         let open = self.open.as_deref().filter(|_| self.instance == owner);
         let decided = self.decided.as_deref().filter(|it| it.by.id == owner.id);

@@ -1,4 +1,5 @@
-//! Tests of the fold's answers and bounds. The model checker tries its rules in every order.
+//! Tests of the state machine's answers and bounds. The model checker tries its rules in every
+//! order.
 
 use super::room::MAX_BYTES;
 use super::*;
@@ -8,7 +9,7 @@ use std::collections::BTreeSet;
 
 const FIRST: Origin = Origin::Connection(1);
 
-/// A log with a reader that has folded all of it.
+/// A log with a reader that has applied all of it.
 #[derive(Default)]
 struct Log {
     values: Vec<Vec<u8>>,
@@ -19,15 +20,15 @@ struct Log {
 impl Log {
     fn state(&mut self) -> &Transactions {
         self.replay.at_end();
-        self.replay.folded().expect("it starts at 0").0
+        self.replay.applied().expect("it starts at 0").0
     }
 
     fn push(&mut self, value: Vec<u8>) -> Verdict {
         let offset = Offset(self.values.len() as u64);
         self.replay.push(offset, self.now_ms, value.clone().into());
         self.values.push(value);
-        let folded = self.replay.fold_one().expect("it is an entry");
-        folded.expect("it was pushed")
+        let applied = self.replay.apply_one().expect("it is an entry");
+        applied.expect("it was pushed")
     }
 
     fn ask(&mut self, id: &str, request: Request) -> Verdict {
@@ -50,7 +51,8 @@ impl Log {
     }
 
     fn add(&mut self, id: &str, by: Instance, origin: Origin, ranges: u32) -> Verdict {
-        let (name, indices) = ("t".to_owned(), (0..ranges).collect());
+        let name = "t".to_owned();
+        let indices = (0..ranges).collect();
         let participants = [(TopicId(1), TopicRanges { name, indices })].into();
         let request = Request::Add {
             by,
@@ -154,8 +156,10 @@ fn an_add_that_changes_the_connection_proves_it_for_a_commit_and_not_for_an_abor
 
 #[test]
 fn an_end_on_a_new_connection_must_ask_twice_and_a_late_one_of_the_sdk_never_counts() {
-    let (log, commit) = (&mut Log::default(), Outcome::Commit);
-    let (by, second) = (log.start("p", "a"), Origin::Connection(2));
+    let log = &mut Log::default();
+    let commit = Outcome::Commit;
+    let by = log.start("p", "a");
+    let second = Origin::Connection(2);
     assert_eq!(log.end(by, FIRST, commit), Answer::WrongState);
     log.add("a", by, FIRST, 1);
     assert_eq!(log.end(by, second, commit), Answer::AskAgain);
@@ -205,7 +209,8 @@ fn a_replay_starts_from_a_snapshot_that_other_entries_have_overtaken() {
     while log.replay.due_snapshot().is_none() {
         log.start("p", "a");
     }
-    let (snapshot, taken) = (log.replay.due_snapshot(), log.values.len());
+    let snapshot = log.replay.due_snapshot();
+    let taken = log.values.len();
     log.start("p", "b");
     log.push(snapshot.expect("it is due"));
     assert_eq!(log.replay.due_snapshot(), None);
@@ -213,10 +218,10 @@ fn a_replay_starts_from_a_snapshot_that_other_entries_have_overtaken() {
         let mut late = Replay::default();
         for (offset, value) in log.values.iter().enumerate().skip(start) {
             late.push(Offset(offset as u64), 0, value.clone().into());
-            while late.fold_one().expect("it is an entry").is_some() {}
+            while late.apply_one().expect("it is an entry").is_some() {}
         }
         late.at_end();
-        assert_eq!(late.folded(), log.replay.folded().filter(|_| is_usable));
+        assert_eq!(late.applied(), log.replay.applied().filter(|_| is_usable));
     }
     let end = Offset(log.values.len() as u64);
     assert!(log.replay.skip(end..end.plus(9)) && log.state().ids().is_empty());
@@ -231,9 +236,11 @@ fn small_records_bring_a_snapshot_before_retention_takes_the_last() {
     while log.state().memory_bytes() < MAX_BYTES / 2 {
         log.start("p", &format!("{:08000}", log.values.len()));
     }
-    let (at, state) = (Offset(log.values.len() as u64), log.state().clone());
+    let at = Offset(log.values.len() as u64);
+    let state = log.state().clone();
     log.push(codec::store(&Entry::Snapshot { at, state }));
-    let (probe, mut log_bytes) = (codec::store(&Entry::Probe), 0);
+    let probe = codec::store(&Entry::Probe);
+    let mut log_bytes = 0;
     while log.replay.due_snapshot().is_none() {
         log_bytes += seamlog_wire::batch::BATCH_HEADER_LEN + probe.len();
         log.push(probe.clone());
@@ -243,9 +250,12 @@ fn small_records_bring_a_snapshot_before_retention_takes_the_last() {
 
 #[test]
 fn a_router_fires_timeouts_and_sends_the_markers_of_another_after_a_second() {
-    let (log, mut schedule) = (&mut Log::default(), Schedule::default());
-    let (by, at) = (log.start("p", "a"), |ms| Tick(0).after_ms(ms));
-    let (others, own) = (BTreeSet::new(), BTreeSet::from(["a".to_owned()]));
+    let log = &mut Log::default();
+    let mut schedule = Schedule::default();
+    let by = log.start("p", "a");
+    let at = |ms| Tick(0).after_ms(ms);
+    let others = BTreeSet::new();
+    let own = BTreeSet::from(["a".to_owned()]);
     log.add("a", by, FIRST, 1);
     assert_eq!(
         schedule.follow(at(7), log.state(), &own).next,
@@ -271,7 +281,8 @@ fn a_router_fires_timeouts_and_sends_the_markers_of_another_after_a_second() {
 
 #[test]
 fn a_router_that_takes_over_does_not_start_the_timeout_again() {
-    let (log, nobody) = (&mut Log::default(), BTreeSet::new());
+    let log = &mut Log::default();
+    let nobody = BTreeSet::new();
     let by = log.start("p", "a");
     log.add("a", by, FIRST, 1);
     for (now_ms, left_ms) in [(4_000, Some(1_000)), (9_000, None), (-9_000, Some(5_000))] {
@@ -294,7 +305,8 @@ fn golden_transactions() {
 fn a_connection_that_is_younger_than_its_transaction_ends_it_at_once() {
     for outcome in [Outcome::Commit, Outcome::Abort] {
         let log = &mut Log::default();
-        let (by, origin) = (log.start("p", "a"), Origin::Connection(2));
+        let by = log.start("p", "a");
+        let origin = Origin::Connection(2);
         log.add("a", by, FIRST, 1);
         let mut schedule = Schedule::default();
         schedule.follow(Tick(5), log.state(), &BTreeSet::new());
@@ -320,7 +332,8 @@ fn a_commit_can_be_repeated_for_seven_days_after_other_ids_have_taken_the_room()
         let by = log.start("p", "a");
         log.add("a", by, FIRST, 1);
         log.end(by, FIRST, outcome);
-        let (id, number) = ("a".to_owned(), 1);
+        let id = "a".to_owned();
+        let number = 1;
         log.push(codec::store(&Entry::Done { id, number }));
         for other in 0..8_000 {
             log.start("p", &format!("other-{other}"));

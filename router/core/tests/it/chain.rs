@@ -147,7 +147,9 @@ fn a_client_gets_only_the_topic_that_it_looked_up() {
     let mut new = old.clone();
     new.id.0 += 1;
     new.ranges[0].0 += 1;
-    let (old_id, new_id, new_range) = (Some(old.id), Some(new.id), new.ranges[0]);
+    let old_id = Some(old.id);
+    let new_id = Some(new.id);
+    let new_range = new.ranges[0];
     let error = |chains: &Chains, id| chains.resolve("t", id, 0).unwrap_err();
     let mut chains = chains([]);
     assert_eq!(

@@ -169,7 +169,7 @@ fn a_full_range_refuses_in_order() {
     assert!(!world.refuses(12));
 }
 
-/// A refused batch may expire at the client. The router once refused all batches behind it until
+/// A refused batch may expire at the client. The router once refused all batches after it until
 /// they had expired too.
 #[test]
 fn behind_a_refused_batch_that_never_comes_again_segd_judges() {

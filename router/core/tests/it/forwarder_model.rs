@@ -353,7 +353,8 @@ impl World {
 
     /// Prepares a candidate for the head and returns its id. `publish` tells the router.
     pub fn prepare(&mut self) -> u64 {
-        let (id, prior) = (self.segments.len() as u64 + 1, Some(self.head));
+        let id = self.segments.len() as u64 + 1;
+        let prior = Some(self.head);
         self.segment(id).prior = prior;
         self.unpublished
             .push_back(vec![segment(id, prior, ready())]);
@@ -414,7 +415,8 @@ impl World {
             return;
         };
         seg.recorded = true;
-        let (next, end) = (seg.next.unwrap(), seg.start + seg.entries.len() as u64);
+        let next = seg.next.unwrap();
+        let end = seg.start + seg.entries.len() as u64;
         let mut sealed_view = view(id, seg.prior, sealed(seg.start, end, next));
         if seg.recovered {
             sealed_view = recovered(sealed_view, next);

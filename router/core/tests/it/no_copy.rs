@@ -13,7 +13,9 @@ use std::collections::BTreeSet;
 /// error, its time in seconds, and the nodes that the tail tried.
 fn read_in_vain(chains: &Chains, breaks: bool) -> (WireError, u64, BTreeSet<u32>) {
     let mut tail = TailRelay::new(RANGE, Offset(2), None, 0, RelaySettings::default());
-    let (mut now, mut input, mut tried) = (0, Input::ChainChanged, BTreeSet::new());
+    let mut now = 0;
+    let mut input = Input::ChainChanged;
+    let mut tried = BTreeSet::new();
     loop {
         let mut broken = None;
         for effect in step(&mut tail, now, input, chains) {
@@ -38,7 +40,8 @@ fn a_tail_tries_the_live_holders_and_then_names_all_of_them() {
     let chains = chains([MetaItem::Segment(moved), node(32, NodeState::Dead)]);
     for breaks in [true, false] {
         let (error, seconds, tried) = read_in_vain(&chains, breaks);
-        let (from, end) = (Offset(2), Some(Offset(9)));
+        let from = Offset(2);
+        let end = Some(Offset(9));
         assert_eq!(
             (error.code, error.retryable),
             (ErrorCode::NoCopy { from, end }, true)
@@ -58,7 +61,8 @@ fn an_open_segment_lacks_copies_only_when_all_its_nodes_are_dead() {
     assert_eq!(read_in_vain(&chains, true).0.code, ErrorCode::Unavailable);
     apply(&mut chains, [11, 12].map(|id| node(id, NodeState::Dead)));
     let (error, seconds, _) = read_in_vain(&chains, true);
-    let (from, end) = (Offset(2), None);
+    let from = Offset(2);
+    let end = None;
     assert_eq!((error.code, seconds), (ErrorCode::NoCopy { from, end }, 3));
 }
 
@@ -134,7 +138,8 @@ fn a_node_that_waits_for_the_bucket_is_not_left_and_the_next_gets_its_chance() {
         panic!("the tail opens no stream");
     };
     for now_us in (0..20_000_000).step_by(250_000) {
-        let (msg, payload) = (FromSegd::Waiting, Default::default());
+        let msg = FromSegd::Waiting;
+        let payload = Default::default();
         let waiting = Input::FromSegd {
             stream,
             msg,

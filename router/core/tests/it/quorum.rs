@@ -19,7 +19,8 @@ fn a_range_lacks_its_quorum_only_if_it_can_neither_commit_nor_move() {
         (1, &[11, 12], None, false),
         (1, &[10], None, true),
     ] {
-        let (mut chains, mut head) = (Chains::default(), view(1, None, open(0)));
+        let mut chains = Chains::default();
+        let mut head = view(1, None, open(0));
         head.spec.ack_quorum = ack_quorum;
         let rest = [node(20, NodeState::Live), MetaItem::Segment(head)];
         apply(&mut chains, nodes_of(1).chain(rest));

@@ -139,7 +139,8 @@ fn a_lost_segment_is_named_with_its_nodes() {
 
 #[test]
 fn an_offset_below_the_chain_is_trimmed() {
-    let (chains, mut tail) = (chains([segment(1, None, open(100))]), relay(99, None, 0));
+    let chains = chains([segment(1, None, open(100))]);
+    let mut tail = relay(99, None, 0);
     let error = WireError::trimmed(Offset(99), Offset(100));
     let effects = step(&mut tail, 0, Input::ChainChanged, &chains);
     assert_eq!(effects, [Effect::Failed { error }]);

@@ -53,7 +53,7 @@ pub struct World {
     candidates: Vec<u64>,
     /// The id of the segment that really takes appends.
     head: u64,
-    /// The committed end of the range.
+    /// The high watermark of the range.
     pub end: u64,
     /// While true, replicas sometimes skip or repeat batches or overstate their end, and queries
     /// sometimes fail. True from the start until `heal`.
@@ -244,7 +244,8 @@ impl World {
         let Some(next) = self.segments[&old].next else {
             return;
         };
-        let (start, end) = (self.segments[&old].start, self.segments[&next].start);
+        let start = self.segments[&old].start;
+        let end = self.segments[&next].start;
         self.first = next;
         self.trimmed.insert(old);
         for state in [trimmed(start, end, next), SegmentState::Reclaimed] {
@@ -272,7 +273,8 @@ impl World {
         if !begun || stream.node == 2 {
             return;
         }
-        let (at, end) = (stream.at.unwrap_or(segment.start), segment.end());
+        let at = stream.at.unwrap_or(segment.start);
+        let end = segment.end();
         if self.trimmed.contains(&stream.segment) && (stream.late || at < end) {
             let log_start = Offset(self.segments[&self.first].start);
             let error = if Offset(at) < log_start {

@@ -65,9 +65,10 @@ impl IdleTail {
         self.feed(Input::Tick)
     }
 
-    /// Answers the relay's query with the committed end and the segment's decided end.
+    /// Answers the relay's query with the high watermark and the segment's decided end.
     fn answer(&mut self, committed: u64, end: Option<u64>) {
-        let (segment, bounds) = (SEGMENT, Some((Offset(committed), end.map(Offset))));
+        let segment = SEGMENT;
+        let bounds = Some((Offset(committed), end.map(Offset)));
         assert_eq!(self.feed(Input::Committed { segment, bounds }), []);
     }
 }
@@ -119,7 +120,8 @@ fn a_segment_without_anything_for_the_reader_is_passed_over() {
         segment(2, Some(1), sealed(5, 5, 3)),
         segment(3, Some(2), open(5)),
     ]);
-    let (end, next) = (Offset(5), SegmentId(2));
+    let end = Offset(5);
+    let next = SegmentId(2);
     let effects = idle.hear(FromSegd::End { end, next }, Bytes::new());
     assert_eq!(effects, reopen(3));
 }

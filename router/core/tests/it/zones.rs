@@ -26,7 +26,8 @@ fn with_near_node(first: SegmentState) -> Chains {
 
 /// Returns the first three nodes that a tail tries if each stream breaks.
 fn tried(chains: &Chains, rotation: u64) -> Vec<u32> {
-    let (mut tail, mut nodes) = (relay(0, None, rotation), Vec::new());
+    let mut tail = relay(0, None, rotation);
+    let mut nodes = Vec::new();
     let mut input = Input::Tick;
     for now_us in (0..10).map(|round| round * 500_000) {
         let effects = step(&mut tail, now_us, input, chains);

@@ -56,7 +56,9 @@ impl<C: Cursor> Fetcher<C> {
         // The partition that has waited longest goes first, so each gets past a large batch.
         let mut order: Vec<_> = self.partitions.iter_mut().collect();
         order.sort_by_key(|(_, partition)| partition.turn);
-        let (mut news, mut missing, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut news = Vec::new();
+        let mut missing = Vec::new();
+        let mut bytes = 0;
         for (key, partition) in order {
             let room = fetch.max_bytes.saturating_sub(bytes);
             let (data, records) = match partition.answer(now, fetch, room, bytes == 0) {

@@ -48,7 +48,7 @@ pub trait Cursor {
 pub struct Progress {
     /// The log start.
     pub start: Offset,
-    /// The highest committed end that the router has seen. `None` until the head has answered.
+    /// The highest high watermark that the router has seen. `None` until the head has answered.
     pub end: Option<Offset>,
     /// The offset below which all transactions are decided, as far as the router knows. It can
     /// fall when the router learns of a transaction.
@@ -103,7 +103,7 @@ struct Partition<C> {
     used: Tick,
 }
 
-/// The committed end and the stable end.
+/// The high watermark and the last stable offset.
 type Ends = (Offset, Offset);
 
 /// What the client last asked of a partition.

@@ -259,7 +259,8 @@ fn a_late_partition_names_no_watermark_and_holds_up_the_others_once() {
 
 #[test]
 fn a_cursor_that_reads_ahead_causes_no_error_until_it_stalls() {
-    let (mut rig, request) = (Rig::with_end(99), request(-1, &[(0, 0)]));
+    let mut rig = Rig::with_end(99);
+    let request = request(-1, &[(0, 0)]);
     rig.stalls[0].set(true);
     rig.skips.set(1);
     assert_eq!(rig.watermarks(&request, SLOW_NODE), [(0, 0, -1)]);

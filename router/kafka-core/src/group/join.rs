@@ -184,7 +184,8 @@ impl<J, S> Coordinator<J, S> {
     fn replace(&mut self, now: Tick, old_id: String, mut join: Join) -> Option<Joined> {
         let old = self.remove(&old_id, ResponseError::FencedInstanceId);
         join.member.assignment = old.expect("each instance is a member").assignment;
-        let (id, leads) = (join.member.id.clone(), self.is_leader(&old_id));
+        let id = join.member.id.clone();
+        let leads = self.is_leader(&old_id);
         self.insert(Member::new(now, join.member));
         if leads {
             self.leader = Some(id.clone());

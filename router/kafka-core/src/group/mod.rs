@@ -173,7 +173,8 @@ impl<J, S> Coordinator<J, S> {
     }
 
     pub fn describe(&self) -> Description {
-        let (state, mut round) = (self.summarize().state, self.round());
+        let state = self.summarize().state;
+        let mut round = self.round();
         if state != GroupState::Stable {
             round.protocol = None;
             round
@@ -192,7 +193,8 @@ impl<J, S> Coordinator<J, S> {
     /// Stores the last round again if static members have new ids. A successor that knew only the
     /// old ids would fence these members, and a fenced client stops for good.
     fn store_static_ids(&mut self) {
-        let (round, mut has_changed) = (&mut self.last_stored, false);
+        let round = &mut self.last_stored;
+        let mut has_changed = false;
         for member in &mut round.members {
             if let Some(instance) = &member.instance
                 && let Some(id) = self.instances.get(instance)

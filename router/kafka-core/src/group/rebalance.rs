@@ -142,7 +142,8 @@ impl<J, S> Coordinator<J, S> {
     fn start_syncs(&mut self, now: Tick) {
         self.phase = Phase::Syncing;
         self.store_static_ids();
-        let (limit, mut waiters) = (self.step_limit(now), Vec::new());
+        let limit = self.step_limit(now);
+        let mut waiters = Vec::new();
         for (id, member) in &mut self.members {
             member.sync_by = Some(limit);
             if let Some(waiter) = member.join.take() {

@@ -118,7 +118,7 @@ pub struct Guarded {
 
 impl Guarded {
     /// Checks a frame without its size prefix, and allocates nothing. Like Kafka it ignores bytes
-    /// behind the last field.
+    /// after the last field.
     pub fn check(frame: Bytes) -> Result<Guarded, BadRequest> {
         let head = Head::parse(&frame, frame.len())?;
         let items = if head.is_unknown {

@@ -65,7 +65,8 @@ impl Partition {
         let mut loads = vec![0; routers.len()];
         leaders.iter().for_each(|at| loads[*at] += 1);
         loop {
-            let (least, most) = (*loads.iter().min()?, *loads.iter().max()?);
+            let least = *loads.iter().min()?;
+            let most = *loads.iter().max()?;
             if most <= least + 1 {
                 return Some(routers[leaders[self.index]]);
             }

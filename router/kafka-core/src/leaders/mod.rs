@@ -169,7 +169,8 @@ impl Brokers {
             .balances
             .then(|| partition.even_leader(candidates))
             .flatten();
-        let (range, withdrawn) = (partition.range, self.withdrawals.of_range(partition.range));
+        let range = partition.range;
+        let withdrawn = self.withdrawals.of_range(partition.range);
         move |id| {
             let (serves, weight) = rank(range.0, *id, withdrawn);
             [
@@ -191,10 +192,8 @@ impl Brokers {
         zone: Option<&str>,
     ) -> Vec<u32> {
         let partition = partition.into();
-        let (withdrawn, rank) = (
-            self.withdrawals.of_range(partition.range),
-            self.ranking(partition, zone),
-        );
+        let withdrawn = self.withdrawals.of_range(partition.range);
+        let rank = self.ranking(partition, zone);
         let mut ids = Vec::from_iter(self.live.iter().map(|router| router.id));
         ids.sort_by_key(|id| Reverse(rank(id)));
         // A zone with several routers has its own balance, which may choose another of them.

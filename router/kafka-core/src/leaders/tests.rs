@@ -29,7 +29,8 @@ fn all_routers_agree_and_each_gets_its_share() {
     for view in &views {
         let (mut ranges, mut groups) = (0, 0);
         for number in 0..900 {
-            let (range, group) = (RangeId(number), format!("group-{number}"));
+            let range = RangeId(number);
+            let group = format!("group-{number}");
             assert_eq!(
                 view.replicas(range, 2, None),
                 views[0].replicas(range, 2, None)
@@ -45,7 +46,8 @@ fn all_routers_agree_and_each_gets_its_share() {
 
 #[test]
 fn a_router_that_leaves_moves_only_its_own_ranges() {
-    let (before, after) = (seen_by(2, &[1, 3]), seen_by(1, &[3]));
+    let before = seen_by(2, &[1, 3]);
+    let after = seen_by(1, &[3]);
     assert_eq!(before.leaving().all(), after.all());
     for range in (0..100).map(RangeId) {
         let mut expected = before.replicas(range, 3, None);
@@ -102,7 +104,8 @@ fn the_last_router_names_itself_while_it_stops() {
 
 #[test]
 fn a_zone_shares_its_leaders_and_the_replicas_name_those_of_the_others() {
-    let (view, mut first) = (in_zones(&["a", "a", "b", "b", "c"]), 0);
+    let view = in_zones(&["a", "a", "b", "b", "c"]);
+    let mut first = 0;
     let without_zones = seen_by(1, &[2, 3, 4, 5]);
     for range in (0..300).map(RangeId) {
         let leaders = ["a", "b", "c"].map(|zone| view.leader_within(range, zone).unwrap());
@@ -159,7 +162,8 @@ fn the_routers_lead_equal_shares_of_a_small_topic_once_all_of_them_can() {
             };
             ids.iter().map(share).max() <= ids.iter().map(|id| share(id) + 1).min()
         };
-        let (new, old) = (balancing(&ids), balancing(&ids).at_level(LEVEL_OF_0_4 - 1));
+        let new = balancing(&ids);
+        let old = balancing(&ids).at_level(LEVEL_OF_0_4 - 1);
         assert!(topics(count).all(|topic| is_even(&new, &topic)));
         assert!(!topics(count).all(|topic| is_even(&old, &topic)));
     }
@@ -172,7 +176,8 @@ fn a_change_of_the_routers_moves_few_leaders_of_small_topics() {
         (&[1, 2, 3, 4, 5], &[1, 2, 3, 4]),
     ] {
         for count in [2, 4, 12, 32] {
-            let (before, after) = (balancing(with), balancing(without));
+            let before = balancing(with);
+            let after = balancing(without);
             let has_moved = |it: &Partition| before.leader(*it, None) != after.leader(*it, None);
             let moved = topics(count).flatten().filter(has_moved).count() as u64;
             let least = 200 * count / with.len() as u64;

@@ -93,7 +93,8 @@ impl Steering {
     /// its range. A connection from after the change is never refused: a client that reconnects
     /// after each error could otherwise be refused for as long as two routers disagree.
     pub fn refuses(&mut self, facts: impl FnOnce() -> Option<RangeFacts>) -> bool {
-        let (brokers, settles_at) = (self.history.current(), self.history.settles_at());
+        let brokers = self.history.current();
+        let settles_at = self.history.settles_at();
         self.opened < settles_at
             && settles_at <= self.now
             && facts().is_some_and(|it| {

@@ -66,7 +66,8 @@ fn a_client_id_names_a_zone_as_a_word_of_its_own() {
 
 #[test]
 fn a_change_is_recent_from_when_it_settles() {
-    let (one, two) = (seen_by(1, &[]), seen_by(1, &[2]));
+    let one = seen_by(1, &[]);
+    let two = seen_by(1, &[2]);
     let grown = history(&[(0, &one), (10, &two)]);
     let recent = [12, 13, 22, 23].map(|second| grown.settled_within(at(second), 10_000));
     assert_eq!(recent, [false, true, true, false]);
@@ -75,7 +76,9 @@ fn a_change_is_recent_from_when_it_settles() {
 
 #[test]
 fn each_topic_is_refused_once_when_a_change_has_settled() {
-    let (one, two, three) = (seen_by(1, &[]), seen_by(1, &[2]), seen_by(1, &[2, 3]));
+    let one = seen_by(1, &[]);
+    let two = seen_by(1, &[2]);
+    let three = seen_by(1, &[2, 3]);
     let (kept, moved) = (first_led_by(&two, 1), first_led_by(&two, 2));
     let grown = history(&[(0, &one), (10, &two)]);
     let mut steering = connection(5, 12, &grown);
@@ -104,7 +107,8 @@ fn a_client_that_reconnects_after_a_refusal_is_served() {
 
 #[test]
 fn a_client_with_a_zone_is_refused_by_its_own_leaders() {
-    let (one, two) = (in_zones(&["a"]), in_zones(&["a", "b"]));
+    let one = in_zones(&["a"]);
+    let two = in_zones(&["a", "b"]);
     let grown = history(&[(0, &one), (10, &two)]);
     for (id, leader, is_refused) in [("zone=a", 2, false), ("zone=b", 1, true)] {
         let mut steering = connection(5, 13, &grown);
@@ -116,7 +120,8 @@ fn a_client_with_a_zone_is_refused_by_its_own_leaders() {
 
 #[test]
 fn one_batch_waits_for_all_partitions_that_a_router_has_gained() {
-    let (three, two) = (seen_by(1, &[2, 3]), seen_by(1, &[2]));
+    let three = seen_by(1, &[2, 3]);
+    let two = seen_by(1, &[2]);
     let is_gained = |range: &RangeId| three.leader(*range, None) == 3;
     let gained = Vec::from_iter(led_by(&two, 1).filter(is_gained).take(2));
     let shrunk = history(&[(0, &three), (10, &two)]);
@@ -145,9 +150,11 @@ fn a_router_that_has_started_has_gained_all_its_partitions() {
 #[test]
 fn a_fetch_goes_to_an_online_replica_in_its_rack_unless_it_has_come_back() {
     let list = in_zones(&["a", "b", "c"]);
-    let (range, steady) = (first_led_by(&list, 1), history(&[(0, &list)]));
+    let range = first_led_by(&list, 1);
+    let steady = history(&[(0, &list)]);
     let last = list.replicas(range, 3, None)[2];
-    let (rack, redirect) = (list.zone(last).unwrap(), Elsewhere::PreferredReplica(last));
+    let rack = list.zone(last).unwrap();
+    let redirect = Elsewhere::PreferredReplica(last);
     let mut steering = connection(5, 5, &steady);
     for (rack, replicas, offline) in [("a", 3, 0), ("x", 3, 0), (rack, 2, 0), (rack, 3, 1)] {
         let facts = facts(range, 1, replicas, offline);
@@ -168,7 +175,8 @@ fn a_fetch_goes_to_an_online_replica_in_its_rack_unless_it_has_come_back() {
 fn the_preferred_replica_refuses_no_fetch_of_its_rack() {
     let list = in_zones(&["a", "b"]);
     let grown = history(&[(0, &in_zones(&["a"])), (10, &list)]);
-    let (mut steering, range) = (connection(5, 13, &grown), first_led_by(&list, 2));
+    let mut steering = connection(5, 13, &grown);
+    let range = first_led_by(&list, 2);
     assert_eq!(
         steering.place_fetch(range, "a", facts(range, 1, 3, 0)),
         None

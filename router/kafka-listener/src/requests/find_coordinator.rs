@@ -23,7 +23,8 @@ pub async fn find_coordinator(
     cx: &Context,
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
-    let (brokers, key_type) = (cx.session.brokers(), request.key_type);
+    let brokers = cx.session.brokers();
+    let key_type = request.key_type;
     if cx.version >= FIRST_BATCHED_VERSION {
         let mut found = Vec::new();
         for key in request.coordinator_keys {

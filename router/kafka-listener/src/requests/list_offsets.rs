@@ -1,5 +1,5 @@
-//! `ListOffsets`: the log start, the committed or the stable end, the offset of a timestamp, or how
-//! far the bucket reaches.
+//! `ListOffsets`: the log start, the high watermark or the last stable offset, the offset of a
+//! timestamp, or how far the bucket reaches.
 
 use crate::charges::each_item;
 use kafka_protocol::ResponseError;
@@ -39,7 +39,8 @@ pub async fn serve(session: &Session, request: ListOffsetsRequest) -> ListOffset
         session,
         Vec::from_iter(asked.into_iter().map(|item| (item, isolation))),
         |session, paid, ((partition, timestamp), isolation)| async move {
-            let (topic, index) = (partition.0.as_str(), partition.1);
+            let topic = partition.0.as_str();
+            let index = partition.1;
             let result = look_up(&session, paid, topic, index, timestamp, isolation).await;
             (partition, result)
         },

@@ -43,8 +43,10 @@ const BROKER_ENDPOINTS: i8 = 1;
 const CONTROLLER_ENDPOINTS: i8 = 2;
 
 pub async fn metadata(cx: &Context, request: MetadataRequest) -> MetadataResponse {
-    let (session, brokers) = (&cx.session, cx.session.brokers());
-    let (zone, mut topics) = (zone_in(&cx.client_id), Vec::new());
+    let session = &cx.session;
+    let brokers = cx.session.brokers();
+    let zone = zone_in(&cx.client_id);
+    let mut topics = Vec::new();
     // Version 0 has no null, so there an empty list asks for all topics.
     if let Some(mut wanted) = request
         .topics
@@ -53,10 +55,8 @@ pub async fn metadata(cx: &Context, request: MetadataRequest) -> MetadataRespons
         // A topic that is named many times must not multiply the size of the answer.
         let mut seen = BTreeSet::new();
         wanted.retain(|topic| seen.insert((topic.topic_id, name_of(topic).map(str::to_owned))));
-        let (may_create, by) = (
-            request.allow_auto_topic_creation,
-            Instant::now() + CREATE_WAIT,
-        );
+        let may_create = request.allow_auto_topic_creation;
+        let by = Instant::now() + CREATE_WAIT;
         for some in wanted.chunks(CREATIONS_AT_ONCE) {
             consume_budget().await;
             let searches = Vec::from_iter(some.iter().map(|topic| find(cx, topic, may_create, by)));

@@ -76,10 +76,12 @@ impl Handlers {
         request: Request,
         part: &'a mut RequestMemory<'_>,
     ) -> BoxFuture<'a, Reply> {
-        let (cx, session) = (&self.cx, &self.cx.session);
+        let cx = &self.cx;
+        let session = &self.cx.session;
         match request {
             Request::Produce(it) => {
-                let (acks, producing) = (it.acks, &mut self.producing);
+                let acks = it.acks;
+                let producing = &mut self.producing;
                 let steer = self.steer.begin(cx);
                 Box::pin(async move {
                     let produced = producing.send(cx, steer, it).await;

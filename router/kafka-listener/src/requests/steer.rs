@@ -22,7 +22,8 @@ impl Steer {
 
     /// Prepares for the request in `cx`.
     pub fn begin(&mut self, cx: &Context) -> &mut Self {
-        let (now, history) = (cx.session.clock().now(), cx.session.broker_history());
+        let now = cx.session.clock().now();
+        let history = cx.session.broker_history();
         self.steering.begin(now, history, &cx.client_id);
         self
     }

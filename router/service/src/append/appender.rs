@@ -139,7 +139,8 @@ impl Appender {
         trace: Option<TraceContext>,
     ) -> Result<(), WireError> {
         let turn = self.meter.turn(payload.len().max(MIN_CHARGED_BYTES)).await;
-        let (threads, throttle) = (&self.grant.shares().threads, &self.meter.throttle);
+        let threads = &self.grant.shares().threads;
+        let throttle = &self.meter.throttle;
         let batch = verify::verify_native(&self.range, threads, throttle, payload).await;
         drop(turn);
         let batch = batch.map_err(|error| self.refusal::<WireError>(error))?;
@@ -162,7 +163,8 @@ impl Appender {
         E: From<BatchError> + From<WireError>,
     {
         let turn = self.meter.turn(payload.len().max(MIN_CHARGED_BYTES)).await;
-        let (threads, throttle) = (&self.grant.shares().threads, &self.meter.throttle);
+        let threads = &self.grant.shares().threads;
+        let throttle = &self.meter.throttle;
         let batch = verify::verify_kafka(&self.range, threads, throttle, payload).await;
         drop(turn);
         let batch = batch.map_err(|error| self.refusal::<E>(error))?;
@@ -206,7 +208,8 @@ impl Appender {
         trace: Option<TraceContext>,
     ) -> Option<SegmentId> {
         let sequencing = sequencing(&batch, may_resume);
-        let (range, process) = (&self.range, &self.range.cluster.process);
+        let range = &self.range;
+        let process = &self.range.cluster.process;
         let VerifiedBatch {
             payload,
             producer,

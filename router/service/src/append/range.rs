@@ -192,7 +192,8 @@ impl ActiveRange {
             Input::FromSegd { .. } | Input::ChainChanged | Input::Tick => {}
         }
         let core = &state.runner.machine;
-        let (inflight, before) = (core.inflight_batches(), core.counters());
+        let inflight = core.inflight_batches();
+        let before = core.counters();
         let had_quorum = !core.lacks_quorum();
         state.runner.step(input, &self.cluster.metadata.read());
         while let Some(effect) = state.runner.next_effect() {
@@ -218,7 +219,8 @@ impl ActiveRange {
         effect: Effect,
         trace: Option<TraceContext>,
     ) {
-        let (range, mut append_time_ms) = (self.id, None);
+        let range = self.id;
+        let mut append_time_ms = None;
         let (client, seq, result) = match effect {
             Effect::OpenUpstream { up, segment, node } => {
                 let primary = ReplicaAddress {
@@ -341,7 +343,8 @@ impl ActiveRange {
                 Duration::from_millis(process.limits.room_wait_ms)
             }
         };
-        let (mut give_up_at, mut is_late) = (None, false);
+        let mut give_up_at = None;
+        let mut is_late = false;
         loop {
             // One lock covers the check and the step, so that no other task takes the room.
             let freed = {

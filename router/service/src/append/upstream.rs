@@ -111,8 +111,10 @@ async fn read_answers(
     up: UpstreamId,
     primary: ReplicaAddress,
 ) -> Result<(), WireError> {
-    let (limits, segment) = (&cluster.process.limits, primary.segment);
-    let (opened_at, roll_trace) = (Instant::now(), cluster.metadata.read().roll_trace(segment));
+    let limits = &cluster.process.limits;
+    let segment = primary.segment;
+    let opened_at = Instant::now();
+    let roll_trace = cluster.metadata.read().roll_trace(segment);
     let (send, mut reader) = cluster.nodes.open(primary.node).await?;
     let frames = limits.range_inflight_batches + 2;
     let bytes = limits.range_bytes(0).max(limits.max_batch_bytes);
@@ -143,7 +145,8 @@ async fn read_answers(
         let Some(Frame { msg, trace, .. }) = read.map_err(unavailable)? else {
             return Ok(());
         };
-        let (arrived, is_move) = (Instant::now(), matches!(msg, FromSegd::Moved { .. }));
+        let arrived = Instant::now();
+        let is_move = matches!(msg, FromSegd::Moved { .. });
         let mut ack_trace = None;
         if msg == FromSegd::AppendOpened {
             record_span("router.open_successor", roll_trace, opened_at, segment);

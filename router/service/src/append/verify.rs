@@ -135,7 +135,8 @@ async fn run<T: Send + 'static>(
             return Ok(result?);
         }
     }
-    let (payload, throttle) = (payload.clone(), throttle.clone());
+    let payload = payload.clone();
+    let throttle = throttle.clone();
     unpack(memory, threads, limits, move |limits| {
         let began = Instant::now();
         let result = check(&payload, limits, &mut unpacked_bytes);
@@ -202,9 +203,11 @@ mod tests {
             std::thread::sleep(std::time::Duration::from_millis(1));
             Ok(())
         };
-        let (user, limits) = ("any".into(), BatchLimits::default());
+        let user = "any".into();
+        let limits = BatchLimits::default();
         let throttle = seamlog_service::throttle::Throttles::new(0).of(&user, Some(1));
-        let (payload, threads) = (vec![0; BATCH_HEADER_LEN].into(), Pool::new(1).share(&user));
+        let payload = vec![0; BATCH_HEADER_LEN].into();
+        let threads = Pool::new(1).share(&user);
         let memory = plenty();
         let verified = run(
             slow,

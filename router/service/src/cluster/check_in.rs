@@ -41,7 +41,9 @@ struct Rounds {
 
 /// Never returns.
 pub async fn run(cluster: Arc<Cluster>, metad: MetaClient) {
-    let (mut rounds, mut pings, mut call) = (Rounds::default(), JoinSet::new(), JoinSet::new());
+    let mut rounds = Rounds::default();
+    let mut pings = JoinSet::new();
+    let mut call = JoinSet::new();
     loop {
         let began = Instant::now();
         sleep(ROUND).await;
@@ -126,7 +128,8 @@ impl Rounds {
         let unreached_ports = &cluster.process.metrics.unreached_bulk_ports;
         unreached_ports.set(check_in.bulk_cuts.len() as i64);
         if let Some(list) = &cluster.brokers {
-            let (peers, now) = (list.peers(), Instant::now());
+            let peers = list.peers();
+            let now = Instant::now();
             check_in.contacts = self.compare(cluster, list, silent, &peers);
             check_in.ranges_from = Some(cluster.metadata.read().next_page());
             for (RouterView { name, .. }, peer) in peers {
@@ -159,7 +162,8 @@ impl Rounds {
 
     /// Returns the cuts from those of the `unreached` processes that have been so for long.
     fn count_cuts(&mut self, cluster: &Cluster, unreached: Vec<CutFrom>) -> Vec<RouterCut> {
-        let (earlier, mut lasting) = (std::mem::take(&mut self.cuts), Vec::new());
+        let earlier = std::mem::take(&mut self.cuts);
+        let mut lasting = Vec::new();
         for from in unreached {
             let rounds = earlier.get(&from).map_or(1, |it| it.saturating_add(1));
             self.cuts.insert(from.clone(), rounds);

@@ -1,10 +1,10 @@
-//! Keeps the highest committed end that the router has seen of each range in use (ADR 85).
+//! Keeps the highest high watermark that the router has seen of each range in use (ADR 85).
 //!
 //! Each ack, each answer of a head and each record of a cursor raises it, before a client hears of
 //! them. All cursors of a range share their questions to the head, and an idle range costs none.
 //!
-//! The stable end is the committed end, until the router has seen a transaction in the range. From
-//! then on it is what the head has last told, and may lag.
+//! The last stable offset is the high watermark, until the router has seen a transaction in the
+//! range. From then on it is what the head has last told, and may lag.
 
 use parking_lot::Mutex;
 use seamlog_wire::{Offset, RangeId};
@@ -71,7 +71,7 @@ impl KnownEnd {
         self.offset.fetch_max(end.0, SeqCst);
     }
 
-    /// Returns the committed end and the stable end.
+    /// Returns the high watermark and the last stable offset.
     pub fn both(&self) -> (Offset, Offset) {
         let end = self.get();
         if self.has_transactions.load(SeqCst) {

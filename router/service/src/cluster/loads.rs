@@ -53,7 +53,9 @@ impl Loads {
 
     /// Reads the counters of `process`. The caller does so once in each round.
     pub fn measure(&self, process: &Process) {
-        let (now, metrics, mut measured) = (Instant::now(), &process.metrics, self.measured.lock());
+        let now = Instant::now();
+        let metrics = &process.metrics;
+        let mut measured = self.measured.lock();
         let totals = [metrics.append_bytes.get(), metrics.tail_bytes.get()];
         if measured.totals.len() > RATE_ROUNDS {
             measured.totals.pop_front();

@@ -252,7 +252,8 @@ async fn dial(
     current: watch::Sender<Option<Connection>>,
     process: Arc<Process>,
 ) {
-    let (mut backoff, mut logged) = (BACKOFF, None);
+    let mut backoff = BACKOFF;
+    let mut logged = None;
     loop {
         process.metrics.segd_dials.inc();
         backoff = (backoff * 2).min(BACKOFF_MAX);

@@ -1,4 +1,4 @@
-//! Finds a range's log start in the metadata, and asks the head's primary for the committed end.
+//! Finds a range's log start in the metadata, and asks the head's primary for the high watermark.
 
 use super::replica::ReplicaAddress;
 use super::state::Cluster;
@@ -23,7 +23,7 @@ struct HeadEnds {
     stable: Option<Offset>,
 }
 
-/// Returns the offsets from the log start to the committed end; empty if retention has passed that
+/// Returns the offsets from the log start to the high watermark; empty if retention has passed that
 /// end meanwhile. Fails as [`latest`] does.
 pub async fn readable(cluster: &Cluster, range: RangeId) -> Result<Range<Offset>, WireError> {
     Ok(readable_for(cluster, range, Isolation::Uncommitted)
@@ -32,7 +32,7 @@ pub async fn readable(cluster: &Cluster, range: RangeId) -> Result<Range<Offset>
 }
 
 /// Like [`readable`], and also returns the offset at which a reader with this `isolation` must stop
-/// now: the stable end or the committed end.
+/// now: the last stable offset or the high watermark.
 pub async fn readable_for(
     cluster: &Cluster,
     range: RangeId,
@@ -64,7 +64,7 @@ fn no_segment(range: RangeId) -> WireError {
     unavailable(format!("{range} has no segment yet; try again shortly"))
 }
 
-/// Returns the committed end of `range` as of some moment during the call, and raises its known
+/// Returns the high watermark of `range` as of some moment during the call, and raises its known
 /// end. Retries for `limits.query_ms`, then fails with an error that names the head and its nodes.
 pub async fn latest(cluster: &Cluster, range: RangeId) -> Result<Offset, WireError> {
     Ok(ends(cluster, range, Isolation::Uncommitted).await?.0)

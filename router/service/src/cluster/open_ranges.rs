@@ -1,4 +1,5 @@
-//! Collects the ranges in which the router has met an open transaction, for the search for strays.
+//! Collects the ranges in which the router has met an open transaction, for the search for hanging
+//! transactions.
 
 use parking_lot::Mutex;
 use seamlog_wire::{Offset, RangeId};

@@ -49,7 +49,8 @@ impl Peer {
 
 #[test]
 fn only_a_check_in_after_the_last_heartbeat_keeps_a_router_live() {
-    let (mut peer, start) = (Peer::default(), Instant::now());
+    let mut peer = Peer::default();
+    let start = Instant::now();
     let later = start + 2 * OVERDUE;
     peer.note_heartbeat(start, None);
     peer.note_check_in(start + OVERDUE / 2, Contacts::default());

@@ -16,7 +16,8 @@ use tokio::task::JoinSet;
 /// Runs a round every `limits.ping_ms`. Returns at once if that is 0, and otherwise never.
 pub async fn run(cluster: Arc<Cluster>, metad: MetaClient) {
     let (mut pings, mut reports) = (JoinSet::new(), JoinSet::new());
-    let (mut reach, mut logged) = (Reach::default(), Vec::new());
+    let mut reach = Reach::default();
+    let mut logged = Vec::new();
     let period = Duration::from_millis(cluster.process.limits.ping_ms);
     while !period.is_zero() {
         tokio::time::sleep(period).await;

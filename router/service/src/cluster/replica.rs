@@ -35,7 +35,7 @@ impl ReplicaAddress {
         Frame::new(msg).range(self.range).segment(self.segment)
     }
 
-    /// Asks the replica for its committed end and, if decided, the segment's final end. The caller
+    /// Asks the replica for its high watermark and, if decided, the segment's final end. The caller
     /// must bound the wait.
     pub async fn committed(
         &self,

@@ -128,7 +128,8 @@ async fn a_change_waits_for_each_connected_router_but_only_once_in_vain() {
     use futures::FutureExt;
     let versions = Versions::default();
     let change = |version| {
-        let (range, floor) = (seamlog_wire::RangeId(1), seamlog_wire::Offset(1));
+        let range = seamlog_wire::RangeId(1);
+        let floor = seamlog_wire::Offset(1);
         let items = vec![MetaItem::Floor { range, floor }];
         versions.follow(
             MetaUpdate {
@@ -140,7 +141,8 @@ async fn a_change_waits_for_each_connected_router_but_only_once_in_vain() {
         );
     };
     let shared = || versions.until_shared(Instant::now() + 10 * PATIENCE);
-    let (peer, changes) = (versions.peer(), versions.topic_changes());
+    let peer = versions.peer();
+    let changes = versions.topic_changes();
     for (told, changed, waits) in [(0, 2, false), (3, 3, false), (3, 4, true)] {
         peer.note(told);
         change(changed);

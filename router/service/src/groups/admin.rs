@@ -12,7 +12,7 @@ use crate::tenants::charges::Paid;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use seamlog_group::admin::{GroupAction, GroupAnswer, GroupRequest, LogId, Reset, Silence};
-use seamlog_group::state::FoldOutcome;
+use seamlog_group::state::ApplyOutcome;
 use seamlog_group::view::GroupView;
 use seamlog_wire::access::Resource;
 use seamlog_wire::policy::Operation;
@@ -133,18 +133,18 @@ async fn apply_reset(
     }
     let outcome = match reset.entries(log.state(), log.ticket()) {
         Ok(entries) => log.append_unfenced(entries).await?.pop(),
-        Err(what) => Some(FoldOutcome::Full(what)),
+        Err(what) => Some(ApplyOutcome::Full(what)),
     };
     let why = match outcome.ok_or(GroupLogError::Superseded)? {
-        FoldOutcome::Applied => return Ok(GroupAnswer::Reset),
-        FoldOutcome::Full(what) => format!("it has too many {what}; use another group"),
-        FoldOutcome::Stale => "somebody has created the topic anew; repeat the reset".to_owned(),
-        FoldOutcome::InUse(_)
-        | FoldOutcome::NotAMember
-        | FoldOutcome::Fenced(_)
-        | FoldOutcome::ProducerFenced
-        | FoldOutcome::AskAgain
-        | FoldOutcome::OtherKind => return Err(GroupLogError::Superseded),
+        ApplyOutcome::Applied => return Ok(GroupAnswer::Reset),
+        ApplyOutcome::Full(what) => format!("it has too many {what}; use another group"),
+        ApplyOutcome::Stale => "somebody has created the topic anew; repeat the reset".to_owned(),
+        ApplyOutcome::InUse(_)
+        | ApplyOutcome::NotAMember
+        | ApplyOutcome::Fenced(_)
+        | ApplyOutcome::ProducerFenced
+        | ApplyOutcome::AskAgain
+        | ApplyOutcome::OtherKind => return Err(GroupLogError::Superseded),
     };
     Ok(GroupAnswer::Refused { why })
 }

@@ -9,7 +9,7 @@ use crate::state_log::STEP_LIMIT;
 use seamlog_group::admin::LogId;
 use seamlog_group::kafka::{KafkaChange, Round};
 use seamlog_group::log::is_hashed;
-use seamlog_group::state::FoldOutcome;
+use seamlog_group::state::ApplyOutcome;
 use seamlog_wire::admin::TopicInfo;
 use seamlog_wire::admin::request::{DeleteGroupLog, DescribeHeads};
 use seamlog_wire::traps::{self, Trap};
@@ -42,7 +42,7 @@ impl GroupLog {
         } else {
             KafkaChange::Round(Round::of_deleted_group())
         };
-        if self.write(vec![fence]).await? != [FoldOutcome::Applied] {
+        if self.write(vec![fence]).await? != [ApplyOutcome::Applied] {
             return Err(GroupLogError::Superseded);
         }
         let GroupLog { session, id, .. } = self;
@@ -89,7 +89,9 @@ impl Session {
 
     /// Has metad delete the log, and waits until this router's metadata shows that.
     async fn remove_log(&self, log: &LogId) -> Result<(), WireError> {
-        let (name, id, by) = (log.topic.clone(), log.id, Instant::now() + STEP_LIMIT);
+        let name = log.topic.clone();
+        let id = log.id;
+        let by = Instant::now() + STEP_LIMIT;
         if let Err(error) = self
             .call_metad(DeleteGroupLog { name, id }, STEP_LIMIT)
             .await

@@ -118,7 +118,7 @@ impl Session {
                 }
                 match StateLog::<Replay>::read(self, range).await {
                     Ok(log) => {
-                        let name = log.fold.group().and_then(|it| it.name());
+                        let name = log.machine.group().and_then(|it| it.name());
                         known.lock().extend(name.map(|it| (range, it.to_owned())));
                     }
                     Err(error) if error.code == ErrorCode::TopicDeleted => {}

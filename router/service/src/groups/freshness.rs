@@ -23,7 +23,7 @@ pub struct Freshness {
 }
 
 impl Freshness {
-    /// Folds every entry that was acknowledged before the call.
+    /// Applies every entry that was acknowledged before the call.
     pub async fn read_all(&self, log: &mut GroupLog) -> Result<(), GroupLogError> {
         if traps::active(Trap::StaleIdleRead) || self.metad_confirms_head(log).await? {
             return log.refresh().await;

@@ -1,7 +1,7 @@
 //! A router's hold on a group's log.
 //!
-//! A change counts only once the coordinator has read it back and the fold has applied it. So a
-//! coordinator that is cut off or superseded confirms nothing.
+//! A change counts only once the coordinator has read it back and the state machine has applied it.
+//! So a coordinator that is cut off or superseded confirms nothing.
 
 use super::failure::GroupLogError;
 use super::growth;
@@ -15,12 +15,12 @@ use seamlog_group::entry::{GroupEntry, Writer};
 use seamlog_group::kafka::KafkaChange;
 use seamlog_group::log::is_plain_name;
 use seamlog_group::replay::Replay;
-use seamlog_group::state::{FoldOutcome, Group};
+use seamlog_group::state::{ApplyOutcome, Group};
 use seamlog_transport::clock::unix_ms;
 use seamlog_wire::{ErrorCode, RangeId, WireError};
 use std::time::Duration;
 
-/// [`GroupLog::follow`] returns after it has folded this many bytes.
+/// [`GroupLog::follow`] returns after it has applied this many bytes.
 const RECOUNT_BYTES: usize = 16 << 10;
 
 /// One group's log, read to its end.
@@ -56,7 +56,7 @@ impl GroupLog {
             });
         let id = id.ok_or(GroupLogError::Superseded)?;
         let log = StateLog::<Replay>::read(payer, range).await?;
-        let state = log.fold.group().expect("`read` has found the state");
+        let state = log.machine.group().expect("`read` has found the state");
         if let Some((name, other)) = name.zip(state.name())
             && name != other
         {
@@ -82,7 +82,10 @@ impl GroupLog {
 
     /// Returns the state as far as the log is read. It includes every write that has returned.
     pub fn state(&self) -> &Group {
-        self.log.fold.group().expect("`open` has found the state")
+        self.log
+            .machine
+            .group()
+            .expect("`open` has found the state")
     }
 
     pub fn range(&self) -> RangeId {
@@ -109,17 +112,17 @@ impl GroupLog {
     pub fn write(
         &mut self,
         changes: Vec<KafkaChange>,
-    ) -> BoxFuture<'_, Result<Vec<FoldOutcome>, GroupLogError>> {
+    ) -> BoxFuture<'_, Result<Vec<ApplyOutcome>, GroupLogError>> {
         Box::pin(self.write_changes(changes))
     }
 
     async fn write_changes(
         &mut self,
         mut changes: Vec<KafkaChange>,
-    ) -> Result<Vec<FoldOutcome>, GroupLogError> {
+    ) -> Result<Vec<ApplyOutcome>, GroupLogError> {
         // The entries would not apply, and each member of the SDK would have to read them.
         if self.has_native_members().await? {
-            return Ok(vec![FoldOutcome::OtherKind; changes.len()]);
+            return Ok(vec![ApplyOutcome::OtherKind; changes.len()]);
         }
         let writer = self.writer;
         let mut first = Vec::from_iter(self.upkeep.forget_deleted(self.state(), &changes));
@@ -145,8 +148,8 @@ impl GroupLog {
             }
             refusals.push(refusal);
         }
-        let mut folded = self.append(entries).await?.into_iter();
-        let outcomes = refusals.into_iter().map(|it| it.or_else(|| folded.next()));
+        let mut applied = self.append(entries).await?.into_iter();
+        let outcomes = refusals.into_iter().map(|it| it.or_else(|| applied.next()));
         Ok(outcomes.flatten().collect())
     }
 
@@ -154,7 +157,7 @@ impl GroupLog {
     pub async fn append(
         &mut self,
         entries: Vec<GroupEntry>,
-    ) -> Result<Vec<FoldOutcome>, GroupLogError> {
+    ) -> Result<Vec<ApplyOutcome>, GroupLogError> {
         let outcomes = self.append_unfenced(entries).await?;
         self.check_fence()?;
         Ok(outcomes)
@@ -164,7 +167,7 @@ impl GroupLog {
     pub async fn append_unfenced(
         &mut self,
         entries: Vec<GroupEntry>,
-    ) -> Result<Vec<FoldOutcome>, GroupLogError> {
+    ) -> Result<Vec<ApplyOutcome>, GroupLogError> {
         let values = Vec::from_iter(entries.iter().map(GroupEntry::encode));
         Ok(self.log.append(values).await?)
     }
@@ -176,15 +179,16 @@ impl GroupLog {
         Ok(())
     }
 
-    /// Reads up to the committed end, so that the state shows what others wrote before the call.
+    /// Reads up to the high watermark, so that the state shows what others wrote before the call.
     pub fn refresh(&mut self) -> BoxFuture<'_, Result<(), GroupLogError>> {
         Box::pin(async move {
-            let (cluster, range) = (&self.session.cluster, self.log.range());
+            let cluster = &self.session.cluster;
+            let range = self.log.range();
             if cluster.metadata.read().deleted(range) {
                 return Err(GroupLogError::Superseded);
             }
             let end = offsets::latest(cluster, range).await?;
-            self.log.fold_until(end).await?;
+            self.log.apply_until(end).await?;
             self.check_fence()
         })
     }
@@ -194,15 +198,15 @@ impl GroupLog {
         Box::pin(async move {
             if !self.state().members().is_empty() {
                 self.refresh().await?;
-                let evictions = self.log.fold.overdue_evictions(unix_ms() as i64);
+                let evictions = self.log.machine.overdue_evictions(unix_ms() as i64);
                 self.append(evictions).await?;
             }
             Ok(!self.state().members().is_empty())
         })
     }
 
-    /// Folds what others write. Returns when the state may have grown so much that the caller must
-    /// count its memory again. Fails if this coordinator is superseded. Cancel safe.
+    /// Applies what others write. Returns when the state may have grown so much that the caller
+    /// must count its memory again. Fails if this coordinator is superseded. Cancel safe.
     pub fn follow(&mut self) -> BoxFuture<'_, Result<(), GroupLogError>> {
         Box::pin(async move {
             loop {
@@ -211,7 +215,7 @@ impl GroupLog {
                     self.log.followed_bytes = 0;
                     return Ok(());
                 }
-                self.log.fold_next().await?;
+                self.log.apply_next().await?;
             }
         })
     }

@@ -1,6 +1,6 @@
 //! Keeps the logs of consumer groups, and serves Kafka's members and the SDK's operators (ADR 87).
 //!
-//! `find` opens a log, `fold` reads it into the group's state, `log` writes to it, `upkeep` adds
+//! `find` opens a log, `machine` reads it into the group's state, `log` writes to it, `upkeep` adds
 //! what the log itself needs, `shortening` bounds its segments, and `deletion` ends it. `kafka` and
 //! `admin` serve the clients, and `transactions` the coordinator of transactions.
 
@@ -8,11 +8,11 @@ mod admin;
 mod deletion;
 mod failure;
 mod find;
-mod fold;
 mod freshness;
 mod growth;
 pub mod kafka;
 mod log;
+mod machine;
 pub(crate) mod shortening;
 pub(crate) mod transactions;
 mod upkeep;

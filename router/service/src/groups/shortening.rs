@@ -35,7 +35,8 @@ enum Step {
 
 /// Shortens the logs of all groups, with the router's `own` session. Never returns.
 pub async fn run(own: Session) {
-    let (mut snapshots, mut failing) = (BTreeMap::new(), BTreeSet::new());
+    let mut snapshots = BTreeMap::new();
+    let mut failing = BTreeSet::new();
     loop {
         tokio::time::sleep(PERIOD).await;
         let long = long_logs(&own.cluster.metadata.read(), &own.cluster.process.name);
@@ -90,7 +91,8 @@ async fn shorten(
         Step::Wait => {}
         Step::WriteSnapshot => {
             let mut log = GroupLog::open(own, own, None, range).await?;
-            let (at, group) = (log.state().next(), log.state().clone());
+            let at = log.state().next();
+            let group = log.state().clone();
             let snapshot = GroupEntry::Snapshot { at, group };
             log.append_unfenced(vec![snapshot]).await?;
             snapshots.insert(range, at..log.state().next());

@@ -10,7 +10,7 @@ use crate::session::handle::Session;
 use parking_lot::Mutex;
 use seamlog_group::entry::GroupEntry;
 use seamlog_group::kafka::{KafkaChange, PendingCommits};
-use seamlog_group::state::FoldOutcome;
+use seamlog_group::state::ApplyOutcome;
 use seamlog_transport::pool::Held;
 use seamlog_wire::meta::TopicView;
 use seamlog_wire::topic::TopicConfig;
@@ -71,27 +71,27 @@ impl OpenGroups {
     }
 }
 
-/// Fails unless the fold has applied the offsets.
-fn check(group: &str, outcome: Option<FoldOutcome>) -> Result<(), WireError> {
+/// Fails unless the state machine has applied the offsets.
+fn check(group: &str, outcome: Option<ApplyOutcome>) -> Result<(), WireError> {
     let (code, why) = match outcome {
-        Some(FoldOutcome::Applied) => return Ok(()),
-        Some(FoldOutcome::OtherKind) => {
+        Some(ApplyOutcome::Applied) => return Ok(()),
+        Some(ApplyOutcome::OtherKind) => {
             let why = "has members; stop them, or give the transaction a group of its own";
             (ErrorCode::InvalidArgument, why.to_owned())
         }
-        Some(FoldOutcome::Full(what)) => {
+        Some(ApplyOutcome::Full(what)) => {
             (ErrorCode::InvalidArgument, format!("has too many {what}"))
         }
-        Some(FoldOutcome::ProducerFenced) => {
+        Some(ApplyOutcome::ProducerFenced) => {
             let why = "knows that this transaction has ended";
             (ErrorCode::ProducerFenced, why.to_owned())
         }
         Some(
-            FoldOutcome::Stale
-            | FoldOutcome::AskAgain
-            | FoldOutcome::NotAMember
-            | FoldOutcome::Fenced(_)
-            | FoldOutcome::InUse(_),
+            ApplyOutcome::Stale
+            | ApplyOutcome::AskAgain
+            | ApplyOutcome::NotAMember
+            | ApplyOutcome::Fenced(_)
+            | ApplyOutcome::InUse(_),
         )
         | None => return Err(unavailable("the group or the topic has just changed")),
     };

@@ -74,7 +74,8 @@ impl Upkeep {
             return;
         };
         self.raised_at = Some(Instant::now());
-        let (session, log) = (self.session.clone(), request.name.clone());
+        let session = self.session.clone();
+        let log = request.name.clone();
         seamlog_work::spawn(async move {
             if let Err(error) = session.admin(request.into(), STEP_LIMIT).await {
                 tracing::warn!(%log, %error, "cannot give a group as many copies as its topics");

@@ -39,7 +39,7 @@ pub struct RouterLimits {
     /// The interval at which the router pings the nodes while it has clients. After four intervals
     /// without an answer, it asks metad to move the node's primaries. 0 turns the pings off.
     pub ping_ms: u64,
-    /// The deadline for finding a range's committed end, a copy of a sealed segment, or a replica
+    /// The deadline for finding a range's high watermark, a copy of a sealed segment, or a replica
     /// for a bounded tail. Keep it below the 4 s after which the SDK leaves a silent router.
     pub query_ms: u64,
     /// The most tails that the router serves at once for one principal. All together get twice as

@@ -54,7 +54,7 @@ seamlog_service::metric_struct! {
         /// Transactions that this router has aborted for their timeout.
         pub transactions_expired: Counter,
         /// Aborts that this router has sent for writes that belonged to no transaction.
-        pub stray_aborts: Counter,
+        pub hanging_transaction_aborts: Counter,
         /// Bytes of valid batches received from clients.
         pub append_bytes: Counter,
         /// Bytes of batches sent to tails.

@@ -20,17 +20,17 @@ pub struct TailBounds {
     /// True if `until` is only the end of the sealed segments. The caller delivers them while it
     /// asks the head for the real end, so that an unreachable head does not hold them up.
     pub sealed_only: bool,
-    /// False if the tail starts at the committed end, so that no node has records for it yet.
+    /// False if the tail starts at the high watermark, so that no node has records for it yet.
     pub may_lag: bool,
 }
 
 impl TailBounds {
     /// Finds the bounds in the metadata if possible, else asks the head. A tail that does not
-    /// `follow` ends at the present committed end, or at the stable end.
+    /// `follow` ends at the present high watermark, or at the last stable offset.
     ///
     /// # Errors
-    /// `Trimmed` below the log start, `OffsetOutOfRange` above the committed end, or the failure to
-    /// reach the head. Only metad's leader can confirm that an offset is above the end; without
+    /// `Trimmed` below the log start, `OffsetOutOfRange` above the high watermark, or the failure
+    /// to reach the head. Only metad's leader can confirm that an offset is above the end; without
     /// that, the error is a retryable `Unavailable`.
     pub async fn find(
         reads: &Reads,
@@ -101,7 +101,7 @@ impl TailBounds {
 }
 
 /// Returns whether metad's leader says in time that `head` is the range's head, and that no
-/// recovery has begun. Otherwise an old primary may have answered, whose committed end is stale.
+/// recovery has begun. Otherwise an old primary may have answered, whose high watermark is stale.
 pub async fn is_still_head(
     reads: &Reads,
     client: &Client,
@@ -115,10 +115,13 @@ pub async fn is_still_head(
     let Some(topic) = cluster.metadata.read().topic_name(range).map(str::to_owned) else {
         return false;
     };
-    let (metad, limit) = (metad.clone(), cluster.process.limits.query());
+    let metad = metad.clone();
+    let limit = cluster.process.limits.query();
     let turns = client.shares().admin_calls.clone();
     let answer = reads.heads.ask(topic.clone(), move || {
-        let (metad, turns, name) = (metad.within(limit), turns.clone(), topic.clone());
+        let metad = metad.within(limit);
+        let turns = turns.clone();
+        let name = topic.clone();
         async move {
             let _turn = turns.take(1).await;
             metad
@@ -136,8 +139,8 @@ pub async fn is_still_head(
     current.is_some_and(|it| Some(SegmentId(it.id)) == head && it.recovery.is_none())
 }
 
-/// Replaces a retryable `error` of a query for the committed end with `NoCopy`, if `from` lies in a
-/// head that is under recovery or has only dead nodes. Never does so for `Latest`.
+/// Replaces a retryable `error` of a query for the high watermark with `NoCopy`, if `from` lies in
+/// a head that is under recovery or has only dead nodes. Never does so for `Latest`.
 pub fn explain(cluster: &Cluster, range: RangeId, from: TailFrom, error: WireError) -> WireError {
     let chains = cluster.metadata.read();
     let wanted = match from {

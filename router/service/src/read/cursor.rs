@@ -135,7 +135,8 @@ impl Cursor {
     /// deleted, or the client may no longer read. Any other error of its tail comes after the
     /// records that it has read.
     pub fn progress(&self) -> Result<Progress, WireError> {
-        let (count, mut idle) = (self.news.count.load(SeqCst), self.idle.lock());
+        let count = self.news.count.load(SeqCst);
+        let mut idle = self.idle.lock();
         if let Some((seen, progress)) = *idle
             && seen == count
             && let (end, stable) = self.end.both()
@@ -153,7 +154,8 @@ impl Cursor {
         let start = self.shared.log_start()?;
         let mut buffer = self.shared.buffer.lock();
         let (end, stable) = self.shared.end.both();
-        let (end, mut stable) = (end.max(start), stable.max(start));
+        let end = end.max(start);
+        let mut stable = stable.max(start);
         let limit = match self.shared.isolation {
             Isolation::Committed => {
                 stable = stable.max(buffer.read_end.min(end));
@@ -215,7 +217,7 @@ impl Buffer {
     }
 
     /// Adds the entries below `next`, without empty ones and markers. Some Kafka clients stick at a
-    /// batch without records, and all move on with the batch behind it.
+    /// batch without records, and all move on with the batch after it.
     fn push(&mut self, entries: &Bytes, next: Offset) {
         let runs = without_empty(entries).expect("the relay has parsed each header");
         self.skips += u64::from(runs.is_empty());
@@ -239,7 +241,8 @@ impl Buffer {
     }
 
     fn take(&mut self, max_bytes: usize, at_least_one: bool) -> Vec<Bytes> {
-        let (mut taken, mut bytes) = (Vec::new(), 0);
+        let mut taken = Vec::new();
+        let mut bytes = 0;
         while let Some((run, run_end)) = self.runs.front_mut() {
             let (length, next) = if bytes + run.len() <= max_bytes {
                 (run.len(), *run_end)
@@ -391,7 +394,8 @@ impl Shared {
         let Some(turn) = self.end.turn_to_ask() else {
             return;
         };
-        let (cluster, range) = (self.cluster.clone(), self.range);
+        let cluster = self.cluster.clone();
+        let range = self.range;
         seamlog_work::spawn(async move {
             let _ = offsets::latest(&cluster, range).await;
             sleep(END_PAUSE).await;

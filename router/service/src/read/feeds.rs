@@ -163,7 +163,8 @@ impl Feed {
 
     /// Takes `bytes` from the first reader that has room, so that no principal waits for another.
     pub async fn until_room(&self, bytes: usize) -> Held {
-        let (mut asked, mut takes) = (Vec::<Arc<Share>>::new(), FuturesUnordered::new());
+        let mut asked = Vec::<Arc<Share>>::new();
+        let mut takes = FuturesUnordered::new();
         loop {
             let newcomers = self.shares_besides(&asked);
             for share in newcomers {
@@ -193,7 +194,8 @@ impl Feed {
     /// Sends `records` to the readers, and waits until one wants more. Returns false if the feed
     /// must end, because its readers have left or now belong to another feed.
     pub async fn deliver(&mut self, records: Records) -> bool {
-        let (next, bytes) = (records.next, records.payload.len() as u64);
+        let next = records.next;
+        let bytes = records.payload.len() as u64;
         let readers = self.send_to_all(FeedItem::Records(Arc::new(records)), bytes);
         self.position.next = next;
         let feeds = &self.feeds;

@@ -84,7 +84,7 @@ struct RelayLoop {
     opening: JoinSet<(TailStream, OpenResult)>,
     /// Cancels the task in `opening` of a stream that the core closes early.
     aborts: BTreeMap<TailStream, AbortHandle>,
-    /// The running queries for the committed end. Each yields an `Input::Committed`.
+    /// The running queries for the high watermark. Each yields an `Input::Committed`.
     queries: JoinSet<Input>,
     /// The trace of a roll, if the last frame held the first records of its new segment.
     roll_trace: Option<TraceContext>,
@@ -98,7 +98,8 @@ impl RelayLoop {
         let cluster = feed.feeds.cluster.clone();
         let Position { range, next, until } = feed.position;
         let rotation = NEXT_ROTATION.fetch_add(1, Ordering::Relaxed);
-        let (clock, limits) = (cluster.process.clock, &cluster.process.limits);
+        let clock = cluster.process.clock;
+        let limits = &cluster.process.limits;
         let settings = limits.tail(until.is_some());
         let core = TailRelay::new(range, next, until, rotation, settings).in_mode(mode);
         // The alarm keeps the timer of the runtime that creates it.
@@ -213,7 +214,9 @@ impl RelayLoop {
 
     fn step(&mut self, input: Input) {
         let core = &self.runner.machine;
-        let (range, segment, before) = (self.range, core.segment(), core.counters());
+        let range = self.range;
+        let segment = core.segment();
+        let before = core.counters();
         self.runner.step(input, &self.cluster.metadata.read());
         let core = &self.runner.machine;
         self.cluster
@@ -314,7 +317,8 @@ impl RelayLoop {
                 from,
                 mode,
             } => {
-                let (cluster, credit) = (self.cluster.clone(), self.window.bytes());
+                let cluster = self.cluster.clone();
+                let credit = self.window.bytes();
                 let opened = open(cluster, replica(segment, node), from, mode, credit);
                 let opened = async move { (stream, opened.await) };
                 let task = self
@@ -329,7 +333,8 @@ impl RelayLoop {
                 }
             }
             Effect::AskEnd { segment, node } => {
-                let (cluster, replica) = (self.cluster.clone(), replica(segment, node));
+                let cluster = self.cluster.clone();
+                let replica = replica(segment, node);
                 let query = async move {
                     let answer = timeout(
                         cluster.process.limits.query(),
@@ -343,7 +348,8 @@ impl RelayLoop {
                     .spawn_on(query, &self.cluster.process.runtimes.foreground);
             }
             Effect::Deliver { next, payload } => {
-                let (since, roll_trace) = (Instant::now(), self.roll_trace.take());
+                let since = Instant::now();
+                let roll_trace = self.roll_trace.take();
                 let records = Records {
                     next,
                     has_transactions: batch::has_transactions(&payload),

@@ -26,7 +26,8 @@ impl<T: Clone + Send + 'static> SharedCalls<T> {
         let (asker, answer) = oneshot::channel();
         let mut waiting = self.0.lock();
         if !waiting.contains_key(&key) {
-            let (calls, key) = (self.clone(), key.clone());
+            let calls = self.clone();
+            let key = key.clone();
             seamlog_work::spawn(async move {
                 while let Some(askers) = calls.take_askers(&key) {
                     let answer = call().await;

@@ -35,7 +35,7 @@ pub struct Tail<'a> {
     isolation: Isolation,
     /// Replaces `feed` once a tail of committed records has met a transaction.
     lookahead: Option<Box<Lookahead>>,
-    /// The query for the committed end, while `position` ends with the sealed segments.
+    /// The query for the high watermark, while `position` ends with the sealed segments.
     real_end: Option<AbortOnDropHandle<Result<Offset, WireError>>>,
     /// True once the tail has delivered these sealed segments.
     awaits_real_end: bool,
@@ -141,10 +141,11 @@ impl<'a> Tail<'a> {
             }
             match self.read().await {
                 Some(FeedItem::Records(records)) if self.needs_lookahead(&records) => {
-                    let (shares, feed) = (self.grant.shares(), self.feed.take());
+                    let shares = self.grant.shares();
+                    let feed = self.feed.take();
                     let new = Lookahead::new(self.feeds, shares, self.position, records, feed);
                     self.lookahead = Some(Box::new(new));
-                    // The stable end may lie inside the sealed segments.
+                    // The last stable offset may lie inside the sealed segments.
                     self.awaits_real_end = self.real_end.is_some();
                 }
                 Some(FeedItem::Records(records)) => {
@@ -202,7 +203,8 @@ impl<'a> Tail<'a> {
     /// Counts `records` against the principal until its client has taken them. Without room it
     /// drops them and the feed, waits for room, and returns `None`. Cancel safe.
     async fn hold(&mut self, records: Arc<Records>) -> Option<Arc<Records>> {
-        let (bytes, reserved) = (records.payload.len(), self.reserved.take());
+        let bytes = records.payload.len();
+        let reserved = self.reserved.take();
         let share = &self.grant.shares().reads;
         let held = if bytes <= SMALL_BYTES && !share.is_overdrawn() {
             let Some(held) = self.tally.add(share, bytes) else {
@@ -244,7 +246,7 @@ impl<'a> Tail<'a> {
         }
     }
 
-    /// Moves the tail's end from that of the sealed segments to the committed end. Cancel safe.
+    /// Moves the tail's end from that of the sealed segments to the high watermark. Cancel safe.
     async fn extend_to_real_end(&mut self) -> Result<(), WireError> {
         let Position { range, next, .. } = self.position;
         let query = self.real_end.as_mut();

@@ -69,7 +69,8 @@ impl Session {
     where
         F: Future<Output = Result<AdminMessage, MetaError>>,
     {
-        let (cluster, started) = (&self.cluster, Instant::now());
+        let cluster = &self.cluster;
+        let started = Instant::now();
         let starting = || unavailable(format!("{} is starting; try again", cluster.process.name));
         let metad = cluster.metad.get().ok_or_else(starting)?;
         let turns = async {

@@ -106,7 +106,8 @@ impl Session {
 
     /// Returns the topic with this UUID, if it is among [`Self::visible_topics`].
     pub fn topic_by_uuid(&self, uuid: u128) -> Option<TopicView> {
-        let (id, chains) = (TopicId(uuid as u64), self.cluster.metadata.read());
+        let id = TopicId(uuid as u64);
+        let chains = self.cluster.metadata.read();
         let topic = chains.topic_by_id(id)?;
         (self.topic_uuid(id) == uuid && self.sees(topic)).then(|| topic.clone())
     }

@@ -43,7 +43,7 @@ impl Session {
         Ok(AckReport { unix_ms, seconds })
     }
 
-    /// Returns the load of this router, and those of the others. It needs no rule, because every
+    /// Returns the load of this router, and those of the others. It needs no ACL, because every
     /// client chooses its router by them.
     pub fn router_loads(&self, _: Paid) -> (RouterLoad, Vec<RouterLoad>) {
         let loads = &self.cluster.loads;

@@ -20,9 +20,9 @@ use std::sync::Arc;
 
 pub struct RangeEnds {
     pub range: RangeId,
-    /// The offsets from the log start to the committed end.
+    /// The offsets from the log start to the high watermark.
     pub log: Range<Offset>,
-    /// Where the reader must stop now: at the stable end, or at the committed end.
+    /// Where the reader must stop now: at the last stable offset, or at the high watermark.
     pub limit: Offset,
 }
 
@@ -39,7 +39,7 @@ impl Session {
         Box::pin(is_still_head(&self.reads, &self.client, range, head))
     }
 
-    /// Opens a tail. With `follow` it goes on past the present committed end.
+    /// Opens a tail. With `follow` it goes on past the present high watermark.
     ///
     /// # Errors
     /// Fails if the client may not read the topic or the range is unknown, with `Overloaded` if
@@ -160,7 +160,8 @@ impl Session {
         })
     }
 
-    /// Hides a record behind the stable end from a reader of committed records, as Kafka does.
+    /// Hides a record after the last stable offset from a reader of committed records, as Kafka
+    /// does.
     async fn if_readable(
         &self,
         name: RangeName,

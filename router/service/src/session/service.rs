@@ -44,7 +44,8 @@ impl Service {
 
     /// Starts a session for a client whose password has matched the verifiers in `user`.
     pub fn admit_user(&self, user: User, addr: SocketAddr, mechanism: &str) -> Session {
-        let (principal, user) = (Principal::user(&user.name), Some(user));
+        let principal = Principal::user(&user.name);
+        let user = Some(user);
         self.audit_login(&principal, addr, mechanism, None);
         self.session(principal, Some(Login { addr, user }))
     }

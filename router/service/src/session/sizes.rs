@@ -24,7 +24,8 @@ impl Session {
         mut wanted: BTreeSet<u32>,
     ) -> BoxFuture<'a, Result<BTreeMap<u32, u64>, WireError>> {
         Box::pin(async move {
-            let (mut sizes, mut silent) = (BTreeMap::new(), BTreeSet::new());
+            let mut sizes = BTreeMap::new();
+            let mut silent = BTreeSet::new();
             for _ in 0..ATTEMPTS {
                 let heads = DescribeHeads { name: topic.into() };
                 for range in self.call_metad(heads, METAD_LIMIT).await?.ranges {
@@ -49,7 +50,8 @@ impl Session {
             return Some(0);
         };
         let node = Some(NodeId(*head.replicas.first()?)).filter(|it| !silent.contains(it))?;
-        let (range, segment) = (RangeId(range.id), SegmentId(head.id));
+        let range = RangeId(range.id);
+        let segment = SegmentId(head.id);
         self.pay_for_call().await;
         let primary = ReplicaAddress {
             range,

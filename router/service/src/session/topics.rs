@@ -50,7 +50,8 @@ impl Session {
         limit: Duration,
     ) -> BoxFuture<'_, Result<(), WireError>> {
         Box::pin(async move {
-            let (by, own) = (Instant::now() + limit, change.clone());
+            let by = Instant::now() + limit;
+            let own = change.clone();
             let request = request::AlterTopicDefaults { change };
             self.call_metad(request, limit).await?;
             let is_shown = |it: &Chains| own.applied_to(it.topic_defaults) == it.topic_defaults;
@@ -66,7 +67,8 @@ impl Session {
         limit: Duration,
     ) -> BoxFuture<'a, Result<TopicId, WireError>> {
         Box::pin(async move {
-            let (name, by) = (name.to_owned(), Instant::now() + limit);
+            let name = name.to_owned();
+            let by = Instant::now() + limit;
             let topic = NewTopic::of_kafka(config);
             let topic = self
                 .call_metad(request::CreateTopic { name, topic }, limit)
@@ -85,7 +87,8 @@ impl Session {
         limit: Duration,
     ) -> BoxFuture<'a, Result<(), WireError>> {
         Box::pin(async move {
-            let (name, by) = (name.to_owned(), Instant::now() + limit);
+            let name = name.to_owned();
+            let by = Instant::now() + limit;
             let topic = self
                 .call_metad(request::AddRanges { name, total }, limit)
                 .await?;
@@ -102,7 +105,8 @@ impl Session {
         limit: Duration,
     ) -> BoxFuture<'a, Result<(), WireError>> {
         Box::pin(async move {
-            let (name, by) = (name.to_owned(), Instant::now() + limit);
+            let name = name.to_owned();
+            let by = Instant::now() + limit;
             let new = self.call_metad(request::AlterTopic { name, patch }, limit);
             self.until_altered(new.await?, by).await
         })
@@ -116,7 +120,8 @@ impl Session {
         limit: Duration,
     ) -> BoxFuture<'a, Result<(), WireError>> {
         Box::pin(async move {
-            let (name, by) = (name.to_owned(), Instant::now() + limit);
+            let name = name.to_owned();
+            let by = Instant::now() + limit;
             let new = self.call_metad(request::AlterKafkaSettings { name, edits }, limit);
             self.until_altered(new.await?, by).await
         })

@@ -1,7 +1,8 @@
-//! A range whose entries a router folds into a state: a group's log, or one of transactions.
+//! A range whose entries a router applies to a state machine: a group's log, or one of
+//! transactions.
 //!
-//! A change counts only once its router has read it back and the fold has applied it. So a router
-//! that is cut off confirms nothing, and several routers may write at once.
+//! A change counts only once its router has read it back and the state machine has applied it. So a
+//! router that is cut off confirms nothing, and several routers may write at once.
 
 mod own_log;
 
@@ -26,19 +27,19 @@ pub const STEP_LIMIT: Duration = Duration::from_secs(5);
 pub const TRANSFERS: usize = 4;
 
 /// Rebuilds a state from a log that retention may have trimmed.
-pub trait Fold: Default + Send {
+pub trait StateMachine: Default + Send {
     /// What an entry has done to the state.
     type Outcome: Send;
     /// Tells an operator what to do about a log without a usable snapshot.
     const NO_SNAPSHOT: &str;
 
-    /// Returns the offset of the next record to fold, or `None` before a snapshot is found.
+    /// Returns the offset of the next record to apply, or `None` before a snapshot is found.
     fn next(&self) -> Option<Offset>;
-    /// Takes the next record. The caller then calls [`Self::fold_one`] until that returns `None`.
+    /// Takes the next record. The caller then calls [`Self::apply_one`] until that returns `None`.
     fn push(&mut self, record: LogRecord) -> Result<(), WireError>;
-    /// Folds the next entry. Also returns whether that may have taken long.
-    fn fold_one(&mut self) -> Result<Option<(Self::Outcome, bool)>, WireError>;
-    /// Takes a gap entry. Returns false if some of the lost records are folded.
+    /// Applies the next entry. Also returns whether that may have taken long.
+    fn apply_one(&mut self) -> Result<Option<(Self::Outcome, bool)>, WireError>;
+    /// Takes a gap entry. Returns false if some of the lost records are applied.
     fn skip(&mut self, lost: Range<Offset>) -> bool;
     /// Declares that the whole log has been read. An empty log then has an empty state.
     fn at_end(&mut self);
@@ -49,40 +50,42 @@ pub trait Fold: Default + Send {
 
 /// A log, and its state as far as the router has read. Drop it after an error.
 pub struct StateLog<F> {
-    pub fold: F,
+    pub machine: F,
     records: OwnLog,
-    /// What the router has read and not yet given to `fold`.
-    unfolded: IntoIter<LogItem>,
-    /// The bytes that [`Self::fold_until`] has read, and that no client has paid for yet.
+    /// What the router has read and not yet given to `machine`.
+    unapplied: IntoIter<LogItem>,
+    /// The bytes that [`Self::apply_until`] has read, and that no client has paid for yet.
     unpaid_bytes: usize,
-    /// The bytes that [`Self::fold_next`] has read since its caller last reset this number.
+    /// The bytes that [`Self::apply_next`] has read since its caller last reset this number.
     pub followed_bytes: usize,
 }
 
-impl<F: Fold> StateLog<F> {
-    /// Folds the log in `range` at least up to its present committed end. Fails with
+impl<F: StateMachine> StateLog<F> {
+    /// Replays the log in `range` at least up to its present high watermark. Fails with
     /// `Overloaded` if `payer` has no room for the replay.
     pub async fn read(payer: &Session, range: RangeId) -> Result<Self, WireError> {
-        let (ranges, feeds, share) = (&payer.ranges, &payer.reads.feeds, &payer.shares().feeds);
+        let ranges = &payer.ranges;
+        let feeds = &payer.reads.feeds;
+        let share = &payer.shares().feeds;
         let offsets = offsets::readable(&payer.cluster, range).await?;
         let starting_at = |start| StateLog {
-            fold: F::default(),
+            machine: F::default(),
             records: OwnLog::new(ranges.clone(), feeds.clone(), share.clone(), range, start),
-            unfolded: IntoIter::default(),
+            unapplied: IntoIter::default(),
             unpaid_bytes: 0,
             followed_bytes: 0,
         };
         if let Some(recent) = recent_start(&offsets) {
             let mut log = starting_at(recent);
             log.replay_until(offsets.end, payer).await?;
-            if log.fold.next().is_some() {
+            if log.machine.next().is_some() {
                 return Ok(log);
             }
         }
         let mut log = starting_at(offsets.start);
         log.replay_until(offsets.end, payer).await?;
-        log.fold.at_end();
-        if log.fold.next() != Some(log.records.offset()) {
+        log.machine.at_end();
+        if log.machine.next() != Some(log.records.offset()) {
             return Err(unavailable(F::NO_SNAPSHOT));
         }
         Ok(log)
@@ -91,11 +94,11 @@ impl<F: Fold> StateLog<F> {
     async fn replay_until(&mut self, end: Offset, payer: &Session) -> Result<(), WireError> {
         let mut held = payer.keep_empty();
         while self.records.offset() < end {
-            self.fold_until(self.records.offset().plus(1)).await?;
+            self.apply_until(self.records.offset().plus(1)).await?;
             payer
                 .requests()
                 .charge(std::mem::take(&mut self.unpaid_bytes));
-            let bytes = self.fold.memory_bytes();
+            let bytes = self.machine.memory_bytes();
             if bytes > held.amount().max(SMALL_BYTES) {
                 held = payer.keep_connection(bytes)?;
             }
@@ -123,10 +126,11 @@ impl<F: Fold> StateLog<F> {
     /// A due snapshot leads the batch, and a batch ends when the next one may be due. So the log
     /// always has a snapshot within its retention, at whatever moment the router dies.
     pub async fn append(&mut self, entries: Vec<Vec<u8>>) -> Result<Vec<F::Outcome>, WireError> {
-        let (count, mut outcomes) = (entries.len(), Vec::new());
+        let count = entries.len();
+        let mut outcomes = Vec::new();
         let mut entries = entries.into_iter().peekable();
         while entries.peek().is_some() {
-            let mut values = Vec::from_iter(self.fold.due_snapshot());
+            let mut values = Vec::from_iter(self.machine.due_snapshot());
             let (mut own, mut bytes) = (0, 0);
             while bytes < SNAPSHOT_BYTES
                 && let Some(value) = entries.next()
@@ -137,43 +141,43 @@ impl<F: Fold> StateLog<F> {
             let end = self.records.append(&values, STEP_LIMIT).await?;
             let own = Offset(end.0 - own)..end;
             let note = |offset, outcome| outcomes.extend(own.contains(&offset).then_some(outcome));
-            self.fold_and_note(end, note).await?;
+            self.apply_and_note(end, note).await?;
         }
         (outcomes.len() == count)
             .then_some(outcomes)
             .ok_or_else(lost)
     }
 
-    /// Folds at least the records below `end`.
-    pub async fn fold_until(&mut self, end: Offset) -> Result<(), WireError> {
-        self.fold_and_note(end, |_, _| ()).await
+    /// Applies at least the records below `end`.
+    pub async fn apply_until(&mut self, end: Offset) -> Result<(), WireError> {
+        self.apply_and_note(end, |_, _| ()).await
     }
 
-    async fn fold_and_note(
+    async fn apply_and_note(
         &mut self,
         end: Offset,
         mut each: impl FnMut(Offset, F::Outcome),
     ) -> Result<(), WireError> {
         loop {
-            fold_all(&mut self.fold, &mut self.unfolded, &mut each).await?;
+            apply_all(&mut self.machine, &mut self.unapplied, &mut each).await?;
             if self.records.offset() >= end {
                 return Ok(());
             }
             let Ok(items) = timeout(STEP_LIMIT, self.records.read()).await else {
                 return Err(unavailable("no node sends its records; see `seam status`"));
             };
-            self.unfolded = items?.into_iter();
-            self.unpaid_bytes += value_bytes(self.unfolded.as_slice());
+            self.unapplied = items?.into_iter();
+            self.unpaid_bytes += value_bytes(self.unapplied.as_slice());
         }
     }
 
-    /// Waits for more records, and folds them. Cancel safe.
-    pub async fn fold_next(&mut self) -> Result<(), WireError> {
-        if self.unfolded.as_slice().is_empty() {
-            self.unfolded = self.records.read().await?.into_iter();
-            self.followed_bytes += value_bytes(self.unfolded.as_slice());
+    /// Waits for more records, and applies them. Cancel safe.
+    pub async fn apply_next(&mut self) -> Result<(), WireError> {
+        if self.unapplied.as_slice().is_empty() {
+            self.unapplied = self.records.read().await?.into_iter();
+            self.followed_bytes += value_bytes(self.unapplied.as_slice());
         }
-        fold_all(&mut self.fold, &mut self.unfolded, |_, _| ()).await
+        apply_all(&mut self.machine, &mut self.unapplied, |_, _| ()).await
     }
 }
 
@@ -189,16 +193,16 @@ fn value_bytes(items: &[LogItem]) -> usize {
     bytes.sum()
 }
 
-/// Folds `items`, and lets other tasks run after each costly entry: a hostile member can put
+/// Applies `items`, and lets other tasks run after each costly entry: a hostile member can put
 /// thousands of rebalances into one batch. Cancel safe.
-async fn fold_all<F: Fold>(
-    fold: &mut F,
+async fn apply_all<F: StateMachine>(
+    machine: &mut F,
     items: &mut IntoIter<LogItem>,
     mut each: impl FnMut(Offset, F::Outcome),
 ) -> Result<(), WireError> {
     loop {
-        while let Some((outcome, is_costly)) = fold.fold_one()? {
-            let next = fold.next().expect("it has folded an entry");
+        while let Some((outcome, is_costly)) = machine.apply_one()? {
+            let next = machine.next().expect("it has applied an entry");
             each(Offset(next.0 - 1), outcome);
             if is_costly {
                 tokio::task::yield_now().await;
@@ -209,13 +213,14 @@ async fn fold_all<F: Fold>(
             return Ok(());
         };
         match item {
-            LogItem::Gap(gap) => fold.skip(gap).then_some(()).ok_or_else(lost)?,
-            LogItem::Record(record) if fold.next().is_none_or(|next| next == record.offset) => fold
-                .push(LogRecord {
+            LogItem::Gap(gap) => machine.skip(gap).then_some(()).ok_or_else(lost)?,
+            LogItem::Record(record) if machine.next().is_none_or(|next| next == record.offset) => {
+                machine.push(LogRecord {
                     offset: record.offset,
                     timestamp_ms: record.timestamp_ms,
                     value: record.value.unwrap_or_default(),
-                })?,
+                })?
+            }
             LogItem::Record(_) => return Err(lost()),
         }
     }
@@ -236,8 +241,8 @@ mod tests {
         let mut items = Vec::from_iter(all.into_iter().map(LogItem::Record)).into_iter();
         let mut replay = Replay::new();
         for next in 1..=3 {
-            let folding = fold_all(&mut replay, &mut items, |_, _| ());
-            assert!(folding.now_or_never().is_none());
+            let applying = apply_all(&mut replay, &mut items, |_, _| ());
+            assert!(applying.now_or_never().is_none());
             assert_eq!(replay.next(), Some(Offset(next)));
         }
     }

@@ -91,7 +91,8 @@ impl OwnLog {
         values: &[Vec<u8>],
         limit: Duration,
     ) -> Result<Offset, WireError> {
-        let (own, count) = (self.producer, values.len() as u32);
+        let own = self.producer;
+        let count = values.len() as u32;
         let payload = batch_of(values, Some((own.id, own.epoch, own.base_sequence)))?;
         self.producer.base_sequence = batch::sequence_after(own.base_sequence, count);
         let base = append_once(&self.ranges, self.position.range, payload, own, limit).await?;
@@ -171,7 +172,7 @@ fn decode(batches: Bytes) -> Result<Vec<LogItem>, WireError> {
             batch::EntryKind::Gap => {
                 items.push(LogItem::Gap(header.base_offset..header.next_offset()))
             }
-            // Such a log has no passes and no transactions, so their entries fail here.
+            // Such a log has no compactions and no transactions, so their entries fail here.
             batch::EntryKind::Records | batch::EntryKind::Empty | batch::EntryKind::Marker(_) => {
                 items.extend(batch::records(&bytes)?.into_iter().map(LogItem::Record))
             }

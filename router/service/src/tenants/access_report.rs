@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often open streams ask the rules again in the mode `warn`.
+/// How often open streams ask the ACLs again in the mode `warn`.
 const RECHECK_EVERY: Duration = Duration::from_secs(3600);
 
 /// Reports after each change, and at an interval. Never returns.
@@ -21,7 +21,7 @@ pub async fn run(tenants: Arc<Tenants>, metad: MetaClient) {
     let mut rechecked_at = Instant::now();
     loop {
         recheck_if_due(&tenants.access, &mut rechecked_at, Instant::now());
-        // A router without rules has nothing to report.
+        // A router without ACLs has nothing to report.
         if tenants.access.policy().mode() == Mode::Off {
             changes.changed().await.expect("the cache keeps the sender");
             continue;
@@ -41,7 +41,7 @@ pub async fn run(tenants: Arc<Tenants>, metad: MetaClient) {
 }
 
 /// Keeps open streams in the list of would-be refusals. The list covers a day, and a stream asks
-/// the rules only when it opens or they change.
+/// the ACLs only when it opens or they change.
 fn recheck_if_due(access: &PolicyCache, rechecked_at: &mut Instant, now: Instant) {
     if now >= *rechecked_at + RECHECK_EVERY && access.policy().mode() == Mode::Warn {
         *rechecked_at = now;
@@ -54,13 +54,15 @@ fn only_in_warn_open_streams_ask_again_each_hour() {
     use seamlog_wire::meta::{MetaItem, MetaUpdate};
     use seamlog_wire::policy::PolicyChange;
     for (mode, rechecks) in [(Mode::Warn, 24), (Mode::Enforce, 0)] {
-        let (access, start) = (PolicyCache::default(), Instant::now());
+        let access = PolicyCache::default();
+        let start = Instant::now();
         access.follow(&MetaUpdate {
             version: 1,
             reset: true,
             items: vec![MetaItem::Policy(PolicyChange::SetMode(mode))],
         });
-        let (before, mut rechecked_at) = (access.revision(), start);
+        let before = access.revision();
+        let mut rechecked_at = start;
         for minute in 0..=24 * 60 {
             let now = start + Duration::from_secs(60 * minute);
             recheck_if_due(&access, &mut rechecked_at, now);

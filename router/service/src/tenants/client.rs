@@ -141,7 +141,7 @@ impl Client {
     }
 
     /// Fails if the client's user was deleted, or has another password now. Also fails while the
-    /// router cannot know that, because its rules are too old.
+    /// router cannot know that, because its ACLs are too old.
     pub(crate) fn check_login(&self) -> Result<(), WireError> {
         self.check_login_in(&self.tenants.access.policy())
     }

@@ -33,18 +33,19 @@ pub async fn run(process: &Process, pools: &Pools) {
     let mut memory = process.memory.clone();
     // Each evicted principal has the time at which it may return.
     let mut evicted = BTreeMap::<Arc<str>, (Instant, Bar)>::new();
-    let mut judge = Judge::new(process.limits.memory_bytes);
+    let mut evictor = Evictor::new(process.limits.memory_bytes);
     // The router's own session has no connection to close.
     let own = Principal::client(&process.name).user;
     loop {
-        let (resident_bytes, now) = (memory.next_check().await, Instant::now());
+        let resident_bytes = memory.next_check().await;
+        let now = Instant::now();
         evicted.retain(|_, (until, _)| *until > now);
         let holders = || {
             let mut holders = pools.total.holders();
             holders.retain(|(user, _)| !evicted.contains_key(user) && *user != own);
             holders
         };
-        for (user, held_bytes) in judge.choose(resident_bytes, holders) {
+        for (user, held_bytes) in evictor.choose(resident_bytes, holders) {
             // The bar acts at once. The connections close only when their tasks get a turn.
             let bar = pools.total.share(&user).bar();
             process.metrics.evictions.inc();
@@ -61,15 +62,15 @@ pub async fn run(process: &Process, pools: &Pools) {
 type Holder = (Arc<str>, usize);
 
 /// Decides when to evict, and whom.
-struct Judge {
+struct Evictor {
     marks: Marks,
     /// The resident bytes at the last eviction, or 0 if they have been below the mark since.
     evicted_at_bytes: usize,
 }
 
-impl Judge {
+impl Evictor {
     fn new(limit_bytes: usize) -> Self {
-        Judge {
+        Evictor {
             marks: Marks::of(limit_bytes),
             evicted_at_bytes: 0,
         }
@@ -111,10 +112,10 @@ impl Judge {
 mod tests {
     use super::*;
 
-    /// Returns the indexes in `held_mib` of the principals that `judge` evicts.
-    fn evicted(judge: &mut Judge, resident_mib: usize, held_mib: &[usize]) -> Vec<usize> {
+    /// Returns the indexes in `held_mib` of the principals that `evictor` evicts.
+    fn evicted(evictor: &mut Evictor, resident_mib: usize, held_mib: &[usize]) -> Vec<usize> {
         let named = |(index, mib): (usize, &usize)| (index.to_string().into(), mib << 20);
-        let chosen = judge.choose(resident_mib << 20, || {
+        let chosen = evictor.choose(resident_mib << 20, || {
             held_mib.iter().enumerate().map(named).collect()
         });
         let indexes = chosen
@@ -125,11 +126,11 @@ mod tests {
 
     #[test]
     fn the_largest_holders_go_until_they_have_freed_half() {
-        let judge = || Judge::new(1_280 << 20);
-        assert_eq!(evicted(&mut judge(), 1_199, &[5, 900]), [0; 0]);
-        assert_eq!(evicted(&mut judge(), 1_200, &[5, 900]), [1]);
+        let evictor = || Evictor::new(1_280 << 20);
+        assert_eq!(evicted(&mut evictor(), 1_199, &[5, 900]), [0; 0]);
+        assert_eq!(evicted(&mut evictor(), 1_200, &[5, 900]), [1]);
         assert_eq!(
-            evicted(&mut judge(), 1_200, &[5, 200, 300, 250, 150]),
+            evicted(&mut evictor(), 1_200, &[5, 200, 300, 250, 150]),
             [2, 3]
         );
     }
@@ -137,15 +138,15 @@ mod tests {
     #[test]
     fn nobody_goes_for_memory_that_clients_do_not_hold() {
         assert_eq!(
-            evicted(&mut Judge::new(1_280 << 20), 2_000, &[5, 70]),
+            evicted(&mut Evictor::new(1_280 << 20), 2_000, &[5, 70]),
             [0; 0]
         );
     }
 
     #[test]
     fn more_go_only_if_memory_grows_on_or_comes_back() {
-        let judge = &mut Judge::new(1_280 << 20);
-        let mut count = |resident_mib| evicted(judge, resident_mib, &[300]).len();
+        let evictor = &mut Evictor::new(1_280 << 20);
+        let mut count = |resident_mib| evicted(evictor, resident_mib, &[300]).len();
         let counts = [1_220, 1_229, 1_210, 1_230, 1_000, 1_200].map(&mut count);
         assert_eq!(counts, [1, 0, 0, 1, 0, 1]);
     }

@@ -23,7 +23,8 @@ impl Client {
         operation: Operation,
         name: RangeName,
     ) -> Result<(RangeId, Grant), WireError> {
-        let (revision, topic) = (self.tenants.access.revision(), name.topic.clone());
+        let revision = self.tenants.access.revision();
+        let topic = name.topic.clone();
         let range = self.resolve(metadata, operation, name)?;
         let grant = Grant {
             client: self.clone(),
@@ -115,11 +116,12 @@ impl Grant {
         if id.has_owner_of(self.own_id) {
             return Ok(());
         }
-        self.once_per_revision(&self.tolerates_ids_in, || self.judge_foreign_id())
+        self.once_per_revision(&self.tolerates_ids_in, || self.check_foreign_id())
     }
 
-    fn judge_foreign_id(&self) -> Result<(), WireError> {
-        let (client, access) = (&self.client, &self.client.tenants.access);
+    fn check_foreign_id(&self) -> Result<(), WireError> {
+        let client = &self.client;
+        let access = &self.client.tenants.access;
         let is_enforced = match access.policy().mode() {
             Mode::Off => return Ok(()),
             Mode::Warn => false,

@@ -17,9 +17,10 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// Never returns.
 pub async fn run(tenants: Arc<Tenants>, metad: MetaClient, max_age: Duration) {
-    let (access, metad) = (&tenants.access, &metad);
+    let access = &tenants.access;
+    let metad = &metad;
     let is_current = move || async move {
-        // There are no rules yet, and the leader may run a release that cannot answer.
+        // There are no ACLs yet, and the leader may run a release that cannot answer.
         if access.policy().mode() == Mode::Off {
             return true;
         }
@@ -49,10 +50,10 @@ async fn enforce<F: Future<Output = bool>>(
             confirmed_at = at;
             continue;
         }
-        tracing::warn!("metad has not confirmed the rules for access.max_age_ms; closing clients");
+        tracing::warn!("metad has not confirmed the ACLs for access.max_age_ms; closing clients");
         access.set_outdated(true);
         confirmed_at = confirmation.await;
-        tracing::info!("metad has confirmed the rules; serving clients again");
+        tracing::info!("metad has confirmed the ACLs; serving clients again");
         access.set_outdated(false);
     }
 }

@@ -48,7 +48,7 @@ impl PolicyCache {
     /// Fails with `Unavailable` while the policy may be older than `access.max_age_ms`.
     pub fn check_age(&self) -> Result<(), WireError> {
         if self.is_outdated.load(Ordering::Relaxed) {
-            let detail = "this router's rules are older than access.max_age_ms; check metad";
+            let detail = "this router's ACLs are older than access.max_age_ms; check metad";
             return Err(unavailable(detail));
         }
         Ok(())
@@ -99,7 +99,7 @@ impl PolicyCache {
 }
 
 #[test]
-fn a_router_serves_nobody_before_its_first_update_or_with_outdated_rules() {
+fn a_router_serves_nobody_before_its_first_update_or_with_outdated_acls() {
     let access = PolicyCache::default();
     assert!(access.current_policy().is_err());
     access.follow(&MetaUpdate {

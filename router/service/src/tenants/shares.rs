@@ -60,7 +60,8 @@ impl Client {
     /// Returns the error for a principal that is evicted or has no room. Logs the first time that
     /// it has no room; the evicting thread logs an eviction.
     pub fn overloaded(&self) -> WireError {
-        let (user, process) = (&self.principal.user, &self.tenants.process);
+        let user = &self.principal.user;
+        let process = &self.tenants.process;
         if self.is_evicted() {
             return WireError::retry(ErrorCode::Overloaded, eviction::reason(process, user));
         }

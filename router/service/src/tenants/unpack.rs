@@ -36,7 +36,8 @@ pub async fn unpack<T: Send + 'static>(
     limits: BatchLimits,
     work: impl FnOnce(&BatchLimits) -> Result<T, BatchError> + Send + 'static,
 ) -> Result<T, UnpackError> {
-    let (memory, turns) = (memory.clone(), threads.clone());
+    let memory = memory.clone();
+    let turns = threads.clone();
     let done = off_thread(threads, move || {
         within(
             room_bytes(memory.free_bytes(), turns.pool().used()),

@@ -1,8 +1,8 @@
-//! Finds and creates the topic in which routers coordinate transactions, and folds its ranges.
+//! Finds and creates the topic in which routers coordinate transactions, and replays its ranges.
 
 use crate::process::error::unavailable;
 use crate::session::handle::Session;
-use crate::state_log::{Fold, STEP_LIMIT};
+use crate::state_log::{STEP_LIMIT, StateMachine};
 use router_core::txn::{LOG_RANGES, Participants, Replay, Verdict};
 use seamlog_group::log::config_like;
 use seamlog_group::replay::LogRecord;
@@ -86,13 +86,13 @@ pub fn needed_raise(own: &Session, participants: &Participants) -> Option<AlterT
     })
 }
 
-impl Fold for Replay {
+impl StateMachine for Replay {
     type Outcome = Verdict;
     const NO_SNAPSHOT: &str =
         "the log of transactions has lost all its snapshots; run `seam topic delete seam.txn`";
 
     fn next(&self) -> Option<Offset> {
-        self.folded().map(|(_, next)| next)
+        self.applied().map(|(_, next)| next)
     }
 
     fn push(&mut self, record: LogRecord) -> Result<(), WireError> {
@@ -100,8 +100,8 @@ impl Fold for Replay {
         Ok(())
     }
 
-    fn fold_one(&mut self) -> Result<Option<(Verdict, bool)>, WireError> {
-        let verdict = Replay::fold_one(self).map_err(unavailable)?;
+    fn apply_one(&mut self) -> Result<Option<(Verdict, bool)>, WireError> {
+        let verdict = Replay::apply_one(self).map_err(unavailable)?;
         Ok(verdict.map(|verdict| (verdict, false)))
     }
 

@@ -2,15 +2,15 @@
 //!
 //! `log` finds the ranges of the topic `seam.txn`. Each range that the router uses has a `task`,
 //! which appends the waiting requests together, and has `markers` sent. `requests` and `native`
-//! check what clients ask. `verify` refuses the writes that belong to no transaction, and `strays`
+//! check what clients ask. `verify` refuses the writes that belong to no transaction, and `hanging`
 //! aborts those that were on their way when their transaction ended.
 
 mod coordinator;
+mod hanging;
 mod log;
 mod markers;
 mod native;
 mod requests;
-mod strays;
 mod task;
 mod verify;
 

@@ -68,7 +68,8 @@ impl TxnCoordinator {
                 current,
             } => native(self.init(client, &id, timeout_ms, current).await?),
             TxnRequest::Add { to, topic, range } => {
-                let (mut added, origin) = (Additions::default(), Origin::Counted(to.count));
+                let mut added = Additions::default();
+                let origin = Origin::Counted(to.count);
                 added.add_range(client, &topic, range)?;
                 native(self.add(client, &to.id, to.by, origin, added).await?)
             }
@@ -100,7 +101,7 @@ impl TxnCoordinator {
         name: RangeName,
     ) -> Result<TxnAnswer, WireError> {
         let range = client.resolve(Operation::Describe, name)?;
-        let mut found = match self.open_slots(range).await?.first() {
+        let mut found = match self.open_transactions(range).await?.first() {
             Some(oldest) => Vec::from_iter(self.closer_of(oldest.clone()).await?),
             None => Vec::new(),
         };
@@ -127,7 +128,8 @@ impl TxnCoordinator {
             );
             return Err(WireError::refused(ErrorCode::UnknownRange, detail));
         }
-        let (mut added, origin) = (Additions::default(), Origin::Counted(count));
+        let mut added = Additions::default();
+        let origin = Origin::Counted(count);
         added.add_group(client, group, &view.config).await?;
         native(self.add(client, &id, by, origin, added).await?)?;
 

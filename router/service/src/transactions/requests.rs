@@ -246,7 +246,8 @@ impl TxnCoordinator {
             return Ok(Vec::new());
         }
         let look = |index| {
-            let (select, asker) = (select.clone(), client.clone());
+            let select = select.clone();
+            let asker = client.clone();
             let is_shown = move |id: &str, it: &IdState| {
                 select(id, it) && asker.may(Operation::Describe, Resource::TransactionalId(id))
             };

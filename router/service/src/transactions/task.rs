@@ -65,12 +65,12 @@ pub struct Task<'a> {
 }
 
 fn state_of(log: &StateLog<Replay>) -> &Transactions {
-    log.fold.folded().expect("`read` has found it").0
+    log.machine.applied().expect("`read` has found it").0
 }
 
 /// Returns a number above those of all transactions so far.
 fn next_number(log: &StateLog<Replay>) -> u64 {
-    log.fold.folded().map_or(0, |(_, next)| next.0)
+    log.machine.applied().map_or(0, |(_, next)| next.0)
 }
 
 impl<'a> Task<'a> {
@@ -108,7 +108,7 @@ impl<'a> Task<'a> {
                     }
                 }
                 _ = inbox.recv_many(&mut jobs, usize::MAX) => {}
-                followed = task.log.fold_next() => followed?,
+                followed = task.log.apply_next() => followed?,
                 () = tokio::time::sleep_until(wake_at) => {}
             }
         }

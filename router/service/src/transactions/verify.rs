@@ -36,7 +36,8 @@ impl TxnCoordinator {
         writes: &[TxnWrite<'_>],
     ) -> Result<VerifiedId, WireError> {
         self.range_of(client, Operation::Write, id).await?;
-        let (index, id) = (index_of(id), id.to_owned());
+        let index = index_of(id);
+        let id = id.to_owned();
         let find = move |state: &Transactions| VerifiedId(state.ids().get(&id).cloned());
         let found = self.peek(index, find.clone()).await?;
         if writes.iter().all(|it| found.transaction_of(*it).is_ok()) {

@@ -69,7 +69,8 @@ async fn list_offsets_tells_where_the_disks_begin_and_the_bucket_ends() {
     upload(&world, 1, false).await;
     assert_eq!(both().await, (0, 3));
     upload(&world, 1, true).await;
-    let (range, floor) = (RangeId(7), Offset(4));
+    let range = RangeId(7);
+    let floor = Offset(4);
     world.publish(MetaItem::Floor { range, floor }).await;
     assert_eq!(both().await, (4, -1));
 }

@@ -68,10 +68,8 @@ impl World {
 
     /// Panics if the router resumes a session.
     pub async fn kafka_with(&self, config: Arc<ClientConfig>) -> KafkaClient {
-        let (name, tcp) = (
-            ServerName::try_from("localhost").unwrap(),
-            self.kafka_tcp().await,
-        );
+        let name = ServerName::try_from("localhost").unwrap();
+        let tcp = self.kafka_tcp().await;
         let stream = TlsConnector::from(config).connect(name, tcp).await.unwrap();
         assert_ne!(
             stream.get_ref().1.handshake_kind(),

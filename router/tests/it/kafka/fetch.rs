@@ -75,14 +75,16 @@ fn timed(arrival_ms: u64, timestamps: &[i64]) -> Bytes {
 }
 
 async fn delete_below(world: &World, offset: u64) {
-    let (range, floor) = (RangeId(7), Offset(offset));
+    let range = RangeId(7);
+    let floor = Offset(offset);
     world.publish(MetaItem::Floor { range, floor }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_cursor_serves_all_fetches_over_a_roll_and_ends_with_its_connection() {
     let world = World::start(|_| {}).await;
-    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    let mut client = world.kafka().await;
+    let mut producer = world.producer().await;
     producer.commit(0, batch(2, 10, None)).await;
     producer.commit(1, batch(1, 10, None)).await;
     world.prepare(2).await;
@@ -103,7 +105,8 @@ async fn one_cursor_serves_all_fetches_over_a_roll_and_ends_with_its_connection(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fetch_fails_at_once_outside_the_log_and_when_its_topic_is_deleted() {
     let world = World::start(|_| {}).await;
-    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    let mut client = world.kafka().await;
+    let mut producer = world.producer().await;
     producer.commit(0, batch(1, 10, None)).await;
     producer.commit(1, batch(2, 10, None)).await;
     assert_eq!(offsets(fetch(&mut client, 0).await), [0]);
@@ -135,7 +138,8 @@ async fn a_fetch_fails_at_once_outside_the_log_and_when_its_topic_is_deleted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_gap_is_a_commit_marker_and_an_arrival_is_no_leader_epoch() {
     let world = World::start(|_| {}).await;
-    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    let mut client = world.kafka().await;
+    let mut producer = world.producer().await;
     producer.commit(0, timed(10_000, &[10_000])).await;
     world.node.add_gap(1, LOSS_GAP);
     let after = producer.commit(1, timed(20_000, &[20_000])).await as i64;
@@ -153,7 +157,8 @@ async fn a_gap_is_a_commit_marker_and_an_arrival_is_no_leader_epoch() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_search_finds_the_first_retained_record_that_is_late_enough() {
     let world = World::start(|_| {}).await;
-    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    let mut client = world.kafka().await;
+    let mut producer = world.producer().await;
     assert_eq!(find(&mut client, 0).await, (-1, -1));
     assert_eq!(find(&mut client, -3).await, (-1, -1));
     producer.commit(0, timed(10_000, &[5, 900, 7])).await;
@@ -186,7 +191,8 @@ async fn while_memory_is_short_a_cursor_gathers_no_more_than_one_message() {
     let _ballast = std::hint::black_box(vec![1u8; 64 << 20]);
     let world = World::start(|limits| limits.memory_bytes = 64 << 20).await;
     world.await_metric("memory_shortages", 1).await;
-    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    let mut client = world.kafka().await;
+    let mut producer = world.producer().await;
     for seq in 0..2 {
         let offset = producer.commit(seq, batch(1, 10, None)).await as i64;
         let data = fetch_bytes(&mut client, offset, 1 << 20).await;
@@ -198,7 +204,8 @@ async fn while_memory_is_short_a_cursor_gathers_no_more_than_one_message() {
 async fn a_consumer_over_its_quota_is_told_to_pause_and_waits_if_it_does_not() {
     let world = World::start(|_| {}).await;
     crate::quotas::set_rates(&world, None, Some(1)).await;
-    let (mut client, mut request) = (world.kafka().await, super::connection::long_fetch());
+    let mut client = world.kafka().await;
+    let mut request = super::connection::long_fetch();
     world.node.store(1, batch(1, 1_000, None));
     assert_eq!(client.call(12, &request).await.throttle_time_ms, 10_000);
     world.node.store(1, batch(1, 1_000, None));
@@ -230,7 +237,8 @@ async fn a_search_by_time_counts_as_a_read() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_watermark_covers_each_ack_and_each_end_that_the_router_has_told() {
     let world = World::start(|_| {}).await;
-    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    let mut client = world.kafka().await;
+    let mut producer = world.producer().await;
     for seq in 0..9 {
         producer.commit(seq, batch(1, 10, None)).await;
     }
@@ -246,7 +254,8 @@ async fn the_watermark_covers_each_ack_and_each_end_that_the_router_has_told() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_acks_retries_and_searches_agree_on_the_append_time() {
     let world = World::start(|_| {}).await;
-    let (mut client, mut producer) = (world.kafka().await, world.producer().await);
+    let mut client = world.kafka().await;
+    let mut producer = world.producer().await;
     let before = only(client.call(9, &request(-1, timed(0, &[5]))).await);
     assert_eq!(before.log_append_time_ms, -1);
     let view = TopicView {
@@ -261,7 +270,8 @@ async fn records_acks_retries_and_searches_agree_on_the_append_time() {
         has_grown: false,
     };
     world.publish(MetaItem::Topic(view)).await;
-    let (began_ms, write) = (unix_ms() as i64, request(-1, batch(2, 9, Some(0))));
+    let began_ms = unix_ms() as i64;
+    let write = request(-1, batch(2, 9, Some(0)));
     let time_ms = only(client.call(9, &write).await).log_append_time_ms;
     assert!((began_ms..=unix_ms() as i64).contains(&time_ms));
     wait_for("a later time", async || unix_ms() as i64 > time_ms).await;

@@ -25,7 +25,7 @@ async fn start() -> World {
     for change in [
         PolicyChange::SetMode(Mode::Enforce),
         PolicyChange::SetUser(Box::new(new_user("ann", "secret"))),
-        PolicyChange::AddRule("allow User:ann all topic:t".parse().unwrap()),
+        PolicyChange::AddAcl("allow User:ann all topic:t".parse().unwrap()),
     ] {
         world.publish(MetaItem::Policy(change)).await;
     }
@@ -64,21 +64,18 @@ async fn scram(world: &World, user: &str, password: &str) -> Result<KafkaClient,
     let first = format!("n={user},r=abc");
     let challenge = say(&mut client, &format!("n,,{first}")).await.unwrap();
     let parts = Vec::from_iter(challenge.split(',').map(|part| &part[2..]));
-    let (salt, rounds) = (
-        STANDARD.decode(parts[1]).unwrap(),
-        parts[2].parse().unwrap(),
-    );
-    let (algorithm, mut salted) = (pbkdf2::PBKDF2_HMAC_SHA512, [0u8; 64]);
+    let salt = STANDARD.decode(parts[1]).unwrap();
+    let rounds = parts[2].parse().unwrap();
+    let algorithm = pbkdf2::PBKDF2_HMAC_SHA512;
+    let mut salted = [0u8; 64];
     pbkdf2::derive(algorithm, rounds, &salt, password.as_bytes(), &mut salted);
     let sign = |key: &[u8], text: &str| -> Vec<u8> {
         let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA512, key), text.as_bytes());
         tag.as_ref().to_vec()
     };
     let last = format!("c=biws,r={}", parts[0]);
-    let (key, said) = (
-        sign(&salted, "Client Key"),
-        format!("{first},{challenge},{last}"),
-    );
+    let key = sign(&salted, "Client Key");
+    let said = format!("{first},{challenge},{last}");
     let mask = sign(digest::digest(&digest::SHA512, &key).as_ref(), &said);
     let proof = STANDARD.encode(Vec::from_iter(key.iter().zip(mask).map(|(a, b)| a ^ b)));
     let answer = say(&mut client, &format!("{last},p={proof}")).await?;
@@ -185,9 +182,9 @@ async fn a_password_for_one_mechanism_also_serves_plain_and_ends_the_old_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tls_1_2_admits_a_certificate_and_resumes_no_session() {
     let world = start().await;
-    let rule = "allow User:CN=old all topic:t".parse().unwrap();
+    let acl = "allow User:CN=old all topic:t".parse().unwrap();
     world
-        .publish(MetaItem::Policy(PolicyChange::AddRule(rule)))
+        .publish(MetaItem::Policy(PolicyChange::AddAcl(acl)))
         .await;
     let config = world.tls_1_2(&tls(&world.ca, "old", Role::Client));
     for _ in 0..2 {

@@ -1,4 +1,4 @@
-//! Tests what each request needs, and that a waiting fetch and an open partition end with a rule.
+//! Tests what each request needs, and that a waiting fetch and an open partition end with an ACL.
 
 use super::client::KafkaClient;
 use super::connection::long_fetch;
@@ -10,8 +10,8 @@ use kafka_protocol::protocol::{Request, StrBytes};
 use router_kafka_core::apis::APIS;
 use seamlog_wire::batch::{BatchBuilder, Compression};
 use seamlog_wire::meta::{MetaItem, TopicView};
-use seamlog_wire::policy::PolicyChange::{AddRule, RemoveRule, SetMode};
-use seamlog_wire::policy::{Mode, PolicyChange, Rule};
+use seamlog_wire::policy::PolicyChange::{AddAcl, RemoveAcl, SetMode};
+use seamlog_wire::policy::{Acl, Mode, PolicyChange};
 use seamlog_wire::{ProducerId, RangeId, TopicId};
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -36,7 +36,8 @@ impl Probe {
         world
             .publish(MetaItem::Policy(SetMode(Mode::Enforce)))
             .await;
-        let (client, refused) = (world.kafka().await, BTreeSet::new());
+        let client = world.kafka().await;
+        let refused = BTreeSet::new();
         Probe {
             world,
             client,
@@ -44,9 +45,9 @@ impl Probe {
         }
     }
 
-    async fn edit(&self, change: fn(Rule) -> PolicyChange, effect: &str, what: &str) {
-        let rule = format!("{effect} User:ANONYMOUS {what}").parse().unwrap();
-        self.world.publish(MetaItem::Policy(change(rule))).await;
+    async fn edit(&self, change: fn(Acl) -> PolicyChange, effect: &str, what: &str) {
+        let acl = format!("{effect} User:ANONYMOUS {what}").parse().unwrap();
+        self.world.publish(MetaItem::Policy(change(acl))).await;
     }
 
     /// Returns the error codes at any depth of the answer, without 0.
@@ -60,7 +61,7 @@ impl Probe {
             .collect()
     }
 
-    /// Expects a refusal without rules, and with rules that allow all but `operation`.
+    /// Expects a refusal without ACLs, and with ACLs that allow all but `operation`.
     async fn needs<R: Request<Response: Debug>>(
         &mut self,
         operation: &str,
@@ -75,7 +76,7 @@ impl Probe {
             _ => "cluster",
         };
         let (all, one) = (format!("all {resource}"), format!("{operation} {resource}"));
-        let changes: [fn(Rule) -> PolicyChange; 2] = [AddRule, RemoveRule];
+        let changes: [fn(Acl) -> PolicyChange; 2] = [AddAcl, RemoveAcl];
         for change in changes {
             self.edit(change, "allow", &all).await;
             self.edit(change, "deny", &one).await;
@@ -159,17 +160,15 @@ async fn probe_topic(probe: &mut Probe, name: &'static str) {
     add(&mut producers.topics[0].partition_indexes);
     probe.needs("read", TOPIC, 0, &producers).await;
 
-    probe.edit(AddRule, "allow", "read group:*").await;
+    probe.edit(AddAcl, "allow", "read group:*").await;
     probe.needs("read", TOPIC, 8, &commit(name)).await;
-    probe.edit(RemoveRule, "allow", "read group:*").await;
+    probe.edit(RemoveAcl, "allow", "read group:*").await;
 }
 
 /// These requests name the group "".
 async fn probe_group(probe: &mut Probe) {
-    let (find, names) = (
-        kafka::FindCoordinatorRequest::default(),
-        vec![GroupId::default()],
-    );
+    let find = kafka::FindCoordinatorRequest::default();
+    let names = vec![GroupId::default()];
     probe.needs("describe", GROUP, 3, &find).await;
     let join = kafka::JoinGroupRequest::default();
     probe.needs("read", GROUP, 9, &join).await;
@@ -241,7 +240,7 @@ async fn probe_cluster(probe: &mut Probe) {
 async fn a_client_learns_exactly_its_rights() {
     let (write, alter, describe) = (1 << 4, 1 << 7, 1 << 8);
     let mut probe = Probe::start().await;
-    probe.edit(AddRule, "allow", "write topic:t").await;
+    probe.edit(AddAcl, "allow", "write topic:t").await;
     let both = metadata("t")
         .with_include_topic_authorized_operations(true)
         .with_include_cluster_authorized_operations(true);
@@ -251,7 +250,7 @@ async fn a_client_learns_exactly_its_rights() {
         write | describe
     );
     assert_eq!(answer.cluster_authorized_operations, 0);
-    probe.edit(AddRule, "allow", "alter cluster").await;
+    probe.edit(AddAcl, "allow", "alter cluster").await;
     let cluster =
         kafka::DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
     let answer = probe.client.call(1, &cluster).await;
@@ -261,7 +260,7 @@ async fn a_client_learns_exactly_its_rights() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_monitor_learns_that_it_cannot_read_commits_from_a_topic() {
     let mut probe = Probe::start().await;
-    probe.edit(AddRule, "allow", "all topic:*").await;
+    probe.edit(AddAcl, "allow", "all topic:*").await;
     let mut fetch = long_fetch();
     fetch.topics[0].topic = topic("__consumer_offsets");
     assert_eq!(probe.errors(12, &fetch).await, [TOPIC]);
@@ -271,7 +270,7 @@ async fn a_monitor_learns_that_it_cannot_read_commits_from_a_topic() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_request_needs_its_rule_whether_or_not_the_topic_exists() {
+async fn every_request_needs_its_acl_whether_or_not_the_topic_exists() {
     let mut probe = Probe::start().await;
     probe_topic(&mut probe, "t").await;
     probe_topic(&mut probe, "missing").await;
@@ -292,7 +291,7 @@ async fn every_request_needs_its_rule_whether_or_not_the_topic_exists() {
 
     let all = kafka::MetadataRequest::default().with_topics(None);
     assert!(probe.client.call(12, &all).await.topics.is_empty());
-    probe.edit(AddRule, "allow", "write topic:*").await;
+    probe.edit(AddAcl, "allow", "write topic:*").await;
     assert_eq!(probe.client.call(12, &all).await.topics.len(), 1);
     assert_eq!(probe.errors(12, &metadata("new")).await, [TOPIC]);
 }
@@ -300,7 +299,7 @@ async fn every_request_needs_its_rule_whether_or_not_the_topic_exists() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_idempotent_producer_needs_only_write_and_stops_without_it() {
     let mut probe = Probe::start().await;
-    probe.edit(AddRule, "allow", "write topic:t").await;
+    probe.edit(AddAcl, "allow", "write topic:t").await;
     let init = kafka::InitProducerIdRequest::default().with_transactional_id(None);
     let own = probe.client.call(4, &init).await.producer_id.0 as u64;
     let stamped = |id, sequence| {
@@ -310,7 +309,7 @@ async fn an_idempotent_producer_needs_only_write_and_stops_without_it() {
     };
     assert!(probe.errors(9, &stamped(own, 0)).await.is_empty());
     assert_eq!(probe.errors(9, &stamped(own ^ (1 << 60), 0)).await, [TOPIC]);
-    probe.edit(RemoveRule, "allow", "write topic:t").await;
+    probe.edit(RemoveAcl, "allow", "write topic:t").await;
     let refusal = only(probe.client.call(9, &stamped(own, 1)).await);
     assert_eq!((refusal.error_code, refusal.log_start_offset), (TOPIC, -1));
     assert!(refusal.error_message.unwrap().contains("seam acl"));
@@ -318,12 +317,12 @@ async fn an_idempotent_producer_needs_only_write_and_stops_without_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_waiting_fetch_ends_with_its_rule() {
+async fn a_waiting_fetch_ends_with_its_acl() {
     let mut probe = Probe::start().await;
-    probe.edit(AddRule, "allow", "read topic:t").await;
+    probe.edit(AddAcl, "allow", "read topic:t").await;
     probe.client.send(12, &long_fetch()).await;
     probe.world.await_metric("tails", 1).await;
-    probe.edit(RemoveRule, "allow", "read topic:t").await;
+    probe.edit(RemoveAcl, "allow", "read topic:t").await;
     let answer = probe.client.receive::<kafka::FetchRequest>(12).await;
     assert_eq!(answer.responses[0].partitions[0].error_code, TOPIC);
 }
@@ -348,9 +347,9 @@ pub async fn join_of_new(world: &World, group: &'static str) -> kafka::JoinGroup
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_waiting_join_ends_with_its_rule() {
+async fn a_waiting_join_ends_with_its_acl() {
     let mut probe = Probe::start().await;
-    probe.edit(AddRule, "allow", "read group:g").await;
+    probe.edit(AddAcl, "allow", "read group:g").await;
     let join = join_of_new(&probe.world, "g").await;
     assert_eq!(probe.client.call(0, &join).await.error_code, 0);
     // The second member waits for the first, which never joins again.
@@ -364,7 +363,7 @@ async fn a_waiting_join_ends_with_its_rule() {
             == 2
     })
     .await;
-    probe.edit(RemoveRule, "allow", "read group:g").await;
+    probe.edit(RemoveAcl, "allow", "read group:g").await;
     assert_eq!(
         second
             .receive::<kafka::JoinGroupRequest>(0)
@@ -377,7 +376,7 @@ async fn a_waiting_join_ends_with_its_rule() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_list_neither_shows_a_forbidden_group_nor_reads_its_log_again() {
     let mut probe = Probe::start().await;
-    probe.edit(AddRule, "allow", "read group:*").await;
+    probe.edit(AddAcl, "allow", "read group:*").await;
     let join = join_of_new(&probe.world, "a b").await;
     let joined = probe.client.call(0, &join).await;
     let sync = kafka::SyncGroupRequest::default()
@@ -387,7 +386,7 @@ async fn a_list_neither_shows_a_forbidden_group_nor_reads_its_log_again() {
     assert_eq!(probe.client.call(0, &sync).await.error_code, 0);
     let list = kafka::ListGroupsRequest::default();
     assert!(!probe.client.call(4, &list).await.groups.is_empty());
-    probe.edit(RemoveRule, "allow", "read group:*").await;
+    probe.edit(RemoveAcl, "allow", "read group:*").await;
     let before = probe.world.node.tails_opened();
     for _ in 0..10 {
         assert!(probe.client.call(4, &list).await.groups.is_empty());
@@ -399,7 +398,8 @@ async fn a_list_neither_shows_a_forbidden_group_nor_reads_its_log_again() {
 async fn commits_wait_for_the_quota_of_group_logs() {
     let world = World::start(|_| {}).await;
     crate::quotas::set_rates(&world, Some(1), None).await;
-    let (mut client, mut large) = (world.kafka().await, commit("t"));
+    let mut client = world.kafka().await;
+    let mut large = commit("t");
     let places = &mut large.topics[0].partitions;
     places[0].committed_metadata = Some(StrBytes::from_string("m".repeat(4_000)));
     *places = vec![places[0].clone(); 128];

@@ -32,11 +32,11 @@ async fn a_refused_batch_has_its_error_no_offset_and_the_log_start() {
     let world = World::start(|_| {}).await;
     let mut client = world.kafka().await;
     configure(&world, 1_000, Cleanup::Delete).await;
-    let mut damaged = batch(1, 9, None).to_vec();
-    damaged[70] ^= 1;
+    let mut corrupt = batch(1, 9, None).to_vec();
+    corrupt[70] ^= 1;
     for (refused, error) in [
         (batch(2, 600, None), 10),
-        (damaged.into(), 2),
+        (corrupt.into(), 2),
         (batch(1, 9, None).repeat(2).into(), 87),
         (Bytes::new(), 87),
     ] {
@@ -124,7 +124,8 @@ async fn a_tiny_timeout_does_not_evade_the_limit_of_a_range() {
 async fn a_producer_over_its_quota_is_told_to_pause_and_waits_if_it_does_not() {
     let world = World::start(|_| {}).await;
     crate::quotas::set_rates(&world, Some(1), None).await;
-    let (mut client, produce) = (world.kafka().await, request(-1, batch(1, 9, None)));
+    let mut client = world.kafka().await;
+    let produce = request(-1, batch(1, 9, None));
     let first: ProduceResponse = client.call(VERSION, &produce).await;
     assert_eq!(first.throttle_time_ms, 10_000);
     let (second, ()) = tokio::join!(client.call(VERSION, &produce), async {

@@ -38,8 +38,10 @@ fn router(id: u32) -> RouterView {
 async fn start() -> (World, u32, u32) {
     let world = World::start(|_| {}).await;
     let leads = |id: &u32| Brokers::new(router(1), [router(*id)]).leader(RangeId(7), None) == *id;
-    let (winner, loser) = ((2..).find(leads), (2..).find(|id| !leads(id)));
-    let (winner, loser) = (winner.unwrap(), loser.unwrap());
+    let winner = (2..).find(leads);
+    let loser = (2..).find(|id| !leads(id));
+    let winner = winner.unwrap();
+    let loser = loser.unwrap();
     // A router answers the greeting of another only once it knows its cluster.
     world.cluster.learn(Some(ClusterId(1))).unwrap();
     let routers = [1, winner, loser].map(router).to_vec();
@@ -131,7 +133,8 @@ async fn a_router_that_gains_a_partition_holds_one_batch_without_idempotence() {
     let (world, winner, loser) = start().await;
     let mut client = world.kafka().await;
     assert_eq!(write(&mut client, None).await, 0);
-    let (winner, _loser) = (join(&world, winner).await, join(&world, loser).await);
+    let winner = join(&world, winner).await;
+    let _loser = join(&world, loser).await;
     let is_refused = async || fetch(&mut client, "").await.error_code == NOT_LEADER;
     wait_for("the list to settle", is_refused).await;
     winner.abort();
@@ -150,7 +153,8 @@ async fn a_router_that_gains_a_partition_holds_one_batch_without_idempotence() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_finds_the_router_of_its_zone_by_its_id_or_its_rack() {
     let (world, _, far) = start().await;
-    let (mut client, _far) = (world.kafka().await, join(&world, far).await);
+    let mut client = world.kafka().await;
+    let _far = join(&world, far).await;
     assert_eq!(write(&mut client, Some(0)).await, 0);
     let brokers = metadata(&mut client).await.brokers;
     let racks = Vec::from_iter(brokers.iter().map(|it| it.rack.as_deref()));
@@ -173,7 +177,8 @@ async fn a_client_finds_the_router_of_its_zone_by_its_id_or_its_rack() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopping_router_tells_a_consumer_its_new_leader_after_it_has_closed_the_rest() {
     let (world, _, other) = start().await;
-    let (mut consumer, _other) = (world.kafka().await, join(&world, other).await);
+    let mut consumer = world.kafka().await;
+    let _other = join(&world, other).await;
     fetch(&mut consumer, "").await;
     // The router has closed `world.client`, which dialed before the router knew its cluster.
     let native = world.dial("caller", &Default::default()).await;

@@ -17,7 +17,8 @@ async fn batches_without_idempotence_outlast_a_full_range_and_a_broken_link() {
         (limits.range_inflight_batches, limits.room_wait_ms) = (4, 0);
     })
     .await;
-    let (mut native, mut client) = (world.producer().await, world.kafka().await);
+    let mut native = world.producer().await;
+    let mut client = world.kafka().await;
     world.node.withhold_acks(true);
     native.append(0, batch(1, 9, None)).await;
     wait_for("the native batch", async || world.node.end(1) == 1).await;
@@ -64,7 +65,8 @@ async fn a_range_without_its_quorum_refuses_the_batches_of_both_protocols() {
     };
     world.publish(MetaItem::Node(dead)).await;
     world.publish_head(1, 0, NodeId(9)).await;
-    let (mut native, mut client) = (world.producer().await, world.kafka().await);
+    let mut native = world.producer().await;
+    let mut client = world.kafka().await;
     // The first batch may wait until the router has pinged the node.
     native.append(0, batch(1, 9, Some(0))).await;
     let error = native.expect_append_error(0).await;
@@ -87,7 +89,8 @@ async fn a_range_without_its_quorum_refuses_the_batches_of_both_protocols() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_client_writes_under_the_stamp_of_a_router() {
-    let (world, mut forged) = (World::start(|_| {}).await, batch(1, 9, None).to_vec());
+    let world = World::start(|_| {}).await;
+    let mut forged = batch(1, 9, None).to_vec();
     stamp_producer(&mut forged, router_stamp(1, 0)).unwrap();
     let answer = world
         .kafka()

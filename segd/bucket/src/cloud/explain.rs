@@ -91,7 +91,8 @@ pub(super) fn explain(error: &Error, provider: Provider, variables: &Variables) 
 }
 
 fn remedy(error: &Error, target: &str, innermost: &str, provider: Provider) -> String {
-    let (family, endpoint) = (provider.family(), provider.endpoint_variable());
+    let family = provider.family();
+    let endpoint = provider.endpoint_variable();
     let credentials = provider.credential_variables();
     let says = |words: &[&str]| words.iter().any(|word| innermost.contains(word));
     let roles = ["169.254.", "metadata.google.internal"];

@@ -58,7 +58,8 @@ impl HttpService for Bounded {
 
         let (head, body) = response.into_parts();
         let limit = if succeeded { PAGE_BYTES } else { ERROR_BYTES };
-        let (mut body, mut bytes) = (body.bytes_stream(), Vec::new());
+        let mut body = body.bytes_stream();
+        let mut bytes = Vec::new();
         while let Some(piece) = body.try_next().await? {
             let room = limit - bytes.len();
             bytes.extend_from_slice(&piece[..room.min(piece.len())]);

@@ -83,7 +83,8 @@ impl Provider {
         };
         std::env::vars_os()
             .filter_map(|(name, value)| {
-                let (name, value) = (name.to_str()?, value.to_str()?.trim());
+                let name = name.to_str()?;
+                let value = value.to_str()?.trim();
                 (ours(name) && !value.is_empty()).then(|| (name.to_owned(), value.to_owned()))
             })
             .collect()

@@ -21,7 +21,8 @@ pub(super) async fn put(
     name: &str,
     mut pieces: Pieces<'_>,
 ) -> Result<(), StoreError> {
-    let (owner, name) = (folder.clone(), name.to_owned());
+    let owner = folder.clone();
+    let name = name.to_owned();
     let mut partial = folder
         .run("write", |_| Partial::create(owner, name))
         .await?;

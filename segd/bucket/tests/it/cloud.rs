@@ -174,7 +174,8 @@ async fn an_upload_is_aborted_if_it_fails_or_is_dropped() {
         }
         response(200, "", "<Result><UploadId>7</UploadId></Result>")
     });
-    let (store, large) = (open("s3://b"), content(8 * MIB + 1));
+    let store = open("s3://b");
+    let large = content(8 * MIB + 1);
     store.put("small", pieces(&large.slice(1..))).await.unwrap();
     assert_eq!(requests.count(""), 1);
 

@@ -98,7 +98,8 @@ async fn objects_come_back(store: &dyn ObjectStore) {
         ("top", 2),
     ];
     for (name, length) in objects {
-        let (content, end) = (content(length), length as u64);
+        let content = content(length);
+        let end = length as u64;
         store.put(name, pieces(&content)).await.unwrap();
         let ranges = [
             0..u64::MAX,

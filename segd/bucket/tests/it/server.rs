@@ -64,7 +64,8 @@ pub fn serve(answer: fn(&str) -> String) -> Requests {
 }
 
 fn exchange(mut stream: &TcpStream, answer: fn(&str) -> String, seen: &Requests) -> io::Result<()> {
-    let (mut reader, mut head) = (BufReader::new(stream), String::new());
+    let mut reader = BufReader::new(stream);
+    let mut head = String::new();
     while reader.read_line(&mut head)? > 2 {}
     let length = head
         .lines()

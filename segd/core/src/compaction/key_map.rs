@@ -1,7 +1,7 @@
 //! Maps each key in the dirty part of a range to the offset of its last record.
 //!
 //! The map holds only a hash of each key. When it is full, it ends at the first record with another
-//! key, and the next pass goes on from there.
+//! key, and the next compaction goes on from there.
 //!
 //! Aborted records must not enter the map. So it pauses at the first transactional batch, and only
 //! looks for outcomes in the rest of the inputs. A second reading then maps what is decided.
@@ -9,7 +9,7 @@
 use bytes::Bytes;
 use seamlog_wire::Offset;
 use seamlog_wire::batch::{self, BatchError, BatchHeader, EntryKind, RecordKey};
-use seamlog_wire::compaction::PassRules;
+use seamlog_wire::compaction::CompactionRules;
 use seamlog_wire::txn::Filter;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -26,7 +26,7 @@ pub fn max_keys(memory_bytes: u64) -> u64 {
 }
 
 /// Hashes a key. Two keys with one hash count as one key, so the function must be a cryptographic
-/// one, and the same on all builders.
+/// one, and the same on all compactors.
 pub type KeyHasher = fn(&[u8]) -> u128;
 
 /// How far the map is with the transactions of the inputs.
@@ -42,7 +42,7 @@ enum Reading {
 
 #[derive(Debug)]
 pub struct KeyMap {
-    pub(super) rules: PassRules,
+    pub(super) rules: CompactionRules,
     hash: KeyHasher,
     last: BTreeMap<u128, Offset>,
     /// The offset of the first record whose key did not fit.
@@ -54,7 +54,7 @@ pub struct KeyMap {
 }
 
 impl KeyMap {
-    pub fn new(rules: PassRules, hash: KeyHasher) -> Self {
+    pub fn new(rules: CompactionRules, hash: KeyHasher) -> Self {
         let start = rules.clean.max(rules.floor);
         let max_aborted = 1 + rules.max_keys / KEYS_PER_ABORTED;
         KeyMap {
@@ -112,7 +112,7 @@ impl KeyMap {
         }
         if let Reading::Outcomes { .. } = self.reading {
             let is_scanned = self.outcomes.scan(header);
-            let why = "an earlier pass has changed an undecided transaction";
+            let why = "an earlier compaction has changed an undecided transaction";
             return is_scanned.then_some(()).ok_or(BatchError::Gap(why));
         }
         match header.kind {

@@ -1,4 +1,4 @@
-//! Turns the entries of a pass's inputs into those of its outputs.
+//! Turns the entries of a compaction's inputs into those of its outputs.
 //!
 //! The outputs cover exactly the inputs' offsets (invariant C1). Below the new clean offset they
 //! keep each key's last record, records without a key, and gap entries. From there on they keep
@@ -22,7 +22,7 @@ pub struct Rewriter {
     map: KeyMap,
     /// The offset of each mapped key's last record, in order.
     last_offsets: Vec<Offset>,
-    /// The clean offset after the pass.
+    /// The clean offset after the compaction.
     clean: Offset,
     /// The outputs so far cover the offsets below this one.
     covered: Offset,
@@ -50,7 +50,7 @@ impl Rewriter {
         self.clean
     }
 
-    /// Returns whether the outputs so far have a tombstone that this pass has mapped.
+    /// Returns whether the outputs so far have a tombstone that this compaction has mapped.
     pub fn has_new_tombstones(&self) -> bool {
         self.has_new_tombstones
     }
@@ -75,7 +75,7 @@ impl Rewriter {
     }
 
     /// Returns the empty entry that the outputs need to reach `end`, or no bytes if they need none.
-    /// The builder calls it at the end of each output.
+    /// The compactor calls it at the end of each output.
     pub fn cover_until(&mut self, end: Offset) -> Result<Bytes, BatchError> {
         let base = std::mem::replace(&mut self.covered, end);
         assert!(base <= end, "C1: the outputs reach {base}, beyond {end}");
@@ -87,7 +87,8 @@ impl Rewriter {
 
     fn kept_of(&mut self, entry: Bytes) -> Result<Vec<Bytes>, BatchError> {
         let header = BatchHeader::parse(&entry)?;
-        let (base, next) = (header.base_offset, header.next_offset());
+        let base = header.base_offset;
+        let next = header.next_offset();
         let is_unmapped = base >= self.clean && !traps::active(Trap::TombstoneAboveClean);
         match header.kind {
             EntryKind::Marker(_) if base >= self.clean => Ok(vec![entry]),
@@ -120,8 +121,8 @@ impl Rewriter {
         batch::thin(&plain, |record| self.keeps(record))
     }
 
-    /// Returns whether the map shows that each record at these offsets has a later one. The builder
-    /// then need not read or unpack them again.
+    /// Returns whether the map shows that each record at these offsets has a later one. The
+    /// compactor then need not read or unpack them again.
     pub fn is_superseded(&self, offsets: Range<Offset>) -> bool {
         let is_mapped = self.map.start() <= offsets.start && offsets.end <= self.clean;
         let below = |offset| self.last_offsets.partition_point(|last| *last < offset);
@@ -129,7 +130,8 @@ impl Rewriter {
     }
 
     fn keeps(&mut self, record: RecordKey<'_>) -> bool {
-        let (offset, rules) = (record.offset, self.map.rules);
+        let offset = record.offset;
+        let rules = self.map.rules;
         if offset < rules.floor {
             return false;
         }

@@ -1,9 +1,9 @@
-//! Compares passes over random logs with a plain model of compaction.
+//! Compares compactions over random logs with a plain model of compaction.
 
 use super::*;
 use bytes::Bytes;
 use seamlog_wire::batch::{self, BatchBuilder, BatchError, Compression, DecodedRecord, EntryKind};
-use seamlog_wire::compaction::PassRules;
+use seamlog_wire::compaction::CompactionRules;
 use seamlog_wire::mix::SplitMix64;
 use seamlog_wire::{Offset, ProducerId, txn};
 
@@ -54,10 +54,10 @@ impl Log {
         Ok(())
     }
 
-    /// Runs a pass over all entries, and returns whether it has kept new tombstones.
+    /// Runs a compaction over all entries, and returns whether it has kept new tombstones.
     fn compact(&mut self, floor: Offset, horizon: Offset, max_keys: u64) -> Outcome<bool> {
         let clean = self.clean;
-        let rules = PassRules {
+        let rules = CompactionRules {
             floor,
             clean,
             horizon,
@@ -68,10 +68,12 @@ impl Log {
         if map.rewind() {
             map.add(self.entries.concat().into())?;
         }
-        let (mut rewriter, mut out) = (Rewriter::new(map, Offset(0), self.end), Vec::new());
+        let mut rewriter = Rewriter::new(map, Offset(0), self.end);
+        let mut out = Vec::new();
         for step in self.entries.chunks(3) {
             let header = |entry| batch::BatchHeader::parse(entry);
-            let (first, last) = (header(&step[0])?, header(&step[step.len() - 1])?);
+            let first = header(&step[0])?;
+            let last = header(&step[step.len() - 1])?;
             if !rewriter.is_superseded(first.base_offset..last.next_offset()) {
                 out.extend(rewriter.rewrite(step.concat().into())?);
             }
@@ -84,7 +86,9 @@ impl Log {
 
     /// Returns the records and the kinds of the entries. Asserts that they cover all offsets.
     fn read(&self) -> Outcome<(Vec<DecodedRecord>, Vec<EntryKind>)> {
-        let (mut records, mut kinds, mut next) = (Vec::new(), Vec::new(), Offset(0));
+        let mut records = Vec::new();
+        let mut kinds = Vec::new();
+        let mut next = Offset(0);
         for entry in &self.entries {
             let header = batch::BatchHeader::parse(entry)?;
             assert_eq!(header.base_offset, next);
@@ -104,11 +108,13 @@ impl Log {
 }
 
 #[test]
-fn a_pass_keeps_exactly_what_the_model_keeps() -> Outcome {
+fn a_compaction_keeps_exactly_what_the_model_keeps() -> Outcome {
     for seed in 0..200 {
-        let (mut rng, mut log) = (SplitMix64(seed), Log::default());
+        let mut rng = SplitMix64(seed);
+        let mut log = Log::default();
         let mut below = |bound: u64| rng.next_u64() % bound;
-        let (mut floor, mut gaps) = (Offset(0), Vec::new());
+        let mut floor = Offset(0);
+        let mut gaps = Vec::new();
         for _ in 0..6 {
             for _ in 0..1 + below(6) {
                 let pairs = Vec::from_iter((0..1 + below(5)).map(|_| {
@@ -164,8 +170,9 @@ fn a_pass_keeps_exactly_what_the_model_keeps() -> Outcome {
 }
 
 #[test]
-fn a_full_map_ends_inside_a_batch_and_the_next_pass_goes_on() -> Outcome {
-    let (mut log, zero) = (Log::default(), Offset(0));
+fn a_full_map_ends_inside_a_batch_and_the_next_compaction_goes_on() -> Outcome {
+    let mut log = Log::default();
+    let zero = Offset(0);
     let pairs = [
         (1, Some(0)),
         (2, Some(0)),
@@ -191,7 +198,7 @@ fn a_full_map_ends_inside_a_batch_and_the_next_pass_goes_on() -> Outcome {
 }
 
 #[test]
-fn a_pass_without_a_map_removes_only_what_lies_below_the_floor() -> Outcome {
+fn a_compaction_without_a_map_removes_only_what_lies_below_the_floor() -> Outcome {
     let mut log = Log::default();
     for _ in 0..3 {
         log.append(&[(Some(1), None), (None, Some(0))], Compression::Lz4)?;
@@ -208,8 +215,10 @@ fn a_pass_without_a_map_removes_only_what_lies_below_the_floor() -> Outcome {
 }
 
 #[test]
-fn only_a_committed_record_replaces_another_and_a_pass_stops_at_an_open_transaction() -> Outcome {
-    let (mut log, zero) = (Log::default(), Offset(0));
+fn only_a_committed_record_replaces_another_and_a_compaction_stops_at_an_open_transaction()
+-> Outcome {
+    let mut log = Log::default();
+    let zero = Offset(0);
     log.append(&[(Some(1), Some(0)), (Some(2), Some(0))], Compression::None)?;
     log.write(7, &[1])?;
     log.write(8, &[2, 3])?;
@@ -229,7 +238,8 @@ fn only_a_committed_record_replaces_another_and_a_pass_stops_at_an_open_transact
 
 #[test]
 fn a_map_without_room_for_more_outcomes_awaits_no_marker() -> Outcome {
-    let (mut log, zero) = (Log::default(), Offset(0));
+    let mut log = Log::default();
+    let zero = Offset(0);
     for _ in 0..2 {
         log.write(7, &[1])?;
         log.mark(7, txn::Outcome::Abort)?;

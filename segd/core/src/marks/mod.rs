@@ -273,8 +273,8 @@ impl Marks {
     /// Returns the next time after `now` at which age alone may raise the urgency. `None` if the
     /// segment is empty, has no age limit, or has reached it.
     pub fn next_age_deadline(&self, now: Tick) -> Option<Tick> {
-        // Wake at a fifth of the age too: the node may have more rolls by then, and a roll may then be due
-        // from a quarter on.
+        // Wake at a fifth of the age too: the node may have more rolls by then, and a roll may then
+        // be due from a quarter on.
         let ages_us = [
             self.max_age_us / 5,
             self.soft_age_us(),

@@ -61,7 +61,7 @@ pub(crate) struct Context<'a> {
     pub metadata: &'a Metadata,
     /// metad's verdict on this node's disk. Until it arrives, the node only serves sealed segments.
     pub verdict: Option<Verdict>,
-    /// The node's closed and damaged copies.
+    /// The node's closed and corrupt copies.
     pub copies: &'a mut super::copies::Copies,
     /// Collects the effects for the shell, in order.
     pub out: &'a mut Outbox,

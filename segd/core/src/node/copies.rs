@@ -1,4 +1,4 @@
-//! The node's closed and damaged copies, and the orders of metad's leader to delete a copy.
+//! The node's closed and corrupt copies, and the orders of metad's leader to delete a copy.
 //!
 //! A closed copy needs no replica in memory, so the node keeps only a few numbers for it.
 //!
@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub(crate) struct Copies {
-    /// The copies that are closed, damaged or both.
+    /// The copies that are closed, corrupt or both.
     pub stored: BTreeMap<SegmentId, StoredCopy>,
     /// The replicas that the shell was asked to close.
     pub closing: BTreeSet<SegmentId>,
@@ -31,7 +31,7 @@ pub(crate) struct Copies {
 }
 
 impl Copies {
-    /// Returns what the copy's footer says, even if the copy is damaged.
+    /// Returns what the copy's footer says, even if the copy is corrupt.
     pub fn closed(&self, segment: SegmentId) -> Option<ClosedCopy> {
         self.stored.get(&segment)?.closed
     }
@@ -47,13 +47,13 @@ impl Copies {
     pub fn state(&self, segment: SegmentId, replica: CopyState) -> CopyState {
         let stored = self.stored.get(&segment).copied().unwrap_or_default();
         match stored.closed {
-            _ if stored.damaged => CopyState::Damaged,
+            _ if stored.corrupt => CopyState::Corrupt,
             Some(closed) => CopyState::Closed(closed.digest),
             None => replica,
         }
     }
 
-    /// Forgets `segment`, except that it is disputed. Returns whether it had a closed or damaged
+    /// Forgets `segment`, except that it is disputed. Returns whether it had a closed or corrupt
     /// copy.
     pub fn remove(&mut self, segment: SegmentId) -> bool {
         self.closing.remove(&segment);
@@ -64,7 +64,7 @@ impl Copies {
 }
 
 impl Node {
-    /// Names the closed and damaged copies on the disk. All replicas that the disk ever had have
+    /// Names the closed and corrupt copies on the disk. All replicas that the disk ever had have
     /// ids below `opened_below`. Call this before the first input.
     pub fn set_copies(&mut self, stored: BTreeMap<SegmentId, StoredCopy>, opened_below: SegmentId) {
         self.copies.stored = stored;
@@ -112,9 +112,9 @@ impl Node {
     pub(super) fn on_delete_order(&mut self, order: &CopyOrder, age_us: u64, out: &mut Outbox) {
         let view = |segment| self.metadata.views.get(&segment);
         let (segment, obey) = match *order {
-            CopyOrder::Fill(_)
+            CopyOrder::Repair(_)
             | CopyOrder::Verify(_)
-            | CopyOrder::Build(_)
+            | CopyOrder::Compact(_)
             | CopyOrder::Bucket(_) => return,
             CopyOrder::DeleteSpare {
                 segment,

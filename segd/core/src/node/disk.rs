@@ -102,7 +102,8 @@ impl Context<'_> {
 
     /// Appends `writes` to the journal. `Segment::on_persisted` gets `pending` when they complete.
     pub fn persist(&mut self, writes: Vec<Write>, pending: PendingWrite, durability: Durability) {
-        let (token, segment) = (self.queues.disk.next_token(), self.segment);
+        let token = self.queues.disk.next_token();
+        let segment = self.segment;
         self.queues.disk.writes.push_back((token, segment, pending));
         self.out.push(Effect::Persist {
             token,
@@ -150,7 +151,8 @@ impl Context<'_> {
 
     /// Reads one chunk of this segment, starting at `from`. `Segment::on_read` gets the result.
     pub fn read(&mut self, from: Offset, purpose: ReadPurpose) {
-        let (token, segment) = (self.queues.disk.next_token(), self.segment);
+        let token = self.queues.disk.next_token();
+        let segment = self.segment;
         self.queues.disk.reads.insert(token, (segment, purpose));
         self.out.push(Effect::Read {
             token,

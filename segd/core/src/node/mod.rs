@@ -60,7 +60,7 @@ pub struct Node {
     segments: BTreeMap<SegmentId, Segment>,
     /// The keys of `segments` whose primary is this node, each after the segment that it follows.
     primaries: BTreeSet<(Option<SegmentId>, SegmentId)>,
-    /// The closed and damaged copies. A closed one has no entry in `segments`.
+    /// The closed and corrupt copies. A closed one has no entry in `segments`.
     copies: copies::Copies,
     /// The node's copy of metad's views.
     metadata: Metadata,
@@ -181,7 +181,8 @@ impl Node {
             Entry::Vacant(entry) => entry.insert_entry(Segment::default()),
         };
         let segment = entry.get_mut();
-        let (was_primary, usage) = (segment.role.writer().map(Writer::prior), segment.usage());
+        let was_primary = segment.role.writer().map(Writer::prior);
+        let usage = segment.usage();
         let state = segment.replica_state();
         handler(segment, &mut cx);
         if segment.replica_state() != state {

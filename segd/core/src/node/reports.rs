@@ -79,7 +79,8 @@ impl Context<'_> {
 
     /// Like [`Context::report`], but sends the report for the first time after `delay_us`.
     pub fn report_after(&mut self, delay_us: u64, report: Report) -> ReportId {
-        let (segment, kind) = (report.segment(), ReportKind::of(&report));
+        let segment = report.segment();
+        let kind = ReportKind::of(&report);
         self.withdraw_report(segment, kind);
         let (reports, timers) = (&mut self.queues.reports, &mut self.queues.timers);
         let id = ReportId(reports.next_id);

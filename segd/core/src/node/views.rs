@@ -74,7 +74,8 @@ impl Node {
 
     fn route_view(&mut self, id: SegmentId, out: &mut Outbox) {
         let view = &self.metadata.views[&id];
-        let (state, prior) = (view.state.clone(), view.spec.prior);
+        let state = view.state.clone();
+        let prior = view.spec.prior;
         if let SegmentState::Trimmed { .. } = state {
             // The watch may have skipped `Sealed`.
             self.notify_candidates_of(id, out);

@@ -5,9 +5,9 @@
 pub enum Lane {
     /// Clients read uncached records.
     Reads,
-    /// The node fills its own copies, or reads the inputs of a pass of compaction.
-    Fills,
-    /// The node sends batches for the fills of other nodes.
+    /// The node repairs its own copies, or reads the inputs of a compaction.
+    Repairs,
+    /// The node sends batches for the repairs of other nodes.
     Serves,
     /// The node reads copies on the leader's order.
     Verifications,
@@ -21,7 +21,7 @@ pub enum Lane {
 #[derive(Clone, Copy, Debug)]
 pub struct Ceilings {
     pub reads: u64,
-    /// Fills and serves each get this much.
+    /// Repairs and serves each get this much.
     pub repairs: u64,
     pub verifications: u64,
 }
@@ -50,7 +50,7 @@ impl Lane {
         let (class, ceiling, least) = match self {
             // Readers must gain on the writers.
             Lane::Reads => (Class::Clients, ceilings.reads, 2 * appended_bytes_per_s),
-            Lane::Fills | Lane::Serves => (Class::Upkeep, ceilings.repairs, 0),
+            Lane::Repairs | Lane::Serves => (Class::Upkeep, ceilings.repairs, 0),
             Lane::Verifications => (Class::Upkeep, ceilings.verifications, 0),
             Lane::Scans => (Class::Upkeep, u64::MAX, 0),
             // Each byte goes up once and comes down twice, and uploads must gain on the writers.

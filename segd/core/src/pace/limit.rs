@@ -155,7 +155,7 @@ impl Limit {
         if now.since(current.began) >= CYCLE_US {
             *last = std::mem::take(current);
             current.began = now;
-            // The other node of a fill has a limit too. If each took that for its new peak, the
+            // The other node of a repair has a limit too. If each took that for its new peak, the
             // two would slow each other down in every cycle.
             if last.copied_bytes > MIN_BYTES_PER_S * CYCLE_US / 1_000_000 {
                 current.peak_bytes_per_s = last.peak_bytes_per_s;

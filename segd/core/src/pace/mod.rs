@@ -1,5 +1,5 @@
 //! Gives a node's background work what its appends leave (ADR 64). Background work is the reading
-//! of uncached records, and the filling, serving and checking of copies.
+//! of uncached records, and the repair, serving and checking of copies.
 //!
 //! `limit` sets one rate for it all, and `lane` lists the rates of each kind. This file times the
 //! appends, and turns the rates into pauses.
@@ -15,7 +15,7 @@ use limit::Limit;
 use seamlog_wire::Tick;
 use std::collections::{BTreeMap, VecDeque};
 
-/// The longest pause, however many tasks wait. Routers and fills leave a silent node.
+/// The longest pause, however many tasks wait. Routers and repairs leave a silent node.
 pub const MAX_PAUSE_US: u64 = 200_000;
 /// How far work may run ahead of its rate. Timers fire late, and a disk takes uneven times.
 const SLACK_US: u64 = 8_000;

@@ -31,7 +31,7 @@ pub(super) struct RecoveryRun {
     pub agent: Agent,
     /// The primary of the recovery's candidate has answered `Begun`.
     pub candidate_begun: bool,
-    /// The answers of damaged replicas, for the case that the sound ones are too few.
+    /// The answers of corrupt replicas, for the case that the sound ones are too few.
     salvage: Salvage,
     /// The latest step of `salvage` in this retry round.
     salvage_step: Option<SalvageStep>,
@@ -48,7 +48,7 @@ pub(super) struct RecoveryRun {
     /// The replicas for which a read of the local replica is running.
     reading_for: BTreeSet<NodeId>,
     /// The replicas that the latest `Undecidable` report has named.
-    reported_damaged: Vec<NodeId>,
+    reported_corrupt: Vec<NodeId>,
     /// The `Recovered` report was sent.
     reported_end: bool,
     started_at: Tick,
@@ -80,7 +80,7 @@ impl RecoveryRun {
             replicas: spec.replicas.clone(),
             fetching: false,
             reading_for: BTreeSet::new(),
-            reported_damaged: Vec::new(),
+            reported_corrupt: Vec::new(),
             reported_end: false,
             started_at: cx.now,
             stats: AgentStats::default(),
@@ -102,9 +102,9 @@ impl RecoveryRun {
         // Only metad knows whether the silent replicas are lost too. This comes before the agent
         // gives up on them, so that a replica that was still being created is asked twice.
         if self.agent.too_few_promises().is_some() {
-            let mut damaged = self.unable();
-            damaged.retain(|node| !self.salvage.has_testified(*node));
-            self.report_undecidable(damaged, cx);
+            let mut corrupt = self.unable();
+            corrupt.retain(|node| !self.salvage.has_testified(*node));
+            self.report_undecidable(corrupt, cx);
         }
         let is_awaited = |node| self.agent.depends_on(node) && !cx.metadata.dead.contains(&node);
         if !self.replicas.iter().copied().any(is_awaited)
@@ -191,19 +191,19 @@ impl RecoveryRun {
         replicas.filter(|it| self.agent.is_unable(*it)).collect()
     }
 
-    /// Tells metad that the `damaged` replicas do not help, unless it was told of them all.
-    fn report_undecidable(&mut self, damaged: Vec<NodeId>, cx: &mut Context<'_>) {
-        if damaged.iter().any(|it| !self.reported_damaged.contains(it)) {
-            self.reported_damaged.clone_from(&damaged);
+    /// Tells metad that the `corrupt` replicas do not help, unless it was told of them all.
+    fn report_undecidable(&mut self, corrupt: Vec<NodeId>, cx: &mut Context<'_>) {
+        if corrupt.iter().any(|it| !self.reported_corrupt.contains(it)) {
+            self.reported_corrupt.clone_from(&corrupt);
             cx.report(Report::Undecidable {
                 segment: cx.segment,
                 epoch: self.order.epoch,
-                damaged,
+                corrupt,
             });
         }
     }
 
-    /// Notes that the damaged replica on `from` is fenced, and ends with `tail`. Call
+    /// Notes that the corrupt replica on `from` is fenced, and ends with `tail`. Call
     /// [`RecoveryRun::advance`] next.
     pub fn on_testified(&mut self, from: NodeId, tail: ReplicaTail, cx: &mut Context<'_>) {
         self.salvage.testified(from, tail);
@@ -212,7 +212,8 @@ impl RecoveryRun {
 
     /// Takes the next step of the salvage, unless it is under way.
     fn continue_salvage(&mut self, local: Option<&LocalReplica>, cx: &mut Context<'_>) {
-        let (epoch, step) = (self.order.epoch, self.salvage.next_step(&self.agent));
+        let epoch = self.order.epoch;
+        let step = self.salvage.next_step(&self.agent);
         if std::mem::replace(&mut self.salvage_step, step) == step {
             return;
         }
@@ -281,7 +282,8 @@ impl RecoveryRun {
     /// Takes each possible step: salvage, and with a chosen end fetch, copy, begin and report.
     pub fn advance(&mut self, local: Option<&LocalReplica>, cx: &mut Context<'_>) -> Option<()> {
         self.continue_salvage(local, cx);
-        let (epoch, decision) = (self.order.epoch, self.agent.decision()?);
+        let epoch = self.order.epoch;
+        let decision = self.agent.decision()?;
         if let Some(durable_here) = self.agent.held_by(cx.me) {
             // Records that are in the journal but not yet durable need not be fetched again.
             let begun = local.filter(|local| local.state.start().is_some());
@@ -393,7 +395,8 @@ impl RecoveryRun {
         cx: &mut Context<'_>,
     ) -> Option<()> {
         self.reading_for.remove(&to);
-        let (start, end) = (self.order.start, self.agent.decision()?.end);
+        let start = self.order.start;
+        let end = self.agent.decision()?.end;
         let chunk = chunk.split_to(end);
         let copies_seal = traps::active(Trap::CopiedSealsVote) && chunk.next == end;
         let seal = local.state.tail().seal.filter(|_| copies_seal);

@@ -40,7 +40,8 @@ impl Chunk {
 
     /// Removes and returns the leading batches that lie wholly below `end`.
     pub fn split_to(&mut self, end: Offset) -> Chunk {
-        let (base, mut bytes) = (self.base, 0);
+        let base = self.base;
+        let mut bytes = 0;
         let headers = batch::headers(&self.payload).flatten();
         for header in headers.take_while(|header| header.next_offset() <= end) {
             bytes += header.length as usize;

@@ -21,12 +21,12 @@ use seamlog_wire::table::TableSnapshot;
 const MAX_WAITING: usize = 16;
 
 impl Segment {
-    /// Returns the state of the replica in memory: `Damaged` if it may have lost records that it
+    /// Returns the state of the replica in memory: `Corrupt` if it may have lost records that it
     /// confirmed, `Absent` if there is none, and otherwise `Open`.
     pub fn replica_state(&self) -> CopyState {
         match self.role.replica() {
             Some(replica) if replica.state.tail_known() => CopyState::Open,
-            Some(_) => CopyState::Damaged,
+            Some(_) => CopyState::Corrupt,
             None => CopyState::Absent,
         }
     }
@@ -40,7 +40,8 @@ impl Segment {
 
     /// Asks the shell once to close a sound replica that holds all that metad has sealed.
     pub(super) fn close_if_sealed(&self, cx: &mut Context<'_>) -> Option<()> {
-        let (view, replica) = (cx.view()?, self.role.replica()?);
+        let view = cx.view()?;
+        let replica = self.role.replica()?;
         let SegmentState::Sealed { start, end, next } = view.state else {
             return None;
         };
@@ -58,29 +59,31 @@ impl Segment {
         Some(())
     }
 
-    /// Records that the shell has closed or filled the copy, or found damage in it, and lists the
-    /// copy again. A closed copy goes on serving tails despite damage. A damaged follower goes out
-    /// of service.
+    /// Records that the shell has closed or repaired the copy, or found corruption in it, and lists
+    /// the copy again. A closed copy goes on serving tails despite corruption. A corrupt follower
+    /// goes out of service.
     pub fn on_copy_changed(&mut self, copy: StoredCopy, cx: &mut Context<'_>) {
         cx.copies.closing.remove(&cx.segment);
         cx.copies.stored.insert(cx.segment, copy);
-        if !copy.damaged {
+        if !copy.corrupt {
             self.on_view(cx);
         } else if copy.closed.is_some() {
             self.serve_closed_copy(cx);
         } else if let ReplicaRole::Follower(replica) = &mut self.role {
-            // A primary goes on until metad, which sees the damage, has rolled the segment.
-            replica.state.note_damage();
+            // A primary goes on until metad, which sees the corruption, has rolled the segment.
+            replica.state.note_corruption();
         }
         self.list_copy(cx);
     }
 
     /// Drops the replica of a sealed segment whose copy is closed, and lets tails read the copy.
-    /// A copy with other bounds than metad's counts as damaged and serves nobody (invariant H7).
+    /// A copy with other bounds than metad's counts as corrupt and serves nobody (invariant H7).
     /// Nor does one with a wrong digest. Returns `None` if the segment is not sealed or the copy
     /// not closed.
     pub(super) fn serve_closed_copy(&mut self, cx: &mut Context<'_>) -> Option<()> {
-        let (segment, view, closed) = (cx.segment, cx.view()?, cx.copies.closed(cx.segment)?);
+        let segment = cx.segment;
+        let view = cx.view()?;
+        let closed = cx.copies.closed(cx.segment)?;
         let SegmentState::Sealed { start, end, next } = view.state else {
             return None;
         };
@@ -101,7 +104,7 @@ impl Segment {
             serves,
         });
         if found != expected
-            && !std::mem::replace(&mut cx.copies.stored.get_mut(&segment)?.damaged, true)
+            && !std::mem::replace(&mut cx.copies.stored.get_mut(&segment)?.corrupt, true)
         {
             let detail = format!(
                 "the closed copy has the range, start and end {found:?}, but metad has \
@@ -131,7 +134,8 @@ impl Segment {
                 self.reopen(closed, &table.clone().unwrap_or_default(), bytes, cx)?;
                 self.on_frame(frame, cx);
             } else if let Some(snapshot) = table.clone() {
-                let (prior, end) = (cx.segment, closed.decision.end);
+                let prior = cx.segment;
+                let end = closed.decision.end;
                 cx.send_about(
                     frame.segment,
                     frame.from,
@@ -147,7 +151,8 @@ impl Segment {
     }
 
     /// Makes a replica of the closed copy, for the recovery of an accepted loss. metad orders one
-    /// if it was founded again from a state in which the segment was open. The file stays closed.
+    /// if it was bootstrapped again from a state in which the segment was open. The file stays
+    /// closed.
     fn reopen(
         &mut self,
         closed: ClosedCopy,

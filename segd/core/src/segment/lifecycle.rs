@@ -37,7 +37,8 @@ impl Segment {
                 self.on_sealed(start, Decision { end, next }, cx)
             }
             SegmentState::Trimmed { log_start, .. } => {
-                let (range, start) = (view.spec.range, log_start);
+                let range = view.spec.range;
+                let start = log_start;
                 cx.out.push(Effect::LogStart { range, start });
                 self.delete(Some(log_start), cx);
                 confirm_deletion(view, cx);
@@ -78,7 +79,8 @@ impl Segment {
     /// Returns a new primary state if this process may write the segment. Only the process that
     /// reports `Ready` may, so a primary never resumes after a restart.
     fn entitled_primary(&self, view: &SegmentView, cx: &Context<'_>) -> Option<Primary> {
-        let (spec, replica) = (&view.spec, &self.role.replica()?.state);
+        let spec = &view.spec;
+        let replica = &self.role.replica()?.state;
         let entitled = match view.state {
             _ if traps::active(Trap::PrimaryResumes) => view.state.is_candidate(),
             // A view older than this process may hide that an earlier process reported `Ready`.
@@ -197,7 +199,8 @@ impl Segment {
     /// Drops all state of the segment, ends its append streams, and has the shell delete its files.
     /// `log_start` is the range's new start if retention trimmed the segment, and otherwise `None`.
     pub fn delete(&mut self, log_start: Option<Offset>, cx: &mut Context<'_>) {
-        let (segment, role) = (cx.segment, std::mem::take(self).role);
+        let segment = cx.segment;
+        let role = std::mem::take(self).role;
         if role.writer().is_some() {
             match (log_start, cx.metadata.redirection(segment)) {
                 (None, Some(decision)) => cx.move_streams_unanswered(decision),

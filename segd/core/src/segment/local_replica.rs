@@ -28,7 +28,7 @@ pub struct RestoredReplica {
     pub table: ProducerTable,
     /// The total size of the replica's batches.
     pub bytes: u64,
-    /// The highest committed end that is stored with a batch.
+    /// The highest high watermark that is stored with a batch.
     pub committed: Offset,
 }
 
@@ -46,8 +46,8 @@ pub(crate) struct LocalReplica {
     pub table: ProducerTable,
     /// The total size of the batches that were handed to the journal.
     pub bytes: u64,
-    /// The highest committed end that the primary has named. A follower hears it only with the next
-    /// batch. No recovery may end the segment below it (invariant R1).
+    /// The highest high watermark that the primary has named. A follower hears it only with the
+    /// next batch. No recovery may end the segment below it (invariant R1).
     pub committed: Offset,
     /// How far records must be written before they count as stored, by the topic's ack mode.
     record_durability: Durability,
@@ -140,7 +140,9 @@ impl LocalReplica {
         payload: Bytes,
         cx: &mut Context<'_>,
     ) {
-        let (segment, epoch, start) = (cx.segment, request.epoch, request.start);
+        let segment = cx.segment;
+        let epoch = request.epoch;
+        let start = request.start;
         let mut chunk = Chunk::new(request.base..request.next, payload);
         if !self.header_durable {
             return; // The primary sends again after `Opened`.

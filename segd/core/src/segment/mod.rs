@@ -131,7 +131,8 @@ impl Segment {
     /// Passes a message to the replica, the primary or the recovery, by its kind and epoch.
     pub fn on_frame(&mut self, frame: PeerFrame, cx: &mut Context<'_>) -> Option<()> {
         let (from, about) = (frame.from, frame.segment);
-        let (role, recovery) = (&mut self.role, self.recovery.as_deref_mut());
+        let role = &mut self.role;
+        let recovery = self.recovery.as_deref_mut();
         match frame.msg {
             Peer::TableRequest { .. } | Peer::Fence { .. }
                 if role.replica().is_none() && cx.copies.closed(cx.segment).is_some() =>
@@ -306,7 +307,8 @@ impl Segment {
 
     /// Sends batches that were read from the local replica to the node that needs them.
     pub fn on_read(&mut self, why: ReadPurpose, chunk: Chunk, cx: &mut Context<'_>) -> Option<()> {
-        let (role, recovery) = (&mut self.role, self.recovery.as_mut());
+        let role = &mut self.role;
+        let recovery = self.recovery.as_mut();
         match why {
             ReadPurpose::CatchUp(to) => role.writer_mut()?.replicator(to)?.on_read(chunk, cx),
             ReadPurpose::RecoveryFetch(to) => role.replica()?.answer_fetch(to, chunk, cx)?,
@@ -319,7 +321,9 @@ impl Segment {
     /// chosen. Otherwise the primary accepts it, and any other node sends a retryable error and
     /// closes it.
     pub fn open_stream(&self, stream: StreamId, cx: &mut Context<'_>) {
-        let (me, segment, writer) = (cx.me, cx.segment, self.role.writer());
+        let me = cx.me;
+        let segment = cx.segment;
+        let writer = self.role.writer();
         let switched = writer.and_then(|writer| Some(writer.primary.seal()?.decision()));
         let moved = switched.or(cx.metadata.redirection(segment));
         if writer.is_some() || moved.is_some() {

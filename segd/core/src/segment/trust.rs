@@ -1,7 +1,8 @@
 //! What a segment does while the node cannot trust its disk, or metad's view.
 //!
-//! Until metad has judged the disk, the node only serves what is sealed (invariant H5). A view that
-//! contradicts the stored replica deletes nothing and stops no process (invariant H6).
+//! Until metad has confirmed that the disk has lost no acknowledged write, the node serves only
+//! sealed segments (invariant H5). A view that contradicts the stored replica deletes nothing and
+//! stops no process (invariant H6).
 
 use super::Segment;
 use crate::io::Effect;
@@ -42,11 +43,12 @@ impl Segment {
     }
 
     /// Returns true if the node must not follow `view`: it has another range, start or end than the
-    /// replica, which then goes out of service, or it reclaims a segment that the node knows to be
-    /// in the chain. Logs and reports that once. A view that fits ends the dispute, unless it is
-    /// `Reclaimed`.
+    /// replica, which then goes out of service, or it deletes as an unused candidate a segment that
+    /// the node knows to be in the chain. Logs and reports that once. A later view that agrees with
+    /// the replica ends the dispute, unless it orders that deletion.
     pub(super) fn disputes(&mut self, view: &SegmentView, cx: &mut Context<'_>) -> bool {
-        let (segment, shortened) = (cx.segment, self.committed_beyond(view));
+        let segment = cx.segment;
+        let shortened = self.committed_beyond(view);
         let why = if view.state == SegmentState::Reclaimed && cx.copies.disputed.contains(&segment)
         {
             return true;
@@ -85,7 +87,7 @@ impl Segment {
         true
     }
 
-    /// Returns the committed end that the replica knows, if `view` seals the segment below it
+    /// Returns the high watermark that the replica knows, if `view` seals the segment below it
     /// without an accepted loss.
     fn committed_beyond(&self, view: &SegmentView) -> Option<Offset> {
         let (replica, SegmentState::Sealed { start, end, .. }) =

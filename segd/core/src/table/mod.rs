@@ -5,10 +5,10 @@
 //! and each batch updates it, so all replicas compute the same table.
 
 mod reuse;
-mod slots;
+mod transactions;
 
 pub use reuse::ReuseGuard;
-pub use slots::MarkerCheck;
+pub use transactions::MarkerCheck;
 
 use crate::traps::{self, Trap};
 use seamlog_wire::batch::{BatchHeader, is_sequence_after};
@@ -17,7 +17,7 @@ use seamlog_wire::producer_id::is_router;
 use seamlog_wire::table::{
     ProducerEntry, REMEMBERED_BATCHES, REMEMBERED_ROUTER_BATCHES, RememberedBatch, TableSnapshot,
 };
-use seamlog_wire::txn::Slot;
+use seamlog_wire::txn::TxnState;
 use seamlog_wire::{Offset, ProducerId};
 use std::collections::BTreeMap;
 
@@ -82,7 +82,7 @@ pub enum SequenceCheck {
 pub struct ProducerTable {
     /// Each producer's epoch and its latest batches in that epoch, oldest first.
     producers: BTreeMap<ProducerId, ProducerEntry>,
-    /// The producers with an open slot, by its first offset.
+    /// The producers with an open transaction, by its first offset.
     open: BTreeMap<Offset, ProducerId>,
 }
 
@@ -107,13 +107,13 @@ impl ProducerTable {
             self.producers.remove(id);
         }
         let entries = self.producers.values();
-        self.open =
-            BTreeMap::from_iter(entries.filter_map(|it| Some((it.slot.open?.first, it.id))));
+        self.open = BTreeMap::from_iter(entries.filter_map(|it| Some((it.txn.open?.first, it.id))));
     }
 
     /// Returns the entries that are new or changed since `older`, and the producers dropped since.
     pub fn delta_since(&self, older: &ProducerTable) -> (TableSnapshot, Vec<ProducerId>) {
-        let (old, new) = (&older.producers, &self.producers);
+        let old = &older.producers;
+        let new = &self.producers;
         let changed = |entry: &&ProducerEntry| old.get(&entry.id) != Some(entry);
         let entries = new.values().filter(changed).cloned().collect();
         let removed = old.keys().filter(|id| !new.contains_key(id));
@@ -121,7 +121,7 @@ impl ProducerTable {
     }
 
     /// Classifies a batch without changing the table. A new producer or epoch starts at sequence 0.
-    pub fn judge(&self, claim: &Claim) -> SequenceCheck {
+    pub fn check_sequence(&self, claim: &Claim) -> SequenceCheck {
         let batches = match self.producers.get(&claim.id) {
             Some(known) if claim.epoch < known.epoch && !traps::active(Trap::OldEpochWrites) => {
                 return SequenceCheck::Fenced {
@@ -145,10 +145,11 @@ impl ProducerTable {
         }
     }
 
-    /// Like [`Self::judge`], for a batch that overtakes none of its producer's (ADR 84). An unknown
-    /// producer may then start anywhere, and a router may skip the batches that it has given up.
-    pub fn judge_resumed(&self, claim: &Claim) -> SequenceCheck {
-        let verdict = self.judge(claim);
+    /// Like [`Self::check_sequence`], for a batch that overtakes none of its producer's (ADR 84).
+    /// An unknown producer may then start anywhere, and a router may skip the batches that it has
+    /// given up.
+    pub fn check_resumed(&self, claim: &Claim) -> SequenceCheck {
+        let verdict = self.check_sequence(claim);
         let SequenceCheck::OutOfSequence { expected } = verdict else {
             return verdict;
         };
@@ -192,13 +193,13 @@ impl ProducerTable {
             id,
             epoch,
             batches: Vec::new(),
-            slot: Slot::default(),
+            txn: TxnState::default(),
             checksums_since_abort: None,
         });
         if producer.epoch != epoch {
             (producer.epoch, producer.batches) = (epoch, Vec::new());
             producer.checksums_since_abort = None;
-            if let Some(open) = producer.slot.open.take() {
+            if let Some(open) = producer.txn.open.take() {
                 self.open.remove(&open.first);
             }
         }
@@ -207,7 +208,7 @@ impl ProducerTable {
 
     fn evict(&mut self) {
         while self.producers.len() > MAX_PRODUCERS
-            && let closed = self.producers.values().filter(|it| it.slot.open.is_none())
+            && let closed = self.producers.values().filter(|it| it.txn.open.is_none())
             && let Some((_, oldest)) = closed.map(last_write).min()
         {
             self.producers.remove(&oldest);
@@ -237,11 +238,11 @@ impl ProducerTable {
                 fnv.write(&batch.last_sequence.to_le_bytes());
                 fnv.write(&batch.base_offset.0.to_le_bytes());
             }
-            let Slot {
+            let TxnState {
                 open,
                 number,
                 marked_at,
-            } = producer.slot;
+            } = producer.txn;
             let offsets = [open.map(|it| it.first), open.map(|it| it.last), marked_at];
             for value in offsets.iter().flatten().map(|it| it.0).chain(number) {
                 fnv.write(&value.to_le_bytes());
@@ -262,7 +263,7 @@ impl ProducerTable {
 
 fn last_write(entry: &ProducerEntry) -> (Option<Offset>, ProducerId) {
     let last_batch = entry.batches.last().map(|it| it.base_offset);
-    (last_batch.max(entry.slot.marked_at), entry.id)
+    (last_batch.max(entry.txn.marked_at), entry.id)
 }
 
 #[cfg(test)]
@@ -281,17 +282,17 @@ mod tests {
     #[test]
     fn a_retry_gets_its_first_offset() {
         let mut table = ProducerTable::default();
-        assert_eq!(table.judge(&claim(0, 0, 3)), SequenceCheck::New);
+        assert_eq!(table.check_sequence(&claim(0, 0, 3)), SequenceCheck::New);
         table.record(&claim(0, 0, 3), Offset(40));
         assert_eq!(
-            table.judge(&claim(0, 0, 3)),
+            table.check_sequence(&claim(0, 0, 3)),
             SequenceCheck::Duplicate {
                 base_offset: Offset(40)
             }
         );
-        assert_eq!(table.judge(&claim(0, 3, 1)), SequenceCheck::New);
+        assert_eq!(table.check_sequence(&claim(0, 3, 1)), SequenceCheck::New);
         assert_eq!(
-            table.judge(&claim(0, 4, 1)),
+            table.check_sequence(&claim(0, 4, 1)),
             SequenceCheck::OutOfSequence { expected: 3 }
         );
     }
@@ -301,12 +302,12 @@ mod tests {
         let mut table = ProducerTable::default();
         table.record(&claim(0, 0, 3), Offset(40));
         assert_eq!(
-            table.judge(&claim(1, 3, 1)),
+            table.check_sequence(&claim(1, 3, 1)),
             SequenceCheck::OutOfSequence { expected: 0 }
         );
         table.record(&claim(1, 0, 1), Offset(43));
         assert_eq!(
-            table.judge(&claim(0, 3, 1)),
+            table.check_sequence(&claim(0, 3, 1)),
             SequenceCheck::Fenced { current: 1 }
         );
     }
@@ -315,7 +316,7 @@ mod tests {
     fn sequences_wrap() {
         let mut table = ProducerTable::default();
         table.record(&claim(0, i32::MAX - 1, 2), Offset(1));
-        assert_eq!(table.judge(&claim(0, 0, 1)), SequenceCheck::New);
+        assert_eq!(table.check_sequence(&claim(0, 0, 1)), SequenceCheck::New);
         assert_eq!(advance(i32::MAX, 1), 0);
     }
 
@@ -331,8 +332,8 @@ mod tests {
         }
         assert_eq!(table.len(), MAX_PRODUCERS);
         let forgotten = SequenceCheck::OutOfSequence { expected: 0 };
-        assert_eq!(table.judge(&of(0, 1)), forgotten);
-        assert_eq!(table.judge_resumed(&of(0, 1)), SequenceCheck::New);
+        assert_eq!(table.check_sequence(&of(0, 1)), forgotten);
+        assert_eq!(table.check_resumed(&of(0, 1)), SequenceCheck::New);
     }
 
     fn of_router(router: u64, sequence: i32) -> Claim {
@@ -345,11 +346,12 @@ mod tests {
 
     #[test]
     fn among_known_producers_only_a_router_resumes_and_only_forwards() {
-        let (mut table, base_offset) = (ProducerTable::default(), Offset(1));
+        let mut table = ProducerTable::default();
+        let base_offset = Offset(1);
         table.record(&claim(0, 5, 1), Offset(0));
         table.record(&of_router(1, 5), base_offset);
         let expects = |expected| SequenceCheck::OutOfSequence { expected };
-        assert_eq!(table.judge(&of_router(1, 9)), expects(6));
+        assert_eq!(table.check_sequence(&of_router(1, 9)), expects(6));
         for (claim, verdict) in [
             (claim(0, 9, 1), expects(6)),
             (claim(1, 9, 1), expects(0)),
@@ -357,7 +359,7 @@ mod tests {
             (of_router(1, 5), SequenceCheck::Duplicate { base_offset }),
             (of_router(1, 4), expects(6)),
         ] {
-            assert_eq!(table.judge_resumed(&claim), verdict, "{claim:?}");
+            assert_eq!(table.check_resumed(&claim), verdict, "{claim:?}");
         }
     }
 
@@ -369,7 +371,7 @@ mod tests {
         }
         let lengths = Vec::from_iter(table.producers.values().map(|it| it.batches.len()));
         assert_eq!(lengths, [16, 512, 512, 512, 512, 512, 512, 512, 512]);
-        assert_eq!(table.judge(&of_router(0, 600)), SequenceCheck::New);
+        assert_eq!(table.check_sequence(&of_router(0, 600)), SequenceCheck::New);
     }
 
     /// Nodes compare this hash, so it must not depend on the machine, the compiler or the release.

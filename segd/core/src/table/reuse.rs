@@ -38,7 +38,7 @@ impl ReuseGuard {
         let Some(original) = known.batches.iter().find(covers) else {
             return !is_reuser || traps::active(Trap::LateSuccessorWritten);
         };
-        let is_across_marker = known.slot.marked_at > Some(original.base_offset);
+        let is_across_marker = known.txn.marked_at > Some(original.base_offset);
         if is_across_marker && traps::active(Trap::RetryAcrossMarker) {
             return true;
         }

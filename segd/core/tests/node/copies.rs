@@ -1,4 +1,4 @@
-//! Closed and damaged copies, and orders to delete them.
+//! Closed and corrupt copies, and orders to delete them.
 
 use crate::rig::*;
 use seamlog_wire::copies::{CopyOrder, CopyState, Digest};
@@ -16,11 +16,11 @@ const SOUND: StoredCopy = StoredCopy {
         decision: DECISION,
         digest: Digest(9),
     }),
-    damaged: false,
+    corrupt: false,
 };
 const LOST: StoredCopy = StoredCopy {
     closed: None,
-    damaged: true,
+    corrupt: true,
 };
 
 fn with_copy(copy: StoredCopy) -> Rig {
@@ -184,19 +184,20 @@ fn a_closed_copy_counts_when_an_older_metad_recovers_its_segment() {
 fn a_closed_copy_with_other_bounds_than_metads_serves_nobody() {
     let out = with_copy(SOUND).see([old(AS_FOLLOWER, sealed(START, Offset(20), NEW))]);
     assert!(!out.serves() && !out.deletes());
-    assert_eq!(out.listed(), Some(CopyState::Damaged));
+    assert_eq!(out.listed(), Some(CopyState::Corrupt));
 }
 
 #[test]
-fn no_recovery_hears_empty_from_a_deleted_or_damaged_file() {
+fn no_recovery_hears_empty_from_a_deleted_or_corrupt_file() {
     let mut deleted = Rig::new(Vec::new());
     deleted.node.set_copies(Default::default(), NEW);
     let mut running = Rig::new(vec![on_disk(END, None)]);
     assert_eq!(
         running.input(changed(LOST)).listed(),
-        Some(CopyState::Damaged)
+        Some(CopyState::Corrupt)
     );
-    let (epoch, tail) = (EPOCH, running.replica(OLD).tail());
+    let epoch = EPOCH;
+    let tail = running.replica(OLD).tail();
     for (mut rig, answer) in [
         (deleted, Peer::CannotAnswer { epoch }),
         (with_copy(LOST), Peer::CannotAnswer { epoch }),
@@ -215,8 +216,8 @@ fn no_recovery_hears_empty_from_a_deleted_or_damaged_file() {
             !rig.see([old(AS_FOLLOWER, sealed(START, END, NEW))])
                 .closes()
         );
-        let filled = rig.input(changed(SOUND));
-        assert!(filled.serves() && filled.listed() == Some(CLOSED));
+        let repaired = rig.input(changed(SOUND));
+        assert!(repaired.serves() && repaired.listed() == Some(CLOSED));
     }
 }
 
@@ -232,7 +233,8 @@ fn a_node_that_slept_over_a_delete_order_keeps_its_copy() {
         (held_by([1, 3, 4], 4), 1_000, false),
         (held_by([1, 2, 3], 2), 1_000, false),
     ] {
-        let (mut rig, order) = (with_copy(SOUND), order.clone());
+        let mut rig = with_copy(SOUND);
+        let order = order.clone();
         rig.see([view]);
         let out = rig.input(Input::Delete { order, age_us });
         assert_eq!(out.deletes(), obeys);
@@ -278,7 +280,7 @@ fn a_holder_that_was_no_replica_deletes_and_confirms() {
     );
     assert!(
         rig.input(changed(SOUND)).deletes(),
-        "a fill that ends late is undone"
+        "a repair that ends late is undone"
     );
 }
 
@@ -288,7 +290,8 @@ fn a_copy_with_a_wrong_digest_serves_nobody_until_it_is_replaced() {
         out.position(|it| matches!(it, Effect::Publish { serves: true, .. }))
             .is_some()
     };
-    let (mut rig, mut filled) = (with_copy(SOUND), SOUND);
+    let mut rig = with_copy(SOUND);
+    let mut repaired = SOUND;
     assert!(serves(rig.see([held_by([1, 2, 3], 1)])));
     let out = rig.input(Input::WrongDigest {
         segment: OLD,
@@ -296,6 +299,6 @@ fn a_copy_with_a_wrong_digest_serves_nobody_until_it_is_replaced() {
     });
     assert!(matches!(out.0[..], [Effect::Publish { serves: false, .. }]));
     assert!(!serves(rig.see([held_by([1, 2, 4], 2)])));
-    filled.closed.as_mut().unwrap().digest = Digest(10);
-    assert!(serves(rig.input(changed(filled))));
+    repaired.closed.as_mut().unwrap().digest = Digest(10);
+    assert!(serves(rig.input(changed(repaired))));
 }

@@ -20,7 +20,8 @@ fn a_silent_follower_is_probed_with_backoff_and_then_gets_one_chunk() {
     let sent = rig.wait_seconds(60).replicated_to(3).len();
     assert!((10..40).contains(&sent), "{sent} messages in a minute");
 
-    let (epoch, from) = (Epoch::PRIMARY, Offset(0));
+    let epoch = Epoch::PRIMARY;
+    let from = Offset(0);
     let again = rig.receive(3, OLD, Peer::Resend { epoch, from });
     assert_eq!(again.replicated_to(3), [(0..1, false), (1..2, false)]);
 
@@ -46,7 +47,8 @@ fn a_slow_follower_gets_each_record_once() {
 #[test]
 fn a_gap_is_resent_once_for_each_probe() {
     let mut rig = with_a_silent_follower(8, |_| ());
-    let (epoch, from) = (Epoch::PRIMARY, Offset(2));
+    let epoch = Epoch::PRIMARY;
+    let from = Offset(2);
     for _ in 0..2 {
         let mut ask = || rig.receive(3, OLD, Peer::Resend { epoch, from });
         assert_eq!(ask().replicated_to(3), [(2..8, false)]);

@@ -52,7 +52,7 @@ fn an_agent_reports_when_too_few_replicas_can_answer() {
     let undecidable = Report::Undecidable {
         segment: OLD,
         epoch: EPOCH,
-        damaged: vec![NodeId(1), NodeId(3)],
+        corrupt: vec![NodeId(1), NodeId(3)],
     };
     assert_eq!(rig.receive(3, OLD, CANNOT_ANSWER).reports(), [undecidable]);
 }
@@ -93,7 +93,8 @@ fn gaps_after_second_failure(begin_right: BeginRight, end: Offset) -> Vec<(Offse
     let mut failed = candidate(RECOVERY_CANDIDATE, OLD, BY_LOSS);
     failed.spec.replicas[0] = NodeId(4);
     failed.state = open(END);
-    let (id, begin) = (SegmentId(4), begin(RECOVERY_CANDIDATE, begin_right, end));
+    let id = SegmentId(4);
+    let begin = begin(RECOVERY_CANDIDATE, begin_right, end);
     gaps(
         ready_after(failed, id, begin_right).receive(3, id, begin),
         id,
@@ -138,7 +139,8 @@ fn nodes_that_were_cut_off_are_overruled_when_they_come_back() {
     let decision = rig.replica(OLD).decision().unwrap();
 
     // metad has sealed the first one earlier, and reclaims the second.
-    let (end, next) = (Offset(END.0 - 1), RECOVERY_CANDIDATE);
+    let end = Offset(END.0 - 1);
+    let next = RECOVERY_CANDIDATE;
     rig.see([sealed_by_loss(end), reclaimed]);
     assert_eq!(rig.replica(OLD).decision(), Some(Decision { end, next }));
     assert_eq!(rig.replica(OLD).complete(), Some((START, end)));
@@ -171,7 +173,8 @@ const SECOND: Lineage = Lineage { number: 1, tag: 0 };
 #[test]
 fn a_new_lineage_ends_a_head_where_it_was_decided_but_with_its_own_successor() {
     let mut rig = Rig::new(vec![on_disk(END, Some(NEW))]);
-    let (mut view, epoch) = (recovering(true), Epoch(SECOND.first_id()));
+    let mut view = recovering(true);
+    let epoch = Epoch(SECOND.first_id());
     view.recovery.as_mut().unwrap().epoch = epoch;
     rig.see([view]);
     // The old primary has more records, whose offsets the old successor gave to others.
@@ -202,7 +205,8 @@ fn a_new_lineage_skips_the_offsets_of_losses_that_it_does_not_know() {
 
 #[test]
 fn a_new_lineage_gives_up_a_quorum_of_silent_replicas_only_if_they_are_dead() {
-    let (mut rig, mut view) = (Rig::new(vec![on_disk(END, None)]), recovering(true));
+    let mut rig = Rig::new(vec![on_disk(END, None)]);
+    let mut view = recovering(true);
     view.recovery.as_mut().unwrap().epoch = Epoch(SECOND.first_id());
     rig.see([view]);
     assert_eq!(rig.wait_seconds(10).reports(), []);

@@ -4,13 +4,13 @@
 #![allow(clippy::unwrap_used)]
 
 mod copies;
-mod fill;
-mod fill_pace;
 mod followers;
 mod loss;
 mod many;
 mod pace;
 mod recovery;
+mod repair;
+mod repair_pace;
 mod replicated;
 mod rig;
 mod room;

@@ -68,7 +68,8 @@ fn segments_that_fill_together_roll_at_different_times_before_their_hard_cap() {
         ..NodeSettings::default()
     };
     let mut rig = heads(80, 20, settings);
-    let (mut open, mut switches) = (Vec::from_iter(1..=80), Vec::new());
+    let mut open = Vec::from_iter(1..=80);
+    let mut switches = Vec::new();
     for seq in 0..20 {
         for &id in &open {
             let effects = rig.append_on(StreamId(id), seq, 10);
@@ -160,7 +161,8 @@ fn only_a_few_reports_travel_at_once_and_all_get_their_turn() {
         Effect::Report { id, .. } => Some(*id),
         _ => None,
     };
-    let (mut traveling, mut answered) = (Vec::new(), 0);
+    let mut traveling = Vec::new();
+    let mut answered = 0;
     for id in 1..=100 {
         let mut view = old(AS_PRIMARY, SegmentState::Planned);
         (view.spec.id, view.spec.range) = (SegmentId(id), RangeId(id));

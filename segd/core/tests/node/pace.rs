@@ -44,7 +44,8 @@ impl Disk {
     }
 
     fn run(&mut self, seconds: u64) -> Outcome {
-        let (mut sum, length_ms) = (Outcome::default(), seconds * 1_000);
+        let mut sum = Outcome::default();
+        let length_ms = seconds * 1_000;
         for _ in 0..length_ms {
             self.step(&mut sum);
         }
@@ -57,7 +58,8 @@ impl Disk {
 
     fn step(&mut self, sum: &mut Outcome) {
         self.now_ms += 1;
-        let (now, bytes) = (Tick(self.now_ms * 1_000), self.bytes_per_s / 1_000 / SLOTS);
+        let now = Tick(self.now_ms * 1_000);
+        let bytes = self.bytes_per_s / 1_000 / SLOTS;
         let mut wait = 100;
         for _ in u64::from(self.append_bytes > 0)..SLOTS {
             let ready = self.tasks.iter_mut().filter(|task| task.0 <= now);
@@ -68,7 +70,7 @@ impl Disk {
             wait += self.harm_percent;
             match lane {
                 Lane::Reads => sum.reads += 100,
-                Lane::Fills
+                Lane::Repairs
                 | Lane::Serves
                 | Lane::Verifications
                 | Lane::Scans
@@ -77,7 +79,8 @@ impl Disk {
         }
         sum.wait += wait;
         if self.append_bytes > 0 {
-            let (began, token) = (Tick(now.0 - self.calm_us * wait / 100), Token(self.now_ms));
+            let began = Tick(now.0 - self.calm_us * wait / 100);
+            let token = Token(self.now_ms);
             self.pace.on_append(began, token, self.append_bytes);
             self.pace.on_persisted(now, token);
         }
@@ -165,7 +168,7 @@ fn the_share_follows_a_disk_that_changes_its_speed() {
 fn a_crowd_of_readers_leaves_a_repair_half_of_the_share() {
     let mut disk = Disk::with_a_reader(40);
     disk.tasks = vec![(Tick(0), Lane::Reads); 10];
-    disk.tasks.push((Tick(0), Lane::Fills));
+    disk.tasks.push((Tick(0), Lane::Repairs));
     let outcome = disk.run(30);
     assert_within(outcome.reads, 24..30);
     assert_within(outcome.copies, 24..30);
@@ -174,7 +177,12 @@ fn a_crowd_of_readers_leaves_a_repair_half_of_the_share() {
 #[test]
 fn all_work_on_copies_leaves_a_reader_half_of_the_share() {
     let mut disk = Disk::with_a_reader(40);
-    let lanes = [Lane::Fills, Lane::Serves, Lane::Verifications, Lane::Scans];
+    let lanes = [
+        Lane::Repairs,
+        Lane::Serves,
+        Lane::Verifications,
+        Lane::Scans,
+    ];
     disk.tasks.extend(lanes.map(|lane| (Tick(0), lane)));
     let outcome = disk.run(30);
     assert_within(outcome.reads, 24..30);
@@ -193,7 +201,7 @@ fn a_reader_gains_on_writers_that_suffer() {
 fn a_ceiling_holds_reads_without_appends_and_spares_copies() {
     let mut disk = Disk::with_a_reader(0);
     (disk.pace, disk.append_bytes) = (with_read_ceiling(disk.bytes_per_s / 10), 0);
-    disk.tasks.push((Tick(0), Lane::Fills));
+    disk.tasks.push((Tick(0), Lane::Repairs));
     let outcome = disk.run(5);
     assert_within(outcome.reads, 9..11);
     assert_within(outcome.copies, 89..91);
@@ -218,7 +226,7 @@ fn no_reader_of_a_crowd_pauses_until_its_router_leaves() {
 #[test]
 fn a_repair_yields_to_heavy_writers_that_suffer() {
     let mut disk = Disk::with_a_reader(5_000);
-    disk.tasks = vec![(Tick(0), Lane::Fills)];
+    disk.tasks = vec![(Tick(0), Lane::Repairs)];
     disk.append_bytes = disk.bytes_per_s / 1_000;
     disk.run_appends(1);
     assert_within(disk.run(25).copies, 10..16);
@@ -248,7 +256,7 @@ fn an_idle_time_lifts_the_limit() {
 #[test]
 fn a_repair_does_not_take_the_limit_of_its_source_for_the_peak() {
     let mut disk = Disk::with_a_reader(40);
-    disk.tasks = vec![(Tick(0), Lane::Fills)];
+    disk.tasks = vec![(Tick(0), Lane::Repairs)];
     disk.run(5);
     disk.bytes_per_s = disk.bytes_per_s * 6 / 10;
     disk.run(45);

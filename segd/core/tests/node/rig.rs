@@ -205,7 +205,8 @@ impl Rig {
     /// Begins the `planned` first segment of a range, with an append stream of the segment's
     /// number.
     pub fn start_head(&mut self, planned: SegmentView) {
-        let (segment, mut head) = (planned.spec.id, planned.clone());
+        let segment = planned.spec.id;
+        let mut head = planned.clone();
         self.see([planned]);
         self.receive(1, segment, Peer::Opened);
         self.receive(3, segment, Peer::Opened);
@@ -281,7 +282,8 @@ impl Rig {
 
     /// Opens the append stream `id` to [`OLD`], and discards the effects.
     pub fn open_stream(&mut self, id: u64) {
-        let (stream, segment) = (StreamId(id), OLD);
+        let stream = StreamId(id);
+        let segment = OLD;
         self.input(Input::StreamOpen { stream, segment });
     }
 

@@ -1,4 +1,4 @@
-//! Recoveries that need damaged replicas for their quorum.
+//! Recoveries that need corrupt replicas for their quorum.
 
 use crate::rig::*;
 use seamlog_wire::batch;
@@ -19,7 +19,7 @@ const FETCH: Peer = Peer::RecoveryFetch {
     from: START,
 };
 
-fn damaged() -> RestoredReplica {
+fn corrupt() -> RestoredReplica {
     let mut replica = on_disk(START, None);
     (replica.state.tail_known, replica.state.testimony) = (false, Some(TAIL));
     replica
@@ -35,7 +35,7 @@ fn data(next: Offset) -> Peer {
     }
 }
 
-/// Returns an agent with an empty replica. The others are damaged, and node 1 has failed to read.
+/// Returns an agent with an empty replica. The others are corrupt, and node 1 has failed to read.
 fn fetching_from_node_3() -> Rig {
     let mut rig = Rig::new(vec![on_disk(START, None)]);
     rig.see([recovering(false)]);
@@ -46,11 +46,12 @@ fn fetching_from_node_3() -> Rig {
 }
 
 #[test]
-fn a_damaged_agent_ends_the_segment_with_one_sound_replica() {
-    let mut rig = Rig::new(vec![damaged()]);
+fn a_corrupt_agent_ends_the_segment_with_one_sound_replica() {
+    let mut rig = Rig::new(vec![corrupt()]);
     rig.see([recovering(false)]);
     assert_eq!(rig.receive(3, OLD, TESTIFIED).reports(), []);
-    let (epoch, tail) = (EPOCH, TAIL);
+    let epoch = EPOCH;
+    let tail = TAIL;
     let reports = rig
         .receive(1, OLD, Peer::Promised { epoch, tail })
         .reports();
@@ -58,7 +59,7 @@ fn a_damaged_agent_ends_the_segment_with_one_sound_replica() {
 }
 
 #[test]
-fn records_that_only_damaged_replicas_have_are_copied_before_the_report() {
+fn records_that_only_corrupt_replicas_have_are_copied_before_the_report() {
     let mut rig = fetching_from_node_3();
     let payload = batch::gap(START, START.until(END)).unwrap();
     assert_eq!(rig.receive_with(3, OLD, data(END), payload).reports(), []);
@@ -77,11 +78,11 @@ fn a_batch_that_nobody_can_read_leaves_the_range_stuck() {
 
 #[test]
 fn a_testimony_needs_a_durable_promise_and_a_disk_that_metad_trusts() {
-    let mut rig = Rig::new(vec![damaged()]);
+    let mut rig = Rig::new(vec![corrupt()]);
     assert_eq!(rig.receive(1, OLD, FENCE).sent_to(1), []);
     assert_eq!(rig.sync().sent_to(1), [TESTIFIED]);
 
-    let mut old_image = Rig::start(NodeSettings::default(), None, vec![damaged()]);
+    let mut old_image = Rig::start(NodeSettings::default(), None, vec![corrupt()]);
     old_image.admit(NEW, NEW);
     let answers = old_image.receive(1, OLD, FENCE).sent_to(1);
     assert_eq!(answers, [Peer::CannotAnswer { epoch: EPOCH }]);
@@ -89,7 +90,7 @@ fn a_testimony_needs_a_durable_promise_and_a_disk_that_metad_trusts() {
 
 #[test]
 fn beside_a_silent_replica_the_agent_names_only_those_that_do_not_know_their_end() {
-    for own in [on_disk(END, None), damaged()] {
+    for own in [on_disk(END, None), corrupt()] {
         let mut rig = Rig::new(vec![own]);
         rig.see([recovering(false)]);
         let unable = Peer::CannotAnswer { epoch: EPOCH };
@@ -97,11 +98,12 @@ fn beside_a_silent_replica_the_agent_names_only_those_that_do_not_know_their_end
         let undecidable = Report::Undecidable {
             segment: OLD,
             epoch: EPOCH,
-            damaged: vec![NodeId(3)],
+            corrupt: vec![NodeId(3)],
         };
         assert_eq!(rig.wait_seconds(1).reports().first(), Some(&undecidable));
 
-        let (epoch, tail) = (EPOCH, TAIL);
+        let epoch = EPOCH;
+        let tail = TAIL;
         let reports = rig
             .receive(1, OLD, Peer::Promised { epoch, tail })
             .reports();

@@ -13,7 +13,7 @@ fn an_old_image_answers_no_recovery_before_or_after_its_verdict() {
         rig.receive(1, OLD, FENCE).sent_to(1),
         [Peer::CannotAnswer { epoch: EPOCH }]
     );
-    assert_eq!(rig.node.copy_state(OLD), CopyState::Damaged);
+    assert_eq!(rig.node.copy_state(OLD), CopyState::Corrupt);
 }
 
 #[test]
@@ -36,7 +36,8 @@ fn a_complete_segment_is_served_before_the_verdict_and_survives_it() {
 
 #[test]
 fn a_node_keeps_and_reports_a_decided_segment_that_metad_wants_back() {
-    let (mut rig, segment) = (Rig::new(vec![on_disk(END, Some(NEW))]), OLD);
+    let mut rig = Rig::new(vec![on_disk(END, Some(NEW))]);
+    let segment = OLD;
     let reclaiming = old(AS_FOLLOWER, SegmentState::Reclaiming);
     assert_eq!(
         rig.see([reclaiming.clone()]).reports(),
@@ -60,13 +61,14 @@ fn a_replica_is_not_taken_for_another_segment_with_its_id() {
             rig.see([view]).reports(),
             [Report::Disputed { segment: OLD }]
         );
-        assert_eq!(rig.node.copy_state(OLD), CopyState::Damaged);
+        assert_eq!(rig.node.copy_state(OLD), CopyState::Corrupt);
     }
 }
 
 #[test]
 fn a_replica_raises_the_alarm_if_its_segment_ends_below_committed_records() {
-    let (segment, committed) = (OLD, START.plus(2));
+    let segment = OLD;
+    let committed = START.plus(2);
     for (end, is_short) in [(committed, false), (START.plus(1), true)] {
         let mut replica = on_disk(END, None);
         replica.committed = committed;

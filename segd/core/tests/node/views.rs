@@ -144,7 +144,8 @@ fn a_trim_is_announced_to_readers_then_carried_out_then_reported() {
     let out = rig.see([old(AS_FOLLOWER, trimmed)]);
     assert!(matches!(out.0[0], Effect::LogStart { range, start: END } if range == RangeId(1)));
     assert_eq!(forgotten(&out.0[1]), Some((OLD, Some(END))));
-    let (segment, node) = (OLD, ME);
+    let segment = OLD;
+    let node = ME;
     assert_eq!(out.reports(), [Report::Reclaimed { segment, node }]);
     assert!(rig.node.replica(OLD).is_none());
 

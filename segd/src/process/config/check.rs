@@ -83,7 +83,8 @@ impl Settings for SegdConfig {
 }
 
 fn check_limits(limits: &SegdLimits, mistakes: &mut Mistakes) {
-    let (key, file_bytes) = ("limits.journal_file_bytes", limits.journal_file_bytes);
+    let key = "limits.journal_file_bytes";
+    let file_bytes = limits.journal_file_bytes;
     mistakes.within(key, file_bytes, 21 << 20..=1 << 30);
     mistakes.require(
         key,

@@ -65,7 +65,7 @@ pub struct SegdConfig {
     /// Sizes and intervals for the disk, queues and caches.
     #[serde(default)]
     pub limits: SegdLimits,
-    /// The same as `--without-journal`: the node replaces a missing or damaged journal without
+    /// The same as `--without-journal`: the node replaces a missing or corrupt journal without
     /// asking. Leave it off, or a journal that is only unmounted costs its records.
     #[serde(default)]
     pub without_journal: bool,
@@ -128,7 +128,7 @@ pub struct SegdLimits {
     /// Milliseconds between two writes of how far the node has seen metad's history. If all nodes
     /// crash, a backup of metad that is younger than this can pass for the newest state.
     pub history_sync_ms: u64,
-    /// Milliseconds between two attempts to start with a damaged journal.
+    /// Milliseconds between two attempts to start with a corrupt journal.
     pub journal_retry_ms: u64,
     /// Milliseconds that a clean stop may take after SIGTERM. Then the process exits anyway, which
     /// counts as a crash.
@@ -175,7 +175,7 @@ pub struct SegdLimits {
     /// The interval at which the node looks for deleted or cut files, in milliseconds.
     pub folder_check_ms: u64,
     /// The scrub reads every copy and replica at least once in this many milliseconds of running,
-    /// to find damage. It reads as fast as that requires. 0 turns the scrub off.
+    /// to find corruption. It reads as fast as that requires. 0 turns the scrub off.
     pub scrub_period_ms: u64,
     /// The scrub reads at least this many bytes per second, so a small node needs less than the
     /// period. With 0, the period alone sets its rate. A file counts as at least 512 KiB.

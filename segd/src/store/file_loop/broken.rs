@@ -1,8 +1,8 @@
 //! Segment files that refuse a write or a sync. Each costs its copy, and the node goes on.
 //!
-//! The copy counts as damaged, so metad has the segment rolled and the file replaced. Until then
+//! The copy counts as corrupt, so metad has the segment rolled and the file replaced. Until then
 //! the journal keeps the entries that the file may lack, and a restart tries them again. Only if
-//! the journal needs the room first does the damage become permanent.
+//! the journal needs the room first does the corruption become permanent.
 
 use super::{FileLoop, FileWrite, SegmentLog};
 use seamlog_journal::Lsn;
@@ -13,7 +13,8 @@ use std::io;
 /// With more such files at once, the disk is at fault, and the node goes out of service.
 const MAX_BROKEN: usize = 3;
 
-/// For each file, the entry from which the journal is kept; `None` once the damage is permanent.
+/// For each file, the entry from which the journal is kept; `None` once the corruption is
+/// permanent.
 pub type BrokenFiles = BTreeMap<SegmentId, Option<Lsn>>;
 
 impl FileLoop {
@@ -26,9 +27,9 @@ impl FileLoop {
         log.drop_file();
         self.broken
             .insert(log.id, Some(Lsn(self.checkpoint.journal_from)));
-        log.state.lock().damaged = true;
+        log.state.lock().corrupt = true;
         self.folder
-            .log_damage(log.id, &format!("could not {action} it: {error}"));
+            .log_corruption(log.id, &format!("could not {action} it: {error}"));
         self.folder.notify(log.id);
     }
 
@@ -46,7 +47,8 @@ impl FileLoop {
     /// Returns the oldest entry that the journal keeps for these files. If the journal is half full
     /// or has no room, first marks them so that no restart trusts them.
     pub(super) fn kept_for_broken_files(&mut self) -> Option<Lsn> {
-        let (oldest, usage) = (*self.broken.values().flatten().min()?, self.journal.usage());
+        let oldest = *self.broken.values().flatten().min()?;
+        let usage = self.journal.usage();
         if self.failed || (usage.pinned_bytes < usage.limit_bytes / 2 && !usage.waits_for_file) {
             return Some(oldest);
         }

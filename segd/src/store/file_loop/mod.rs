@@ -1,9 +1,9 @@
 //! The loop of the file writer's thread.
 //!
-//! An entry goes into a file only once it is durable in the journal, so a restart can tell damage
-//! from a torn write (`restore`). To keep the journal's latency steady, the loop writes in small
-//! steps, and syncs (`syncing`) and closes files with pauses. A write that finds no room waits
-//! (`postponed`), and one that fails costs its copy (`broken`).
+//! An entry goes into a file only once it is durable in the journal, so a restart can tell
+//! corruption from a torn write (`restore`). To keep the journal's latency steady, the loop writes
+//! in small steps, and syncs (`syncing`) and closes files with pauses. A write that finds no room
+//! waits (`postponed`), and one that fails marks its copy as corrupt (`broken`).
 //!
 //! To close a replica is to append the footer to its complete file. To release entries is to let
 //! the journal drop them.
@@ -55,7 +55,7 @@ pub struct FileLoop {
     done_through: Lsn,
     /// The last entry that the start found in the journal.
     replayed_through: Lsn,
-    /// What the last release stored. `opened_below` also covers the writes since.
+    /// The checkpoint of the last release. Only its `opened_below` has been updated since.
     checkpoint: Checkpoint,
     /// The loop has had [`FileTask::Begin`].
     may_release: bool,
@@ -73,7 +73,8 @@ impl Work for FileLoop {
     fn turn(&mut self) -> Next {
         self.failed |= self.journal.failed().is_some();
         let durable = self.journal.synced_through();
-        let (mut writes, mut bytes) = (BTreeMap::new(), 0);
+        let mut writes = BTreeMap::new();
+        let mut bytes = 0;
         let mut other = None;
         while bytes < STEP_BYTES as usize && other.is_none() {
             match self.next_task(durable) {
@@ -307,7 +308,8 @@ impl FileLoop {
         let Some(mut closing) = self.closings.pop_front() else {
             return true;
         };
-        let (segment, began) = (closing.log.id, Instant::now());
+        let segment = closing.log.id;
+        let began = Instant::now();
         let outcome = if self.postponed.has(segment) {
             Ok(closing.retry_later())
         } else {

@@ -86,7 +86,7 @@ impl FileLoop {
 
     /// Carries out the queued deletions and a stop, while the journal and the segment files wait
     /// for each other. Each deletion is repeated after its tombstone. If a crash comes first, the
-    /// start finds a damaged replica, which metad has deleted again.
+    /// start finds a corrupt replica, which metad has deleted again.
     fn overtake_journal(&mut self) {
         let mut tasks = std::mem::take(&mut self.taken);
         tasks.extend(self.queue.try_iter());

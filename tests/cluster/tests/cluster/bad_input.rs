@@ -54,8 +54,8 @@ async fn bad_frames(raw: &RawClient, cluster: &Cluster) {
 
 /// A bad batch fails alone, and its stream continues.
 async fn bad_batches(raw: &RawClient, cluster: &Cluster) {
-    let mut damaged = batch(3, 10).to_vec();
-    *damaged.last_mut().expect("records") ^= 1;
+    let mut corrupt = batch(3, 10).to_vec();
+    *corrupt.last_mut().expect("records") ^= 1;
     // This batch has three records and a valid checksum, but claims to have two.
     let mut lying = batch(3, 10).to_vec();
     lying[57..61].copy_from_slice(&2i32.to_be_bytes());
@@ -65,7 +65,7 @@ async fn bad_batches(raw: &RawClient, cluster: &Cluster) {
     let bad = [
         (ErrorCode::BadBatch, "not a batch ".repeat(6).into()),
         (ErrorCode::BadBatch, Bytes::new()),
-        (ErrorCode::BadBatch, Bytes::from(damaged)),
+        (ErrorCode::BadBatch, Bytes::from(corrupt)),
         (ErrorCode::BadBatch, Bytes::from(lying)),
         // Almost 9 MiB in records of legal size, then one record of 2 MiB.
         (ErrorCode::BatchTooLarge, batch(10, 900 << 10)),
@@ -132,7 +132,8 @@ async fn through_the_sdk(topic: &Topic) {
     let unknown = topic.client.producer("absent").build().await;
     let unknown = unknown.expect_err("refused");
     assert_eq!(unknown.code(), Some(ErrorCode::UnknownTopic), "{unknown}");
-    let (producer, large) = (topic.producer().await, Record::new(vec![0; 2 << 20]));
+    let producer = topic.producer().await;
+    let large = Record::new(vec![0; 2 << 20]);
     let error = producer.send(large).await.expect_err("refused");
     assert_eq!(error.code, ErrorCode::BatchTooLarge);
     assert!(error.is_definite() && !error.retryable, "{error}");

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 /// Shortens the waits before copies and objects go.
 const QUICK: &str = "--set metad.repair.spare_ms=500 --set metad.bucket.backup_ms=200 \
-                     --set metad.bucket.keep_ms=2400 --set metad.timing.sweep_ms=200";
+                     --set metad.bucket.keep_ms=2400 --set metad.timing.tick_ms=200";
 
 /// A cluster whose bucket lies outside its directory.
 struct WithBucket {
@@ -106,7 +106,8 @@ fn lines(count: u64) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_leave_the_disks_come_home_and_leave_the_bucket() {
     let with = WithBucket::up();
-    let (cluster, topic) = (&with.cluster, with.create(sized(3 << 20)).await);
+    let cluster = &with.cluster;
+    let topic = with.create(sized(3 << 20)).await;
     let text = lines(150_000);
     cluster.feed("produce events", &text);
     with.await_offload(&topic).await;
@@ -117,7 +118,9 @@ async fn records_leave_the_disks_come_home_and_leave_the_bucket() {
     let foreign = with.objects()[0].with_file_name("notes");
     fs::write(&foreign, "not ours").expect("written");
     cluster.seam("topic alter events --bucket off");
-    until("the sweep", || with.objects() == [foreign.clone()]);
+    until("the garbage collection", || {
+        with.objects() == [foreign.clone()]
+    });
     cluster.audit().await;
     assert!(cluster.seam("consume events --from earliest") == text);
 }
@@ -125,7 +128,8 @@ async fn records_leave_the_disks_come_home_and_leave_the_bucket() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bucket_that_is_away_fails_no_append_and_gives_readers_an_error() {
     let with = WithBucket::up();
-    let (cluster, topic) = (&with.cluster, with.create(sized(64 << 10)).await);
+    let cluster = &with.cluster;
+    let topic = with.create(sized(64 << 10)).await;
     let text = lines(5_000);
     cluster.feed("produce events", &text);
     with.await_offload(&topic).await;
@@ -160,9 +164,10 @@ async fn a_bucket_that_is_away_fails_no_append_and_gives_readers_an_error() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_object_costs_only_its_damaged_records() {
+async fn a_corrupt_object_costs_only_its_corrupt_records() {
     let with = WithBucket::up();
-    let (cluster, topic) = (&with.cluster, with.create(sized(1 << 30)).await);
+    let cluster = &with.cluster;
+    let topic = with.create(sized(1 << 30)).await;
     let value = |n: u64| format!("{n} {}", lines(300 + n).replace('\n', " "));
     topic.write((0..30).map(|n| Record::new(value(n)))).await;
     with.await_offload(&topic).await;
@@ -210,8 +215,11 @@ async fn compaction_reads_its_inputs_from_the_bucket_and_its_outputs_go_there() 
         min_compaction_lag_ms: 3_600_000,
         ..sized(64 << 10)
     };
-    let (cluster, topic) = (&with.cluster, with.create(compacted).await);
-    let (producer, text, mut last) = (topic.producer().await, lines(10_000), BTreeMap::new());
+    let cluster = &with.cluster;
+    let topic = with.create(compacted).await;
+    let producer = topic.producer().await;
+    let text = lines(10_000);
+    let mut last = BTreeMap::new();
     for (n, line) in text.lines().enumerate() {
         let key = (n % 1000 / (1 + n / 3000)).to_string();
         let record = Record::new(line.to_owned()).key(key.clone());

@@ -32,7 +32,7 @@ fn repair_a_copy(cluster: &Cluster) {
         .join(format!("segments/{id}.log"));
     fs::remove_file(&file).expect("a copy");
     until("the repair", || file.exists());
-    assert!(cluster.metric("segd", "fill_served_bytes", "") >= (LINES * LINE_BYTES) as f64);
+    assert!(cluster.metric("segd", "repair_served_bytes", "") >= (LINES * LINE_BYTES) as f64);
 }
 
 fn finding_codes(cluster: &Cluster) -> String {
@@ -71,7 +71,7 @@ fn a_reader_catches_up_by_tcp_and_then_follows_by_quic() {
     assert_eq!((changes(), by_tcp()), (2.0, before));
 
     repair_a_copy(&cluster);
-    assert_eq!(cluster.metric("segd", "fill_fallbacks", ""), 0.0);
+    assert_eq!(cluster.metric("segd", "repair_fallbacks", ""), 0.0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -97,7 +97,7 @@ async fn without_the_tcp_ports_all_works_and_the_status_says_so() {
     assert!(cluster.seam("consume old") == expected);
     assert_eq!(cluster.metric("router", "tail_mode_changes", ""), 0.0);
     repair_a_copy(&cluster);
-    assert!(cluster.metric("segd", "fill_fallbacks", "") > 0.0);
+    assert!(cluster.metric("segd", "repair_fallbacks", "") > 0.0);
 
     drop(squatters);
     until("the ports", || {

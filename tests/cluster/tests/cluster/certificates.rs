@@ -42,7 +42,8 @@ async fn certificates_are_rotated_under_load() {
     // The old certificate fails on QUIC and gRPC, whichever CA its holder trusts.
     for ca in [old.tls.ca.clone(), cluster.settings().tls.ca] {
         old.tls.ca = ca;
-        let (endpoint, addr) = (raw::endpoint(&old.tls), cluster.addr("router-2"));
+        let endpoint = raw::endpoint(&old.tls);
+        let addr = cluster.addr("router-2");
         if let Ok(connection) = quic::connect(&endpoint, &addr, "router-2", REJECT_WITHIN).await {
             let closed = tokio::time::timeout(REJECT_WITHIN, connection.closed());
             closed.await.expect("the router closes the connection");

@@ -30,7 +30,8 @@ fn string(bytes: &[u8]) -> String {
 /// Writes `count` updates of `keys` keys to a new topic, and returns the last of each key. Some
 /// keys get their last update early, so that the survivors lie all over the log.
 async fn write_updates(topic: &Topic, count: u64, keys: u64) -> Records {
-    let (producer, mut last) = (topic.producer().await, BTreeMap::new());
+    let producer = topic.producer().await;
+    let mut last = BTreeMap::new();
     for n in 0..count {
         let retired = n * keys / count / 2;
         let key = format!("key-{}", retired + n % (keys - retired));
@@ -45,7 +46,8 @@ async fn write_updates(topic: &Topic, count: u64, keys: u64) -> Records {
 }
 
 async fn read(topic: &Topic, from: ReadFrom) -> Records {
-    let (mut consumer, mut records) = (topic.read_to_end(from).await, Vec::new());
+    let mut consumer = topic.read_to_end(from).await;
+    let mut records = Vec::new();
     while let Some(record) = soon("a record", consumer.next()).await {
         let record = record.expect("no error");
         let key = string(&record.key.expect("a key"));
@@ -59,11 +61,13 @@ async fn fetch(cluster: &Cluster, mut from: i64) -> anyhow::Result<Records> {
     let addr = text(&cluster.json("dev status")["kafka"]).to_owned();
     let client = ClientBuilder::new(vec![addr]).build().await?;
     let partition = client.partition_client(TOPIC, 0, UnknownTopicHandling::Error);
-    let (partition, mut records) = (partition.await?, Vec::new());
+    let partition = partition.await?;
+    let mut records = Vec::new();
     loop {
         let (fetched, end) = partition.fetch_records(from, 1..2_000, 500).await?;
         for next in fetched {
-            let (key, value) = (next.record.key.expect("a key"), next.record.value);
+            let key = next.record.key.expect("a key");
+            let value = next.record.value;
             records.push((
                 next.offset as u64,
                 string(&key),
@@ -139,7 +143,7 @@ async fn all_readers_get_the_last_values_at_their_old_offsets() -> anyhow::Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_builder_costs_only_its_pass_and_an_idle_topic_is_compacted_by_itself() {
+async fn a_killed_compactor_costs_only_its_compaction_and_an_idle_topic_is_compacted_by_itself() {
     let slow = "--set segd.limits.repair_bytes_per_s=64KiB";
     let cluster = Cluster::up(&format!("{SMALL} {QUICK_BACKUPS} {slow}"));
     let topic = cluster.create(TOPIC, TopicConfig::default()).await;
@@ -151,7 +155,7 @@ async fn a_killed_builder_costs_only_its_pass_and_an_idle_topic_is_compacted_by_
 
     let state = |range: &seamlog::RangeInfo| range.compaction.clone().expect("it is compacted");
     topic
-        .await_range("a pass", |it| state(it).running.is_some())
+        .await_range("a compaction", |it| state(it).running.is_some())
         .await;
     cluster.kill("segd-2");
     topic

@@ -1,4 +1,4 @@
-//! An operator gives applications their credentials and rules with `seam`, and takes them away.
+//! An operator gives applications their credentials and ACLs with `seam`, and takes them away.
 
 use crate::rig::{Background, Cluster, SMALL, array, assert_contains, until};
 use std::fs;
@@ -32,18 +32,18 @@ fn an_issued_client_does_what_it_was_given_and_a_refusal_names_the_rest() {
     assert_contains(&cluster.seam(&format!("{SHOP} status")), &["User:CN=shop"]);
 
     let consume = format!("{SHOP} consume orders");
-    let rule = "--principal User:CN=shop --operation read --topic orders";
-    let (add, remove) = (format!("acl add {rule}"), format!("acl remove {rule}"));
+    let acl = "--principal User:CN=shop --operation read --topic orders";
+    let (add, remove) = (format!("acl add {acl}"), format!("acl remove {acl}"));
     cluster.refuses(&consume, &[&format!("seam {add}")]);
     cluster.refuses(&format!("{SHOP} {add}"), &["User:CN=shop"]);
     cluster.seam(&add);
     let reads = || cluster.run(&consume, "").stdout == b"one\n";
-    until("the new rule", reads);
+    until("the new ACL", reads);
     cluster.seam("access issue shop");
-    assert!(reads(), "a renewal keeps the rules");
+    assert!(reads(), "a renewal keeps the ACLs");
     cluster.seam(&remove);
     until("the revocation", || !reads());
-    cluster.refuses(&remove, &["there is no rule"]);
+    cluster.refuses(&remove, &["there is no ACL"]);
 
     cluster.seam("access warn --yes");
     until("the mode warn", reads);
@@ -104,7 +104,7 @@ fn a_refused_issue_changes_nothing() {
         ("reports --password", "exists"),
         ("other --out reports", "not empty"),
         ("other --password --out reports", "not empty"),
-        ("other --password --consume seam.group.x", "no rule matches"),
+        ("other --password --consume seam.group.x", "no ACL matches"),
     ] {
         cluster.refuses(&format!("access issue {flags} --produce wages"), &[why]);
     }

@@ -19,7 +19,7 @@ fn trash(cluster: &Cluster, node: &str) -> Vec<(PathBuf, u64)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn kills_during_a_deletion_leave_no_file_and_damage_nothing() {
+async fn kills_during_a_deletion_leave_no_file_and_corruption_nothing() {
     let cluster = Cluster::up(SMALL);
     cluster.seam("topic create kept");
     cluster.feed("produce kept", "stays\n");
@@ -71,5 +71,5 @@ async fn kills_during_a_deletion_leave_no_file_and_damage_nothing() {
     assert!(fs::read(&backup).expect("a backup") == backup_content);
     cluster.seam("status --wait 60s");
     assert_eq!(cluster.seam("consume kept"), "stays\n");
-    assert!(!cluster.seam("dev logs segd -n 5000").contains("damaged"));
+    assert!(!cluster.seam("dev logs segd -n 5000").contains("corrupt"));
 }

@@ -17,7 +17,8 @@ async fn full_load_over_512_ranges_keeps_the_journal_small_and_few_files_open() 
     let small = format!("{small} {PATIENT}");
     let (limits, journal_mib) = short_or_full((&*small, 96), ("", 1024));
     let cluster = Cluster::up(&format!("--metad 1 --segd 1 --router 1 {limits}"));
-    let (client, mut waits) = (cluster.client(), tokio::task::JoinSet::new());
+    let client = cluster.client();
+    let mut waits = tokio::task::JoinSet::new();
     let mut producers = Vec::new();
     for name in ["a", "b"] {
         cluster.seam(&format!("topic create {name} --ranges 256 --replicas 1"));
@@ -29,7 +30,8 @@ async fn full_load_over_512_ranges_keeps_the_journal_small_and_few_files_open() 
         "/proc/{}/fd",
         node[0].pid().expect("readable").expect("running")
     );
-    let (value, mut open_files) = (bytes::Bytes::from(vec![7; 32 << 10]), 0);
+    let value = bytes::Bytes::from(vec![7; 32 << 10]);
+    let mut open_files = 0;
     let megabytes: usize = short_or_full(200, 6000);
     for key in 0..megabytes * 32 {
         let record = Record::new(value.clone()).key(key.to_string());

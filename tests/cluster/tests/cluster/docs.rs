@@ -17,7 +17,8 @@ const NEEDS_ROOT: &str = "# Needs root";
 
 /// Joins the runnable shell blocks of a Markdown page.
 fn script(page: &str, is_root: bool) -> String {
-    let (mut lines, mut script) = (page.lines(), String::new());
+    let mut lines = page.lines();
+    let mut script = String::new();
     while lines.any(|line| matches!(line.trim(), "```sh" | "```bash" | "```shell")) {
         let block = Vec::from_iter(lines.by_ref().take_while(|line| line.trim() != "```"));
         let is_marked = |mark| block[0].trim().starts_with(mark);
@@ -75,13 +76,15 @@ fn the_commands_in_the_documents_work() {
     let names = pages(&root, "docs");
     assert!(names.len() > 20, "the search finds too little: {names:?}");
     let filter = env::var("SEAM_PAGE").unwrap_or_default();
-    let (mut ran, mut failed) = (0, Vec::new());
+    let mut ran = 0;
+    let mut failed = Vec::new();
     for name in names.into_iter().chain(["README.md".to_owned()]) {
         if !name.contains(&filter) {
             continue;
         }
         let page = fs::read_to_string(root.join(&name)).expect("readable");
-        let (script, began) = (script(&page, geteuid().is_root()), Instant::now());
+        let script = script(&page, geteuid().is_root());
+        let began = Instant::now();
         ran += script.lines().count();
         let result = run(&script);
         println!("{name} took {:.1?}", began.elapsed());

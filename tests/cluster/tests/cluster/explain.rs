@@ -32,7 +32,8 @@ async fn rolls_and_recoveries_are_explained() {
     assert_eq!(first["announced"]["basis"], "unmeasured", "{first:#}");
     for roll in &by_size[..2] {
         check_timeline(roll, ROLL_PHASES);
-        let (announced, hard_cap) = (&roll["announced"], 3 * RATE_PER_S * RECORD_BYTES);
+        let announced = &roll["announced"];
+        let hard_cap = 3 * RATE_PER_S * RECORD_BYTES;
         assert_eq!(announced["cause"], "bytes", "{roll:#}");
         assert_eq!(announced["hard"], hard_cap, "{roll:#}");
         // Check the mark, not the fill at the announcement: one batch may cross mark and cap.
@@ -91,7 +92,8 @@ fn check_timeline(roll: &Value, phases: &str) {
         assert_eq!(phase["end_us"], end_us, "{roll:#}");
         assert_ne!(text(&phase["where"]), "", "{roll:#}");
     }
-    let (all, mut at_us) = (array(&roll["phases"]), 0);
+    let all = array(&roll["phases"]);
+    let mut at_us = 0;
     for phase in all.iter().filter(|phase| phase["critical"] == true) {
         assert_eq!(phase["start_us"], at_us, "the path has a gap: {roll:#}");
         at_us = number(&phase["end_us"]);

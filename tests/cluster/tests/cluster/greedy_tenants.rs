@@ -66,7 +66,8 @@ async fn withstands(cluster: &Cluster, role: &str, attack: impl Future) {
     let status = cluster.footprint.proc_file(role, "status");
     let mut words = status.split_whitespace().skip_while(|it| *it != "VmHWM:");
     let peak_kib: u64 = words.nth(1).expect("a peak").parse().expect("a number");
-    let (peak_mib, evictions) = (peak_kib >> 10, cluster.metric(role, "evictions", ""));
+    let peak_mib = peak_kib >> 10;
+    let evictions = cluster.metric(role, "evictions", "");
     println!("{role}: {peak_mib} MiB, {evictions} evictions, longest ack {longest_ack_ms} ms");
     assert!(peak_mib <= LIMIT_MIB, "{role} took {peak_mib} MiB");
     let was_felt = peak_mib > LIMIT_MIB / 4 || cluster.metric(role, "pool_shortages", "") > 0.0;
@@ -142,10 +143,8 @@ impl Attack {
 
 /// A batch that expands to 60 MB. Its checksum is right, so the router must unpack it.
 static BOMB: std::sync::LazyLock<Bytes> = std::sync::LazyLock::new(|| {
-    let (mut batch, zeros) = (
-        BatchBuilder::new(Compression::Lz4, None),
-        vec![0; 1_000_000],
-    );
+    let mut batch = BatchBuilder::new(Compression::Lz4, None);
+    let zeros = vec![0; 1_000_000];
     for _ in 0..60 {
         batch.push(1, None, Some(&zeros), &[]).expect("it fits");
     }

@@ -166,7 +166,7 @@ fn only_an_unused_group_expires(cluster: &Cluster) {
     );
 }
 
-/// Returns the processor time of the live threads of these `/proc` folders.
+/// Returns the CPU time of the live threads of these `/proc` folders.
 fn cpu_ns(processes: &[String]) -> f64 {
     let threads = processes
         .iter()
@@ -190,7 +190,8 @@ async fn idle_members_stay_in_their_group_at_little_cost() {
     let cluster = Cluster::up(SMALL);
     cluster.seam(&format!("topic create events --ranges {count}"));
     cluster.seam("consume events -g idle");
-    let (client, servers) = (cluster.client(), cluster.footprint.processes());
+    let client = cluster.client();
+    let servers = cluster.footprint.processes();
     let servers = Vec::from_iter(
         servers
             .iter()
@@ -209,7 +210,8 @@ async fn idle_members_stay_in_their_group_at_little_cost() {
         eventually("the members", is_settled).await;
         let generation = describe().await.generation;
         tokio::time::sleep(period).await;
-        let (before, began) = ([clients, &servers].map(cpu_ns), Instant::now());
+        let before = [clients, &servers].map(cpu_ns);
+        let began = Instant::now();
         tokio::time::sleep(period).await;
         let after = [clients, &servers].map(cpu_ns);
         let [ours, theirs] =

@@ -97,7 +97,8 @@ async fn assignments(topic: &Topic) -> BTreeSet<(String, u32, u64)> {
         ..topic.clone()
     };
     let mut reader = log.read_to_end(ReadFrom::Earliest).await;
-    let (mut replay, mut starts) = (Replay::new(), BTreeSet::new());
+    let mut replay = Replay::new();
+    let mut starts = BTreeSet::new();
     let mut terms = BTreeMap::new();
     while let Some(record) = reader.next().await {
         let record = record.expect("its log is read");
@@ -135,7 +136,9 @@ async fn a_group_reads_everything_over_rolls_a_killed_member_and_an_added_one() 
 
     // One member is killed and one joins while records are written. On a slow machine segments grow
     // past their cap, so the rolls need more records.
-    let (producer, mut written, mut part) = (topic.producer().await, BTreeMap::new(), 0);
+    let producer = topic.producer().await;
+    let mut written = BTreeMap::new();
+    let mut part = 0;
     while part < PARTS || (topic.rolls().await.len() < ROLLS && part < 4 * PARTS) {
         written.extend(write(&producer, part).await);
         if part == 8 {

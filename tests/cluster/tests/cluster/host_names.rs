@@ -9,7 +9,8 @@ fn one_address_of_many_answers() {
     let cluster = Cluster::up(SMALL);
     cluster.seam("topic create events --ranges 4");
     cluster.feed("produce events", &"new\n".repeat(20));
-    let (hosts, config) = (cluster.scratch().join("hosts"), cluster.lab.client_file());
+    let hosts = cluster.scratch().join("hosts");
+    let config = cluster.lab.client_file();
     let ipv4 = String::from_iter((1..30).rev().map(|host| format!("127.0.0.{host} many\n")));
     fs::write(&hosts, format!("::1 many\n{ipv4}")).expect("written");
     let settings = fs::read_to_string(&config).expect("read");

@@ -68,7 +68,7 @@ fn a_host_gets_only_its_own_keys_and_only_a_renewal_replaces_them() {
 }
 
 #[test]
-fn each_client_gets_its_own_key_and_the_operator_adds_to_the_first_rules() {
+fn each_client_gets_its_own_key_and_the_operator_adds_to_the_first_acls() {
     run(r#"
         keys() { tar -tf cluster/$1.tar | grep key; }
         test "$(keys admin) $(keys client)" = 'tls/admin.key tls/client-1.key'
@@ -77,7 +77,7 @@ fn each_client_gets_its_own_key_and_the_operator_adds_to_the_first_rules() {
         seam cluster init a b c --kafka none --dir next --first-rule 'allow User:x read topic:y'
         grep 'User:x read topic:y.*CN=monitor' next/metad-1.toml
         if grep ANONYMOUS next/metad-1.toml; then exit 1; fi
-        refused 'other first rules' seam cluster init a b c --dir next \
+        refused 'other first ACLs' seam cluster init a b c --dir next \
             --first-rule 'allow User:x all topic:y'
         # Compose does this after an upgrade from 0.2.0.
         seam cluster init a b c --dir next --first-rule 'allow User:x read topic:y' \

@@ -1,4 +1,4 @@
-//! Nodes meet a metad that has lost its history, and come back with a damaged journal.
+//! Nodes meet a metad that has lost its history, and come back with a corrupt journal.
 //! No record is lost. Where disks do lose some, the cluster says so.
 
 use crate::rig::{Cluster, SMALL, until};
@@ -59,7 +59,7 @@ async fn nodes_keep_everything_while_metad_is_blank_or_restored_from_a_backup() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_journal_is_given_up_once_the_other_nodes_can_do_without_it() {
+async fn a_corrupt_journal_is_given_up_once_the_other_nodes_can_do_without_it() {
     let cluster = Cluster::up(SMALL);
     cluster.seam("topic create events");
     cluster.feed("produce events", "a\nb\n");

@@ -49,7 +49,9 @@ fn ask_with_counts(router: SocketAddr, version: i16, names: Option<&[&str]>) -> 
 fn parse(rest: &mut Bytes, version: i16) -> (Metadata, Counts) {
     let _throttle_ms = (version == 4).then(|| rest.get_i32());
     let brokers = list(rest, |rest| {
-        let (id, host, port) = (rest.get_i32(), take_text(rest), rest.get_i32());
+        let id = rest.get_i32();
+        let host = take_text(rest);
+        let port = rest.get_i32();
         let _rack = (version > 0).then(|| take_text(rest));
         (id, format!("{host}:{port}"))
     });
@@ -63,7 +65,9 @@ fn parse(rest: &mut Bytes, version: i16) -> (Metadata, Counts) {
         name: take_text(rest),
         is_internal: version > 0 && rest.get_u8() == 1,
         leaders: list(rest, |rest| {
-            let (error, _index, leader) = (rest.get_i16(), rest.get_i32(), rest.get_i32());
+            let error = rest.get_i16();
+            let _index = rest.get_i32();
+            let leader = rest.get_i32();
             let (replicas, in_sync) = (list(rest, Bytes::get_i32), list(rest, Bytes::get_i32));
             let expected = in_sync
                 .first()

@@ -29,7 +29,8 @@ async fn exchange(cluster: &Cluster) -> anyhow::Result<()> {
     let mut read = Vec::new();
     for part in lines.chunks(lines.len().div_ceil(3)) {
         let (by_kafka, by_seam) = part.split_at(part.len() / 2);
-        let (start, end) = (read.len() as i64, read.len() + part.len());
+        let start = read.len() as i64;
+        let end = read.len() + part.len();
         let records = by_kafka.iter().copied().map(record).collect();
         let offsets = partition.produce(records, Compression::NoCompression);
         assert_eq!(offsets.await?[0], start);
@@ -69,7 +70,8 @@ async fn a_kafka_client_reads_large_batches_from_a_file() -> anyhow::Result<()> 
     let addr = text(&cluster.json("dev status")["kafka"]).to_owned();
     let client = ClientBuilder::new(vec![addr]).build().await?;
     let partition = client.partition_client(TOPIC, 0, UnknownTopicHandling::Error);
-    let (partition, mut read) = (partition.await?, Vec::new());
+    let partition = partition.await?;
+    let mut read = Vec::new();
     while read.len() < lines.len() {
         let fetched = partition.fetch_records(read.len() as i64, 1..100_000, 500);
         for next in soon("a fetch", fetched).await?.0 {

@@ -126,7 +126,8 @@ fn quotas_read_back(cluster: &Cluster, [one, other]: Routers) {
     cluster.seam("quota set User:ann --consumer-byte-rate 1KiB --ranges 77");
     let mut alter = kafka::AlterClientQuotasRequest::default();
     let entry = add(&mut alter.entries);
-    let (who, op) = (add(&mut entry.entity), add(&mut entry.ops));
+    let who = add(&mut entry.entity);
+    let op = add(&mut entry.ops);
     (who.entity_type, who.entity_name) = ("user".into(), Some("ann".into()));
     (op.key, op.value) = ("producer_byte_rate".into(), 5_000.0);
     for (only_checks, rates) in [(true, &[1_024][..]), (false, &[1_024, 5_000])] {

@@ -79,7 +79,8 @@ fn lost_packets_and_a_zombie_at_once_cost_nothing() {
 #[test]
 fn lost_power_and_a_disk_that_lied_take_nothing_that_was_acked() {
     let faults = "slow-disk,lying-disk,power-loss,power-loss-all";
-    let (load, rounds) = (heavy_load(), short_or_full(1, 10));
+    let load = heavy_load();
+    let rounds = short_or_full(1, 10);
     let flags = format!("{load} --segment-bytes 8MiB --pause-s 10 --seed 1 --rounds {rounds}");
     let report = verify(&Cluster::up(BREAKABLE), faults, &flags);
     for row in &array(&report["faults"])[1..4] {
@@ -95,7 +96,8 @@ fn lost_power_and_a_disk_that_lied_take_nothing_that_was_acked() {
 fn a_full_disk_is_left_and_taken_back_into_use() {
     let cluster = Cluster::up(BREAKABLE);
     let faults = short_or_full("full-disk", "full-disk,failing-disk,slow-disk");
-    let (load, pause_s) = (heavy_load(), short_or_full(20, 30));
+    let load = heavy_load();
+    let pause_s = short_or_full(20, 30);
     let flags = format!("{load} --segment-bytes 16MiB --min-rolls 2 --pause-s {pause_s}");
     verify(&cluster, faults, &flags);
     let logs = cluster.seam("dev logs segd -n 100000");

@@ -1,5 +1,5 @@
 //! A range whose end cannot be recovered reports that it is stuck and discards nothing by itself.
-//! After an operator accepts the loss, the range continues behind a gap entry. Nodes that return
+//! After an operator accepts the loss, the range continues after a gap entry. Nodes that return
 //! later change nothing.
 
 use crate::rig::{Cluster, SMALL, Topic, assert_contains, primary, soon, until};
@@ -55,7 +55,8 @@ fn accept_command(topic: &str, segment: u64) -> String {
 
 /// Accepts the loss as an operator would, writes one record, and returns its offset.
 async fn accept_loss(cluster: &Cluster, topic: &Topic) -> u64 {
-    let (name, segment) = (topic.name, topic.head().await.id);
+    let name = topic.name;
+    let segment = topic.head().await.id;
     let described = cluster.seam(&format!("topic describe {name}"));
     assert_contains(&described, &["STUCK", "accept-loss"]);
     // Without the confirmation, or with the wrong segment, the command changes nothing.

@@ -1,4 +1,4 @@
-//! What many ranges cost: memory, processor time while they are idle, and rolls.
+//! What many ranges cost: memory, CPU time while they are idle, and rolls.
 
 use crate::rig::{Cluster, SMALL, array, eventually, number, short_or_full, soon};
 use seamlog::{Record, TopicConfig};
@@ -7,7 +7,7 @@ use std::time::Duration;
 const ROLES: [&str; 3] = ["segd", "router", "metad"];
 const MB: u64 = 1_000_000;
 
-/// Returns the processor time that the first service of `role` has used, in hundredths of a second.
+/// Returns the CPU time that the first service of `role` has used, in hundredths of a second.
 fn cpu_ticks(cluster: &Cluster, role: &str) -> u64 {
     let stat = cluster.footprint.proc_file(role, "stat");
     stat.split(' ')
@@ -23,11 +23,10 @@ fn cpu_ticks(cluster: &Cluster, role: &str) -> u64 {
 async fn idle_ranges_give_their_memory_back() {
     let cluster = Cluster::up("--metad 1 --segd 1 --router 1 --set segd.limits.cache_idle_ms=3000");
     let resident = |role| cluster.metric(role, "memory_resident_bytes", "") as u64 / MB;
-    let (client, mut ranges) = (cluster.client(), Vec::new());
-    let (total_mb, value) = (
-        short_or_full(200, 1000),
-        bytes::Bytes::from(vec![7; 50_000]),
-    );
+    let client = cluster.client();
+    let mut ranges = Vec::new();
+    let total_mb = short_or_full(200, 1000);
+    let value = bytes::Bytes::from(vec![7; 50_000]);
     for &count in short_or_full(&[100][..], &[10, 1_000, 10_000]) {
         while ranges.len() < count {
             let name = format!("from-{}", ranges.len());
@@ -74,10 +73,11 @@ async fn idle_ranges_give_their_memory_back() {
         let before = ROLES.map(|role| cpu_ticks(&cluster, role));
         tokio::time::sleep(pause).await;
         for ((role, busy), before) in ROLES.into_iter().zip(busy).zip(before) {
-            let (idle, cpu_ms) = (resident(role), 10 * (cpu_ticks(&cluster, role) - before));
+            let idle = resident(role);
+            let cpu_ms = 10 * (cpu_ticks(&cluster, role) - before);
             println!(
                 "{count} open segments, {role}: {busy} MB after {total_mb} MB of appends; \
-                 idle {idle} MB, and {cpu_ms} ms of processor time in {pause:?}"
+                 idle {idle} MB, and {cpu_ms} ms of CPU time in {pause:?}"
             );
         }
     }

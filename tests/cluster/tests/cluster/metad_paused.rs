@@ -25,7 +25,8 @@ async fn metad_paused() {
         ..TopicConfig::default()
     };
     let topic = cluster.create(TOPIC, config).await;
-    let (admin, load) = (topic.client.admin(), Load::start(&topic, SLOW_PER_S).await);
+    let admin = topic.client.admin();
+    let load = Load::start(&topic, SLOW_PER_S).await;
     load.progress(SLOW_PER_S).await;
     topic.roll().await;
     await_ready_successor(&topic, 2).await;
@@ -71,7 +72,8 @@ async fn metad_paused() {
             && status.candidates_open == candidates.len() as u64
     };
     eventually("every candidate to be accounted for", accounted).await;
-    let (chain, rolls) = (topic.assert_continuous().await, topic.rolls().await);
+    let chain = topic.assert_continuous().await;
+    let rolls = topic.rolls().await;
     assert_eq!(rolls.len() + 1, chain.len());
     for (roll, segment) in rolls.iter().zip(&chain) {
         assert!(

@@ -105,7 +105,8 @@ fn the_page_names_exactly_the_metrics_that_exist(cluster: &Cluster) {
         )
     };
     let page = std::fs::read_to_string("../../docs/reference/metrics.md").expect("the page");
-    let (mut prefixes, mut named) = (Vec::new(), BTreeSet::new());
+    let mut prefixes = Vec::new();
+    let mut named = BTreeSet::new();
     for line in page.lines() {
         if line.starts_with("## ") {
             prefixes = quoted(line);
@@ -126,7 +127,8 @@ fn the_page_names_exactly_the_metrics_that_exist(cluster: &Cluster) {
             }
         }
     }
-    let (lacking, stale) = (&served - &named, &named - &served);
+    let lacking = &served - &named;
+    let stale = &named - &served;
     assert!(
         lacking.is_empty() && stale.is_empty(),
         "docs/reference/metrics.md lacks {lacking:?}, and no program has {stale:?}"

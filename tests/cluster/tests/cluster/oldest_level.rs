@@ -47,10 +47,8 @@ async fn a_node_with_a_low_mark_asks_metad_before_it_touches_its_folder() {
     let before = files();
 
     let member = lead_at_first_level(replace_member(&cluster)).await;
-    let (mut node, log) = (
-        cluster.program("segd", "--config"),
-        cluster.scratch().join("log"),
-    );
+    let mut node = cluster.program("segd", "--config");
+    let log = cluster.scratch().join("log");
     node.arg(settings_file(&cluster, "segd-1"));
     node.stderr(fs::File::create(&log).expect("created"));
     assert_eq!(Background::start(&mut node).exit_code(), Some(1));

@@ -1,5 +1,5 @@
 //! With metad's log in etcd, segments roll as usual, and appends continue while metad's leader or
-//! etcd is down. A cluster whose etcd is lost or restored can be founded again.
+//! etcd is down. A cluster whose etcd is lost or restored can be bootstrapped again.
 
 use crate::oldest_level::{lead_at_first_level, replace_member};
 use crate::rig::{Cluster, assert_contains, find};
@@ -41,7 +41,7 @@ async fn a_cluster_with_its_log_in_etcd_rolls_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_refuses_a_restored_etcd_and_is_founded_again_in_an_empty_one() {
+async fn a_cluster_refuses_a_restored_etcd_and_is_bootstrapped_again_in_an_empty_one() {
     let disk = tempfile::tempdir().expect("a temporary directory");
     let mut etcd = EtcdServer::start(disk.path(), Vec::new());
     let flags = "--metad 1 --segd 3 --router 1 --set segd.limits.meta_backup_ms=100";
@@ -60,7 +60,7 @@ async fn a_cluster_refuses_a_restored_etcd_and_is_founded_again_in_an_empty_one(
     .await;
 
     let config = cluster.lab.root().join("conf/metad-1.toml");
-    let found_again = |expected| {
+    let bootstrap_again = |expected| {
         let mut metad = Command::new(seam_lab::program_dir().expect("a path").join("metad"));
         metad.args([
             "--force-new-cluster",
@@ -74,7 +74,7 @@ async fn a_cluster_refuses_a_restored_etcd_and_is_founded_again_in_an_empty_one(
             &[expected],
         );
     };
-    found_again("has a leader, so the cluster works");
+    bootstrap_again("has a leader, so the cluster works");
     cluster.kill("metad-1");
     etcd.restore(&disk.path().join("backup"));
     cluster.restart("metad-1").await;
@@ -83,13 +83,13 @@ async fn a_cluster_refuses_a_restored_etcd_and_is_founded_again_in_an_empty_one(
     })
     .await;
     cluster.kill("metad-1");
-    found_again("etcdctl del --prefix /seamlog/dev-");
+    bootstrap_again("etcdctl del --prefix /seamlog/dev-");
 
     // Another prefix is as empty as a new etcd.
     let settings = fs::read_to_string(&config).expect("readable");
     fs::write(&config, settings.replace("/seamlog/dev-", "/seamlog/new-")).expect("written");
     fs::remove_dir_all(cluster.lab.data_dir("metad-1")).expect("removed");
-    found_again("is founded again");
+    bootstrap_again("is bootstrapped again");
     cluster.restart("metad-1").await;
     cluster.seam("status --wait 60s");
     assert_eq!(

@@ -71,6 +71,6 @@ async fn a_node_hands_its_head_over_and_is_ready_on_a_new_disk_only_when_filled(
     await_ready(&cluster, "segd-2");
     let nodes = topic.client.admin().list_nodes().await.expect("nodes");
     let copies = nodes[1].copies;
-    assert!(copies.held >= 4 && copies.to_fill == 0, "{copies:?}");
+    assert!(copies.held >= 4 && copies.to_repair == 0, "{copies:?}");
     assert_eq!(read_all(&topic).await, records);
 }

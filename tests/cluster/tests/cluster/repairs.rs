@@ -1,4 +1,4 @@
-//! Copies that a node has missed, lost or damaged come back by themselves. Until then commands,
+//! Copies that a node has missed, lost or corrupted come back by themselves. Until then commands,
 //! exit statuses and metrics say what is lacking.
 
 use crate::rig::{Cluster, SMALL, TOPIC, array, assert_contains, number, read_all, until};
@@ -86,11 +86,13 @@ async fn a_flipped_bit_and_a_deleted_file_are_repaired_without_a_reader() {
             .path
     };
 
-    // The paused node cannot repair the damage before the audit has shown that it notices it.
+    // The paused node cannot repair the corruption before the audit has shown that it notices it.
     cluster.pause("segd-1");
-    let (path, admin) = (first_file("segd-1"), topic.client.admin());
+    let path = first_file("segd-1");
+    let admin = topic.client.admin();
     let bytes = fs::read(&path).expect("readable");
-    let (file, middle) = (fs::File::options().write(true).open(&path), bytes.len() / 2);
+    let file = fs::File::options().write(true).open(&path);
+    let middle = bytes.len() / 2;
     let flipped = file.and_then(|file| file.write_all_at(&[bytes[middle] ^ 1], middle as u64));
     flipped.expect("written");
     assert!(cluster.lab.audit(&admin, Duration::ZERO).await.is_err());
@@ -106,7 +108,7 @@ async fn a_flipped_bit_and_a_deleted_file_are_repaired_without_a_reader() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_repair_shows_what_is_left_and_continues_at_a_new_pace() {
-    // A restart may break off a fill that is not needed again. Its part would stay for an hour.
+    // A restart may break off a repair that is not needed again. Its part would stay for an hour.
     let cluster = Cluster::up(&format!(
         "{SMALL} --set segd.limits.repair_bytes_per_s=16KiB --set segd.limits.part_keep_ms=10000 \
          --set segd.limits.folder_check_ms=1000"
@@ -216,7 +218,7 @@ async fn a_single_copy_is_called_unprotected_and_its_loss_needs_an_operator() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_wipe_check_finds_damage_that_no_node_has_noticed() {
+async fn the_wipe_check_finds_corruption_that_no_node_has_noticed() {
     let blind = "--set segd.limits.scrub_period_ms=0 --set segd.limits.folder_check_ms=3600000";
     let cluster = Cluster::up(&format!("{SMALL} {blind}"));
     let (topic, records) = cluster.with_sealed(TopicConfig::default(), 3).await;
@@ -237,7 +239,7 @@ async fn the_wipe_check_finds_damage_that_no_node_has_noticed() {
     cluster
         .answers("nodes check segd-1 --for wipe --wait 60s", 0, &["yes: "])
         .await;
-    assert_eq!(cluster.metric("segd", "damage_found", ""), 2.0);
+    assert_eq!(cluster.metric("segd", "corruption_found", ""), 2.0);
     cluster.seam("dev replace-disk segd-1");
     cluster.audit().await;
     assert_eq!(read_all(&topic).await, records);

@@ -43,7 +43,8 @@ async fn await_deletions(cluster: &Cluster, topic: &Topic, last_node: u32) {
 /// Asserts that each of `offsets` is either read or reported as trimmed, exactly once. Returns the
 /// trimmed offsets, which must be contiguous.
 async fn read(consumer: &mut Consumer, offsets: Range<u64>) -> Option<Range<u64>> {
-    let (mut next, mut missed) = (offsets.start, None);
+    let mut next = offsets.start;
+    let mut missed = None;
     while next < offsets.end {
         match soon("the next record", consumer.next()).await {
             Some(Ok(record)) => {
@@ -70,7 +71,8 @@ async fn old_segments_go_from_every_disk_and_readers_go_on() {
         ..TopicConfig::default()
     };
     let topic = cluster.create(TOPIC, config).await;
-    let (admin, producer) = (topic.client.admin(), topic.producer().await);
+    let admin = topic.client.admin();
+    let producer = topic.producer().await;
     let write = async |offsets: Range<u64>| {
         for offset in offsets {
             send(&producer, Record::new(value(offset))).await;
@@ -107,12 +109,12 @@ async fn old_segments_go_from_every_disk_and_readers_go_on() {
     await_deletions(&cluster, &topic, 3).await;
     assert!(!files(&cluster, 4).is_empty(), "the node is still down");
 
-    // After metad's next sweep the range has the retention size, and no whole segment more.
-    let is_swept = |range: &RangeInfo| {
+    // After metad's next tick the range has the retention size, and no whole segment more.
+    let is_trimmed = |range: &RangeInfo| {
         let oldest = range.chain().next();
         oldest.is_some_and(|oldest| range.sealed_bytes - oldest.bytes < RETENTION_BYTES)
     };
-    let range = topic.await_range("the sweep", is_swept).await;
+    let range = topic.await_range("the trim", is_trimmed).await;
     let sealed = Vec::from_iter(
         range
             .chain()

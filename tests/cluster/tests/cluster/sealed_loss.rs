@@ -41,7 +41,8 @@ async fn readers_wait_for_unreadable_records_until_an_operator_gives_up_exactly_
         topic.await_roll_of(&head).await;
         sealed.push(head.id);
     }
-    let (admin, timeout) = (topic.client.admin(), crate::rig::TIMEOUT);
+    let admin = topic.client.admin();
+    let timeout = crate::rig::TIMEOUT;
     cluster
         .lab
         .audit(&admin, timeout)
@@ -56,7 +57,7 @@ async fn readers_wait_for_unreadable_records_until_an_operator_gives_up_exactly_
             let path = file(&cluster, node, sealed[usize::from(offset >= 6)], "log");
             let at = position(&path, offset).expect("the record") as u64;
             let file = fs::File::options().write(true).open(path).expect("a copy");
-            file.write_all_at(b"?", at).expect("damaged");
+            file.write_all_at(b"?", at).expect("corrupt");
         }
         cluster.restart(node).await;
     }
@@ -77,7 +78,8 @@ async fn readers_wait_for_unreadable_records_until_an_operator_gives_up_exactly_
     let Err(ConsumeError::NoCopy { range: 0, error }) = next().await else {
         panic!("no NoCopy")
     };
-    let (from, end) = (Offset(3), Some(Offset(6)));
+    let from = Offset(3);
+    let end = Some(Offset(6));
     assert_eq!(
         (error.code, error.retryable),
         (ErrorCode::NoCopy { from, end }, true)
@@ -123,7 +125,7 @@ async fn readers_wait_for_unreadable_records_until_an_operator_gives_up_exactly_
     cluster.restart("segd-3").await;
     cluster.seam("status --wait 60s");
     assert!(position(&file(&cluster, "segd-3", sealed[0], "kept"), 3).is_some());
-    assert!(cluster.metric("segd-3", "fill_bytes", "") > 0.0);
+    assert!(cluster.metric("segd-3", "repair_bytes", "") > 0.0);
     // A group reaches the end of a range that ends in a gap.
     let printed = cluster.seam("consume events --group all");
     assert_eq!(printed.replace("record-", ""), "0\n1\n2\n4\n5\n");

@@ -34,7 +34,8 @@ async fn a_long_log_loses_its_old_segments_and_no_commit_even_in_a_restore() {
     }
     // The rolls stand for those by age. One of them seals the router's snapshot.
     let is_short = async || {
-        let (head, ends) = (log.head().await, log.client.offsets(log.name, 0).await);
+        let head = log.head().await;
+        let ends = log.client.offsets(log.name, 0).await;
         if Some(ends.expect("a router").latest) > head.start {
             roll().await;
         }

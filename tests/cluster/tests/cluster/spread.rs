@@ -41,7 +41,8 @@ async fn await_busy(cluster: &Cluster, expected: &[u32]) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn running_clients_spread_over_routers_that_they_do_not_list() {
     let cluster = Cluster::up(SMALL);
-    let (mut settings, mut clients) = (cluster.settings(), Vec::new());
+    let mut settings = cluster.settings();
+    let mut clients = Vec::new();
     for name in ["a", "b", "c", "d", "e"] {
         clients.push(start(&cluster, name, &settings).await);
     }
@@ -74,7 +75,8 @@ async fn running_clients_spread_over_routers_that_they_do_not_list() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_outlive_their_only_listed_router_once_they_know_another() {
     let cluster = Cluster::up(SMALL);
-    let (settings, mut clients) = (cluster.settings(), Vec::new());
+    let settings = cluster.settings();
+    let mut clients = Vec::new();
     for name in ["a", "b"] {
         clients.push(start(&cluster, name, &settings).await);
     }
@@ -95,15 +97,18 @@ async fn clients_outlive_their_only_listed_router_once_they_know_another() {
 
 /// Acts as a load balancer that gives each new source port to the next of the `routers`.
 async fn balance(front: UdpSocket, routers: Vec<SocketAddr>) {
-    let (front, mut replies) = (Arc::new(front), JoinSet::new());
-    let (mut flows, mut buffer) = (std::collections::BTreeMap::new(), vec![0; 1 << 16]);
+    let front = Arc::new(front);
+    let mut replies = JoinSet::new();
+    let mut flows = std::collections::BTreeMap::new();
+    let mut buffer = vec![0; 1 << 16];
     while let Ok((len, client)) = front.recv_from(&mut buffer).await {
         if !flows.contains_key(&client) {
             let back = Arc::new(UdpSocket::bind("127.0.0.1:0").await.expect("a port"));
             let router = routers[flows.len() % routers.len()];
             back.connect(router).await.expect("an address");
             flows.insert(client, back.clone());
-            let (front, mut buffer) = (front.clone(), buffer.clone());
+            let front = front.clone();
+            let mut buffer = buffer.clone();
             replies.spawn(async move {
                 while let Ok(len) = back.recv(&mut buffer).await {
                     let _ = front.send_to(&buffer[..len], client).await;
@@ -128,7 +133,8 @@ async fn a_client_behind_a_load_balancer_uses_its_zone_while_a_router_there_live
 
     let (client, load) = start(&cluster, TOPIC, &settings).await;
     let member = client.consumer(TOPIC).group("billing").build().await;
-    let (mut member, read) = (member.expect("a member"), Arc::new(AtomicU64::new(0)));
+    let mut member = member.expect("a member");
+    let read = Arc::new(AtomicU64::new(0));
     let next = read.clone();
     let reading = tokio::spawn(async move {
         while let Some(record) = member.next().await {

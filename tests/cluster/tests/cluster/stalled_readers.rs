@@ -31,7 +31,8 @@ async fn a_reader_ends_although_stalled_ones_keep_coming() -> anyhow::Result<()>
         cluster.feed(&format!("produce events --range {range}"), &lines);
     }
     let addr = text(&cluster.json("dev status")["kafka"]).to_owned();
-    let (router, mut sockets) = (addr.parse()?, Vec::new());
+    let router = addr.parse()?;
+    let mut sockets = Vec::new();
     let flood = async {
         loop {
             sockets.extend([(); 4].map(|()| stalled(router)));
@@ -44,7 +45,8 @@ async fn a_reader_ends_although_stalled_ones_keep_coming() -> anyhow::Result<()>
         let client = ClientBuilder::new(vec![addr.clone()]).build().await?;
         for range in 0..RANGES {
             let partition = client.partition_client(TOPIC, range, UnknownTopicHandling::Error);
-            let (partition, mut next) = (partition.await?, 0);
+            let partition = partition.await?;
+            let mut next = 0;
             while next < RECORDS_PER_RANGE {
                 // A fetch that waits in vain for records fails, and a consumer then repeats it.
                 let fetched = partition.fetch_records(next, 1..1 << 20, 500).await;

@@ -78,10 +78,8 @@ async fn a_node_with_many_sealed_segments_starts_with_few_open_files() {
             let began = Instant::now();
             cluster.restart("segd-1").await;
             cluster.await_all_live().await;
-            let (took, node) = (
-                began.elapsed(),
-                cluster.lab.select("segd-1").expect("a node"),
-            );
+            let took = began.elapsed();
+            let node = cluster.lab.select("segd-1").expect("a node");
             let pid = node[0].pid().expect("readable").expect("running");
             let files = fs::read_dir(format!("/proc/{pid}/fd"))
                 .expect("listed")

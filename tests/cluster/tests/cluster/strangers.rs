@@ -66,7 +66,8 @@ async fn check_other_cluster(cluster: &Cluster) {
         ("segd-1", ca.paths("segd-2")),
     ] {
         let failures = || cluster.metric(server, "handshake_failures", "");
-        let (before, addr) = (failures(), cluster.addr(server));
+        let before = failures();
+        let addr = cluster.addr(server);
         let tls = TlsMaterial::load(&paths).expect("valid").with_greetings();
         let stranger = quic::client_endpoint(&tls, &Default::default()).expect("a socket");
         let dialed = quic::connect_in(&other, &stranger, &addr, server, TIMEOUT).await;

@@ -1,11 +1,11 @@
-//! What tenants may do under rules and quotas, and what a router does with rules that grow old.
+//! What tenants may do under ACLs and quotas, and what a router does with ACLs that grow old.
 
 use crate::rig::{Background, Cluster, SMALL, array, soon, until};
 use seamlog::{Client, ClientConfig, ConsumeError, ErrorCode};
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_erases_no_hidden_commits_sets_no_expiry_and_ends_with_its_rule() {
+async fn a_member_erases_no_hidden_commits_sets_no_expiry_and_ends_with_its_acl() {
     let cluster = Cluster::up(SMALL);
     for name in ["wages", "orders"] {
         cluster.seam(&format!("topic create {name}"));
@@ -43,7 +43,7 @@ async fn a_member_erases_no_hidden_commits_sets_no_expiry_and_ends_with_its_rule
 }
 
 #[test]
-fn a_router_serves_nobody_while_its_rules_are_older_than_its_limit() {
+fn a_router_serves_nobody_while_its_acls_are_older_than_its_limit() {
     let cluster = Cluster::up(SMALL);
     cluster.seam("topic create orders");
     cluster.seam("dev set router.access.max_age_ms=2000");

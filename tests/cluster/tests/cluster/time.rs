@@ -72,7 +72,8 @@ fn list_offset(cluster: &Cluster, timestamp: i64) -> i64 {
         let mut answer = Connection::to(router)
             .send(LIST_OFFSETS_V1, request)
             .answer_for_range();
-        let (code, _timestamp) = (answer.get_i16(), answer.get_i64());
+        let code = answer.get_i16();
+        let _timestamp = answer.get_i64();
         offset = answer.get_i64();
         code == 0
     });

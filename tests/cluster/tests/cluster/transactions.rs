@@ -358,13 +358,13 @@ async fn an_admin_deletes_the_log_of_transactions_and_readers_go_on() -> Result<
         .transactional(ID)
         .timeout(Duration::from_secs(3_600));
     let mut forgotten = builder.clone().build().await?;
-    let mut stray = forgotten.begin().await?;
-    put(&mut stray, 0, "stray").await?;
+    let mut hanging = forgotten.begin().await?;
+    put(&mut hanging, 0, "hanging").await?;
     cluster.seam("topic delete seam.txn --yes");
 
     // No reader looks at the range meanwhile.
-    let is_aborted = async || cluster.metric("router", "stray_aborts", "") > 0.0;
-    eventually("the stray's abort", is_aborted).await;
+    let is_aborted = async || cluster.metric("router", "hanging_transaction_aborts", "") > 0.0;
+    eventually("the abort of the hanging transaction", is_aborted).await;
     let mut follower = topic.follow(ReadFrom::Earliest).await;
     topic.write([Record::new("plain")]).await;
     let first = soon("a record", follower.next()).await;
@@ -372,7 +372,7 @@ async fn an_admin_deletes_the_log_of_transactions_and_readers_go_on() -> Result<
         first.expect("it follows")?.value.as_deref(),
         Some(&b"plain"[..])
     );
-    assert!(stray.commit().await.is_err());
+    assert!(hanging.commit().await.is_err());
     let mut producer = builder.build().await?;
     let mut transaction = producer.begin().await?;
     put(&mut transaction, 0, "new").await?;

@@ -123,7 +123,8 @@ async fn clients_lose_nothing_in_an_upgrade_or_on_the_way_back() {
         };
         let level = level();
         assert_eq!(level, expected, "after the step {step}");
-        let (acked, ms) = (load.acked() - acked_before, load.take_longest_ack_ms());
+        let acked = load.acked() - acked_before;
+        let ms = load.take_longest_ack_ms();
         table += &format!("{step:<8} {version:<13} {level:>5} {acked:>7} {ms:>9} ms\n");
     }
     let sent = load.finish().await;

@@ -5,7 +5,7 @@
 use crate::schema::{Kind, fields};
 use metad::config::MetadConfig;
 use router::RouterConfig;
-use seamlog_service::settings::retired_keys;
+use seamlog_service::settings::{Settings, retired_keys};
 use segd::SegdConfig;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -85,7 +85,8 @@ fn table(heading: &str, rows: &[Row]) -> String {
     let mut text = format!("\n### {heading}\n\n");
     text += "| key | read by | default | meaning |\n| --- | --- | --- | --- |\n";
     for row in rows {
-        let (key, programs) = (&row.key, row.programs.join(", "));
+        let key = &row.key;
+        let programs = row.programs.join(", ");
         text += &format!(
             "| `{key}` | {programs} | {} | {} |\n",
             row.default, row.meaning
@@ -96,7 +97,8 @@ fn table(heading: &str, rows: &[Row]) -> String {
 
 /// Returns the tables of the stable keys, and those of the unstable keys.
 pub fn stable_and_unstable() -> (String, String) {
-    let (mut rest, mut stable) = (rows(), String::new());
+    let mut rest = rows();
+    let mut stable = String::new();
     for (heading, keys) in STABLE {
         let mut chosen = Vec::new();
         for key in keys.split_whitespace() {
@@ -111,6 +113,12 @@ pub fn stable_and_unstable() -> (String, String) {
     let own = rest.chunk_by(|a, b| a.programs == b.programs);
     let own = String::from_iter(own.map(|rows| table(rows[0].programs[0], rows)));
     (stable, own + &table("Several programs", &shared))
+}
+
+/// Returns the rows of the renamed keys. Only metad has some.
+pub fn renamed() -> String {
+    let rows = MetadConfig::RENAMED.iter();
+    String::from_iter(rows.map(|(old, new)| format!("| `{old}` | `{new}` |\n")))
 }
 
 /// Returns the rows of the retired keys.

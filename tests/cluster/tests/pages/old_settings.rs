@@ -45,3 +45,16 @@ fn files_with_every_key_of_0_2_0_still_load() {
     let dir = tempfile::tempdir().unwrap();
     seamlog::ClientConfig::load(install(dir.path(), Role::Client)).unwrap();
 }
+
+#[test]
+fn a_renamed_key_keeps_its_effect() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = install(dir.path(), Role::Metad);
+    let mut file: toml::Table = fs::read_to_string(&path).unwrap().parse().unwrap();
+    file.remove("etcd");
+    file["timing"]["sweep_ms"] = 250.into();
+    file["repair"]["fill_retry_ms"] = 750.into();
+    fs::write(&path, file.to_string()).unwrap();
+    let config = load_settings::<metad::config::MetadConfig>(&path).unwrap();
+    assert_eq!((config.timing.tick_ms, config.repair.retry_ms), (250, 750));
+}

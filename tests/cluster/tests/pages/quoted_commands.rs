@@ -68,7 +68,8 @@ fn fault(command: &Command, line: &str) -> Option<String> {
 fn check(dir: &Path, command: &Command, faults: &mut Vec<String>) -> usize {
     let mut count = 0;
     for entry in fs::read_dir(dir).expect("a folder").flatten() {
-        let (path, name) = (entry.path(), entry.file_name().display().to_string());
+        let path = entry.path();
+        let name = entry.file_name().display().to_string();
         if path.is_dir() && name != "target" && !name.starts_with('.') {
             count += check(&path, command, faults);
         } else if name.ends_with(".rs") || name.ends_with(".md") {

@@ -54,7 +54,8 @@ impl Schemas {
         );
         let mut fields = Vec::new();
         for name in names {
-            let (path, property) = (format!("{prefix}{name}"), &table["properties"][name]);
+            let path = format!("{prefix}{name}");
+            let property = &table["properties"][name];
             let Some(comment) = property["description"].as_str() else {
                 panic!("{path} needs a doc comment");
             };

@@ -14,7 +14,9 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 fn topic_rows() -> String {
     let mut text = String::new();
     for setting in TopicConfig::SETTINGS {
-        let (name, flag, default) = (setting.name, setting.flag, setting.default_text());
+        let name = setting.name;
+        let flag = setting.flag;
+        let default = setting.default_text();
         let alterable = AlterTopic::SETTINGS.contains(&name);
         let alterable = if alterable { "yes" } else { "no" };
         let mut help = setting.help();
@@ -48,6 +50,7 @@ fn the_settings_page_matches_the_code() {
         .replace("{topics}\n", &topic_rows())
         .replace("{stable}\n", &stable)
         .replace("{unstable}\n", &unstable)
+        .replace("{renamed}\n", &keys::renamed())
         .replace("{retired}\n", &keys::retired())
         + &roll_section();
     let path = Path::new(ROOT).join("docs/reference/settings.md");

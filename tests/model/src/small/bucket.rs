@@ -18,7 +18,8 @@ const KEEP_MS: u64 = 24;
 /// Returns a node's heartbeat with this number, and its inventory.
 pub fn heartbeat(meta: &Meta, node: NodeId, number: u64, inventory: Inventory) -> [Input; 2] {
     let incarnation = meta.node(node).expect("it has registered").incarnation;
-    let (session, reply) = (SessionId(node.0.into()), ReplyId(node.0.into()));
+    let session = SessionId(node.0.into());
+    let reply = ReplyId(node.0.into());
     let beat = Heartbeat {
         node,
         incarnation,
@@ -62,14 +63,15 @@ pub fn record_backup(meta: &Meta, saved: &Meta) -> Command {
 
 /// Returns the state of a cluster that is restored from the newest backup, which has `saved`.
 pub fn restore(saved: &Meta) -> Meta {
-    let (name, mut meta) = (backup_name(saved), saved.clone());
+    let name = backup_name(saved);
+    let mut meta = saved.clone();
     let fetched = FetchedBackup {
         name,
         newest: name,
         backup: Default::default(),
     };
-    let founding = meta.found_from_bucket(Lineage { number: 1, tag: 1 }, &fetched);
-    founding.expect("B5: a backup can be restored");
+    let bootstrap = meta.bootstrap_from_bucket(Lineage { number: 1, tag: 1 }, &fetched);
+    bootstrap.expect("B5: a backup can be restored");
     for node in NODES {
         let command = Command::RegisterNode(registration(node, Incarnation(2)));
         let outcome = meta.apply(&command).outcome;

@@ -8,7 +8,7 @@
 //! read for it has a harmed file. `Scrub` and `Heartbeat` then stand for the failed reading.
 //!
 //! A holder is a node that should have a copy, and a spare is a copy on another node. A closed copy
-//! is complete and synced. A fill fetches a copy from other nodes, its sources.
+//! is complete and synced. A repair fetches a copy from other nodes, its sources.
 
 use super::explore::{Protocol, only_if};
 use super::leader::{Decisions, Heard, NODES, decide, id_of, index_of};
@@ -25,10 +25,10 @@ enum File {
     #[default]
     Absent,
     Good,
-    /// The file is damaged, and the node does not know yet.
+    /// The file is corrupt, and the node does not know yet.
     Rotten,
-    /// The file is damaged, and the node knows it.
-    Damaged,
+    /// The file is corrupt, and the node knows it.
+    Corrupt,
 }
 
 impl File {
@@ -36,7 +36,7 @@ impl File {
         match self {
             File::Absent => CopyState::Absent,
             File::Good | File::Rotten => CopyState::Closed(Digest(1)),
-            File::Damaged => CopyState::Damaged,
+            File::Corrupt => CopyState::Corrupt,
         }
     }
 }
@@ -49,8 +49,8 @@ struct Node {
     /// Whether the leader may count this copy: the registered incarnation has had a closed copy and
     /// has not deleted it. A fault may have harmed it since.
     may_count: bool,
-    /// The sources of the running fill, one bit for each node.
-    filling: Option<u8>,
+    /// The sources of the running repair, one bit for each node.
+    repairing: Option<u8>,
     /// The node has yet to judge an order to delete. It sends nothing until then.
     deleting: bool,
 }
@@ -73,15 +73,15 @@ pub struct State {
 pub enum Step {
     /// A node that is down starts and registers, or a running one that metad takes for dead does.
     Register(u8),
-    /// The node reports its copy, and receives the leader's order to fill or delete, if any.
+    /// The node reports its copy, and receives the leader's order to repair or delete, if any.
     Heartbeat(u8),
-    /// The running fill ends. It yields a copy only if a running source has a good one.
-    Fill(u8),
+    /// The running repair ends. It yields a copy only if a running source has a good one.
+    Repair(u8),
     /// The node obeys its order to delete.
     Delete(u8),
     /// The node drops its order to delete, and keeps the file.
     KeepSpare(u8),
-    /// The running node finds out that its file is damaged.
+    /// The running node finds out that its file is corrupt.
     Scrub(u8),
     /// The leader declares a node dead that is down.
     NoticeDeath(u8),
@@ -151,7 +151,8 @@ impl Protocol for Copies {
     /// The segment was just sealed on two nodes. Its successor is on two further ones, which are
     /// dead and so play no part.
     fn start(&mut self) -> State {
-        let (incarnation, next) = (Incarnation(1), SegmentId(2));
+        let incarnation = Incarnation(1);
+        let next = SegmentId(2);
         let (first, further) = ([1, 2].map(NodeId), [4, 5].map(NodeId));
         let ready = |segment, on: [NodeId; 2]| Command::MarkReady {
             segment,
@@ -194,7 +195,7 @@ impl Protocol for Copies {
         let ordinary = each(&[
             Register,
             Heartbeat,
-            Fill,
+            Repair,
             Delete,
             KeepSpare,
             Scrub,
@@ -211,8 +212,8 @@ impl Protocol for Copies {
         match step {
             Step::Register(n) => self.register(state, n)?,
             Step::Heartbeat(n) => self.heartbeat(state, n)?,
-            Step::Fill(n) => {
-                let sources = state.node(n).filling.take()?;
+            Step::Repair(n) => {
+                let sources = state.node(n).repairing.take()?;
                 let serves = |(m, node): (u8, Node)| {
                     sources & 1 << m != 0 && node.file == File::Good && !node.is_down
                 };
@@ -231,7 +232,7 @@ impl Protocol for Copies {
             Step::KeepSpare(n) => only_if(std::mem::take(&mut state.node(n).deleting))?,
             Step::Scrub(n) => {
                 only_if(state.node(n).file == File::Rotten && !state.node(n).is_down)?;
-                state.node(n).file = File::Damaged;
+                state.node(n).file = File::Corrupt;
             }
             Step::NoticeDeath(n) | Step::Silence(n) => {
                 only_if(state.node(n).is_down == matches!(step, Step::NoticeDeath(_)))?;
@@ -261,7 +262,8 @@ impl Protocol for Copies {
             }
             Step::FlipBit(n) => self.harm(state, n, File::Rotten)?,
             Step::Remove(n) => {
-                let (node, departure) = (id_of(n), Departure::Leave);
+                let node = id_of(n);
+                let departure = Departure::Leave;
                 self.metas
                     .apply(&mut state.meta, Command::Depart { node, departure })?;
             }
@@ -310,12 +312,12 @@ impl State {
 
     fn passes_readings(&self, decisions: &Decisions) -> bool {
         let mut nodes = self.nodes.iter().zip(decisions.readers);
-        !nodes.any(|(node, reads)| reads && matches!(node.file, File::Rotten | File::Damaged))
+        !nodes.any(|(node, reads)| reads && matches!(node.file, File::Rotten | File::Corrupt))
     }
 
     fn stop(&mut self, n: u8) {
         let node = self.node(n);
-        (node.is_down, node.filling, node.deleting) = (true, None, false);
+        (node.is_down, node.repairing, node.deleting) = (true, None, false);
     }
 }
 
@@ -360,9 +362,9 @@ impl Copies {
             self.assert_enough_copies(state, "H9: the leader says that no copy is lacking");
         }
         match &decisions.orders[usize::from(n)] {
-            Some(CopyOrder::Fill(fill)) => {
-                state.node(n).filling =
-                    Some(fill.sources.iter().map(|it| 1 << index_of(*it)).sum());
+            Some(CopyOrder::Repair(repair)) => {
+                state.node(n).repairing =
+                    Some(repair.sources.iter().map(|it| 1 << index_of(*it)).sum());
             }
             Some(CopyOrder::DeleteSpare { .. }) if !state.passes_readings(&decisions) => {}
             Some(CopyOrder::DeleteSpare { .. }) => {
@@ -372,7 +374,7 @@ impl Copies {
                 state.heard[usize::from(n)] = Some(CopyState::Absent);
             }
             Some(CopyOrder::DeleteDiscarded { .. }) => panic!("H6: the segment is not discarded"),
-            Some(CopyOrder::Verify(_) | CopyOrder::Build(_) | CopyOrder::Bucket(_)) | None => {}
+            Some(CopyOrder::Verify(_) | CopyOrder::Compact(_) | CopyOrder::Bucket(_)) | None => {}
         }
         Some(())
     }

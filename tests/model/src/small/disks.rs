@@ -125,7 +125,8 @@ impl Protocol for Disks {
     }
 
     fn take(&mut self, state: &mut State, step: Step) -> Option<()> {
-        let (meta, incarnation) = (self.metas.get(state.meta), state.disk.identity.incarnation);
+        let meta = self.metas.get(state.meta);
+        let incarnation = state.disk.identity.incarnation;
         match step {
             Step::Start => {
                 only_if(state.process == Process::Down)?;
@@ -205,7 +206,8 @@ impl Protocol for Disks {
                 state.mount(disk)?;
             }
         }
-        let (has, acked) = (state.disk.writes, state.acked);
+        let has = state.disk.writes;
+        let acked = state.acked;
         assert!(
             !state.vouches() || has == acked,
             "H5: the node vouches for {has} of {acked} writes"

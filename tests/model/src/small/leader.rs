@@ -29,7 +29,7 @@ pub type Heard = [Option<CopyState>; NODES];
 
 #[derive(Default)]
 pub struct Decisions {
-    /// By node index, the node's next order to fill or delete, if any.
+    /// By node index, the node's next order to repair or delete, if any.
     pub orders: [Option<CopyOrder>; NODES],
     /// By node index, whether the node had to read its copy before a drop or a deletion.
     pub readers: [bool; NODES],
@@ -40,10 +40,10 @@ pub struct Decisions {
 }
 
 /// Returns what a new leader with the state `meta` orders, proposes and says after the reports in
-/// `heard`. It does not rebalance. All readings that it orders find no damage.
+/// `heard`. It does not rebalance. All readings that it orders find no corruption.
 pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
     let mut timing = PlannerTiming {
-        sweep_ms: 1,
+        tick_ms: 1,
         ..PlannerTiming::default()
     };
     let waits = &mut timing.repair;
@@ -53,7 +53,8 @@ pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
         waits.spare_ms,
         waits.rebalance_ms,
     ] = [0; 4];
-    let (mut planner, mut effects) = (Planner::new(timing), Vec::new());
+    let mut planner = Planner::new(timing);
+    let mut effects = Vec::new();
     planner.step(Tick(0), Input::BecameLeader, meta, &mut effects);
     // Orders may come only with the second heartbeat, when all nodes have listed their copies.
     // The third heartbeat ends the readings, and the fourth gets the orders that waited for them.
@@ -67,7 +68,8 @@ pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
                 continue;
             };
             let (node, incarnation) = (view.id, view.incarnation);
-            let (session, reply) = (SessionId(node.0.into()), ReplyId(n.into()));
+            let session = SessionId(node.0.into());
+            let reply = ReplyId(n.into());
             let beat = Heartbeat {
                 node,
                 incarnation,
@@ -90,7 +92,7 @@ pub fn decide(meta: &Meta, heard: Heard) -> Decisions {
             give(Tick(0), Input::Inventory(page, reply));
         }
     }
-    let later = Tick(0).after_ms(timing.sweep_ms);
+    let later = Tick(0).after_ms(timing.tick_ms);
     planner.step(later, Input::Tick, meta, &mut effects);
     let health = planner.copy_health(later, meta, None);
     let mut decisions = Decisions {

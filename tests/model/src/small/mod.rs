@@ -5,11 +5,11 @@
 //! metad's real verdicts. The rest of a node is a few lines in each model.
 //!
 //! `objects` follows one sealed segment into the bucket, with metad's real state and planner, and
-//! the node's real verdict on a reading. `swaps` follows one pass of compaction in a range with a
+//! the node's real verdict on a reading. `swaps` follows one compaction in a range with a
 //! bucket, with the same state and planner.
 //!
 //! `commits` follows one producer's transactions, with the real coordinator, producer table and
-//! filter. `reads` follows one reader across a pass, with the real filter and rewriter.
+//! filter. `reads` follows one reader across a compaction, with the real filter and rewriter.
 
 mod bucket;
 mod commits;
@@ -35,7 +35,7 @@ pub struct SmallModel {
     /// One line for `sim model --list`.
     pub about: &'static str,
     /// The traps (bugs that a test can switch on) that the model catches, each with the invariant
-    /// of ARCHITECTURE.md that then fails, such as `H3`.
+    /// in docs/internals/design that then fails, such as `H3`.
     pub catches: &'static [(Trap, &'static str)],
     /// Explores all states, with the trap that is active. The argument is the number of faults to
     /// allow beyond those that `about` names.
@@ -66,15 +66,15 @@ pub const SMALL: &[SmallModel] = &[
     },
     SmallModel {
         name: "objects",
-        about: "a sealed segment is uploaded, offloaded, swept and restored, under any two faults",
+        about: "a sealed segment is uploaded, offloaded, deleted and restored, with two faults",
         catches: &[
             (Trap::NoReadBack, "B1"),
             (Trap::UploaderChecksItself, "B1"),
             (Trap::StaleReading, "B2"),
             (Trap::FreeBeforeBackup, "B2"),
-            (Trap::SweepTakesUnnamed, "B3"),
-            (Trap::SweepBeforeBackup, "B3"),
-            (Trap::TimeoutIsDamage, "B5"),
+            (Trap::GcTakesUnnamed, "B3"),
+            (Trap::GcBeforeBackup, "B3"),
+            (Trap::TimeoutIsCorruption, "B5"),
         ],
         check: |more| explore::explore(objects::Objects::new(), 2 + more),
     },
@@ -94,7 +94,7 @@ pub const SMALL: &[SmallModel] = &[
             (Trap::AddBeforeMarkers, "T2"),
             (Trap::EarlyMarkerRetry, "T2"),
             (Trap::OldMarkerCounts, "T3"),
-            (Trap::StrayAbortsLaterWrites, "T3"),
+            (Trap::HangingAbortsLaterWrites, "T3"),
             (Trap::RetryAcrossMarker, "T5"),
             (Trap::RetryWithOtherRecords, "T5"),
             (Trap::LateSuccessorWritten, "T5"),
@@ -103,7 +103,7 @@ pub const SMALL: &[SmallModel] = &[
     },
     SmallModel {
         name: "reads",
-        about: "a reader gets any mix of the entries before and after one pass",
+        about: "a reader gets any mix of the entries before and after one compaction",
         catches: &[(Trap::FilterCrossesSwap, "T3")],
         check: |more| explore::explore(reads::Reads { writes: 3 + more }, 1),
     },

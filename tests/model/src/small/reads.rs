@@ -1,14 +1,14 @@
-//! One reader of committed records reads a short log, while a pass replaces its front.
+//! One reader of committed records reads a short log, while a compaction replaces its front.
 //!
 //! The filter, the key map and the rewriter are the real ones. Each read may bring the entry from
-//! before the pass or from after it, because a feed can lag behind the swap. The check is the
+//! before the compaction or from after it, because a feed can lag behind the swap. The check is the
 //! invariant T3, and the goal is the log's end.
 
 use super::explore::{Protocol, only_if};
 use crate::shared::Shared;
 use bytes::Bytes;
 use seamlog_wire::batch::{self, BatchBuilder, BatchHeader, EntryKind};
-use seamlog_wire::compaction::PassRules;
+use seamlog_wire::compaction::CompactionRules;
 use seamlog_wire::txn::{Ending, Filter, Marker, Outcome};
 use seamlog_wire::{Offset, ProducerId};
 use segd_core::compaction::{KeyMap, Rewriter};
@@ -20,7 +20,7 @@ pub struct Reads {
     pub writes: u8,
 }
 
-/// The entries before the pass, or after it.
+/// The entries before the compaction, or after it.
 #[derive(Clone, Copy, Debug)]
 pub enum Version {
     Before,
@@ -36,8 +36,8 @@ pub enum Step {
     End(usize, Outcome),
     Scan(Version),
     Deliver(Version),
-    /// A pass takes this many entries. It counts as the fault, so that it happens once.
-    Pass(usize),
+    /// A compaction takes this many entries. It counts as the fault, so that it happens once.
+    Compact(usize),
 }
 
 #[derive(Clone, Default, Hash)]
@@ -66,10 +66,11 @@ impl Log {
         self.is_shown.push(is_shown);
     }
 
-    /// Each record has a key of its own, so a pass keeps all committed ones.
+    /// Each record has a key of its own, so a compaction keeps all committed ones.
     fn write(&mut self, producer: Option<usize>) {
         let stamp = producer.map(|it| (ProducerId(it as u64), self.producers[it].0, 0));
-        let (mut builder, at) = (BatchBuilder::default().producer(stamp), self.before.len());
+        let mut builder = BatchBuilder::default().producer(stamp);
+        let at = self.before.len();
         let pushed = builder.push(0, Some(&[at as u8]), Some(&[]), &[]);
         let plain = pushed.and_then(|()| builder.build()).expect(VALID);
         match producer {
@@ -95,8 +96,9 @@ impl Log {
     }
 
     fn compact(&mut self, inputs: usize) {
-        let (zero, end) = (Offset(0), Offset(inputs as u64));
-        let rules = PassRules {
+        let zero = Offset(0);
+        let end = Offset(inputs as u64);
+        let rules = CompactionRules {
             floor: zero,
             clean: zero,
             horizon: zero,
@@ -155,12 +157,13 @@ impl Protocol for Reads {
             ordinary.extend([Write(producer), Scan(version), Deliver(version)]);
             ordinary.extend([Outcome::Commit, Outcome::Abort].map(|it| End(producer, it)));
         }
-        [ordinary, Vec::from_iter((1..8).map(Pass))]
+        [ordinary, Vec::from_iter((1..8).map(Compact))]
     }
 
     fn take(&mut self, state: &mut State, step: Step) -> Option<()> {
         let State { log, filter, next } = state;
-        let (is_free, is_written) = (log.before.len() < self.writes.into(), self.is_written(log));
+        let is_free = log.before.len() < self.writes.into();
+        let is_written = self.is_written(log);
         match step {
             Step::WritePlain => only_if(is_free).map(|()| log.edit(|it| it.write(None))),
             Step::Write(n) => only_if(is_free).map(|()| log.edit(|it| it.write(Some(n)))),
@@ -175,7 +178,7 @@ impl Protocol for Reads {
             Step::End(n, outcome) => {
                 only_if(!log.producers[n].1.is_empty()).map(|()| log.edit(|it| it.end(n, outcome)))
             }
-            Step::Pass(inputs) => {
+            Step::Compact(inputs) => {
                 only_if(is_written && inputs <= log.before.len())?;
                 log.edit(|it| it.compact(inputs));
                 Some(())

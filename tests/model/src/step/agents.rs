@@ -14,7 +14,8 @@ impl Step<'_> {
     /// metad starts the next recovery epoch, with a new agent and a ready candidate. The agent
     /// sends its fence, which reaches its own node at once.
     pub(super) fn appoint(&mut self) {
-        let (layout, epoch) = (self.layout, Epoch(self.state.facts.epoch.0 + 1));
+        let layout = self.layout;
+        let epoch = Epoch(self.state.facts.epoch.0 + 1);
         self.state.metad.edit(|metad| metad.appoint(layout, epoch));
         self.state.facts = self.state.metad.facts();
         self.state.add_candidate(layout, layout.candidate(epoch));
@@ -83,7 +84,9 @@ impl Step<'_> {
         let Some(decision) = agent.decision() else {
             return;
         };
-        let (behind, candidate, safe) = (agent.behind(), agent.candidate(), agent.safe());
+        let behind = agent.behind();
+        let candidate = agent.candidate();
+        let safe = agent.safe();
         if !self.state.ghost.fixed.contains(&(epoch, decision)) {
             self.ghost(|ghost| ghost.fixed.insert((epoch, decision)));
         }

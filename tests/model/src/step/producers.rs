@@ -61,7 +61,7 @@ impl Step<'_> {
         };
         let committed = successor.committed().unwrap_or_default();
         let is_open = successor.gate().is_open();
-        match self.table_of(slot(segment), start).judge(&claim) {
+        match self.table_of(slot(segment), start).check_sequence(&claim) {
             SequenceCheck::New => self.successor_appends(segment, record),
             // A duplicate is answered only after its original is committed (invariant R14). Records
             // in the successor itself are acked when they commit.

@@ -156,7 +156,8 @@ impl Step<'_> {
     /// it commits too early. If the successor is itself decided, also reports that to metad. Does
     /// nothing before it has begun.
     pub(super) fn observe_successor(&mut self, segment: SegmentId) {
-        let (prior, successor) = (self.layout.prior(segment), self.successor(segment));
+        let prior = self.layout.prior(segment);
+        let successor = self.successor(segment);
         let Some(start) = successor.start() else {
             return;
         };

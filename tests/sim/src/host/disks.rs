@@ -38,7 +38,8 @@ pub(super) fn install_latency() {
 
 fn draw_latency_us() -> u64 {
     with(|cluster| {
-        let (plan, host) = (&cluster.plan.disk, &mut cluster.hosts[CURRENT_HOST.get()]);
+        let plan = &cluster.plan.disk;
+        let host = &mut cluster.hosts[CURRENT_HOST.get()];
         let mut us = host.disk_rng.between(plan.sync_min_us, plan.sync_max_us);
         if host.disk_rng.chance(plan.slow_ppm) {
             us += host.disk_rng.between(0, plan.slow_us);

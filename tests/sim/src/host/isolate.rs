@@ -11,13 +11,13 @@ use std::sync::{Once, OnceLock};
 /// Enough for the services' futures, even in a debug build.
 const STACK_BYTES: usize = 32 << 20;
 
-/// The kernel ends a child after 600 s of processor time, so that an endless loop fails its seed.
+/// The kernel ends a child after 600 s of CPU time, so that an endless loop fails its seed.
 const CPU_LIMIT: libc::rlimit = libc::rlimit {
     rlim_cur: 600,
     rlim_max: 600,
 };
 
-/// The kernel also ends a child after this many seconds, because a deadlock uses no processor time.
+/// The kernel also ends a child after this many seconds, because a deadlock uses no CPU time.
 const TIME_LIMIT_S: u32 = 1200;
 
 /// A simulation that takes more bytes than this fails, so that it cannot exhaust the machine.

@@ -81,7 +81,8 @@ impl Cluster {
     }
 
     fn draw_arrival_us(&mut self, from: usize, to: usize) -> u64 {
-        let (plan, route) = (&self.plan.net, &mut self.net.routes[from][to]);
+        let plan = &self.plan.net;
+        let route = &mut self.net.routes[from][to];
         let mut us = route.base_us + route.rng.between(0, plan.jitter_us);
         if route.rng.chance(plan.slow_ppm) {
             us += route.rng.between(0, plan.slow_us);
@@ -95,7 +96,8 @@ impl Cluster {
     }
 
     fn send(&mut self, packet: Packet) {
-        let (from, to) = (packet.sender(), packet.receiver());
+        let from = packet.sender();
+        let to = packet.receiver();
         if packet.is_dial() {
             self.net.links.retain(|link| !link.is_closed());
             self.net.links.push(packet.link.clone());
@@ -107,7 +109,8 @@ impl Cluster {
         let at_us = self.draw_arrival_us(from, to);
         let is_node = |host: usize| matches!(self.hosts[host].who, Some(Proc::Segd(_)));
         let is_peer_data = packet.is_data() && is_node(from) && is_node(to);
-        let (plan, rng) = (&self.plan.net, &mut self.net.routes[from][to].rng);
+        let plan = &self.plan.net;
+        let rng = &mut self.net.routes[from][to].rng;
         if is_peer_data && rng.chance(plan.break_ppm) {
             self.break_link(&packet.link);
         } else if !is_peer_data || plan.ordered {

@@ -50,7 +50,8 @@ pub fn connect(who: Proc) -> Client {
 
 /// Runs client `n`. The producers come first, then the consumers. Client 0 is also the operator.
 pub async fn run(n: u8) {
-    let (who, plan) = (Proc::Client(n), plan());
+    let who = Proc::Client(n);
+    let plan = plan();
     let client = connect(who);
     if n == 0 {
         operator::start(client.clone()).await;
@@ -59,7 +60,8 @@ pub async fn run(n: u8) {
     if let Some(consumer) = n.checked_sub(plan.sizes.producers) {
         return consume(&client, who, consumer).await;
     }
-    let (load, mut numbers) = (&plan.load, 0..);
+    let load = &plan.load;
+    let mut numbers = 0..;
     produce(&client, n, load.batches, load.deadline_us, &mut numbers).await;
     wait_until(|world| world.stage == Stage::Probing).await;
     produce(
@@ -98,7 +100,8 @@ async fn produce(
     numbers: &mut std::ops::RangeFrom<u32>,
 ) {
     let plan = plan();
-    let (load, range) = (&plan.load, u32::from(n) % plan.topic.ranges);
+    let load = &plan.load;
+    let range = u32::from(n) % plan.topic.ranges;
     let builder = client
         .producer(TOPIC)
         .range(range)
@@ -114,7 +117,8 @@ async fn produce(
                 record,
             };
             world(|world| {
-                let (now, is_probe) = (host::now_us(), world.stage == Stage::Probing);
+                let now = host::now_us();
+                let is_probe = world.stage == Stage::Probing;
                 world.oracle.records.sent(id, range, now, is_probe);
             });
             let handle = producer.submit(plan.record(id));
@@ -141,7 +145,8 @@ async fn report_outcome(id: RecordId, handle: SendHandle) {
     let outcome = handle.await;
     world(|world| {
         trace!(world, "{id:?}: {outcome:?}");
-        let (records, stats) = (&mut world.oracle.records, &mut world.stats);
+        let records = &mut world.oracle.records;
+        let stats = &mut world.stats;
         match outcome {
             Ok(ack) => {
                 stats.acks += 1;
@@ -159,7 +164,8 @@ async fn report_outcome(id: RecordId, handle: SendHandle) {
 
 /// Follows one range until the final stage, and then reads it once more from the log start.
 async fn consume(client: &Client, who: Proc, n: u8) {
-    let (plan, index) = (plan(), usize::from(n));
+    let plan = plan();
+    let index = usize::from(n);
     let range = u32::from(n) % plan.topic.ranges;
     world(|world| world.consumers[index].range = range);
     let open = |from, follow| {
@@ -225,7 +231,8 @@ impl World {
             Ok(record) => {
                 let header = record.headers.first().map(|it| &it.1);
                 let id = RecordId::of(record.value.as_ref(), header);
-                let (now, offset) = (host::now_us(), record.offset);
+                let now = host::now_us();
+                let offset = record.offset;
                 self.stats.deliveries += 1;
                 self.consumers[usize::from(n)].first.get_or_insert(offset);
                 self.oracle.delivered(now, n, record.range, offset, id);

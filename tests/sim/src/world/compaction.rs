@@ -40,7 +40,7 @@ pub fn draw(plan: &mut Plan, rng: &mut Rng) {
     if rng.percent(40) {
         limits.insert("memory_bytes".to_owned(), SMALL_MEMORY_BYTES);
     }
-    // A range rests longer after each pass that a fault has ended.
+    // A range rests longer after each compaction that a fault has ended.
     plan.settle_us += 60_000 * MS;
 }
 
@@ -92,8 +92,9 @@ impl World {
     /// Describes a range that has records above its clean offset; empty if none has.
     pub(super) fn uncompacted(&self) -> String {
         let describe = |id| {
-            let (range, clean) = (self.meta.range(id)?, self.meta.clean_offset(id));
-            let end = range.head.and_then(|head| self.committed_end(head));
+            let range = self.meta.range(id)?;
+            let clean = self.meta.clean_offset(id);
+            let end = range.head.and_then(|head| self.high_watermark(head));
             let is_done = end.is_some_and(|end| end <= clean.max(range.start));
             (!is_done).then(|| format!("{id} is compacted below {clean}, and ends at {end:?}"))
         };

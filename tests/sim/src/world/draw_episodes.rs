@@ -30,10 +30,8 @@ pub fn draw(plan: &mut Plan, rng: &mut Rng) {
     let kept_percent = rng.pick(&[20, 50, 100]);
     plan.faults
         .retain(|(_, fault)| fault.destroyed_disk().is_none() && rng.percent(kept_percent));
-    let (count, first) = (
-        rng.between(1, 4) as u8,
-        rng.below(plan.sizes.segds.into()) as u8,
-    );
+    let count = rng.between(1, 4) as u8;
+    let first = rng.below(plan.sizes.segds.into()) as u8;
     for index in 0..count {
         let node = (first + index) % plan.sizes.segds;
         let other =
@@ -152,10 +150,8 @@ fn data_loss(node: u8, rng: &mut Rng) -> Vec<(u64, Fault)> {
             )]
         }
         _ => {
-            let (harm, percent) = (
-                rng.pick(&[Harm::FlipBit, Harm::Delete]),
-                rng.pick(&[30, 100]),
-            );
+            let harm = rng.pick(&[Harm::FlipBit, Harm::Delete]);
+            let percent = rng.pick(&[30, 100]);
             let mut faults = vec![(
                 0,
                 Fault::HarmFiles {
@@ -212,8 +208,8 @@ fn during_repair(rng: &mut Rng) -> Fault {
     let us = rng.pick(&[5 * MS, 100 * MS, 300 * MS]);
     Fault::At {
         moment: rng.pick(&[
-            FillOrdered,
-            FillOrdered,
+            RepairOrdered,
+            RepairOrdered,
             SourceNamed,
             DropProposed,
             DeleteOrdered,

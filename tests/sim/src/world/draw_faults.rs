@@ -224,7 +224,7 @@ pub fn draw_drift(plan: &mut Plan, rng: &mut Rng) {
 
 /// May add I/O errors on any disk, and destroy or corrupt fewer disks than the ack quorum. A lost
 /// record is therefore always a bug.
-pub fn draw_damage(plan: &mut Plan, rng: &mut Rng) {
+pub fn draw_corruption(plan: &mut Plan, rng: &mut Rng) {
     let until = plan.heal_at_us.max(301 * MS);
     let mut faults = Vec::new();
     if rng.percent(15) {
@@ -279,10 +279,8 @@ pub fn draw_full_disks(plan: &mut Plan, rng: &mut Rng) {
     if !rng.percent(15) {
         return;
     }
-    let (at, percent) = (
-        rng.between(300 * MS, plan.heal_at_us),
-        rng.pick(&[25, 60, 100]),
-    );
+    let at = rng.between(300 * MS, plan.heal_at_us);
+    let percent = rng.pick(&[25, 60, 100]);
     for node in 0..plan.sizes.segds {
         if rng.percent(percent) {
             let fill = Fault::FillDisk {

@@ -16,9 +16,9 @@ pub enum Moment {
     RecoveryDone,
     /// metad commits the node's registration.
     Registered,
-    /// The leader orders the node to fill a copy.
-    FillOrdered,
-    /// The leader orders another node to fill a copy from this one.
+    /// The leader orders the node to repair a copy.
+    RepairOrdered,
+    /// The leader orders another node to repair a copy from this one.
     SourceNamed,
     /// The leader proposes to drop a holder, with this node as a good holder.
     DropProposed,
@@ -32,8 +32,8 @@ pub enum Moment {
     PutOrdered,
     /// The leader orders the node to read an object or a backup.
     CheckOrdered,
-    /// The leader orders the node to sweep the bucket.
-    SweepOrdered,
+    /// The leader orders the node to collect the bucket's garbage.
+    GcOrdered,
 }
 
 /// What a [`Fault::OldDisk`] brings back.
@@ -175,7 +175,7 @@ pub enum Fault {
     /// All nodes crash. Bits flip in so many followers' files of each head that no recovery quorum
     /// is sound, but in a different batch on each.
     RotHeads,
-    /// Each copy of one sealed segment is deleted, or damaged in one of its first `batches`, and an
+    /// Each copy of one sealed segment is deleted, or corrupt in one of its first `batches`, and an
     /// operator accepts any loss. With `away_us`, one node keeps its copy but is down for that
     /// time. The segment's object may be harmed too.
     HarmAllCopies {

@@ -38,29 +38,31 @@ pub fn segments_on(n: u8) -> Vec<SegmentId> {
     names.iter().filter_map(|name| segment_of(name)).collect()
 }
 
-/// Returns whether the node's disk has the marker that calls its file of `segment` damaged.
-pub fn is_marked_damaged(node: NodeId, segment: SegmentId) -> bool {
-    let marker = FileKind::Damaged.name(segment);
+/// Returns whether the node's disk has the marker that calls its file of `segment` corrupt.
+pub fn is_marked_corrupt(node: NodeId, segment: SegmentId) -> bool {
+    let marker = FileKind::Corrupt.name(segment);
     let dir = node_dir(index_of(node), "segments");
     dir.contents(&marker).is_some()
 }
 
-/// Returns the batches with a right checksum in the node's file of `segment`, also those behind
-/// damage. `None` if it has no such file.
+/// Returns the batches with a right checksum in the node's file of `segment`, also those after
+/// corruption. `None` if it has no such file.
 pub fn sound_batches(node: NodeId, segment: SegmentId) -> Option<Vec<SoundBatch>> {
     let file = Bytes::from(node_dir(index_of(node), "segments").contents(&file_name(segment))?);
     Some(batches_in(&file, segment))
 }
 
 fn batches_in(file: &Bytes, segment: SegmentId) -> Vec<SoundBatch> {
-    let (mut batches, mut at) = (Vec::new(), 0);
+    let mut batches = Vec::new();
+    let mut at = 0;
     while at < file.len() {
         let Ok((envelope, body, length)) = envelope::decode(&file[at..]) else {
             at += 1;
             continue;
         };
         if envelope.kind == EnvelopeKind::Batch && envelope.segment == segment {
-            let (position, bytes) = (at + body.start, file.slice(at..).slice(body));
+            let position = at + body.start;
+            let bytes = file.slice(at..).slice(body);
             let header = BatchHeader::parse(&bytes).expect("copies: a stored batch has a header");
             batches.push(SoundBatch {
                 header,
@@ -74,7 +76,7 @@ fn batches_in(file: &Bytes, segment: SegmentId) -> Vec<SoundBatch> {
 }
 
 /// Returns the hash of the segment's batches in the node's file. `None` unless the segment is
-/// sealed and retained, and the file has all its batches undamaged.
+/// sealed and retained, and the file has all its batches intact.
 pub fn digest_on(node: NodeId, view: &SegmentView) -> Option<Digest> {
     let file = node_dir(index_of(node), "segments").contents(&file_name(view.spec.id))?;
     digest_in(&file.into(), view)
@@ -82,7 +84,8 @@ pub fn digest_on(node: NodeId, view: &SegmentView) -> Option<Digest> {
 
 /// Like [`digest_on`], for the bytes of a file or an object.
 pub fn digest_in(file: &Bytes, view: &SegmentView) -> Option<Digest> {
-    let (mut rest, mut digest) = (sealed_offsets(view)?, Digest::EMPTY);
+    let mut rest = sealed_offsets(view)?;
+    let mut digest = Digest::EMPTY;
     for batch in batches_in(file, view.spec.id) {
         if !rest.is_empty() && batch.offsets().start == rest.start {
             (rest.start, digest) = (batch.offsets().end, digest.with(&batch.header));

@@ -35,7 +35,8 @@ impl World {
         let Some(old) = before.segment(id) else {
             return;
         };
-        let (range, is_moving) = (old.spec.range, old.roll_reason == Some(RollReason::Load));
+        let range = old.spec.range;
+        let is_moving = old.roll_reason == Some(RollReason::Load);
         if let Command::Prepare { replicas, .. } = command
             && is_moving
         {

@@ -24,7 +24,8 @@ impl World {
                     .map(|it| it.id)
                     .filter(|id| self.meta.is_leaving(*id)),
             );
-            let (said, filling) = (health.said, &health.filling_nodes);
+            let said = health.said;
+            let filling = &health.filling_nodes;
             return format!(
                 "{filling:?} are filling, {leaving:?} are leaving, and the leader says {said:?}"
             );
@@ -40,7 +41,8 @@ impl World {
             .unwrap_or_default()
     }
 
-    /// Like [`Self::unhealed`], but ignores the spares and the passes, which may need the bucket.
+    /// Like [`Self::unhealed`], but ignores the spares and the compactions, which may need the
+    /// bucket.
     pub(super) fn unrepaired(&self) -> String {
         let health = &self.oracle.health;
         if !self.looks_healthy(health.log_changed_at) {
@@ -63,7 +65,9 @@ impl World {
     }
 
     fn find_flaw(&self, view: &SegmentView) -> Option<String> {
-        let (id, holders, digest) = (view.spec.id, &view.holders, self.meta.digest(view.spec.id));
+        let id = view.spec.id;
+        let holders = &view.holders;
+        let digest = self.meta.digest(view.spec.id);
         if digest.is_none() || holders.len() != self.wanted_copies(view) {
             return Some(format!(
                 "{id} has the holders {holders:?} and the digest {digest:?}"
@@ -85,7 +89,8 @@ impl World {
     /// Finds a partial copy, a file in the trash, or a spare. After an accepted loss only an
     /// operator deletes spares.
     fn find_leftover(&self, n: u8) -> Option<String> {
-        let (node, names) = (id_of(n), node_dir(n, "segments").list().unwrap_or_default());
+        let node = id_of(n);
+        let names = node_dir(n, "segments").list().unwrap_or_default();
         let is_needless = |id: &_| {
             self.meta.segment(*id).is_none_or(|view| {
                 !view.holders.contains(&node) && !view.lost() && self.meta.holes(*id).is_empty()
@@ -101,10 +106,11 @@ impl World {
     }
 
     /// Asserts that the holders of each sealed segment have the same bytes, but skips missing and
-    /// damaged batches. Also counts the segments that survived harm, for the coverage report.
+    /// corrupt batches. Also counts the segments that survived harm, for the coverage report.
     pub(super) fn compare_copies(&mut self) {
         for view in Vec::from_iter(self.sealed()) {
-            let (id, mut reference) = (view.spec.id, BTreeMap::new());
+            let id = view.spec.id;
+            let mut reference = BTreeMap::new();
             let offsets = sealed_offsets(&view).expect("the segment is sealed");
             for &node in &view.holders {
                 for batch in sound_batches(node, id).unwrap_or_default() {

@@ -8,7 +8,7 @@ use super::process::{Proc, index_of};
 use super::servers::{self, crash, draw, node_dir, pause, replace_disk};
 use super::settle::Stage;
 use super::trace::trace;
-use super::{MS, World, after, damage, log, maintenance, plan, swaps, world};
+use super::{MS, World, after, corruption, log, maintenance, plan, swaps, world};
 use crate::host;
 use seamlog_journal::Disk;
 use seamlog_journal::sim::{Fault as DiskFault, SimDisk};
@@ -157,15 +157,15 @@ pub fn inject(fault: Fault) {
             node,
             harm,
             percent,
-        } => damage::harm_files(node, harm, percent),
-        Fault::RotCopies { node } => damage::rot_copies(node),
-        Fault::RotHeads => damage::rot_heads(),
+        } => corruption::harm_files(node, harm, percent),
+        Fault::RotCopies { node } => corruption::rot_copies(node),
+        Fault::RotHeads => corruption::rot_heads(),
         Fault::HarmAllCopies {
             harm,
             batches,
             away_us,
         } => {
-            if let Some(view) = damage::harm_all_copies(harm, batches, away_us) {
+            if let Some(view) = corruption::harm_all_copies(harm, batches, away_us) {
                 maintenance::start(|client| maintenance::rescue(client, view));
             }
         }

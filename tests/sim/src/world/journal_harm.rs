@@ -41,7 +41,8 @@ pub async fn harm_journal(n: u8, harm: JournalHarm, all: bool, crashes: bool) {
     if crashes {
         crash(Proc::Segd(n), 5 * MS);
     }
-    let (deadline, is_deleted) = (host::now_us() + NOTICE_US, harm == JournalHarm::Delete);
+    let deadline = host::now_us() + NOTICE_US;
+    let is_deleted = harm == JournalHarm::Delete;
     while admitted_at() == Some(process) {
         let with_header = dir.journal_files();
         harmed.retain(|(name, bytes)| match length(name) {

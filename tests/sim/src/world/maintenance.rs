@@ -97,7 +97,7 @@ async fn admit(client: Client, n: u8) {
     }
 }
 
-/// Two nodes with damaged journals wait for each other if no other node can take their copies
+/// Two nodes with corrupt journals wait for each other if no other node can take their copies
 /// (ADR 24). Only then does the operator restart one without its journal, as its log advises.
 pub async fn end_mutual_wait() {
     let nodes = plan().sizes.segds;

@@ -102,7 +102,8 @@ impl SimLog {
             ..MetaLimits::default()
         });
         if plan.upgrade_at_us.is_some() {
-            let (number, release) = (seamlog_wire::codec::OLDEST_LEVEL, String::new());
+            let number = seamlog_wire::codec::OLDEST_LEVEL;
+            let release = String::new();
             meta.apply(&Command::RaiseLevel(FormatLevel { number, release }));
             // A leader raises the level by itself only in a cluster that has had no term.
             meta.apply(&Command::BeginTerm { tag: plan.seed });
@@ -171,7 +172,7 @@ impl SimLog {
             .push(move |log| log.depose(kept_percent, for_us, zombie_us));
     }
 
-    /// Goes on from `meta`, as a new founding does. All members must be down.
+    /// Goes on from `meta`, as a new bootstrap does. All members must be down.
     pub fn replace_state(&self, meta: Meta) {
         self.jobs.push(move |log| {
             log.uncommitted.clear();
@@ -301,7 +302,9 @@ impl Sequencer {
         let Some(entry) = entry else {
             return self.answer(member, reply);
         };
-        let (now, term, plan) = (host::now_us(), self.term, &self.plan);
+        let now = host::now_us();
+        let term = self.term;
+        let plan = &self.plan;
         let delay_us = self.rng.between(plan.commit_min_us, plan.commit_max_us) + self.slow_us;
         self.last_commit_us = (now + delay_us).max(self.last_commit_us + 1);
         self.uncommitted.push_back(entry);
@@ -330,7 +333,8 @@ impl Sequencer {
 
     fn commit_next(&mut self) {
         let entry = self.uncommitted.pop_front().expect("a proposed entry");
-        let (command, reference) = (command_of(&entry), &self.log.reference);
+        let command = command_of(&entry);
+        let reference = &self.log.reference;
         let applied = reference.borrow_mut().meta.apply(&command);
         reference.borrow_mut().entries.push(entry);
         let meta = &reference.borrow().meta;

@@ -12,8 +12,8 @@
 pub mod bucket;
 mod clients;
 mod compaction;
+mod corruption;
 pub mod coverage;
-mod damage;
 mod draw_episodes;
 mod draw_faults;
 mod draw_growth;
@@ -123,7 +123,8 @@ pub struct Outcome {
 /// Runs `plan` until the cluster has settled and the final checks have passed. Must run inside
 /// [`host::run`]. Panics at the first violation.
 pub async fn run(plan: Plan, mode: TraceMode) -> Outcome {
-    let (sizes, plan) = (plan.sizes, Arc::new(plan));
+    let sizes = plan.sizes;
+    let plan = Arc::new(plan);
     let log = servers::new_log(&plan);
     let state = |who| ProcState::new(Rng::new(plan.seed, lane(who) << 1));
     WORLD.set(Some(World {

@@ -30,7 +30,7 @@ impl World {
         let is_begun = || node.primary(segment).and_then(|it| it.start()).is_some();
         match msg {
             Peer::Fenced { .. } => self.reached(Situation::ZombieRefused, is_begun()),
-            Peer::Testified { .. } => self.reached(Situation::DamageTestifies, true),
+            Peer::Testified { .. } => self.reached(Situation::CorruptionTestifies, true),
             Peer::Opened => self.reached(Situation::Straggler, is_begun()),
             Peer::Begin { begin_right, .. } if *begin_right == BeginRight::Primary => {
                 let view = self.meta.segment(segment);
@@ -134,7 +134,7 @@ impl World {
             .list()
             .unwrap_or_default();
         self.reached(
-            Situation::FillInterrupted,
+            Situation::RepairInterrupted,
             names.iter().any(|name| name.ends_with(".part")),
         );
         self.reached(
@@ -145,7 +145,8 @@ impl World {
             let Some(primary) = self.primary_of(&view) else {
                 continue;
             };
-            let (phase, shut) = (primary.phase(), !primary.gate().is_open());
+            let phase = primary.phase();
+            let shut = !primary.gate().is_open();
             let begun = primary.start().is_some();
             self.reached(
                 Situation::PrimaryDiesSwitched,

@@ -37,7 +37,8 @@ pub async fn start(client: Client) {
     let log_rolls = (0..plan.kafka.map_or(0, |it| it.log_rolls)).map(|_| GROUP_LOG);
     let first_us = plan.load.warm_up.map_or(200 * MS, |it| it.faults_us);
     for topic in (0..plan.load.rolls_by_hand).map(|_| TOPIC).chain(log_rolls) {
-        let (client, at) = (client.clone(), rng.between(first_us, plan.heal_at_us));
+        let client = client.clone();
+        let at = rng.between(first_us, plan.heal_at_us);
         tokio::spawn(async move {
             sleep_until(at).await;
             client.admin().roll_topic(topic, None).await
@@ -127,7 +128,8 @@ async fn drain(client: Client, node: u32, during: std::ops::Range<u64>) {
 
 /// Accepts the loss of each head of the topic `name` that has been stuck for `patience_us`.
 async fn accept_losses(client: Client, name: &str, mut patience_us: u64) {
-    let (admin, mut stuck_since) = (client.admin(), BTreeMap::new());
+    let admin = client.admin();
+    let mut stuck_since = BTreeMap::new();
     loop {
         host::sleep_us(50 * MS).await;
         if world(|world| world.stage != Stage::Faults) {

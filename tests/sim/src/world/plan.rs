@@ -277,7 +277,8 @@ impl Plan {
         if mode == FaultMode::Transactions {
             return kafka::transactions::draw(seed);
         }
-        let (mut plan, mut rng) = (Plan::draw_uncompacted(seed, mode), Rng::new(seed, 100));
+        let mut plan = Plan::draw_uncompacted(seed, mode);
+        let mut rng = Rng::new(seed, 100);
         if rng.below(3) == 0 {
             compaction::draw(&mut plan, &mut rng);
         }
@@ -358,7 +359,7 @@ impl Plan {
             }
             draw_faults::draw(&mut plan, &mut Rng::new(seed, 2));
             draw_faults::draw_drift(&mut plan, &mut Rng::new(seed, 6));
-            draw_faults::draw_damage(&mut plan, &mut Rng::new(seed, 7));
+            draw_faults::draw_corruption(&mut plan, &mut Rng::new(seed, 7));
             draw_faults::draw_moments(&mut plan, &mut Rng::new(seed, 10));
             draw_faults::draw_drains_and_cuts(&mut plan, &mut Rng::new(seed, 12));
             draw_episodes::draw_clock_jumps(&mut plan, &mut Rng::new(seed, 18));
@@ -378,7 +379,8 @@ impl Plan {
 
     /// Spreads the load and the faults over at least `min_us`.
     pub(super) fn stretch(&mut self, min_us: u64) {
-        let (old_us, new_us) = (self.heal_at_us, self.heal_at_us.max(min_us));
+        let old_us = self.heal_at_us;
+        let new_us = self.heal_at_us.max(min_us);
         let starts = self.faults.iter_mut().map(|(at, _)| at);
         for time in starts.chain([&mut self.load.gap_us, &mut self.topic.max_age_ms]) {
             *time = *time * new_us / old_us;
@@ -419,7 +421,8 @@ fn draw_load(rng: &mut Rng) -> LoadPlan {
 fn draw_topic(rng: &mut Rng, load: &LoadPlan, mode: FaultMode) -> TopicConfig {
     let (replicas, ack_quorum) = match mode {
         FaultMode::None => rng.pick(&[(3, 2), (3, 2), (3, 2), (3, 3), (2, 2), (4, 3), (1, 1)]),
-        // `draw_damage` destroys no disk where the recovery quorum is smaller than the ack quorum.
+        // `draw_corruption` destroys no disk where the recovery quorum is smaller than the ack
+        // quorum.
         FaultMode::All | FaultMode::Kafka | FaultMode::Transactions | FaultMode::Bucket => rng
             .pick(&[
                 (3, 2),

@@ -192,7 +192,7 @@ impl World {
                     Proc::Segd(n)
                 );
                 shadow.process.is_dying = true;
-                self.reached(Situation::DamageLooksTorn, true);
+                self.reached(Situation::CorruptionLooksTorn, true);
                 after(0, move || replace_disk(n, 1));
             }
             loss => self.reached(Situation::JournalGivenUp, loss.is_some()),
@@ -218,7 +218,8 @@ impl World {
     }
 
     fn on_effect(&mut self, n: u8, node: &Node, effect: &Effect) {
-        let (who, process) = (Proc::Segd(n), &mut self.node(n).process);
+        let who = Proc::Segd(n);
+        let process = &mut self.node(n).process;
         match process.crash_after {
             Some((0, down_us)) => {
                 process.is_dying = true;
@@ -246,11 +247,11 @@ impl World {
                 report:
                     Report::Undecidable {
                         segment,
-                        ref damaged,
+                        ref corrupt,
                         ..
                     },
                 ..
-            } => self.oracle.testimony.check_undecidable(segment, damaged),
+            } => self.oracle.testimony.check_undecidable(segment, corrupt),
             Effect::Report {
                 report:
                     Report::Recovered {
@@ -320,13 +321,13 @@ impl World {
         }
     }
 
-    /// Notes whether the `agent` needed damaged replicas beside the `sound` ones that answered.
+    /// Notes whether the `agent` needed corrupt replicas beside the `sound` ones that answered.
     fn note_recovered(&mut self, agent: &Node, segment: SegmentId, sound: usize) {
         let view = self.meta.segment(segment);
         if view.is_some_and(|view| sound < view.spec.quorum().recovery()) {
             self.oracle.testimony.note_salvaged(segment);
             // The agent's own replica testifies without a message.
-            if agent.copy_state(segment) == seamlog_wire::copies::CopyState::Damaged {
+            if agent.copy_state(segment) == seamlog_wire::copies::CopyState::Corrupt {
                 self.oracle.testimony.note_witness(segment, agent.id());
             }
         }
@@ -407,8 +408,8 @@ impl World {
                 trace!(self, "metad has no leader");
                 self.leader = None;
                 self.reached(
-                    Situation::LeaderLostDuringFill,
-                    self.oracle.health.has_fills(),
+                    Situation::LeaderLostDuringRepair,
+                    self.oracle.health.has_repairs(),
                 );
                 self.stats.leaders_lost += 1;
             }

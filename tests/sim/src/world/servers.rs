@@ -27,7 +27,7 @@ pub const DELETE_ORDER_US: u64 = 150 * MS;
 /// The most copies that one heartbeat lists.
 pub const INVENTORY_COPIES: usize = 8;
 /// The most orders to fetch a copy that metad lets wait on one node.
-pub const QUEUED_FILLS: usize = 6;
+pub const QUEUED_REPAIRS: usize = 6;
 
 /// The keys under `[limits]` that decide how soon a service gets past a failure.
 const FAILURE_TIMEOUTS: [&str; 6] = [
@@ -163,7 +163,8 @@ pub fn node_dir(n: u8, name: &str) -> SimDisk {
 /// Creates metad's command log, which follows the simulated network and reports to the world.
 pub fn new_log(plan: &Plan) -> SimLog {
     let connected = |a, b| {
-        let (a, b) = (Proc::Metad(a), Proc::Metad(b));
+        let a = Proc::Metad(a);
+        let b = Proc::Metad(b);
         is_running(a) && is_running(b) && !host::is_cut(a, b) && !host::is_cut(b, a)
     };
     let rng = Rng::new(plan.seed, 5);
@@ -196,7 +197,8 @@ fn config<T: serde::de::DeserializeOwned>(who: Proc, mut settings: Value) -> T {
 }
 
 async fn run_metad(n: u8) {
-    let (who, plan) = (Proc::Metad(n), plan());
+    let who = Proc::Metad(n);
+    let plan = plan();
     let members = (1..).zip(peers(Proc::Metad, plan.sizes.metads));
     let members = members.map(|(id, it)| json!({ "id": id, "name": it.name, "addr": it.addr }));
     let mut settings = json!({
@@ -210,7 +212,7 @@ async fn run_metad(n: u8) {
             "session_grace_ms": 60,
             "ready_timeout_ms": 300,
             "recovery_patience_ms": 400,
-            "sweep_ms": 200,
+            "tick_ms": 200,
             "propose_timeout_ms": 600,
             "uptime_commit_ms": 1_000,
             "journal_commit_ms": if plan.episodes.is_empty() { 1_000 } else { 300 },
@@ -221,9 +223,9 @@ async fn run_metad(n: u8) {
             "outage_ms": 1_000,
             "inventory_wait_ms": 600,
             "spare_ms": 300,
-            "fill_retry_ms": 30,
-            "fill_patience_ms": 1_000,
-            "queued_fills": QUEUED_FILLS,
+            "retry_ms": 30,
+            "patience_ms": 1_000,
+            "queued_repairs": QUEUED_REPAIRS,
             "reroll_ms": 500,
             "reservation_ms": 3_000,
             "rebalance_ms": if plan.rebalance { 1_500 } else { 0 },
@@ -252,7 +254,8 @@ async fn run_metad(n: u8) {
 }
 
 async fn run_router(n: u8) {
-    let (who, plan) = (Proc::Router(n), plan());
+    let who = Proc::Router(n);
+    let plan = plan();
     let mut settings = json!({
         "zone": format!("rack-{}", n % 2 + 1),
         "metad": peers(Proc::Metad, plan.sizes.metads),
@@ -318,7 +321,8 @@ pub fn segd_config(n: u8) -> segd::SegdConfig {
 }
 
 async fn run_segd(n: u8) {
-    let (who, mut config) = (Proc::Segd(n), segd_config(n));
+    let who = Proc::Segd(n);
+    let mut config = segd_config(n);
     config.without_journal = world(|world| std::mem::take(&mut world.node(n).without_journal));
     let is_restart = world(|world| world.stage == Stage::Faults && world.proc(who).starts > 1);
     if is_restart && draw(who, |rng| rng.percent(10)) {

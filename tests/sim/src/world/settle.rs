@@ -146,7 +146,7 @@ impl World {
         }
         for (index, range) in topic.ranges.iter().enumerate() {
             let head = self.meta.range(*range).and_then(|range| range.head);
-            let end = head.and_then(|head| self.committed_end(head));
+            let end = head.and_then(|head| self.high_watermark(head));
             let Some((head, end)) = head.zip(end) else {
                 missing.push(format!("{range} has no head that writes: {head:?}"));
                 continue;
@@ -181,8 +181,8 @@ impl World {
         missing.join("; ")
     }
 
-    /// Returns the committed end of `head` if its primary is open and has nothing uncommitted.
-    pub(super) fn committed_end(&self, head: SegmentId) -> Option<Offset> {
+    /// Returns the high watermark of `head` if its primary is open and has nothing uncommitted.
+    pub(super) fn high_watermark(&self, head: SegmentId) -> Option<Offset> {
         let view = self.meta.segment(head)?;
         let primary = self.primary_of(&view)?;
         let at_rest =
@@ -250,7 +250,8 @@ impl World {
         self.compare_copies();
         self.meta.assert_invariants();
         self.finish_stats();
-        let (messages, ms) = (self.stats.messages, host::now_us() / 1_000);
+        let messages = self.stats.messages;
+        let ms = host::now_us() / 1_000;
         let records = self.stats.acks + self.stats.deliveries;
         assert!(
             messages <= MESSAGES_PER_RECORD * records + MESSAGES_PER_MS * ms,
@@ -264,7 +265,8 @@ impl World {
         self.stats.candidates = counters.made;
         self.stats.reclaimed = counters.reclaimed;
         self.stats.simulated_us = host::now_us();
-        let (network, reached) = (host::counters(), &mut self.stats.reached);
+        let network = host::counters();
+        let reached = &mut self.stats.reached;
         reached.hit_times(Situation::MessageLost, network.lost);
         reached.hit_times(Situation::MessageTwice, network.duplicated);
         reached.hit_times(Situation::MessageMeetsCut, network.stalled);

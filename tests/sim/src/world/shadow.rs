@@ -2,7 +2,7 @@
 //! its core has. The oracle compares the node's claims with this record, and the record with what
 //! the node really finds on its disk after each restart.
 
-use super::files::is_marked_damaged;
+use super::files::is_marked_corrupt;
 use seamlog_wire::copies::CopyState;
 use seamlog_wire::{Epoch, Incarnation, Offset, SegmentId};
 use segd_core::io::{Durability, StreamId, Token, Write};
@@ -61,13 +61,13 @@ pub struct NodeShadow {
     pub tampered: BTreeSet<SegmentId>,
     /// Whether the node runs on a disk that is not its own. This record describes its own.
     pub has_foreign_disk: bool,
-    /// The newest incarnation that metad has committed, and the committed end of its journal.
+    /// The newest incarnation that metad has committed, and the high watermark of its journal.
     pub committed_reach: (Incarnation, u64),
     /// Whether the disk has failed and must be replaced when the faults end.
     pub disk_failed: bool,
     /// Whether a fault may have made a write to this disk fail.
     pub may_have_failed_writes: bool,
-    /// Whether the operator has told the next start to give up a damaged journal.
+    /// Whether the operator has told the next start to give up a corrupt journal.
     pub without_journal: bool,
     pub disk_is_slow: bool,
     pub process: ProcessShadow,
@@ -173,7 +173,8 @@ impl NodeShadow {
         }
         let mut loss = None;
         for (id, shadow) in self.replicas.iter_mut().filter(|(id, _)| !is_closed(**id)) {
-            let (replica, synced) = (node.replica(*id), shadow.synced);
+            let replica = node.replica(*id);
+            let synced = shadow.synced;
             let found = replica.map_or(Extent::default(), |replica| Extent {
                 exists: true,
                 start: replica.start().unwrap_or_default(),
@@ -183,12 +184,12 @@ impl NodeShadow {
             });
             let lost_entry = (synced.exists && !found.exists) || (synced.sealed && !found.sealed);
             let lost_promise = self.corrupted && found.promised < synced.promised;
-            // If a write to a damaged file fails and has no records, the node drops the write and
-            // marks the file as damaged. So an empty replica can lose its start and its seal.
+            // If a write to a corrupt file fails and has no records, the node drops the write and
+            // marks the file as corrupt. So an empty replica can lose its start and its seal.
             let is_spared = self.may_have_failed_writes
                 && synced.start == synced.end
                 && replica.is_some_and(|replica| !replica.tail_known())
-                && is_marked_damaged(node.id(), *id);
+                && is_marked_corrupt(node.id(), *id);
             let lost_write = (lost_entry || found.end < synced.end) && !is_spared;
             if (lost_write || lost_promise) && !self.tampered.contains(id) {
                 loss = Some((

@@ -71,8 +71,8 @@ counters! {
     leaders_lost,
     /// Disks replaced by empty ones.
     disks_lost,
-    /// Orders to fill a copy, including repeated ones.
-    fills_ordered,
+    /// Orders to repair a copy, including repeated ones.
+    repairs_ordered,
     /// Segment boundaries that consumers read across before the final read.
     boundaries_crossed,
     /// Commands that raised a log start.

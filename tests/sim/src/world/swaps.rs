@@ -67,7 +67,8 @@ fn journal_reach(n: u8) -> Option<(Incarnation, u64)> {
 /// `other_cluster`, the copy says that it is this node's in another cluster. Asserts that no
 /// segment is deleted from it. Does nothing unless metad has admitted the next node's disk.
 pub async fn mount_foreign(n: u8, other_cluster: bool, for_us: u64) {
-    let (who, donor) = (Proc::Segd(n), (n + 1) % plan().sizes.segds);
+    let who = Proc::Segd(n);
+    let donor = (n + 1) % plan().sizes.segds;
     let Ok(Some(mut identity)) = identity::read(&node_dir(donor, "")) else {
         return;
     };
@@ -134,7 +135,8 @@ impl World {
     pub(super) fn on_disk_swapped(&mut self, n: u8, situation: Situation) {
         trace!(self, "{:?}: {}", Proc::Segd(n), situation.description());
         self.reached(situation, true);
-        let (next, old) = (self.meta.next_segment(), self.node(n));
+        let next = self.meta.next_segment();
+        let old = self.node(n);
         *old = NodeShadow {
             lost_below: next,
             committed_reach: old.committed_reach,

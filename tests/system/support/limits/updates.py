@@ -83,7 +83,7 @@ def until_disks_are_free():
 
 
 def passes(cluster):
-    return total(cluster.processes("metad"), "seam_metad_compaction_passes_total")
+    return total(cluster.processes("metad"), "seam_metad_compactions_total")
 
 
 def wiped_files(cluster):
@@ -91,7 +91,7 @@ def wiped_files(cluster):
 
 
 def compact_on_small_nodes(keys):
-    """Updates each tenth key, and compacts. Returns the seconds, the passes and the peak in MiB."""
+    """Updates each tenth key, and compacts. Returns the seconds, compactions and peak MiB."""
     updates = f"seq 1 10 {keys} | sed s/$/=new/"
     written = f"{{ seq {keys} | sed s/$/=old/; {updates}; }}"
     due = f"{{ seq {keys} | sed '/1$/d; s/$/=old/'; {updates}; }}"

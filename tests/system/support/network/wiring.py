@@ -67,7 +67,7 @@ def wired(hub, services, zones=None, client=None):
         relay.until_ready()
         for own, other in itertools.permutations(bridges, 2):
             ip(hub, f"link set {own}-{other} master {own} txqueuelen 10000")
-            # A bridge passes nothing between isolated ports, so no frame goes in a circle.
+            # A bridge passes nothing between isolated ports, so no frame goes in a loop.
             ip(hub, f"link set {own}-{other} type bridge_slave isolated on")
             ip(hub, f"link set {own}-{other} up")
         print(file=relay.process.stdin, flush=True)

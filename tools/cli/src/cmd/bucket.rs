@@ -25,7 +25,7 @@ See docs/operating/bucket.md.")]
     /// Check that the bucket has every object that the metadata names. It changes nothing there.
     #[command(after_help = "\
 The nodes do the work, at the pace of their other background work. The command fails if an object
-is missing, damaged or refused. metad has a bad object uploaded again if a node has a copy.
+is missing, corrupt or refused. metad has a bad object uploaded again if a node has a copy.
 
 Examples:
   seam bucket verify             compares one listing with the metadata
@@ -67,10 +67,10 @@ Example, before you give up all disks:
     },
     /// Let a restored cluster write to the bucket. Never do this in a drill.
     #[command(after_help = "\
-A cluster that was restored or founded again only reads the bucket. After this command it uploads
-and deletes, and an older cluster that still runs stops doing so. Without --force the command first
-waits until the old cluster's next backup is overdue: about two minutes after its last. It ends when
-the bucket keeps a backup of this cluster.
+A cluster that was restored or bootstrapped again only reads the bucket. After this command it
+uploads and deletes, and an older cluster that still runs stops doing so. Without --force the
+command first waits until the old cluster's next backup is overdue: about two minutes after its
+last. It ends when the bucket keeps a backup of this cluster.
 
 Examples:
   seam bucket adopt
@@ -92,7 +92,8 @@ impl BucketCommand {
         if let BucketCommand::DeleteOrphans { consent } = &self {
             consent.ask("delete objects that may be the only copy of their records")?;
         }
-        let (admin, progress) = (session::admin(global).await?, Progress::on_stderr());
+        let admin = session::admin(global).await?;
+        let progress = Progress::on_stderr();
         let (bucket, done) = match self {
             BucketCommand::Status => return print(&bucket::status(&admin).await?, out),
             BucketCommand::Verify { read, timeout } => {
@@ -123,10 +124,8 @@ impl BucketCommand {
 
 /// Prints the outcome of a verification. Fails if the bucket lacks anything.
 fn judge(bucket: &BucketHealth, out: &mut Out) -> Result<()> {
-    let (done, total) = (
-        bucket.verification.clone().unwrap_or_default(),
-        bucket.total,
-    );
+    let done = bucket.verification.clone().unwrap_or_default();
+    let total = bucket.total;
     let how = if done.reads { "read" } else { "looked for" };
     let mut lines = vec![format!(
         "the nodes have {how} the objects of {}",
@@ -142,13 +141,13 @@ fn judge(bucket: &BucketHealth, out: &mut Out) -> Result<()> {
     let verdict = if done.reads {
         "the bucket agrees with the metadata"
     } else {
-        "no object is missing; --read also finds damaged ones"
+        "no object is missing; --read also finds corrupt ones"
     };
     lines.extend(is_sound.then(|| verdict.to_owned()));
     out.json_or_line(&to_json(bucket), lines.join("\n"))?;
     ensure!(
         is_sound,
-        "the bucket has lost or damaged {}, and refuses {}: `seam status` names a topic and the \
+        "the bucket has lost or corrupted {}, and refuses {}: `seam status` names a topic and the \
          remedy. If you have put objects back, verify with --read",
         count(total.bad.segments, "object"),
         count(done.refused, "object")

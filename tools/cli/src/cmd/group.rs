@@ -207,7 +207,8 @@ fn describe(group: &GroupInfo, out: &mut Out) -> Result<()> {
     if out.is_json() {
         return out.json(group);
     }
-    let (name, generation) = (&group.name, group.generation);
+    let name = &group.name;
+    let generation = group.generation;
     let kind = group.kafka_protocol_type.as_deref().map(printable);
     let kind = kind.map_or_else(String::new, |it| format!(", Kafka clients ({it})"));
     out.line(format!("group {name}, generation {generation}{kind}\n"))?;
@@ -254,7 +255,8 @@ fn transaction_name(id: Option<&str>) -> String {
 
 /// Says for which transaction the readers of a range wait, if they do.
 fn wait_line(range: &GroupRange) -> Option<String> {
-    let (index, offset) = (range.range, range.blocked_at?);
+    let index = range.range;
+    let offset = range.blocked_at?;
     let what = transaction_name(range.blocked_by.as_deref());
     Some(format!(
         "  range {index}: readers wait at offset {offset} for {what}"

@@ -100,17 +100,17 @@ pub struct Init {
     journal_volume: bool,
     /// Let the routers serve Kafka clients on TCP port 9092. `sasl` takes a password or a
     /// certificate, and `mtls` only a certificate. With `none`, all clients act as User:ANONYMOUS,
-    /// which has no rules at first.
+    /// which has no ACLs at first.
     #[arg(long, value_name = "AUTH", value_parser = ["sasl", "mtls", "none"])]
     kafka: Option<String>,
     /// The nodes' bucket: s3://NAME, gs://NAME, az://CONTAINER, or file:///FOLDER for a folder that
     /// all hosts of segd share. Its credentials belong in /etc/seamlog/bucket.env on those hosts.
     #[arg(long, value_name = "URL")]
     bucket: Option<String>,
-    /// One more rule to start with, such as "allow User:CN=shop write topic:orders". Repeat the
+    /// One more ACL to start with, such as "allow User:CN=shop write topic:orders". Repeat the
     /// flag for several.
     #[arg(long, value_name = "RULE")]
-    first_rule: Vec<seamlog::policy::Rule>,
+    first_rule: Vec<seamlog::policy::Acl>,
     #[command(flatten)]
     folder: Folder,
 }
@@ -184,7 +184,7 @@ impl Init {
             false => "already holds this cluster, and keeps its keys",
         };
         warn(&plan.warnings());
-        warn(&folder::left_out_rules(dir, &plan)?);
+        warn(&folder::left_out_acls(dir, &plan)?);
         let credentials = match plan.bucket() {
             Some(url) if !url.starts_with("file:") => {
                 "Unless the hosts of segd have a cloud role, give each the bucket's credentials in \
@@ -238,7 +238,8 @@ impl Revoke {
         let done = revoke::run(dir, &self.which)?;
         let shown =
             |paths: &[PathBuf]| Vec::from_iter(paths.iter().map(|it| it.display().to_string()));
-        let (revoked, skipped) = (shown(&done.certificates), shown(&done.skipped));
+        let revoked = shown(&done.certificates);
+        let skipped = shown(&done.skipped);
         let foreign = |file: &String| format!("{file} is from another CA, and is not revoked");
         warn(&Vec::from_iter(skipped.iter().map(foreign)));
         let mut lines = Vec::from_iter(revoked.iter().map(|file| format!("revoked {file}")));

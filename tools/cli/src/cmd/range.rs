@@ -19,7 +19,7 @@ records were acknowledged. If you can bring the nodes back, do that instead: not
 This command ends the segment at the records that the reachable replicas hold. The range continues
 at a much higher offset, and readers are told of the gap. Nodes that return later change nothing.
 
-Sealed records are unreadable when all their copies are lost or damaged. The command lists their
+Sealed records are unreadable when all their copies are lost or corrupt. The command lists their
 offsets and gives up exactly those. It keeps every batch that some live node can still read.
 
 Examples:
@@ -90,7 +90,8 @@ impl RangeCommand {
 
 /// Returns the range with this index, or an error that names the valid indexes.
 pub(super) fn find_range(topic: &TopicInfo, index: u32) -> Result<&RangeInfo> {
-    let (name, last) = (&topic.name, topic.config.ranges - 1);
+    let name = &topic.name;
+    let last = topic.config.ranges - 1;
     let range = topic.ranges.iter().find(|range| range.index == index);
     range.with_context(|| format!("topic {name:?} has no range {index}, only 0 to {last}"))
 }
@@ -114,7 +115,8 @@ async fn warn(
     let sealed_code = (!loss.segments.is_empty()).then(|| format!("sealed-{:x}", loss.code));
     let mut lines = Vec::new();
     if let (Some(why), Some(head)) = (&info.stuck, info.head()) {
-        let (segment, start) = (head.id, head.start.unwrap_or_default());
+        let segment = head.id;
+        let start = head.start.unwrap_or_default();
         lines.push(format!(
             "range {range} of {topic:?} is stuck: {why}\n\
              Records from offset {start} on that no reachable replica holds would be lost for \
@@ -122,7 +124,8 @@ async fn warn(
         ));
     }
     if let Some(code) = &sealed_code {
-        let (holes, absent) = (sealed_loss::describe(&loss), loss.absent.join(","));
+        let holes = sealed_loss::describe(&loss);
+        let absent = loss.absent.join(",");
         lines.push(format!(
             "range {range} of {topic:?}: no live node can read {holes}"
         ));

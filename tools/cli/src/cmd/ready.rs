@@ -25,7 +25,9 @@ pub struct Ready {
 impl Ready {
     /// Fails with the last reason if the process is not ready within `--wait`.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
-        let (addr, began, progress) = (self.addr, Instant::now(), Progress::on_stderr());
+        let addr = self.addr;
+        let began = Instant::now();
+        let progress = Progress::on_stderr();
         while let Err(why) = ask(&addr)
             .await
             .unwrap_or_else(|why| Err(format!("{why:#}")))

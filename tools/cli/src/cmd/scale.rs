@@ -44,7 +44,9 @@ impl Scale {
         };
         let plan = target.plan(&admin).await?;
         warn(&plan.warnings);
-        let (removed, admitted, mut lines) = (plan.removed(), plan.admitted(), Vec::new());
+        let removed = plan.removed();
+        let admitted = plan.admitted();
+        let mut lines = Vec::new();
         if !removed.is_empty() {
             let names = removed.join(", ");
             self.consent.ask(&format!("remove {names}"))?;
@@ -56,7 +58,8 @@ impl Scale {
         if lines.is_empty() {
             lines.push("metad has nobody to admit or remove".to_owned());
         }
-        let (mut signals, progress) = (interrupt::Signals::watch()?, Progress::on_stderr());
+        let mut signals = interrupt::Signals::watch()?;
+        let progress = Progress::on_stderr();
         tokio::select! {
             done = plan.run(&admin, &progress) => done?,
             signal = signals.next() => {

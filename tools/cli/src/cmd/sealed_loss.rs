@@ -60,7 +60,8 @@ pub fn describe(loss: &SealedLoss) -> String {
         loss.segments.len()
     );
     for run in holes.chunk_by(|one, next| one.end == next.start) {
-        let (first, end) = (run[0].start, run[run.len() - 1].end);
+        let first = run[0].start;
+        let end = run[run.len() - 1].end;
         text += &format!("\n  {first} through {}", end.0.saturating_sub(1));
     }
     text

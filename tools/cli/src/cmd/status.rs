@@ -28,7 +28,7 @@ The last line gives one of four states. With --check or --wait, so does the exit
   11  needs an operator  the lines above say what to do
   12  unknown            metad does not answer, or a new leader is still counting the copies
 
-A segment is under-replicated because a copy is missing (a live node lacks it), damaged (its node
+A segment is under-replicated because a copy is missing (a live node lacks it), corrupt (its node
 cannot read it), away (its node is down), or disputed (it differs from another).
 
 Trouble with the bucket is a finding, and leaves the state alone. See also `seam bucket status`.
@@ -51,7 +51,8 @@ impl Status {
     /// Prints the status. An unhealthy cluster is a failure only with `--check` or `--wait`.
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         let client = session::open(global)?;
-        let (began, progress) = (Instant::now(), Progress::on_stderr());
+        let began = Instant::now();
+        let progress = Progress::on_stderr();
         let mut survey = Survey::take(client.config()).await?;
         while !survey.healthy && began.elapsed() < self.wait.unwrap_or_default() {
             progress.show(&last_line(&survey));
@@ -72,7 +73,7 @@ impl Status {
 
 fn print(survey: &Survey, out: &mut Out) -> Result<()> {
     if out.is_json() {
-        return out.json(survey);
+        return out.json_with_new_keys(survey);
     }
     let peers = survey.metad.iter().chain(&survey.routers);
     let nodes = survey.nodes.iter().flatten();

@@ -37,7 +37,8 @@ pub async fn drain(out: &mut Out) -> Result<()> {
     if !is_pipe() {
         return Ok(());
     }
-    let (pipe, began) = (stdout(), Instant::now());
+    let pipe = stdout();
+    let began = Instant::now();
     loop {
         // Ask first whether the reader is gone: it may read everything and end at any moment.
         let mut fds = [PollFd::new(&pipe, PollFlags::empty())];

@@ -264,7 +264,8 @@ fn deleted_by(changes: &AlterTopic, now: &TopicConfig) -> Option<&'static str> {
             (0, 0)
         }
     };
-    let (new, old) = (retention(&changes.applied_to(now)), retention(now));
+    let new = retention(&changes.applied_to(now));
+    let old = retention(now);
     if lowers(Some(new.0), old.0) || lowers(Some(new.1), old.1) {
         return Some("the records beyond the new retention");
     }

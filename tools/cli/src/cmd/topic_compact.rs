@@ -10,7 +10,7 @@ use serde_json::json;
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The command gives up when this many more passes of one range have failed.
+/// The command gives up when this many more compactions of one range have failed.
 const MAX_FAILURES: u32 = 3;
 
 /// Records the request. Unless `no_wait` is set, shows the progress until each range is done. A
@@ -21,7 +21,8 @@ pub async fn run(admin: &Admin, topic: &str, no_wait: bool, out: &mut Out) -> Re
         let text = format!("{topic} is being compacted: see `seam topic describe {topic}`");
         return out.json_or_line(&json!({ "topic": topic }), text);
     }
-    let (mut signals, progress) = (Signals::watch()?, Progress::on_stderr());
+    let mut signals = Signals::watch()?;
+    let progress = Progress::on_stderr();
     let info = tokio::select! {
         info = wait(admin, topic, &progress) => info?,
         signal = signals.next() => {
@@ -31,7 +32,9 @@ pub async fn run(admin: &Admin, topic: &str, no_wait: bool, out: &mut Out) -> Re
     progress.clear();
     let (mut ranges, mut lines) = (Vec::new(), Vec::new());
     for (range, state) in info.ranges.iter().zip(states(&info)?) {
-        let (index, clean, bytes) = (range.index, state.clean, range.sealed_bytes);
+        let index = range.index;
+        let clean = state.clean;
+        let bytes = range.sealed_bytes;
         ranges.push(json!({ "range": index, "clean": clean, "sealed_bytes": bytes }));
         let size = bytes_rough(bytes);
         lines.push(format!(
@@ -64,7 +67,9 @@ async fn wait(admin: &Admin, topic: &str, progress: &Progress) -> Result<TopicIn
                 .as_ref()
                 .filter(|_| state.failures - *before >= MAX_FAILURES)
             {
-                bail!("the passes of range {index} keep failing, and metad keeps trying: {why}");
+                bail!(
+                    "the compactions of range {index} keep failing, and metad keeps trying: {why}"
+                );
             }
             pending.extend(state.is_requested.then_some((index, *state)));
         }
@@ -72,13 +77,14 @@ async fn wait(admin: &Admin, topic: &str, progress: &Progress) -> Result<TopicIn
         let Some((index, state)) = shown else {
             return Ok(info);
         };
-        let (left, clean) = (count(pending.len() as u64, "range"), state.clean);
+        let left = count(pending.len() as u64, "range");
+        let clean = state.clean;
         // A log file gets a line for each change, so the percentage goes in tens.
         let percent = state.running.unwrap_or(0) / 10 * 10;
         let waits = state.waits.as_ref();
-        let doing = waits.map(|why| format!("the next pass waits, as {why}"));
+        let doing = waits.map(|why| format!("the next compaction waits, as {why}"));
         let doing =
-            doing.unwrap_or_else(|| format!("a pass from offset {clean} is at {percent} %"));
+            doing.unwrap_or_else(|| format!("a compaction from offset {clean} is at {percent} %"));
         progress.show(&format!("{left} left; range {index}: {doing}"));
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 /// Prints a table with one row for each topic.
 pub fn list(topics: &[TopicInfo], out: &mut Out) -> Result<()> {
     if out.is_json() {
-        return out.json(&topics);
+        return out.json_with_new_keys(&topics);
     }
     let row = |topic: &TopicInfo| {
         let config = &topic.config;
@@ -98,7 +98,7 @@ pub fn describe(topic: &TopicInfo, out: &mut Out) -> Result<()> {
 /// Prints a topic's name and settings.
 pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
     if out.is_json() {
-        return out.json(topic);
+        return out.json_with_new_keys(topic);
     }
     out.line(format!("topic {}", topic.name))?;
     for setting in TopicConfig::SETTINGS {
@@ -149,7 +149,9 @@ pub fn settings(topic: &TopicInfo, out: &mut Out) -> Result<()> {
 }
 
 fn compaction_lines(state: &CompactionInfo, is_compacted: bool) -> impl Iterator<Item = String> {
-    let running = state.running.map(|it| format!(", and a pass is at {it} %"));
+    let running = state
+        .running
+        .map(|it| format!(", and a compaction is at {it} %"));
     let running = running.unwrap_or_default();
     let replaced = (state.replaced_bytes > 0).then(|| units::bytes_rough(state.replaced_bytes));
     let lines = [
@@ -160,15 +162,15 @@ fn compaction_lines(state: &CompactionInfo, is_compacted: bool) -> impl Iterator
         }),
         state
             .awaits_marker
-            .then(|| "a transaction was open there at the last pass".to_owned()),
+            .then(|| "a transaction was open there at the last compaction".to_owned()),
         state
             .waits
             .as_ref()
-            .map(|why| format!("the next pass waits: {why}")),
+            .map(|why| format!("the next compaction waits: {why}")),
         state
             .failure
             .as_ref()
-            .map(|why| format!("the last pass FAILED: {why}")),
+            .map(|why| format!("the last compaction FAILED: {why}")),
         replaced.map(|size| {
             format!("{size} in replaced segments stay on the disks while a backup may need them")
         }),

@@ -99,7 +99,8 @@ fn describe(info: &TransactionInfo, out: &mut Out) -> Result<()> {
     if out.is_json() {
         return out.json(info);
     }
-    let (producer, timeout) = (info.producer, units::millis(info.timeout_ms.into()));
+    let producer = info.producer;
+    let timeout = units::millis(info.timeout_ms.into());
     let began = info.started_ms.map(|ms| format!(", began {} ago", age(ms)));
     out.line(printable(&format!(
         "{}: {}{}",

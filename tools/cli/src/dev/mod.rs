@@ -117,7 +117,9 @@ pub fn exec(args: &ExecArgs) -> Result<()> {
 fn down(lab: &Lab, wipe: bool, out: &mut Out) -> Result<()> {
     let bucket = lab.outside_bucket()?.filter(|_| wipe);
     let stopped = if wipe { lab.wipe()? } else { lab.stop()? };
-    let (mut names, mut killed, mut text) = (Vec::new(), Vec::new(), String::new());
+    let mut names = Vec::new();
+    let mut killed = Vec::new();
+    let mut text = String::new();
     for (name, shutdown) in &stopped {
         names.push(name);
         if *shutdown == Shutdown::Forced {
@@ -154,7 +156,8 @@ fn status(lab: &Lab, out: &mut Out) -> Result<()> {
             "zone": service.map(|service| &service.zone),
         }));
     }
-    let (topology, rtt_ms) = (lab.topology()?, lab.rtt().as_secs_f64() * 1e3);
+    let topology = lab.topology()?;
+    let rtt_ms = lab.rtt().as_secs_f64() * 1e3;
     if out.is_json() {
         return out.json(&json!({
             "dir": lab.root(),
@@ -186,10 +189,12 @@ fn status(lab: &Lab, out: &mut Out) -> Result<()> {
 }
 
 fn logs(lab: &Lab, args: &LogsArgs, out: &mut Out) -> Result<()> {
-    let (processes, mut logs) = (lab.select(&args.name)?, Vec::new());
+    let processes = lab.select(&args.name)?;
+    let mut logs = Vec::new();
     for process in &processes {
         let label = (processes.len() > 1).then(|| format!("{} | ", process.name));
-        let (label, mut log) = (label.unwrap_or_default(), process.log());
+        let label = label.unwrap_or_default();
+        let mut log = process.log();
         for line in log.last_lines(args.lines)? {
             out.line(format!("{label}{line}"))?;
         }

@@ -69,7 +69,8 @@ impl UpArgs {
         }
         lab.enter_network()?;
         lab.set_rtt(self.metad_rtt)?;
-        let (began, progress) = (Instant::now(), Progress::on_stderr());
+        let began = Instant::now();
+        let progress = Progress::on_stderr();
         let restore = || lab.restore(&self.source, &progress);
         let restored = self.source.restore.then(restore).transpose()?;
         let mut signals = interrupt::Signals::watch()?;
@@ -83,7 +84,8 @@ impl UpArgs {
             eprintln!("seam: the cluster runs without its console: {error:#}");
         }
 
-        let (client, ready_s) = (lab.client_file(), began.elapsed().as_secs_f64());
+        let client = lab.client_file();
+        let ready_s = began.elapsed().as_secs_f64();
         let bucket = lab.topology()?.bucket;
         if out.is_json() {
             return out.json(&serde_json::json!({
@@ -97,7 +99,9 @@ impl UpArgs {
                 "processes": process_names(lab)?,
             }));
         }
-        let (path, kafka, console) = (client.display(), kafka_line(lab)?, console_line(lab)?);
+        let path = client.display();
+        let kafka = kafka_line(lab)?;
+        let console = console_line(lab)?;
         restored.iter().try_for_each(|report| out.line(report))?;
         out.line(format!(
             "ready after {ready_s:.1} s; settings for clients: {path}\n{kafka}\n{console}"
@@ -111,7 +115,8 @@ impl UpArgs {
             std::env::var_os("SEAM_CONFIG").map(PathBuf::from),
         ));
         let topic = existing_topic(lab).await;
-        let (topic, size) = (topic.as_deref(), self.segment_bytes_hint);
+        let topic = topic.as_deref();
+        let size = self.segment_bytes_hint;
         match bucket {
             Some(_) => steps.extend(bucket_suggestions(topic, size)),
             None => steps.extend(suggestions(topic, size)),
@@ -156,10 +161,8 @@ fn bucket_lines(url: &str) -> String {
 }
 
 fn bucket_suggestions(existing_topic: Option<&str>, segment_bytes: u64) -> Vec<String> {
-    let (topic, size) = (
-        existing_topic.unwrap_or("events"),
-        units::bytes(segment_bytes),
-    );
+    let topic = existing_topic.unwrap_or("events");
+    let size = units::bytes(segment_bytes);
     let flags = format!("--segment-bytes {size} --bucket on --local-age 5s --max-age 10s");
     let mut steps = match existing_topic {
         Some(_) => vec![step("seam topic list", "the topics are there")],

@@ -93,7 +93,8 @@ pub async fn verify(
 pub async fn flush(admin: &Admin, timeout: Duration, progress: &Progress) -> Result<BucketHealth> {
     let mut watch = Watch::new(admin, timeout, progress);
     let start_ms = watch.look().await?.now_ms;
-    let (mut rolled, mut has_rolled_all) = (BTreeSet::new(), false);
+    let mut rolled = BTreeSet::new();
+    let mut has_rolled_all = false;
     loop {
         let bucket = watch.look().await?;
         if has_rolled_all && bucket.complete_until_ms >= Some(start_ms) {
@@ -105,7 +106,8 @@ pub async fn flush(admin: &Admin, timeout: Duration, progress: &Progress) -> Res
             progress.show("rolling the heads");
             has_rolled_all = roll_others(admin, &mut rolled).await?;
         }
-        let (pending, bad) = (bucket.total.pending, bucket.total.bad.segments);
+        let pending = bucket.total.pending;
+        let bad = bucket.total.bad.segments;
         let doing = match pending.segments {
             _ if !has_rolled_all => "rolling the heads".to_owned(),
             0 if bad > 0 => format!("waiting for the repair of {}", count(bad, "bad object")),

@@ -1,10 +1,10 @@
-//! Warns if rules have no effect, or if metad's members disagree about the admins.
+//! Warns if ACLs have no effect, or if metad's members disagree about the admins.
 
 use super::Finding;
 use seamlog::Status;
 use seamlog_wire::codec::OLDEST_LEVEL;
 use seamlog_wire::finding::FindingCode::{
-    AdminsMisconfigured, PrincipalUnmatchable, RulesNotEnforced,
+    AclsNotEnforced, AdminsMisconfigured, PrincipalUnmatchable,
 };
 use seamlog_wire::policy::Mode;
 use std::collections::BTreeSet;
@@ -25,15 +25,15 @@ pub fn findings<'a>(members: impl Iterator<Item = &'a Status>) -> Vec<Finding> {
         |code, summary: &str, remedy| found.push(Finding::new(code, summary.to_owned(), remedy));
     if modes.contains(&Mode::Warn) {
         let remedy = "see `seam access status`, and then run `seam access enforce`";
-        add(RulesNotEnforced, "the rules refuse nobody", remedy);
+        add(AclsNotEnforced, "the ACLs refuse nobody", remedy);
     } else if modes == BTreeSet::from([Mode::Off]) {
         // The leader has failed between the two commits of that command.
         let remedy = "run `seam cluster finish-upgrade` again";
-        add(RulesNotEnforced, "the cluster has no rules yet", remedy);
+        add(AclsNotEnforced, "the cluster has no ACLs yet", remedy);
     }
     if !unmatchable.is_empty() {
         let summary = format!(
-            "no client can log in as {unmatchable:?}, so their rules and quotas have no effect"
+            "no client can log in as {unmatchable:?}, so their ACLs and quotas have no effect"
         );
         let remedy = "add them again for User:CN=NAME or User:NAME, and remove the old ones with \
                       `seam acl remove --principal PRINCIPAL --all` and `seam quota remove`";

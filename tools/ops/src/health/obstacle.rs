@@ -36,7 +36,7 @@ pub(crate) fn obstacle(health: ClusterHealth, node_ids: &[u32]) -> Option<Findin
         BucketFailing,
         BucketReadOnly,
         BucketBehind,
-        ObjectsDamaged,
+        ObjectsCorrupt,
         BucketPublic,
         ManySegments,
     ];

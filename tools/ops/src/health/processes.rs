@@ -36,7 +36,7 @@ impl Survey {
             }
             None => {}
         }
-        // Members that all lost their disks found an empty cluster, which the nodes refuse.
+        // Members that all lost their disks bootstrap an empty cluster, which the nodes refuse.
         if self.nodes.as_ref().is_some_and(Vec::is_empty) {
             let summary = "no node has registered";
             let remedy = "start them; if metad lost its data, see docs/operating/metad-members.md";

@@ -78,7 +78,8 @@ impl Survey {
 
     /// Returns a finding like `kind` for each set of nodes on which some ranges lack `segments`.
     fn of_lacking_copies(&self, segments: fn(&RangeHealth) -> u64, kind: &Finding) -> Vec<Finding> {
-        let (mut by_nodes, mut found) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let mut by_nodes = BTreeMap::<_, Vec<_>>::new();
+        let mut found = Vec::new();
         for range in self.ranges.iter().filter(|range| segments(range) > 0) {
             by_nodes.entry(&range.missing).or_default().push(range);
         }

@@ -72,7 +72,7 @@ pub struct Survey {
     pub releases: Releases,
     /// The error, if metad's leader did not answer.
     pub unknown: Option<String>,
-    /// `unknown` is set because of this client's certificate or rules.
+    /// `unknown` is set because of this client's certificate or ACLs.
     #[serde(skip)]
     pub is_refused: bool,
 }

@@ -109,9 +109,9 @@ fn a_dead_node_stands_first_with_its_consequences_and_their_severity() {
 }
 
 #[test]
-fn neither_a_fill_nor_another_node_explains_unreadable_records() {
+fn neither_a_repair_nor_another_node_explains_unreadable_records() {
     let mut health = cluster(Live);
-    (health.nodes[0].state, health.nodes[2].copies.to_fill) = (Dead, 2);
+    (health.nodes[0].state, health.nodes[2].copies.to_repair) = (Dead, 2);
     health.ranges[0].unreadable = 1;
     health.waits.push(Wait::default());
     let expected = [
@@ -128,7 +128,8 @@ fn neither_a_fill_nor_another_node_explains_unreadable_records() {
 fn the_members_that_are_down_stand_above_the_missing_leader() {
     use PeerState::{NoAnswer, NoLeader};
     let members = [("a", NoLeader), ("b", NoAnswer), ("c", NoAnswer)].map(|(name, state)| {
-        let (name, addr) = (name.to_owned(), String::new());
+        let name = name.to_owned();
+        let addr = String::new();
         Probe::new(&seamlog::Peer { name, addr }, state, None).row
     });
     let survey = Survey {

@@ -125,7 +125,8 @@ impl Timeline {
     }
 
     fn add_planned_roll(&mut self, roll: &RollRecord, topic: &TopicInfo) {
-        let (old, new) = (&primary(topic, roll.segment), &primary(topic, roll.next));
+        let old = &primary(topic, roll.segment);
+        let new = &primary(topic, roll.next);
         let (stats, opening) = (&roll.stats, &roll.opening);
         self.then("announce", old, roll.announce_us() / 2);
         self.then("placement", "metad", opening.placement_us);
@@ -161,7 +162,8 @@ impl Timeline {
     }
 
     fn add_recovery(&mut self, roll: &RollRecord, recovery: &RollRecovery, topic: &TopicInfo) {
-        let (agent, new) = (&recovery.agent.to_string(), &primary(topic, roll.next));
+        let agent = &recovery.agent.to_string();
+        let new = &primary(topic, roll.next);
         let stats = &recovery.stats;
         self.then("detect", "metad", recovery.detect_us);
         self.then("wait", "metad", recovery.wait_us);

@@ -44,7 +44,8 @@ fn announced(figures: &Announcement) -> String {
         Age => String::new(),
         Bytes | Records => format!("{}/s x ", amount(figures.rate_per_s)),
     };
-    let (mark, lead) = (amount(figures.mark), amount(figures.lead));
+    let mark = amount(figures.mark);
+    let lead = amount(figures.lead);
     let latency = as_millis(figures.roll_latency_us);
     let mut product = format!("{rate}{latency} of roll latency x {}", figures.safety);
     if figures.basis == Unmeasured {

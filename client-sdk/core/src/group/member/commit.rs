@@ -3,7 +3,7 @@
 use super::{Claims, Effect, Member, Positions};
 use crate::group::CommitError;
 use seamlog_group::entry::{Action, RangeOffset};
-use seamlog_group::state::FoldOutcome;
+use seamlog_group::state::ApplyOutcome;
 use seamlog_wire::{Offset, Tick};
 use std::collections::BTreeMap;
 
@@ -35,15 +35,15 @@ pub(super) struct PendingCommit {
 impl Commits {
     /// Notes the outcome of the commit `seq` of `offsets`, which the member has read back. If it is
     /// in `pending`, removes it and returns the answer for the application.
-    pub fn on_folded(
+    pub fn on_applied(
         &mut self,
         seq: u64,
         offsets: &[RangeOffset],
-        outcome: &FoldOutcome,
+        outcome: &ApplyOutcome,
     ) -> Option<Effect> {
         let fenced = match outcome {
-            FoldOutcome::Applied => Vec::new(),
-            FoldOutcome::Fenced(ranges) => ranges.clone(),
+            ApplyOutcome::Applied => Vec::new(),
+            ApplyOutcome::Fenced(ranges) => ranges.clone(),
             _ => offsets.iter().map(|offset| offset.range).collect(),
         };
         let PendingCommit { ticket, lost, .. } = self.pending.remove(&seq)?;
@@ -81,7 +81,7 @@ impl Member {
         self.await_answer(now, seq, ticket, lost);
     }
 
-    /// Appends a `Seek`. The fold refuses it unless the member owns the range.
+    /// Appends a `Seek`. The state machine refuses it unless the member owns the range.
     pub(super) fn on_seek(
         &mut self,
         now: Tick,
@@ -90,7 +90,8 @@ impl Member {
         offset: Offset,
         out: &mut Vec<Effect>,
     ) {
-        let (topic, generation) = (self.settings.subscription.topic.clone(), self.generation());
+        let topic = self.settings.subscription.topic.clone();
+        let generation = self.generation();
         let to = RangeOffset {
             topic,
             range,

@@ -1,6 +1,6 @@
 //! One member of a consumer group. It appends entries to the group's log and reads them back.
 //!
-//! A join, commit or release takes effect only when the member has read it back and folded it. The
+//! A join, commit or release takes effect only when the member has read it back and applied it. The
 //! member delivers records only while it holds a lease. The lease starts when the member sent its
 //! latest confirmed entry, and is shorter than the session timeout. Nobody can evict the member
 //! before the lease ends, so two members never deliver the same range at the same time. A
@@ -18,8 +18,8 @@ use super::liveness::FailureDetector;
 use commit::Commits;
 use ranges::OwnedRange;
 use seamlog_group::entry::{Action, GroupEntry, MemberId};
-use seamlog_group::replay::{Folded, LogRecord, Replay};
-use seamlog_group::state::{FoldOutcome, Group, RangeOwnership};
+use seamlog_group::replay::{Applied, LogRecord, Replay};
+use seamlog_group::state::{ApplyOutcome, Group, RangeOwnership};
 use seamlog_wire::{Machine, Offset, Tick};
 use std::collections::BTreeMap;
 
@@ -256,7 +256,8 @@ impl Member {
         if self.settings.is_instance
             && members.any(|it| it.is_instance_of(label, &subscription.topic))
         {
-            let (group, instance) = (self.settings.group.clone(), label.clone());
+            let group = self.settings.group.clone();
+            let instance = label.clone();
             return self.stop(
                 Effect::Failed(GroupError::Replaced { group, instance }),
                 out,
@@ -275,18 +276,19 @@ impl Member {
         if self.phase == MemberPhase::Stopped {
             return;
         }
-        let mut folded = self.replay.take(record);
+        let mut applied = self.replay.take(record);
         if self.replay.group().is_none()
             && let Ok(GroupEntry::Member { member, act, .. }) = GroupEntry::decode(&record.value)
             && matches!(act, Action::Join { .. } if member == self.id)
         {
             // The member's own join marks the end of the log, so no snapshot will come.
-            folded = self.replay.at_end().map(|_| Vec::new());
+            applied = self.replay.at_end().map(|_| Vec::new());
         }
-        match folded {
-            Ok(folded) => folded.iter().for_each(|it| self.on_folded(now, it, out)),
+        match applied {
+            Ok(applied) => applied.iter().for_each(|it| self.on_applied(now, it, out)),
             Err(error) => {
-                let (group, detail) = (self.settings.group.clone(), error.to_string());
+                let group = self.settings.group.clone();
+                let detail = error.to_string();
                 self.stop(Effect::Failed(GroupError::Log { group, detail }), out);
             }
         }
@@ -322,7 +324,7 @@ impl Member {
     }
 
     /// Reacts to a member's entry that has come from the log.
-    fn on_folded(&mut self, now: Tick, (entry, outcome): &Folded, out: &mut Vec<Effect>) {
+    fn on_applied(&mut self, now: Tick, (entry, outcome): &Applied, out: &mut Vec<Effect>) {
         let GroupEntry::Member { member, seq, act } = entry else {
             return;
         };
@@ -341,11 +343,11 @@ impl Member {
         // Earlier entries that have not come back are lost.
         self.unconfirmed.retain(|sent, _| sent > seq);
         match (act, outcome) {
-            (Action::Join { .. }, FoldOutcome::Full(what)) => {
+            (Action::Join { .. }, ApplyOutcome::Full(what)) => {
                 let group = self.settings.group.clone();
                 self.stop(Effect::Failed(GroupError::Full { group, what }), out);
             }
-            (Action::Join { .. }, FoldOutcome::OtherKind) => {
+            (Action::Join { .. }, ApplyOutcome::OtherKind) => {
                 let group = self.settings.group.clone();
                 let state = self.replay.group();
                 let error = if state.is_some_and(Group::is_deleted) {
@@ -357,7 +359,7 @@ impl Member {
                 };
                 self.stop(Effect::Failed(error), out);
             }
-            (Action::Join { .. }, FoldOutcome::Stale) => self.stop(Effect::TopicDeleted, out),
+            (Action::Join { .. }, ApplyOutcome::Stale) => self.stop(Effect::TopicDeleted, out),
             (Action::Join { .. }, _) if is_current && self.phase == MemberPhase::Joining => {
                 self.on_joined(now);
             }
@@ -367,11 +369,11 @@ impl Member {
             (Action::Seek { to, .. }, _) => {
                 out.extend(
                     self.commits
-                        .on_folded(*seq, std::slice::from_ref(to), outcome),
+                        .on_applied(*seq, std::slice::from_ref(to), outcome),
                 );
             }
             (Action::Commit { offsets, .. }, _) => {
-                out.extend(self.commits.on_folded(*seq, offsets, outcome));
+                out.extend(self.commits.on_applied(*seq, offsets, outcome));
             }
             _ => {}
         }
@@ -388,7 +390,8 @@ impl Member {
             || bytes >= self.settings.snapshot_bytes / 4 * quarters;
         let is_recent = |at: Offset| at.until(group.next()) < self.settings.snapshot_records / 2;
         if is_due && !self.snapshot_at.is_some_and(is_recent) {
-            let (at, group) = (group.next(), group.clone());
+            let at = group.next();
+            let group = group.clone();
             self.snapshot_at = Some(at);
             entries.push(GroupEntry::Snapshot { at, group });
         }

@@ -83,7 +83,8 @@ impl<'a> Chooser<'a> {
         let mut ranges = Vec::from_iter(movable.iter().filter_map(promise));
         ranges.sort_unstable();
         let first = if *tried < ranges.len() { *tried } else { 0 };
-        let (mut moves, mut tries) = (Vec::new(), PAIRS_PER_ROUND.div_ceil(self.loads.len()));
+        let mut moves = Vec::new();
+        let mut tries = PAIRS_PER_ROUND.div_ceil(self.loads.len());
         *tried = first;
         for &(_, range) in &ranges[first..] {
             if moves.len() == limit || tries == 0 {
@@ -114,7 +115,8 @@ impl<'a> Chooser<'a> {
     /// Returns the range's head, unless its topic, another roll or a fault forbids a move, or its
     /// primary has no turn left.
     fn free_head(&mut self, range: RangeId) -> Option<SegmentId> {
-        let (cx, id) = (self.cx, self.cx.meta.ranges.get(&range)?.head?);
+        let cx = self.cx;
+        let id = self.cx.meta.ranges.get(&range)?.head?;
         let head = cx.meta.record(id);
         let config = cx.meta.config_of(head);
         let is_well =
@@ -152,7 +154,8 @@ impl<'a> Chooser<'a> {
 
     /// Returns the step that moves the lifted head `id`, and the nodes on which it should end.
     fn best_move(&self, id: SegmentId, rate: u64) -> Option<(Move, Vec<NodeId>)> {
-        let (meta, head) = (self.cx.meta, self.cx.meta.record(id));
+        let meta = self.cx.meta;
+        let head = self.cx.meta.record(id);
         let waiting = meta.waiting_candidates(&head.candidates, BeginRight::Primary);
         let standing_by = match waiting[..] {
             [] => None,
@@ -179,11 +182,13 @@ impl<'a> Chooser<'a> {
 
     /// Returns whether a move of the lifted `head` to the nodes `to` is safe, and gains the margin.
     fn is_worth_it(&self, head: &SegmentRecord, to: &[NodeId], rate: u64) -> bool {
-        let (from, config) = (&head.replicas, self.cx.meta.config_of(head));
+        let from = &head.replicas;
+        let config = self.cx.meta.config_of(head);
         let (mut gain, mut shifted) = (0, 0);
         for id in BTreeSet::from_iter(from.iter().chain(to)) {
             let on = |nodes: &[NodeId]| nodes.iter().position(|it| it == id).map_or(0, shares);
-            let (before, after) = (on(from), on(to));
+            let before = on(from);
+            let after = on(to);
             let may_take =
                 self.takers.contains(id) && self.nodes.has_room_for(self.cx, *id, config);
             let Some(node) = find(&self.loads, *id).filter(|_| after <= before || may_take) else {

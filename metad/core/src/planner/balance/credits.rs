@@ -45,7 +45,8 @@ impl Credits {
     /// Adds the credits that time and joins have brought, and drops those that have expired.
     pub fn update(&mut self, cx: Context<'_>, nodes: &Nodes) {
         let count = cx.meta.nodes.len().max(1);
-        let (most, each_us) = (count * SAVED_PER_NODE, EARN_MS * 1000 / count as u64);
+        let most = count * SAVED_PER_NODE;
+        let each_us = EARN_MS * 1000 / count as u64;
         let earned = self.earned_at.map(|at| cx.now.since(at) / each_us);
         self.earned_at = Some(match (self.earned_at, earned) {
             (Some(at), Some(earned)) => at.after_us(earned * each_us),

@@ -13,7 +13,7 @@ use choice::Chooser;
 use credits::Credits;
 use seamlog_wire::{RangeId, Tick};
 
-/// The time between two rounds. Sweeps start the rounds, and may come a little early.
+/// The time between two rounds. Ticks start the rounds, and may come a little early.
 const ROUND_MS: u64 = 900;
 /// The first move must gain this share of the mean load, so that noise moves nothing.
 const MARGIN_PERCENT: u64 = 20;

@@ -1,8 +1,8 @@
 //! Decides which history of the cluster may write to the bucket, and which topics may use it.
 //!
-//! A cluster that was founded again only reads the bucket, so a drill disturbs nobody. It writes
-//! once an operator adopts the bucket. The old cluster stops writing when it lists the first backup
-//! of the new lineage.
+//! A cluster that was bootstrapped again only reads the bucket, so a drill disturbs nobody. It
+//! writes once an operator adopts the bucket. The old cluster stops writing when it lists the first
+//! backup of the new lineage.
 
 use super::Bucket;
 use super::backups::recorded_period_ms;
@@ -22,7 +22,7 @@ const FRESH_MS: u64 = 2_000;
 const BACKUP_BYTES_PER_SEGMENT: usize = 128;
 
 /// Returns a backup which shows that this cluster must not write to the bucket. It comes from a
-/// later founding, or has a newer state of this lineage than metad has now.
+/// later bootstrap, or has a newer state of this lineage than metad has now.
 pub(super) fn rival(cx: Context<'_>, backups: &BackupListing) -> Option<DatedName> {
     let now = cx.meta.history_point()?;
     let ahead = backups.own.filter(|it| it.version > now.version);
@@ -100,8 +100,8 @@ impl Bucket {
         } else if matches!(cx.meta.bucket.read_only,
             Some(ReadOnly::Unadopted { known_version }) if is_alive(known_version))
         {
-            "the old cluster has written a backup since this one was founded, so it may still run. \
-             A drill needs no adoption. To replace the old cluster, stop it and add --force"
+            "the old cluster has written a backup since this one was bootstrapped, so it may still \
+             run. A drill needs no adoption. To replace the old cluster, stop it and add --force"
                 .to_owned()
         } else if let Some(ms @ 1..) = newest.map(|it| patience_ms(cx, &it)) {
             return Err(unavailable(format!(

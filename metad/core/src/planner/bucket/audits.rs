@@ -1,5 +1,5 @@
 //! Has nodes read committed objects: before the last copies go (invariant B2), when a reader or a
-//! sweep suspects one, and now and then while one is marked as bad.
+//! garbage collection suspects one, and now and then while one is marked as bad.
 //!
 //! Such a reading is an audit. metad marks an object as bad only if two nodes find it so, and
 //! clears the mark if one finds it sound. A job that fails says nothing about the object.

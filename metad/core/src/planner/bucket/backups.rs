@@ -1,5 +1,5 @@
-//! Has one node put a backup of metad into the bucket and another read it back, and has one sweep
-//! the bucket now and then.
+//! Has one node put a backup of metad into the bucket and another read it back, and has one collect
+//! its garbage now and then.
 
 use super::workers::{Failures, JobKind};
 use super::{Bucket, JobId, Work};
@@ -15,7 +15,7 @@ use seamlog_wire::{NodeId, SegmentId, Tick};
 use serde::Deserialize;
 use std::collections::VecDeque;
 
-/// The leader notes a restore point every `sweep_ms`, and keeps this many. They must reach back to
+/// The leader notes a restore point every `tick_ms`, and keeps this many. They must reach back to
 /// the state in the next backup.
 const MAX_POINTS: usize = 4096;
 
@@ -71,9 +71,10 @@ pub(super) struct Backups {
     pub failures: Failures,
     /// The restore point at some versions of the state, oldest first.
     points: VecDeque<(u64, RestorePoint)>,
-    sweep_job: Option<JobId>,
-    /// When the next sweep is due. `None` until this leader has had a backup read back.
-    sweep_at: Option<Tick>,
+    gc_job: Option<JobId>,
+    /// When the next garbage collection is due. `None` until this leader has had a backup read
+    /// back.
+    gc_at: Option<Tick>,
 }
 
 impl Backups {
@@ -85,7 +86,7 @@ impl Backups {
 
 impl Bucket {
     /// Notes the present restore point, and proposes to record a backup that a node has read back.
-    pub(super) fn sweep_backups(&mut self, cx: Context<'_>, rolls: &Rolls, out: &mut Outbox) {
+    pub(super) fn tick_backups(&mut self, cx: Context<'_>, rolls: &Rolls, out: &mut Outbox) {
         let rolls_late = |id: SegmentId| {
             let candidates = &cx.meta.record(id).candidates;
             let mut own = cx
@@ -113,10 +114,11 @@ impl Bucket {
         let Stage::Checked(backup) = self.backups.stage else {
             return;
         };
-        let (bucket, keep_ms) = (&cx.meta.bucket, cx.timing.bucket.keep_ms);
+        let bucket = &cx.meta.bucket;
+        let keep_ms = cx.timing.bucket.keep_ms;
         if bucket.newest_version() >= Some(backup.name.version) || bucket.read_only.is_some() {
             self.backups.stage = Stage::ToPut;
-            self.backups.sweep_at.get_or_insert(cx.now);
+            self.backups.gc_at.get_or_insert(cx.now);
         } else {
             out.propose(
                 cx,
@@ -125,18 +127,18 @@ impl Bucket {
         }
     }
 
-    /// Gives `node` the next step of the backup, and the sweep, if they are due.
+    /// Gives `node` the next step of the backup, and the garbage collection, if they are due.
     pub(super) fn order_backup(&mut self, cx: Context<'_>, node: NodeId, to: &mut Vec<CopyOrder>) {
-        let may_sweep = !self.is_running(self.backups.sweep_job)
-            && self.workers[&node].may_try(cx.now, JobKind::Sweep);
+        let may_gc = !self.is_running(self.backups.gc_job)
+            && self.workers[&node].may_try(cx.now, JobKind::Gc);
         if let Some(why) = cx.meta.bucket.read_only {
             // A drill must notice missing objects too. A replaced cluster's objects may rightly go.
             if matches!(why, ReadOnly::Unadopted { .. })
-                && may_sweep
-                && self.backups.sweep_at.is_none_or(|at| cx.now >= at)
+                && may_gc
+                && self.backups.gc_at.is_none_or(|at| cx.now >= at)
                 && cx.meta.format_level().number >= LEVEL_OF_0_4
             {
-                self.backups.sweep_job = Some(self.order(node, Work::small(BucketTask::List), to));
+                self.backups.gc_job = Some(self.order(node, Work::small(BucketTask::List), to));
             }
             return;
         }
@@ -148,16 +150,16 @@ impl Bucket {
             }
             self.backups.job = Some(self.order(node, Work::small(task), to));
         }
-        if self.backups.sweep_at.is_some_and(|at| cx.now >= at)
-            && may_sweep
+        if self.backups.gc_at.is_some_and(|at| cx.now >= at)
+            && may_gc
             && let Some(oldest) = cx.meta.bucket.backups.first()
         {
             let mut oldest_kept = oldest.name.version;
-            if traps::active(Trap::SweepBeforeBackup) {
+            if traps::active(Trap::GcBeforeBackup) {
                 oldest_kept = u64::MAX;
             }
-            let work = Work::small(BucketTask::Sweep { oldest_kept });
-            self.backups.sweep_job = Some(self.order(node, work, to));
+            let work = Work::small(BucketTask::CollectGarbage { oldest_kept });
+            self.backups.gc_job = Some(self.order(node, work, to));
         }
     }
 
@@ -231,20 +233,20 @@ impl Bucket {
         }
     }
 
-    /// Notes what a sweep or a listing has found, and schedules the next sweep. That comes soon
-    /// while objects are missing.
-    pub(super) fn note_sweep(&mut self, cx: Context<'_>, job: JobId, result: &JobResult) {
-        if let JobResult::Swept { orphans, .. } = result {
+    /// Notes what a garbage collection or a listing has found, and schedules the next garbage
+    /// collection. That comes soon while objects are missing.
+    pub(super) fn note_gc(&mut self, cx: Context<'_>, job: JobId, result: &JobResult) {
+        if let JobResult::Collected { orphans, .. } = result {
             self.orphans = *orphans;
         }
-        if self.backups.sweep_job != Some(job) {
+        if self.backups.gc_job != Some(job) {
             return;
         }
         let settings = cx.timing.bucket;
         let period_ms = settings.keep_ms / KEPT_BACKUPS;
         let wait_ms = if matches!(
             result,
-            JobResult::Swept {
+            JobResult::Collected {
                 lacks_objects: false,
                 ..
             }
@@ -253,7 +255,7 @@ impl Bucket {
         } else {
             period_ms.min(settings.backup_ms)
         };
-        self.backups.sweep_at = Some(cx.now.after_ms(wait_ms));
+        self.backups.gc_at = Some(cx.now.after_ms(wait_ms));
     }
 
     /// Has all nodes probe the bucket now, and makes a backup due.
@@ -262,6 +264,6 @@ impl Bucket {
             .values_mut()
             .for_each(|it| it.probe_at = cx.now);
         self.backups.put_at = cx.now;
-        self.backups.sweep_at = None;
+        self.backups.gc_at = None;
     }
 }

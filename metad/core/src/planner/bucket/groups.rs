@@ -39,7 +39,7 @@ pub fn settings_of_group(config: &TopicConfig, roll_age_ms: Option<u64>) -> Topi
 }
 
 /// Proposes new settings if `range` is a group's log and needs them.
-pub fn sweep_group(cx: Context<'_>, out: &mut Outbox, range: RangeId, roll_age_ms: Option<u64>) {
+pub fn tick_group(cx: Context<'_>, out: &mut Outbox, range: RangeId, roll_age_ms: Option<u64>) {
     let topic = cx.meta.ranges[&range].topic;
     if is_group_log(cx.meta.topic_name(topic))
         && let Ok(expected) = cx.meta.live_config(range)

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 /// An upload or a backup is overdue after this many failures in a row.
 pub(super) const OVERDUE_FAILURES: u32 = 3;
 
-/// A finding's code, the names of the nodes that it concerns, and its cause with the remedy behind
+/// A finding's code, the names of the nodes that it concerns, and its cause with the remedy after
 /// the last colon.
 pub type Trouble = (FindingCode, Vec<String>, String);
 
@@ -27,8 +27,8 @@ fn is_superseded(cx: Context<'_>) -> bool {
 fn explain_read_only(why: &ReadOnly) -> String {
     match why {
         ReadOnly::Unadopted { .. } => {
-            "this cluster was founded again, so it only reads the bucket, and uploads nothing: \
-             unless this is a drill, run `seam bucket adopt`"
+            "this cluster was bootstrapped again, so it only reads the bucket, and uploads \
+             nothing: unless this is a drill, run `seam bucket adopt`"
                 .to_owned()
         }
         ReadOnly::Superseded(rival) => explain_rival(rival),
@@ -155,7 +155,7 @@ impl Bucket {
                 self.explain_delay(cx, copies).filter(|_| !is_explained),
             ),
             (ObjectsOrphaned, self.explain_orphans(cx)),
-            (ObjectsDamaged, explain_bad_objects(cx)),
+            (ObjectsCorrupt, explain_bad_objects(cx)),
             (BucketPublic, self.explain_exposure()),
         ];
         troubles.extend(
@@ -198,7 +198,8 @@ impl Bucket {
     }
 
     fn explain_orphans(&self, cx: Context<'_>) -> Option<String> {
-        let (orphans, at) = (self.orphans, cx.meta.history_point()?);
+        let orphans = self.orphans;
+        let at = cx.meta.history_point()?;
         let first = orphans.first.filter(|it| !cx.meta.is_garbage(it))?;
         cx.meta.bucket.read_only.is_none().then(|| {
             format!(
@@ -216,7 +217,8 @@ impl Bucket {
         let remedy = "check that all nodes have the same bucket, that the store is sound, and the \
                       nodes' logs";
         let backup = &self.backups.failures;
-        let (mut uploads, mut audits) = (self.uploads.iter(), self.audits.iter());
+        let mut uploads = self.uploads.iter();
+        let mut audits = self.audits.iter();
         if backup.count >= OVERDUE_FAILURES {
             Some(format!(
                 "backups of metad keep failing ({}): {remedy}",
@@ -260,9 +262,10 @@ impl Bucket {
 
 fn explain_bad_objects(cx: Context<'_>) -> Option<String> {
     let bad = Vec::from_iter(cx.meta.holdings.with_bad_object.range(..));
-    let (first, objects) = (bad.first()?.0, bad.iter().map(|it| it.1.count).sum());
+    let first = bad.first()?.0;
+    let objects = bad.iter().map(|it| it.1.count).sum();
     Some(format!(
-        "the bucket has lost or damaged {}, some of topic {}, and metad uploads them again if a \
+        "the bucket has lost or corrupted {}, some of topic {}, and metad uploads them again if a \
          node has a copy: look for a lifecycle rule that archives or deletes objects, and put back \
          those that no node has",
         count(objects, "object"),

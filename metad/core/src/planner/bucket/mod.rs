@@ -1,11 +1,11 @@
-//! This part decides all work in the bucket (ADR 103). It reads the nodes, the rolls and the copies.
-//! None of it holds up an append, a roll or a repair from another node (invariant B4).
+//! This part decides all work in the bucket (ADR 103). It reads the nodes, the rolls and the
+//! copies. None of it holds up an append, a roll or a repair from another node (invariant B4).
 //!
 //! The `workers` are the nodes that have a bucket. They take jobs with their heartbeats: `uploads`
-//! and their read-backs, `audits` of committed objects, `backups` of metad, and sweeps. `groups`
-//! has the groups' logs follow the topics into the bucket. `pressure` drains low disks, `adoption`
-//! lets a new lineage write, `verify` compares the bucket with the metadata, and `health` explains
-//! it all. The copies' assessment says when a segment is offloaded.
+//! and their read-backs, `audits` of committed objects, `backups` of metad, and garbage collection.
+//! `groups` has the groups' logs follow the topics into the bucket. `pressure` drains low disks,
+//! `adoption` lets a new lineage write, `verify` compares the bucket with the metadata, and
+//! `health` explains it all. The copies' assessment says when a segment is offloaded.
 
 mod adoption;
 mod audits;
@@ -18,7 +18,7 @@ mod verify;
 mod workers;
 
 pub use backups::BucketSettings;
-pub(super) use groups::{group_roll_age_ms, settings_of_group, sweep_group};
+pub(super) use groups::{group_roll_age_ms, settings_of_group, tick_group};
 
 use super::copies::ObjectEvent;
 use super::{Context, Copies, Outbox, Rolls};
@@ -31,7 +31,7 @@ use seamlog_wire::{NodeId, SegmentId};
 use std::collections::BTreeMap;
 use workers::{JobKind, Worker};
 
-/// The leader has the objects of at most this many ranges forgotten in each `sweep_ms`.
+/// The leader has the objects of at most this many ranges forgotten in each `tick_ms`.
 const MAX_FORGOTTEN_RANGES: usize = 64;
 
 /// What this leader knows about the work in the bucket.
@@ -66,7 +66,8 @@ impl Bucket {
     /// Gives a worker the task, and adds its order to `orders`.
     fn order(&mut self, node: NodeId, work: Work, orders: &mut Vec<CopyOrder>) -> JobId {
         self.last_job += 1;
-        let (id, task) = (self.last_job, work.task.clone());
+        let id = self.last_job;
+        let task = work.task.clone();
         let worker = self.workers.get_mut(&node);
         worker.expect("only workers get jobs").jobs.insert(id, work);
         orders.push(CopyOrder::Bucket(BucketJob { id, task }));
@@ -174,8 +175,8 @@ impl Bucket {
             BucketTask::PutBackup { .. } | BucketTask::CheckBackup { .. } => {
                 self.note_backup(cx, out, job, result);
             }
-            BucketTask::Sweep { .. } | BucketTask::List => {
-                self.note_sweep(cx, job, &result);
+            BucketTask::CollectGarbage { .. } | BucketTask::List => {
+                self.note_gc(cx, job, &result);
                 self.note_listing(job, &result);
             }
         }
@@ -185,7 +186,7 @@ impl Bucket {
     /// Does the periodic work: finds the uploads and audits that are due, records backups, and
     /// forgets the objects of topics that have left the bucket. `outputs` are the segments that
     /// passes have built and not yet swapped in.
-    pub fn sweep(
+    pub fn tick(
         &mut self,
         cx: Context<'_>,
         rolls: &Rolls,
@@ -197,7 +198,7 @@ impl Bucket {
         if !cx.meta.bucket.is_used && self.workers.is_empty() {
             return;
         }
-        self.sweep_backups(cx, rolls, out);
+        self.tick_backups(cx, rolls, out);
         self.refresh_uploads(cx, copies, outputs);
         self.refresh_audits(cx, copies);
         self.advance_verification(cx);

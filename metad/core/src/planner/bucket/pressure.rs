@@ -49,7 +49,8 @@ impl Bucket {
             let pressures = nodes.iter().filter_map(|it| self.pressures.get(it));
             pressures.map(|it| it.risen_ms).max()
         };
-        let (config, record) = (cx.meta.live_config(range).ok()?, &cx.meta.ranges[&range]);
+        let config = cx.meta.live_config(range).ok()?;
+        let record = &cx.meta.ranges[&range];
         let (id, head) = record.head.map(|id| (id, cx.meta.record(id)))?;
         if self.pressures.is_empty() || !config.offloads() || head.roll_requested > 0 {
             return None;

@@ -1,7 +1,7 @@
 //! Has one node upload a segment and another read it back, and commits the object (invariant B1).
 //!
-//! metad commits nothing about an unfinished upload. The next leader starts it again, and the sweep
-//! later finds the first object to be garbage.
+//! metad commits nothing about an unfinished upload. The next leader starts it again, and the
+//! garbage collection later finds the first object to be garbage.
 
 use super::workers::{Failures, JobKind};
 use super::{Bucket, JobId, Work};
@@ -43,7 +43,7 @@ pub(super) struct Upload {
     target: Target,
     stage: Stage,
     job: Option<JobId>,
-    /// The node whose latest put has failed. Its copy may be damaged, so others go first.
+    /// The node whose latest put has failed. Its copy may be corrupt, so others go first.
     shunned: Option<NodeId>,
     pub failures: Failures,
 }
@@ -111,7 +111,7 @@ impl Bucket {
             let range = cx.meta.record(*id).range;
             cx.meta.ranges[&range].last_uploaded.is_some()
         };
-        // A pass keeps its builders busy until its outputs are uploaded.
+        // A compaction keeps its compactors busy until its outputs are uploaded.
         let outputs = outputs.iter().filter(needs_object);
         let outputs = outputs.map(|(id, digest)| (*id, Some(*digest)));
         let others = again.chain(first.into_iter().map(|it| it.2));
@@ -211,7 +211,7 @@ impl Bucket {
         }
     }
 
-    /// Returns the objects of these outputs of a pass, once all have been read back.
+    /// Returns the objects of these outputs of a compaction, once all have been read back.
     pub fn objects_of(&self, outputs: impl Iterator<Item = SegmentId>) -> Option<Vec<Object>> {
         outputs.map(|id| self.uploads.get(&id)?.object()).collect()
     }
@@ -280,7 +280,8 @@ impl Bucket {
     /// Returns the commits of the uploads that are read back, each range in the order of its chain.
     pub(super) fn finished_uploads(&self, cx: Context<'_>) -> Vec<CopyChange> {
         let object_of = |id: SegmentId| Some((id, self.uploads.get(&id)?.object()?));
-        let (mut ranges, mut commits) = (BTreeSet::new(), Vec::new());
+        let mut ranges = BTreeSet::new();
+        let mut commits = Vec::new();
         for (id, object) in self.uploads.keys().filter_map(|id| object_of(*id)) {
             match cx.meta.sealed(id) {
                 Some(segment) if segment.object.is_some() => commits.push((id, object)),

@@ -13,7 +13,7 @@ use seamlog_wire::{NodeId, SegmentId};
 
 /// A verification keeps this many audits waiting or running.
 const AUDITS_AHEAD: usize = 64;
-/// It looks at this many segments at most in each `sweep_ms`.
+/// It looks at this many segments at most in each `tick_ms`.
 const MAX_VISITS: usize = 4096;
 
 #[derive(Clone, Debug)]
@@ -57,7 +57,7 @@ impl Bucket {
     pub(super) fn order_listing(&mut self, cx: Context<'_>, node: NodeId, to: &mut Vec<CopyOrder>) {
         let is_due = |it: &Verifying| !it.shown.is_listed && !self.is_running(it.listing);
         if self.verifying.as_ref().is_some_and(is_due)
-            && self.workers[&node].may_try(cx.now, JobKind::Sweep)
+            && self.workers[&node].may_try(cx.now, JobKind::Gc)
         {
             let job = self.order(node, Work::small(BucketTask::List), to);
             self.verifying
@@ -68,7 +68,7 @@ impl Bucket {
 
     pub(super) fn note_listing(&mut self, job: JobId, result: &JobResult) {
         if let Some(own) = self.verifying.as_mut().filter(|it| it.listing == Some(job)) {
-            own.shown.is_listed = matches!(result, JobResult::Swept { .. });
+            own.shown.is_listed = matches!(result, JobResult::Collected { .. });
         }
     }
 

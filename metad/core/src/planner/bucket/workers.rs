@@ -33,12 +33,12 @@ pub(super) enum JobKind {
     List,
     Write,
     Read,
-    Sweep,
+    Gc,
 }
 
 impl JobKind {
     pub fn verb(self) -> &'static str {
-        ["list", "write to", "read from", "sweep"][self as usize]
+        ["list", "write to", "read from", "collect garbage in"][self as usize]
     }
 
     pub fn of(task: &BucketTask) -> JobKind {
@@ -46,7 +46,7 @@ impl JobKind {
             BucketTask::Probe { .. } => JobKind::List,
             BucketTask::Put { .. } | BucketTask::PutBackup { .. } => JobKind::Write,
             BucketTask::Check { .. } | BucketTask::CheckBackup { .. } => JobKind::Read,
-            BucketTask::Sweep { .. } | BucketTask::List => JobKind::Sweep,
+            BucketTask::CollectGarbage { .. } | BucketTask::List => JobKind::Gc,
         }
     }
 }
@@ -70,7 +70,7 @@ impl Failures {
     /// Like [`Self::note`], for an attempt that has left `bytes` of garbage in the bucket.
     pub fn note_costly(&mut self, cx: Context<'_>, why: &str, bytes: u64) {
         if cx.now >= self.retry_at {
-            let first_ms = cx.timing.repair.fill_retry_ms;
+            let first_ms = cx.timing.repair.retry_ms;
             let longest_ms =
                 backoff(first_ms, u64::MAX, MAX_DOUBLINGS) + bytes / WASTED_BYTES_PER_MS;
             let wait_ms = backoff(first_ms, longest_ms, self.count);
@@ -104,7 +104,7 @@ pub(super) struct Worker {
     /// `None` before the first probe, and after one that has failed.
     pub probed: Option<Probed>,
     pub probe_at: Tick,
-    /// The segments whose uploads from this node were bad. Its copies may be damaged.
+    /// The segments whose uploads from this node were bad. Its copies may be corrupt.
     pub to_verify: Vec<SegmentId>,
     failures: BTreeMap<JobKind, Failures>,
 }
@@ -157,7 +157,7 @@ impl Worker {
 
     /// Returns whether the node keeps failing at anything that an upload needs.
     pub fn fails(&self) -> bool {
-        self.failure().is_some_and(|it| it.0 != JobKind::Sweep)
+        self.failure().is_some_and(|it| it.0 != JobKind::Gc)
     }
 
     pub fn note_outcome(&mut self, cx: Context<'_>, kind: JobKind, result: &JobResult) {
@@ -199,7 +199,8 @@ impl Bucket {
             (worker.probed, worker.probe_at) = (None, failures.map_or(cx.now, |it| it.retry_at));
             return;
         };
-        let (at, is_ours) = (cx.now, backups.has(expected));
+        let at = cx.now;
+        let is_ours = backups.has(expected);
         worker.probed = Some(Probed {
             at,
             backups,

@@ -1,8 +1,8 @@
-//! Decides whether a range needs a pass, with which inputs, and how the outputs divide them.
+//! Decides whether a range needs a compaction, with which inputs, and how the outputs divide them.
 //!
 //! A segment is dirty if it has records at or above the range's clean offset. The newest sealed
-//! segment with records is no input, because it keeps the producer table. If a pass needs it, a
-//! roll seals another segment in its place. Ages count in uptime (invariant H14).
+//! segment with records is no input, because it keeps the producer table. If a compaction needs it,
+//! a roll seals another segment in its place. Ages count in uptime (invariant H14).
 
 use super::erasure::due_erasure;
 use crate::planner::Context;
@@ -11,21 +11,22 @@ use seamlog_wire::meta::RollReason;
 use seamlog_wire::topic::{TopicConfig, is_internal};
 use seamlog_wire::{Offset, RangeId, SegmentId};
 
-/// A pass is due after this many new segments, whatever their size.
+/// A compaction is due after this many new segments, whatever their size.
 const DUE_SEGMENTS: usize = 64;
-/// A pass takes at most this many new segments.
+/// A compaction takes at most this many new segments.
 const MAX_NEW_INPUTS: usize = 1024;
-/// A pass takes new segments until they have the size of the compacted ones, or this size if that
-/// is more. This bounds the room that its outputs need.
+/// A compaction takes new segments until they have the size of the compacted ones, or this size if
+/// that is more. This bounds the room that its outputs need.
 const NEW_BYTES: u64 = 4 << 30;
 
 /// What a range needs next.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Need {
-    /// The head must roll, so that a pass can take more.
+    /// The head must roll, so that a compaction can take more.
     Roll(SegmentId),
-    /// A pass must replace these segments. Unless it `compacts`, it removes only deleted records.
-    Pass {
+    /// A compaction must replace these segments. Unless it `compacts`, it removes only deleted
+    /// records.
+    Compaction {
         inputs: Vec<SegmentId>,
         compacts: bool,
     },
@@ -35,7 +36,8 @@ pub(super) struct Due {
     pub need: Need,
     /// An operator's request waits for this.
     pub is_requested: bool,
-    /// The range has more dirty records than one pass can take, or had at the last pass.
+    /// The range has more dirty records than one compaction can take, or had at the last
+    /// compaction.
     pub is_behind: bool,
 }
 
@@ -59,13 +61,13 @@ impl Due {
 struct Front {
     clean_bytes: u64,
     dirty_bytes: u64,
-    /// The number of segments that no pass has made.
+    /// The number of segments that no compaction has made.
     new_segments: usize,
     has_offsets: bool,
-    /// A pass is due whatever the sizes are.
+    /// A compaction is due whatever the sizes are.
     is_urgent: bool,
     is_requested: bool,
-    /// An output is dirty, because the key map of its pass was full.
+    /// An output is dirty, because the key map of its compaction was full.
     has_dirty_output: bool,
 }
 
@@ -75,7 +77,7 @@ impl Front {
         let end = segment.state.decision().map(|it| it.end);
         self.new_segments += usize::from(!segment.is_output);
         self.has_offsets |= segment.has_sealed_records();
-        // Another pass over the same entries would not find the marker either.
+        // Another compaction over the same entries would not find the marker either.
         let waits = segment.is_output && state.awaits_marker;
         if !segment.has_sealed_records() || end <= Some(state.clean) || waits {
             self.clean_bytes += segment.bytes;
@@ -100,7 +102,7 @@ impl Front {
         self.has_offsets && (self.is_urgent || self.is_requested || has_enough)
     }
 
-    /// Returns whether a pass should take no further segment. Behind a dirty output it would
+    /// Returns whether a compaction should take no further segment. Behind a dirty output it would
     /// mostly copy it, because the key map is likely to fill again.
     fn is_full(&self) -> bool {
         let has_enough = self.dirty_bytes >= self.clean_bytes.max(NEW_BYTES)
@@ -113,13 +115,13 @@ fn age_ms(cx: Context<'_>, segment: &SegmentRecord) -> u64 {
     cx.uptime_ms().saturating_sub(segment.sealed_uptime_ms)
 }
 
-/// Returns the settings of the range's topic, if passes may run for it.
+/// Returns the settings of the range's topic, if compactions may run for it.
 pub(super) fn config(cx: Context<'_>, range: RangeId) -> Option<&TopicConfig> {
     let config = cx.meta.live_config(range).ok()?;
     (!is_internal(cx.meta.topic_name_of(range))).then_some(config)
 }
 
-/// Returns the settings of the range's topic, if passes compact it.
+/// Returns the settings of the range's topic, if it is compacted.
 pub(super) fn compacted_config(cx: Context<'_>, range: RangeId) -> Option<&TopicConfig> {
     config(cx, range).filter(|it| it.is_compacted())
 }
@@ -133,15 +135,15 @@ pub(super) fn horizon(cx: Context<'_>, range: RangeId, config: &TopicConfig) -> 
     expired.map_or(state.horizon, |(below, _)| *below)
 }
 
-/// Returns what the range needs, unless a pass runs or the range rests.
+/// Returns what the range needs, unless a compaction runs or the range rests.
 pub(super) fn ready(cx: Context<'_>, range: RangeId) -> Option<Due> {
-    if cx.meta.compaction.passes.contains_key(&range) {
+    if cx.meta.compaction.running.contains_key(&range) {
         return None;
     }
     due(cx, range).filter(|due| !due.rests(cx, range))
 }
 
-/// Returns what the range needs by its topic's settings, even while a pass runs or it rests.
+/// Returns what the range needs by its topic's settings, even while a compaction runs or it rests.
 pub(super) fn due(cx: Context<'_>, range: RangeId) -> Option<Due> {
     due_compaction(cx, range).or_else(|| {
         Some(Due {
@@ -154,7 +156,8 @@ pub(super) fn due(cx: Context<'_>, range: RangeId) -> Option<Due> {
 
 fn due_compaction(cx: Context<'_>, range: RangeId) -> Option<Due> {
     let config = compacted_config(cx, range)?;
-    let (record, state) = (&cx.meta.ranges[&range], cx.meta.compaction.of(range));
+    let record = &cx.meta.ranges[&range];
+    let state = cx.meta.compaction.of(range);
     let head = record.head?;
     let roll = |is_requested| Due {
         need: Need::Roll(head),
@@ -165,12 +168,14 @@ fn due_compaction(cx: Context<'_>, range: RangeId) -> Option<Due> {
         return Some(roll(true));
     }
     let kept = record.last_filled?;
-    let (mut front, mut inputs, mut is_full) = (Front::default(), Vec::new(), false);
+    let mut front = Front::default();
+    let mut inputs = Vec::new();
+    let mut is_full = false;
     front.is_urgent = horizon(cx, range, config) > state.horizon;
     for id in cx.meta.chain(range) {
         let segment = cx.meta.record(id);
         if age_ms(cx, segment) < config.min_compaction_lag_ms {
-            // A pass takes all outputs of the one before, or none.
+            // A compaction takes all outputs of the one before, or none.
             if segment.is_output {
                 return None;
             }
@@ -179,11 +184,11 @@ fn due_compaction(cx: Context<'_>, range: RangeId) -> Option<Due> {
         if id == kept {
             let mut all = front;
             all.add(cx, id, segment);
-            // If the roll for one pass made the next one due, the range would never rest.
+            // If the roll for one compaction made the next one due, the range would never rest.
             if segment.roll_reason == Some(RollReason::Retention) {
                 (all.dirty_bytes, all.new_segments) = (front.dirty_bytes, front.new_segments);
             }
-            // One pass serves a request sooner than two.
+            // One compaction serves a request sooner than two.
             let waits = front.is_due(config) && Some(id) > state.requested;
             if segment.has_sealed_records() && all.is_due(config) && !waits {
                 return Some(roll(all.is_requested));
@@ -199,7 +204,7 @@ fn due_compaction(cx: Context<'_>, range: RangeId) -> Option<Due> {
     }
     let compacts = true;
     front.is_due(config).then_some(Due {
-        need: Need::Pass { inputs, compacts },
+        need: Need::Compaction { inputs, compacts },
         is_requested: front.is_requested,
         is_behind: is_full || front.has_dirty_output,
     })
@@ -222,7 +227,8 @@ pub(super) fn divide(
     let tenth_ms = has_age.then(|| (config.retention_ms / 10).max(1));
 
     let (mut outputs, mut output) = (Vec::new(), Vec::new());
-    let (mut bytes, mut period) = (0, None);
+    let mut bytes = 0;
+    let mut period = None;
     for &id in inputs {
         let segment = cx.meta.record(id);
         if segment.has_sealed_records() {

@@ -1,8 +1,8 @@
-//! Decides when a pass erases the records that `DeleteRecords` has removed, in any topic.
+//! Decides when a compaction erases the records that `DeleteRecords` has removed, in any topic.
 //!
 //! A trim frees only whole segments, and never the newest sealed one. So the records just below a
 //! floor would stay on the disks. Some applications raise their floors twice a minute, so a range
-//! gets at most one such pass and two rolls within its topic's maximal lag.
+//! gets at most one such compaction and two rolls within its topic's maximal lag.
 
 use super::due::{Need, config};
 use crate::planner::Context;
@@ -11,17 +11,19 @@ use seamlog_wire::topic::MIN_ROLL_AGE_MS;
 
 /// Returns what the range needs, if its segments have kept deleted records for long enough.
 pub(super) fn due_erasure(cx: Context<'_>, range: RangeId) -> Option<Need> {
-    let (record, state) = (cx.meta.ranges.get(&range)?, cx.meta.compaction.of(range));
+    let record = cx.meta.ranges.get(&range)?;
+    let state = cx.meta.compaction.of(range);
     let (erased_below, erased_ms) = state.erased;
     let floor = record
         .floor
         .filter(|it| *it > record.start.max(erased_below))?;
     let lag_ms = Some(config(cx, range)?.max_compaction_lag_ms).filter(|it| *it > 0)?;
     let since = |uptime_ms| cx.uptime_ms().saturating_sub(uptime_ms);
-    let (head, mut inputs) = (record.head?, Vec::new());
+    let head = record.head?;
+    let mut inputs = Vec::new();
     for id in cx.meta.chain(range) {
         let segment = cx.meta.record(id);
-        // A pass takes all outputs of the one before.
+        // A compaction takes all outputs of the one before.
         if !segment.is_output && segment.state.start() >= Some(floor) {
             break;
         }
@@ -39,5 +41,5 @@ pub(super) fn due_erasure(cx: Context<'_>, range: RangeId) -> Option<Need> {
         inputs.push(id);
     }
     let compacts = false;
-    (since(erased_ms) >= lag_ms).then_some(Need::Pass { inputs, compacts })
+    (since(erased_ms) >= lag_ms).then_some(Need::Compaction { inputs, compacts })
 }

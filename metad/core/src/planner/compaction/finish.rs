@@ -1,25 +1,25 @@
-//! Ends passes, by a swap or by a failure.
+//! Ends compactions, by a swap or by a failure.
 //!
-//! A pass is swapped in only if all its builders report the same result, and each lists a sound
-//! copy of each output. One node's bad memory therefore costs a pass, and no record. In a range
-//! with objects, the outputs must be uploaded too.
+//! A compaction is swapped in only if all its compactors report the same result, and each lists a
+//! sound copy of each output. One node's bad memory therefore costs a compaction, and no record. In
+//! a range with objects, the outputs must be uploaded too.
 
 use super::Compaction;
 use crate::planner::{Bucket, Context, Copies, Nodes, Outbox};
-use crate::state::compaction::Pass;
-use crate::{Command, CompactionStep, PassFailure};
+use crate::state::compaction::RunningCompaction;
+use crate::{Command, CompactionFailure, CompactionStep};
 use seamlog_wire::bucket::Object;
-use seamlog_wire::compaction::{BuildState, Built};
+use seamlog_wire::compaction::{CompactionResult, CompactorState};
 use seamlog_wire::copies::{CopyState, Digest};
 use seamlog_wire::traps::{self, Trap};
 use seamlog_wire::{NodeId, RangeId, SegmentId};
 
-/// The state keeps this many characters of a builder's reason.
+/// The state keeps this many characters of a compactor's reason.
 const MAX_REASON_CHARS: usize = 300;
 
 impl Compaction {
-    /// Proposes the swap or the failure of the range's pass, if either is due.
-    pub(super) fn finish_pass(
+    /// Proposes the swap or the failure of the range's compaction, if either is due.
+    pub(super) fn finish_compaction(
         &self,
         cx: Context<'_>,
         nodes: &Nodes,
@@ -28,8 +28,8 @@ impl Compaction {
         out: &mut Outbox,
         range: RangeId,
     ) {
-        let running = &cx.meta.compaction.passes[&range];
-        let outcome = match cx.meta.pass_obstacle(range) {
+        let running = &cx.meta.compaction.running[&range];
+        let outcome = match cx.meta.compaction_obstacle(range) {
             Some(failure) => Err(failure),
             None => self.agreed_result(cx, nodes, copies, running),
         };
@@ -39,17 +39,18 @@ impl Compaction {
             }
             None => Ok(None),
         });
-        let (pass, uptime_ms) = (running.order.pass, cx.uptime_ms());
+        let compaction = running.order.compaction;
+        let uptime_ms = cx.uptime_ms();
         let step = match outcome {
             Ok(None) => return,
             Ok(Some((built, objects))) => CompactionStep::Swap {
-                pass,
+                compaction,
                 built: built.clone(),
                 uptime_ms,
                 objects,
             },
             Err(failure) => CompactionStep::Fail {
-                pass,
+                compaction,
                 failure,
                 uptime_ms,
             },
@@ -57,7 +58,8 @@ impl Compaction {
         out.propose(cx, Command::Compact { range, step });
     }
 
-    /// Returns the outputs of the passes on whose result all builders agree, with their digests.
+    /// Returns the outputs of the compactions on whose result all compactors agree, with their
+    /// digests.
     pub fn built_outputs(
         &self,
         cx: Context<'_>,
@@ -65,31 +67,35 @@ impl Compaction {
         copies: &Copies,
     ) -> Vec<(SegmentId, Digest)> {
         let mut outputs = Vec::new();
-        for pass in cx.meta.compaction.passes.values() {
-            if let Ok(Some(built)) = self.agreed_result(cx, nodes, copies, pass) {
-                outputs.extend(pass.outputs().zip(built.outputs.iter().map(|it| it.0)));
+        for compaction in cx.meta.compaction.running.values() {
+            if let Ok(Some(built)) = self.agreed_result(cx, nodes, copies, compaction) {
+                outputs.extend(
+                    compaction
+                        .outputs()
+                        .zip(built.outputs.iter().map(|it| it.0)),
+                );
             }
         }
         outputs
     }
 
-    /// Returns what all builders have built, or `None` while one of them is still at work.
+    /// Returns what all compactors have built, or `None` while one of them is still at work.
     fn agreed_result(
         &self,
         cx: Context<'_>,
         nodes: &Nodes,
         copies: &Copies,
-        pass: &Pass,
-    ) -> Result<Option<&Built>, PassFailure> {
+        compaction: &RunningCompaction,
+    ) -> Result<Option<&CompactionResult>, CompactionFailure> {
         let mut results = Vec::new();
-        for &(node, _) in &pass.builders {
-            let result = self.result_of(cx, nodes, copies, pass, node);
-            results.push(result.map_err(|why| PassFailure {
-                why: format!("the builder {node} {why}"),
+        for &(node, _) in &compaction.compactors {
+            let result = self.result_of(cx, nodes, copies, compaction, node);
+            results.push(result.map_err(|why| CompactionFailure {
+                why: format!("the compactor {node} {why}"),
                 node: Some(node),
             })?);
         }
-        if traps::active(Trap::OneBuilderDecides) {
+        if traps::active(Trap::OneCompactorDecides) {
             return Ok(results.into_iter().flatten().next());
         }
         if results.contains(&None) {
@@ -99,40 +105,40 @@ impl Compaction {
         let odd = (0..results.len()).min_by_key(|at| votes(results[*at]));
         match odd.filter(|at| votes(results[*at]) < results.len()) {
             None => Ok(results[0]),
-            Some(at) => Err(PassFailure {
+            Some(at) => Err(CompactionFailure {
                 why: format!(
-                    "the result of {} differs from another builder's, by bad memory or another \
+                    "the result of {} differs from another compactor's, by bad memory or another \
                      release",
-                    pass.builders[at].0
+                    compaction.compactors[at].0
                 ),
-                node: Some(pass.builders[at].0),
+                node: Some(compaction.compactors[at].0),
             }),
         }
     }
 
-    /// Returns what `node` has built and still has. An error continues "the builder NODE".
+    /// Returns what `node` has built and still has. An error continues "the compactor NODE".
     fn result_of(
         &self,
         cx: Context<'_>,
         nodes: &Nodes,
         copies: &Copies,
-        pass: &Pass,
+        compaction: &RunningCompaction,
         node: NodeId,
-    ) -> Result<Option<&Built>, String> {
+    ) -> Result<Option<&CompactionResult>, String> {
         if nodes.is_lost(cx, node) || copies.is_gone(node) {
             return Err("is away, or its disk has failed".to_owned());
         }
-        let built = match self.build_state(cx, pass, node) {
-            None | Some(BuildState::Running { .. }) => return Ok(None),
-            Some(BuildState::Failed(why)) => {
+        let built = match self.compactor_state(cx, compaction, node) {
+            None | Some(CompactorState::Running { .. }) => return Ok(None),
+            Some(CompactorState::Failed(why)) => {
                 return Err(format!("failed, as {why:.MAX_REASON_CHARS$}"));
             }
-            Some(BuildState::Built(built)) => built,
+            Some(CompactorState::Built(built)) => built,
         };
-        if built.outputs.len() != pass.order.outputs.len() {
+        if built.outputs.len() != compaction.order.outputs.len() {
             return Err("reports another number of outputs".to_owned());
         }
-        for (id, (digest, _)) in pass.outputs().zip(&built.outputs) {
+        for (id, (digest, _)) in compaction.outputs().zip(&built.outputs) {
             match copies.listed(node, id) {
                 None => return Ok(None),
                 Some(state) if state == CopyState::Closed(*digest) => {}
@@ -143,26 +149,26 @@ impl Compaction {
     }
 }
 
-/// Returns the objects that the swap of the range's pass needs, or `None` while they are on their
-/// way. Fails if the bucket does, because the builders must be free for other topics.
+/// Returns the objects that the swap of the range's compaction needs, or `None` while they are on
+/// their way. Fails if the bucket does, because the compactors must be free for other topics.
 fn objects_of(
     cx: Context<'_>,
     copies: &Copies,
     bucket: &Bucket,
     range: RangeId,
-) -> Result<Option<Vec<Object>>, PassFailure> {
+) -> Result<Option<Vec<Object>>, CompactionFailure> {
     if cx.meta.ranges[&range].last_uploaded.is_none() || traps::active(Trap::SwapBeforeUpload) {
         return Ok(Some(Vec::new()));
     }
-    let pass = &cx.meta.compaction.passes[&range];
-    let objects = bucket.objects_of(pass.outputs());
-    let fails = pass.outputs().any(|id| bucket.upload_fails(id));
+    let compaction = &cx.meta.compaction.running[&range];
+    let objects = bucket.objects_of(compaction.outputs());
+    let fails = compaction.outputs().any(|id| bucket.upload_fails(id));
     let obstacle = bucket
         .obstacle(cx, copies)
         .or(fails.then_some("the upload keeps failing"));
     match obstacle.filter(|_| objects.is_none()) {
         None => Ok(objects),
-        Some(why) => Err(PassFailure {
+        Some(why) => Err(CompactionFailure {
             why: format!("its outputs need objects, and {why}"),
             node: None,
         }),

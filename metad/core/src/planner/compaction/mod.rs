@@ -1,13 +1,13 @@
-//! This part runs the passes of compaction (ADR 98). It reads the nodes, the copies and the
+//! This part runs the compactions (ADR 98). It reads the nodes, the copies and the
 //! bucket.
 //!
-//! A sweep finds the ranges that are `due`, for compaction or for the `erasure` of deleted records.
-//! They wait for their `turns`, and `start` plans a pass when its builders are free. The builders
-//! get their order and report with their heartbeats. `finish` swaps the outputs in, and `replaced`
-//! later has the inputs deleted.
+//! A tick finds the ranges that are `due`, for compaction or for the `erasure` of deleted records.
+//! They wait for their `turns`, and `start` plans a compaction when its compactors are free. The
+//! compactors get their order and report with their heartbeats. `finish` swaps the outputs in, and
+//! `replaced` later has the inputs deleted.
 //!
-//! The state holds each pass, and the builders repeat their reports, so a new leader goes on with
-//! it.
+//! The state holds each compaction, and the compactors repeat their reports, so a new leader goes
+//! on with it.
 
 mod due;
 mod erasure;
@@ -19,25 +19,25 @@ mod turns;
 use super::rolls::roll_request;
 use super::{Bucket, Context, Copies, Nodes, Outbox};
 use crate::Command;
-use crate::state::compaction::Pass;
+use crate::state::compaction::RunningCompaction;
 use due::{Need, compacted_config, due, ready};
-use seamlog_wire::compaction::{BuildState, BuilderReport, CompactionInfo};
+use seamlog_wire::compaction::{CompactionInfo, CompactorReport, CompactorState};
 use seamlog_wire::copies::CopyOrder;
 use seamlog_wire::meta::RollReason;
 use seamlog_wire::{Incarnation, NodeId, RangeId, Tick};
 use std::collections::BTreeMap;
 use turns::Turns;
 
-/// A range is overdue when it has waited this long for a pass or for its progress, or this many
-/// passes have failed in a row.
+/// A range is overdue when it has waited this long for a compaction or for its progress, or this
+/// many compactions have failed in a row.
 const OVERDUE_MS: u64 = 3_600_000;
 const OVERDUE_FAILURES: u32 = 3;
 
 #[derive(Debug)]
 struct NodeReport {
     incarnation: Incarnation,
-    report: BuilderReport,
-    /// Since when the node has reported the same about its pass.
+    report: CompactorReport,
+    /// Since when the node has reported the same about its compaction.
     since: Tick,
 }
 
@@ -55,10 +55,15 @@ impl Compaction {
         (cx.meta.incarnation(node) == Some(known.incarnation)).then_some(known)
     }
 
-    /// Returns how far `node` is with the pass; `None` if it has not begun.
-    fn build_state(&self, cx: Context<'_>, pass: &Pass, node: NodeId) -> Option<&BuildState> {
+    /// Returns how far `node` is with the compaction; `None` if it has not begun.
+    fn compactor_state(
+        &self,
+        cx: Context<'_>,
+        compaction: &RunningCompaction,
+        node: NodeId,
+    ) -> Option<&CompactorState> {
         let (id, state) = self.report(cx, node)?.report.build.as_ref()?;
-        (*id == pass.order.pass).then_some(state)
+        (*id == compaction.order.compaction).then_some(state)
     }
 
     pub fn note_report(
@@ -66,7 +71,7 @@ impl Compaction {
         now: Tick,
         node: NodeId,
         incarnation: Incarnation,
-        report: BuilderReport,
+        report: CompactorReport,
     ) {
         let old = self.reports.get(&node);
         let same = old.filter(|old| old.report.build == report.build);
@@ -82,7 +87,7 @@ impl Compaction {
         self.reports.remove(&node);
     }
 
-    /// Acts on the node's latest report. Returns the order for a builder that has not begun.
+    /// Acts on the node's latest report. Returns the order for a compactor that has not begun.
     pub fn answer(
         &self,
         cx: Context<'_>,
@@ -92,28 +97,28 @@ impl Compaction {
         out: &mut Outbox,
         node: NodeId,
     ) -> Option<CopyOrder> {
-        let (range, pass) = cx.meta.compaction.built_by(node)?;
+        let (range, compaction) = cx.meta.compaction.built_by(node)?;
         let known = self.report(cx, node)?;
-        match self.build_state(cx, pass, node) {
-            Some(BuildState::Running { .. }) => None,
-            Some(BuildState::Built(_) | BuildState::Failed(_)) => {
-                self.finish_pass(cx, nodes, copies, bucket, out, range);
+        match self.compactor_state(cx, compaction, node) {
+            Some(CompactorState::Running { .. }) => None,
+            Some(CompactorState::Built(_) | CompactorState::Failed(_)) => {
+                self.finish_compaction(cx, nodes, copies, bucket, out, range);
                 None
             }
             None => {
-                let is_builder = pass.builders.contains(&(node, known.incarnation));
-                is_builder.then(|| CopyOrder::Build(pass.order.clone()))
+                let is_compactor = compaction.compactors.contains(&(node, known.incarnation));
+                is_compactor.then(|| CopyOrder::Compact(compaction.order.clone()))
             }
         }
     }
 
-    /// Queues the range if a pass is due, or asks for the roll that must come first.
-    pub fn sweep(&mut self, cx: Context<'_>, out: &mut Outbox, range: RangeId) {
+    /// Queues the range if a compaction is due, or asks for the roll that must come first.
+    pub fn tick(&mut self, cx: Context<'_>, out: &mut Outbox, range: RangeId) {
         match ready(cx, range).map(|due| due.need) {
             Some(Need::Roll(head)) if cx.meta.record(head).roll_requested == 0 => {
                 out.propose(cx, roll_request(cx.meta, head, RollReason::Retention));
             }
-            Some(Need::Pass { .. }) => {
+            Some(Need::Compaction { .. }) => {
                 let owner = cx.meta.owner_of(cx.meta.ranges[&range].topic);
                 self.turns.add(cx.now, range, owner);
             }
@@ -121,7 +126,8 @@ impl Compaction {
         }
     }
 
-    /// Ends the passes that are finished or have failed, deletes old inputs, and starts new passes.
+    /// Ends the compactions that are finished or have failed, deletes old inputs, and starts new
+    /// compactions.
     pub fn advance(
         &mut self,
         cx: Context<'_>,
@@ -130,14 +136,14 @@ impl Compaction {
         bucket: &Bucket,
         out: &mut Outbox,
     ) {
-        for range in cx.meta.compaction.passes.keys() {
-            self.finish_pass(cx, nodes, copies, bucket, out, *range);
+        for range in cx.meta.compaction.running.keys() {
+            self.finish_compaction(cx, nodes, copies, bucket, out, *range);
         }
         self.delete_inputs(cx, out);
-        self.start_passes(cx, nodes, copies, bucket, out);
+        self.start_compactions(cx, nodes, copies, bucket, out);
     }
 
-    /// Starts the next passes as soon as `command` has freed some builders.
+    /// Starts the next compactions as soon as `command` has freed some compactors.
     pub fn on_applied(
         &mut self,
         cx: Context<'_>,
@@ -153,29 +159,31 @@ impl Compaction {
             ..
         } = command
         {
-            self.start_passes(cx, nodes, copies, bucket, out);
+            self.start_compactions(cx, nodes, copies, bucket, out);
         }
     }
 
-    /// Describes the compaction of a range. `None` if its topic is not compacted, and no pass is
-    /// due to erase deleted records.
+    /// Describes the compaction of a range. `None` if its topic is not compacted, and no compaction
+    /// is due to erase deleted records.
     pub fn describe(&self, cx: Context<'_>, range: RangeId) -> Option<CompactionInfo> {
-        let (all, due) = (&cx.meta.compaction, due(cx, range));
+        let all = &cx.meta.compaction;
+        let due = due(cx, range);
         if due.is_none() && compacted_config(cx, range).is_none() {
             return None;
         }
-        let (state, pass) = (all.of(range), all.passes.get(&range));
-        let waits = due.as_ref().filter(|_| pass.is_none());
+        let state = all.of(range);
+        let compaction = all.running.get(&range);
+        let waits = due.as_ref().filter(|_| compaction.is_none());
         let waits = waits.map(|due| match due.need {
-            _ if due.rests(cx, range) => "the range rests after its last pass",
+            _ if due.rests(cx, range) => "the range rests after its last compaction",
             Need::Roll(_) => "the head rolls first",
-            Need::Pass { .. } => self.obstacle(range),
+            Need::Compaction { .. } => self.obstacle(range),
         });
         let sizes = all.replaced_in(range).map(|id| cx.meta.record(id).bytes);
         Some(CompactionInfo {
             clean: state.clean,
             awaits_marker: state.awaits_marker,
-            running: pass.map(|pass| self.percent_done(cx, pass)),
+            running: compaction.map(|compaction| self.percent_done(cx, compaction)),
             is_requested: due.as_ref().is_some_and(|due| due.is_requested),
             waits: waits.map(str::to_owned),
             failure: state.failure.as_ref().map(|it| it.why.clone()),
@@ -184,27 +192,27 @@ impl Compaction {
         })
     }
 
-    fn percent_done(&self, cx: Context<'_>, pass: &Pass) -> u8 {
-        let percent = |&(node, _): &(NodeId, _)| match self.build_state(cx, pass, node) {
-            Some(BuildState::Running { percent }) => *percent,
-            Some(BuildState::Built(_)) => 100,
-            Some(BuildState::Failed(_)) | None => 0,
+    fn percent_done(&self, cx: Context<'_>, compaction: &RunningCompaction) -> u8 {
+        let percent = |&(node, _): &(NodeId, _)| match self.compactor_state(cx, compaction, node) {
+            Some(CompactorState::Running { percent }) => *percent,
+            Some(CompactorState::Built(_)) => 100,
+            Some(CompactorState::Failed(_)) | None => 0,
         };
-        pass.builders.iter().map(percent).min().unwrap_or(0)
+        compaction.compactors.iter().map(percent).min().unwrap_or(0)
     }
 
     fn obstacle(&self, range: RangeId) -> &str {
         match self.turns.waiting.get(&range).map(|it| &it.why) {
             Some(Some(why)) => why,
-            Some(None) => "the nodes build the passes of other ranges first",
+            Some(None) => "the nodes compact other ranges first",
             None => "metad is about to plan it",
         }
     }
 
     /// Returns why the range's compaction is overdue, if it is.
     pub fn overdue(&self, cx: Context<'_>, range: RangeId) -> Option<String> {
-        if let Some(node) = self.stalled_builder(cx, range) {
-            return Some(format!("the builder {node} makes no progress"));
+        if let Some(node) = self.stalled_compactor(cx, range) {
+            return Some(format!("the compactor {node} makes no progress"));
         }
         let state = cx.meta.compaction.of(range);
         let since = self.turns.waiting.get(&range).map(|it| it.since);
@@ -217,12 +225,12 @@ impl Compaction {
         due(cx, range).map(|_| why.to_owned())
     }
 
-    fn stalled_builder(&self, cx: Context<'_>, range: RangeId) -> Option<NodeId> {
-        let pass = cx.meta.compaction.passes.get(&range)?;
-        pass.builders.iter().map(|it| it.0).find(|node| {
+    fn stalled_compactor(&self, cx: Context<'_>, range: RangeId) -> Option<NodeId> {
+        let compaction = cx.meta.compaction.running.get(&range)?;
+        compaction.compactors.iter().map(|it| it.0).find(|node| {
             let is_old = |it: &NodeReport| cx.now >= it.since.after_ms(OVERDUE_MS);
-            let state = self.build_state(cx, pass, *node);
-            matches!(state, Some(BuildState::Running { .. }))
+            let state = self.compactor_state(cx, compaction, *node);
+            matches!(state, Some(CompactorState::Running { .. }))
                 && self.report(cx, *node).is_some_and(is_old)
         })
     }

@@ -1,7 +1,7 @@
 //! Keeps the inputs of a swap while a backup of metad may name them, and bounds their size.
 //!
-//! A cluster that is founded again from a state before the swap needs them (invariant C3). That
-//! state may be a node's backup, or an operator's snapshot of metad. The operator may take the
+//! A cluster that is bootstrapped again from a state before the swap needs them (invariant C3).
+//! That state may be a node's backup, or an operator's snapshot of metad. The operator may take the
 //! nodes' snapshots up to `repair.spare_ms` later.
 
 use super::Compaction;
@@ -43,9 +43,11 @@ impl Compaction {
     }
 }
 
-/// Returns whether the range's replaced segments leave room for those of another pass.
+/// Returns whether the range's replaced segments leave room for those of another compaction.
 pub(super) fn has_room(cx: Context<'_>, range: RangeId, hurries: bool) -> bool {
-    let (state, mut old_bytes, mut new_bytes) = (&cx.meta.compaction, 0, 0);
+    let state = &cx.meta.compaction;
+    let mut old_bytes = 0;
+    let mut new_bytes = 0;
     for segment in state.replaced_in(range).map(|id| cx.meta.record(id)) {
         if segment.is_output {
             old_bytes += segment.bytes;
@@ -57,8 +59,8 @@ pub(super) fn has_room(cx: Context<'_>, range: RangeId, hurries: bool) -> bool {
     allows(swaps, old_bytes, new_bytes, hurries)
 }
 
-/// The new inputs would be on the disks without any pass. Only the old outputs are the passes' own
-/// cost, so they may take as much again.
+/// The new inputs would be on the disks without any compaction. Only the old outputs are the
+/// compactions' own cost, so they may take as much again.
 fn allows(swaps: usize, old_bytes: u64, new_bytes: u64, hurries: bool) -> bool {
     let free_bytes = if hurries {
         OUTPUT_BYTES.1
@@ -69,7 +71,7 @@ fn allows(swaps: usize, old_bytes: u64, new_bytes: u64, hurries: bool) -> bool {
 }
 
 #[test]
-fn only_passes_that_mostly_copy_large_outputs_wait_for_deletions() {
+fn only_compactions_that_mostly_copy_large_outputs_wait_for_deletions() {
     const GIB: u64 = 1 << 30;
     assert!(allows(2, 100 * GIB, 0, false) && !allows(3, 100 * GIB, GIB, true));
     assert!(allows(20, 2 * GIB, 20 * GIB, false));

@@ -1,11 +1,11 @@
-//! Starts passes for the ranges whose turn it is, while enough nodes are free.
+//! Starts compactions for the ranges whose turn it is, while enough nodes are free.
 
 use super::Compaction;
 use super::due::{Need, divide, horizon, ready};
 use super::replaced::has_room;
 use crate::planner::outbox::Subject;
 use crate::planner::{Bucket, Context, Copies, Nodes, Outbox};
-use crate::{Command, CompactionStep, PassPlan};
+use crate::{Command, CompactionPlan, CompactionStep};
 use seamlog_wire::units::count;
 use seamlog_wire::{NodeId, SegmentId};
 use std::collections::BTreeSet;
@@ -13,15 +13,15 @@ use std::collections::BTreeSet;
 /// The leader tries this many ranges at a time.
 const MAX_TURNS: usize = 64;
 
-/// Why a pass that is due cannot start.
+/// Why a compaction that is due cannot start.
 enum Obstacle {
-    /// Its builders have other passes. It keeps its turn, or smaller ones could starve it.
+    /// Its compactors have other compactions. It keeps its turn, or smaller ones could starve it.
     Busy,
     Other(String),
 }
 
 impl Compaction {
-    pub(super) fn start_passes(
+    pub(super) fn start_compactions(
         &mut self,
         cx: Context<'_>,
         nodes: &Nodes,
@@ -34,26 +34,22 @@ impl Compaction {
                 return;
             };
             let due = ready(cx, range).filter(|_| !out.is_proposed(&Subject::Compact(range)));
-            let Some((hurries, Need::Pass { inputs, compacts })) =
+            let Some((hurries, Need::Compaction { inputs, compacts })) =
                 due.map(|it| (it.hurries(), it.need))
             else {
                 self.turns.end_turn(None);
                 continue;
             };
             if !has_room(cx, range, hurries) {
-                let why = "backups may still need the segments that earlier passes have replaced";
+                let why =
+                    "backups may still need the segments that earlier compactions have replaced";
                 self.turns.end_turn(Some(why.to_owned()));
                 continue;
             }
-            match self.plan(
-                cx,
-                nodes,
-                copies,
-                bucket,
-                &busy_nodes(cx, out),
-                &inputs,
-                compacts,
-            ) {
+            let busy = busy_nodes(cx, out);
+            let plan = check_inputs(cx, copies, bucket, &inputs)
+                .and_then(|()| self.plan(cx, nodes, copies, &busy, &inputs, compacts));
+            match plan {
                 Ok(plan) => {
                     let step = CompactionStep::Plan(plan);
                     out.propose(cx, Command::Compact { range, step });
@@ -76,30 +72,23 @@ impl Compaction {
         cx: Context<'_>,
         nodes: &Nodes,
         copies: &Copies,
-        bucket: &Bucket,
         busy: &BTreeSet<NodeId>,
         inputs: &[SegmentId],
         compacts: bool,
-    ) -> Result<PassPlan, Obstacle> {
+    ) -> Result<CompactionPlan, Obstacle> {
         let first = cx.meta.record(inputs[0]);
-        let (range, config, state) = (first.range, cx.meta.config_of(first), &cx.meta.compaction);
-        if let Some(id) = inputs.iter().find(|id| !copies.has_confirmed(cx, **id)) {
-            let why = format!("{id} has no confirmed copy; see `seam status` if that lasts");
-            return Err(Obstacle::Other(why));
-        }
-        if cx.meta.ranges[&range].last_uploaded.is_some()
-            && let Some(why) = bucket.obstacle(cx, copies)
-        {
-            return Err(Obstacle::Other(why.to_owned()));
-        }
-
-        let (wanted, ids) = (usize::from(config.replicas), cx.meta.nodes.keys().copied());
+        let range = first.range;
+        let config = cx.meta.config_of(first);
+        let state = &cx.meta.compaction;
+        let wanted = usize::from(config.replicas);
+        let ids = cx.meta.nodes.keys().copied();
         let is_able =
-            |id: &NodeId| self.report(cx, *id).is_some() && copies.can_build(cx, nodes, *id);
+            |id: &NodeId| self.report(cx, *id).is_some() && copies.can_compact(cx, nodes, *id);
         let mut able = Vec::from_iter(ids.filter(is_able));
         if able.len() < wanted {
-            let (wanted, able) = (count(wanted as u64, "node"), able.len());
-            let why = format!("a pass needs {wanted} in service with room, and has {able}");
+            let wanted = count(wanted as u64, "node");
+            let able = able.len();
+            let why = format!("a compaction needs {wanted} in service with room, and has {able}");
             return Err(Obstacle::Other(why));
         }
         let shunned = state.of(range).failure.as_ref().and_then(|it| it.node);
@@ -121,9 +110,9 @@ impl Compaction {
         } else {
             (0, state.of(range).horizon)
         };
-        Ok(PassPlan {
+        Ok(CompactionPlan {
             inputs: divide(cx, config, inputs),
-            builders: reports
+            compactors: reports
                 .iter()
                 .map(|(id, it)| (*id, it.incarnation))
                 .collect(),
@@ -135,7 +124,7 @@ impl Compaction {
     }
 }
 
-/// Returns the builders of the running and the proposed passes.
+/// Returns the compactors of the running and the proposed compactions.
 fn busy_nodes(cx: Context<'_>, out: &Outbox) -> BTreeSet<NodeId> {
     let proposed = out.proposed_commands().filter_map(|command| {
         let Command::Compact {
@@ -145,17 +134,37 @@ fn busy_nodes(cx: Context<'_>, out: &Outbox) -> BTreeSet<NodeId> {
         else {
             return None;
         };
-        Some(&plan.builders)
+        Some(&plan.compactors)
     });
     let running = cx
         .meta
         .compaction
-        .passes
+        .running
         .values()
-        .map(|pass| &pass.builders);
+        .map(|compaction| &compaction.compactors);
     running
         .chain(proposed)
         .flatten()
         .map(|(id, _)| *id)
         .collect()
+}
+
+/// Fails unless each input has a confirmed copy, and the bucket takes the outputs if it must.
+fn check_inputs(
+    cx: Context<'_>,
+    copies: &Copies,
+    bucket: &Bucket,
+    inputs: &[SegmentId],
+) -> Result<(), Obstacle> {
+    let range = cx.meta.record(inputs[0]).range;
+    if let Some(id) = inputs.iter().find(|id| !copies.has_confirmed(cx, **id)) {
+        let why = format!("{id} has no confirmed copy; see `seam status` if that lasts");
+        return Err(Obstacle::Other(why));
+    }
+    if cx.meta.ranges[&range].last_uploaded.is_some()
+        && let Some(why) = bucket.obstacle(cx, copies)
+    {
+        return Err(Obstacle::Other(why.to_owned()));
+    }
+    Ok(())
 }

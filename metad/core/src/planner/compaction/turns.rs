@@ -1,4 +1,5 @@
-//! The ranges that wait for a pass. The owners of topics take turns, and so do each owner's ranges.
+//! The ranges that wait for a compaction. The owners of topics take turns, and so do each owner's
+//! ranges.
 
 use seamlog_wire::{RangeId, Tick};
 use std::collections::{BTreeMap, VecDeque};
@@ -9,7 +10,7 @@ type Owner = Option<String>;
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub since: Tick,
-    /// What kept the pass from starting at the range's last turn.
+    /// What kept the compaction from starting at the range's last turn.
     pub why: Option<String>,
 }
 
@@ -26,7 +27,8 @@ impl Turns {
         if self.waiting.contains_key(&range) {
             return;
         }
-        let (since, why) = (now, None);
+        let since = now;
+        let why = None;
         self.waiting.insert(range, Waiting { since, why });
         match self.owners.iter_mut().find(|it| it.0.as_deref() == owner) {
             Some((_, ranges)) => ranges.push_back(range),

@@ -1,7 +1,8 @@
 //! Concludes from the survey of a sealed segment what is wrong with it, and what to do next.
 //!
 //! A holder is a node that should have a copy, and a spare is a copy on another node. A holder
-//! fills its copy by fetching the records. A node is present if it works and has listed its copies.
+//! repairs its copy by fetching the records. A node is present if it works and has listed its
+//! copies.
 
 use super::ledger::{Assessment, Finding, Task};
 use super::survey::{NodeCopy, Survey};
@@ -60,7 +61,7 @@ impl Survey<'_> {
         if !self.is_settled() || self.is_crowded() {
             self.describe(&mut found.findings);
             self.find_needed_nodes(&mut found.findings);
-            self.plan_fills(&mut found);
+            self.plan_repairs(&mut found);
             match self.next_change() {
                 Some(change) if change.is_drop() => {
                     self.plan_after_reading(&mut found, Task::Change)
@@ -80,7 +81,7 @@ impl Survey<'_> {
         if self.good() < self.wanted {
             let causes = [
                 (Disputed, Finding::Disputed),
-                (Damaged, Finding::Damaged),
+                (Corrupt, Finding::Corrupt),
                 (Away, Finding::Away),
             ];
             let cause = causes
@@ -114,20 +115,20 @@ impl Survey<'_> {
         copy.standing.is_present() && (!copy.standing.leaving || self.is_blocked())
     }
 
-    fn plan_fills(&self, found: &mut Assessment) {
-        // A fill should not start from unfinished replicas when a closed copy is moments away.
+    fn plan_repairs(&self, found: &mut Assessment) {
+        // A repair should not start from unfinished replicas when a closed copy is moments away.
         let too_early = self.count(Confirmed) == 0 && self.count(CatchingUp) > 0;
         // A copy of one disputed copy would outvote the other, which may be the right one.
         let disputed = self.count(Disputed) > 0;
         for copy in self.holders.iter().filter(|copy| self.keeps_copy(copy)) {
-            if !matches!(copy.condition, Missing | Damaged) {
+            if !matches!(copy.condition, Missing | Corrupt) {
                 continue;
             }
-            // A fill from a lost object only searches for holes, so nobody should wait for it.
+            // A repair from a lost object only searches for holes, so nobody should wait for it.
             if !self.needs_bucket() {
-                found.findings.push(Finding::ToFill(copy.node));
+                found.findings.push(Finding::ToRepair(copy.node));
             } else if !self.is_unreadable() {
-                let download = [Finding::ToFill(copy.node), Finding::ToDownload(copy.node)];
+                let download = [Finding::ToRepair(copy.node), Finding::ToDownload(copy.node)];
                 found.findings.extend(download);
             }
             if disputed || copy.keeps_failing() || self.is_unreadable() {
@@ -144,7 +145,7 @@ impl Survey<'_> {
                 let task = if self.needs_bucket() {
                     Task::Download
                 } else {
-                    Task::Fill
+                    Task::Repair
                 };
                 found.schedule(self.cx.now, at, task(copy.node));
             }

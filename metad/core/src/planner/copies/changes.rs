@@ -4,7 +4,7 @@
 //! holder has its copy, the least useful holder is dropped. So a new leader needs no record of the
 //! moves that are under way.
 //!
-//! A holder is a node that should have a copy, and it fills that copy by fetching the records. A
+//! A holder is a node that should have a copy. A
 //! spare is a copy on another node. A good holder has a confirmed copy, and is neither
 //! leaving nor reserved.
 
@@ -20,7 +20,7 @@ use seamlog_wire::copies::Digest;
 use seamlog_wire::health::CopyCondition::*;
 use seamlog_wire::{NodeId, Tick};
 
-/// Limits the size and the work of one log entry. The next sweep proposes the rest.
+/// Limits the size and the work of one log entry. The next tick proposes the rest.
 pub const MAX_CHANGES: usize = 1024;
 
 /// The next change that a segment needs.
@@ -83,8 +83,8 @@ impl Survey<'_> {
     fn needs_holder(&self) -> bool {
         let counted = || self.holders.iter().filter(|copy| self.is_counted_on(copy));
         let outside_outage = counted().filter(|copy| copy.standing.presence != Presence::InOutage);
-        let can_be_filled = self.has_source() || !self.has_records();
-        can_be_filled
+        let can_be_repaired = self.has_source() || !self.has_records();
+        can_be_repaired
             && (counted().count() < self.wanted || outside_outage.count() < self.wanted.min(2))
     }
 
@@ -109,12 +109,12 @@ impl Survey<'_> {
                 .is_none_or(|at| self.cx.now < at)
     }
 
-    /// Returns when the leader gives up on a holder whose fills fail. `None` if they do not, or if
-    /// no other node would do better.
+    /// Returns when the leader gives up on a holder whose repairs fail. `None` if they do not, or
+    /// if no other node would do better.
     pub(super) fn patience_ends_at(&self, copy: &NodeCopy<'_>) -> Option<Tick> {
-        let fails = matches!(copy.condition, Missing | Damaged) && self.good() > 0;
+        let fails = matches!(copy.condition, Missing | Corrupt) && self.good() > 0;
         let since = copy.failure.filter(|_| fails)?.failing_since?;
-        Some(since.after_ms(self.cx.timing.repair.fill_patience_ms))
+        Some(since.after_ms(self.cx.timing.repair.patience_ms))
     }
 
     /// Chooses the node for the next change, and books the change in `spread`. Returns `None` for a

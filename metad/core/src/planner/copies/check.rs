@@ -99,7 +99,7 @@ impl Copies {
         self.check_absence(cx, nodes, rolls, &[node], purpose, finding)
     }
 
-    /// Checks whether `node` may give up its damaged journal. It keeps its closed copies, and no
+    /// Checks whether `node` may give up its corrupt journal. It keeps its closed copies, and no
     /// wait would help a topic with a single copy.
     pub fn check_journal(
         &self,
@@ -296,7 +296,8 @@ impl Copies {
         going: &[NodeId],
         purpose: CheckFor,
     ) -> bool {
-        let (segment, replicas) = (cx.meta.record(id), self.replicas(cx, rolls, id));
+        let segment = cx.meta.record(id);
+        let replicas = self.replicas(cx, rolls, id);
         if replicas.len().max(cx.meta.wanted_copies(segment)) <= 1 {
             return false;
         }

@@ -10,7 +10,7 @@ enum Packed {
     Open,
     /// A finished copy, with its digest in little-endian order.
     Closed([u8; 8]),
-    Damaged,
+    Corrupt,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -43,7 +43,7 @@ impl CopyMap {
         match index.map(|index| block[index].1) {
             Ok(Packed::Open) => CopyState::Open,
             Ok(Packed::Closed(digest)) => CopyState::Closed(Digest(u64::from_le_bytes(digest))),
-            Ok(Packed::Damaged) => CopyState::Damaged,
+            Ok(Packed::Corrupt) => CopyState::Corrupt,
             Err(_) => CopyState::Absent,
         }
     }
@@ -53,10 +53,11 @@ impl CopyMap {
         let packed = match state {
             CopyState::Open => Some(Packed::Open),
             CopyState::Closed(digest) => Some(Packed::Closed(digest.0.to_le_bytes())),
-            CopyState::Damaged => Some(Packed::Damaged),
+            CopyState::Corrupt => Some(Packed::Corrupt),
             CopyState::Absent => None,
         };
-        let (high, low) = (id.0 >> 8, id.0 as u8);
+        let high = id.0 >> 8;
+        let low = id.0 as u8;
         let block = self.blocks.entry(high).or_default();
         self.len -= block.len();
         match (block.binary_search_by_key(&low, |(low, _)| *low), packed) {

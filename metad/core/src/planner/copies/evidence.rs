@@ -1,5 +1,5 @@
 //! Has the good holders read their copies before a holder is dropped or a spare is deleted
-//! (invariant H15). An inventory shows only the damage that its node has noticed.
+//! (invariant H15). An inventory shows only the corruption that its node has noticed.
 //!
 //! A reading counts only for the drops and deletions that wait for it. The leader forgets it when
 //! none waits any more, when a replica count or the copy changes, and when the session ends.
@@ -24,7 +24,7 @@ pub(super) const VALID_MS: u64 = 3_600_000;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Reading {
     Ordered,
-    /// The node has read the whole copy, and has listed no damage.
+    /// The node has read the whole copy, and has listed no corruption.
     Passed {
         expires_at: Tick,
     },
@@ -85,7 +85,9 @@ impl Copies {
         if self.present_inventory(node)?.verifying {
             return None;
         }
-        let (task, mut ids, mut bytes) = (Task::Read(node), Vec::new(), 0);
+        let task = Task::Read(node);
+        let mut ids = Vec::new();
+        let mut bytes = 0;
         for id in self.ledger.queue(task).take(ORDER_SEGMENTS) {
             if bytes >= ORDER_BYTES {
                 break;
@@ -106,7 +108,7 @@ impl Copies {
         Some(CopyOrder::Verify(ids))
     }
 
-    /// Records that the node has finished its readings. Note the damage that it found first.
+    /// Records that the node has finished its readings. Note the corruption that it found first.
     pub(super) fn finish_readings(&mut self, cx: Context<'_>, node: NodeId) {
         let expires_at = cx.now.after_ms(VALID_MS);
         for id in std::mem::take(&mut self.inventory_mut(node).reading_for_evidence) {

@@ -1,8 +1,8 @@
 //! Describes the copies of the cluster, a topic, a node or a segment for operators. The work
 //! depends on the numbers of nodes and ranges, not on that of sealed segments.
 //!
-//! In a fill, a node fetches the records of a copy that it lacks. A node is present if it works and
-//! has listed its copies.
+//! In a repair, a node fetches the records of a copy that it lacks. A node is present if it works
+//! and has listed its copies.
 
 use super::Copies;
 use super::ledger::Finding;
@@ -11,7 +11,7 @@ use super::zones::Crowding;
 use crate::Meta;
 use crate::planner::{Context, Nodes, Outbox, Recoveries, Rolls};
 use crate::tally::Amount;
-use seamlog_wire::health::CopyCondition::{Damaged, Lagging, Missing, Unknown};
+use seamlog_wire::health::CopyCondition::{Corrupt, Lagging, Missing, Unknown};
 use seamlog_wire::health::{
     CopyHealth, HealthState, HolderInfo, NodeCopies, RangeHealth, SegmentCopies,
 };
@@ -19,8 +19,8 @@ use seamlog_wire::meta::TopicView;
 use seamlog_wire::{NodeId, RangeId, SegmentId, Tick};
 use std::collections::BTreeMap;
 
-/// A measured rate counts after this many fills. Before that, most bytes are in unfinished ones.
-const MIN_MEASURED_FILLS: u64 = 8;
+/// A measured rate counts after this many repairs. Before that, most bytes are in unfinished ones.
+const MIN_MEASURED_REPAIRS: u64 = 8;
 
 impl Copies {
     /// Answers [`crate::Planner::copy_health`] as if this member leads.
@@ -56,11 +56,15 @@ impl Copies {
         let crowding = |id| self.head_crowding(cx, nodes, out, id);
         let crowded_heads = Vec::from_iter(heads.clone().filter_map(crowding));
         let without_room = crowded_heads.iter().filter(|it| **it == Crowding::NoRoom);
-        let to_fill = cx.meta.nodes.keys().map(|node| sum(Finding::ToFill(*node)));
+        let to_repair = cx
+            .meta
+            .nodes
+            .keys()
+            .map(|node| sum(Finding::ToRepair(*node)));
         let mut health = CopyHealth {
             sealed: sealed.count,
             missing: sum(Finding::Missing).count,
-            damaged: sum(Finding::Damaged).count,
+            corrupt: sum(Finding::Corrupt).count,
             away: sum(Finding::Away).count,
             disputed: sum(Finding::Disputed).count,
             unreadable: sum(Finding::Unreadable).count,
@@ -73,14 +77,14 @@ impl Copies {
             crowded: sum(Finding::Crowded).count + crowded_heads.len() as u64,
             crowded_without_room: sum(Finding::CrowdedWithoutRoom).count
                 + without_room.count() as u64,
-            bytes_left: to_fill
+            bytes_left: to_repair
                 .chain([sum(Finding::Unplaced)])
                 .sum::<Amount>()
                 .bytes,
             seconds_left: self.seconds_left(cx, sum),
             ..CopyHealth::default()
         };
-        health.under_replicated = health.missing + health.damaged + health.away + health.disputed;
+        health.under_replicated = health.missing + health.corrupt + health.away + health.disputed;
         let is_stuck = ranges
             .iter()
             .any(|id| recoveries.stuck(cx, nodes, out, *id).is_some());
@@ -99,16 +103,16 @@ impl Copies {
         health
     }
 
-    /// Estimates the time for the fills in `sum`: that of the slowest node, plus the time in which
-    /// all nodes together fill the copies that have no node yet.
+    /// Estimates the time for the repairs in `sum`: that of the slowest node, plus the time in
+    /// which all nodes together repair the copies that have no node yet.
     fn seconds_left(&self, cx: Context<'_>, sum: impl Fn(Finding) -> Amount) -> Option<u64> {
         let (mut slowest, mut joint_rate) = (0, 0u64);
         for (&node, standing) in &self.standings {
             if sum(Finding::Hopeless(node)).count > 0 {
                 return None;
             }
-            if let Some(rate) = self.fill_rate(cx.now, node) {
-                slowest = slowest.max(sum(Finding::ToFill(node)).bytes.div_ceil(rate));
+            if let Some(rate) = self.repair_rate(cx.now, node) {
+                slowest = slowest.max(sum(Finding::ToRepair(node)).bytes.div_ceil(rate));
                 joint_rate = joint_rate.saturating_add(if standing.leaving { 0 } else { rate });
             }
         }
@@ -118,11 +122,13 @@ impl Copies {
         Some(slowest.saturating_add(shared)).filter(|seconds| *seconds > 0)
     }
 
-    /// Returns the bytes per second that a present node fills: its limit, or the measured rate if
+    /// Returns the bytes per second that a present node repairs: its limit, or the measured rate if
     /// that is lower. Never 0.
-    fn fill_rate(&self, now: Tick, node: NodeId) -> Option<u64> {
+    fn repair_rate(&self, now: Tick, node: NodeId) -> Option<u64> {
         let inventory = self.present_inventory(node)?;
-        let progress = inventory.progress.filter(|p| p.fills >= MIN_MEASURED_FILLS);
+        let progress = inventory
+            .progress
+            .filter(|p| p.repairs >= MIN_MEASURED_REPAIRS);
         let measured = progress.and_then(|progress| {
             let elapsed_ms = now.since(progress.since) / 1000;
             progress.bytes.saturating_mul(1000).checked_div(elapsed_ms)
@@ -155,8 +161,10 @@ impl Copies {
         out: &Outbox,
         id: RangeId,
     ) -> Option<RangeHealth> {
-        let (range, ledger) = (&cx.meta.ranges[&id], &self.ledger);
-        let (head, stuck) = (range.head?, recoveries.stuck(cx, nodes, out, id));
+        let range = &cx.meta.ranges[&id];
+        let ledger = &self.ledger;
+        let head = range.head?;
+        let stuck = recoveries.stuck(cx, nodes, out, id);
         let under_replicated =
             ledger.under_replicated(Some(id)) + u64::from(self.lacks_replica(cx, rolls, head));
         if under_replicated == 0 && stuck.is_none() {
@@ -182,15 +190,15 @@ impl Copies {
     pub fn node_copies(&self, cx: Context<'_>, rolls: &Rolls) -> BTreeMap<NodeId, NodeCopies> {
         let describe = |&node: &NodeId| {
             let held = cx.meta.holdings.by_node.get(node);
-            let left = self.ledger.total(Finding::ToFill(node));
+            let left = self.ledger.total(Finding::ToRepair(node));
             let hopeless = self.ledger.total(Finding::Hopeless(node)).count;
             let rate = self
-                .fill_rate(cx.now, node)
+                .repair_rate(cx.now, node)
                 .filter(|_| left.count > 0 && hopeless == 0);
             let copies = NodeCopies {
                 held: held.count,
                 held_bytes: held.bytes,
-                to_fill: left.count,
+                to_repair: left.count,
                 bytes_left: left.bytes,
                 open_lacking: 0,
                 repair_bytes_per_s: self
@@ -203,7 +211,7 @@ impl Copies {
         let mut nodes: BTreeMap<_, _> = cx.meta.nodes.keys().map(describe).collect();
         for id in unsealed_segments(cx.meta) {
             for (node, condition) in self.replicas(cx, rolls, id) {
-                let lacks = matches!(condition, Missing | Damaged);
+                let lacks = matches!(condition, Missing | Corrupt);
                 nodes.entry(node).or_default().open_lacking += u64::from(lacks);
             }
         }
@@ -214,21 +222,22 @@ impl Copies {
     pub fn is_filling(&self, meta: &Meta, node: NodeId, copies: &NodeCopies) -> bool {
         let is_used = copies.held > 0 || meta.nodes.get(&node).is_some_and(|n| n.replicas > 0);
         let counted = self.present_inventory(node).is_some_and(|i| i.counted);
-        self.has_fills(node) || copies.open_lacking > 0 || (is_used && !counted)
+        self.has_repairs(node) || copies.open_lacking > 0 || (is_used && !counted)
     }
 
     /// Returns whether the node lacks a copy that another node has. Downloads from the bucket do
     /// not count, so that no start waits for them.
-    fn has_fills(&self, node: NodeId) -> bool {
+    fn has_repairs(&self, node: NodeId) -> bool {
         let count = |finding| self.ledger.total(finding).count;
-        count(Finding::ToFill(node)) > count(Finding::ToDownload(node))
+        count(Finding::ToRepair(node)) > count(Finding::ToDownload(node))
     }
 
     /// Answers [`crate::Planner::is_still_filling`].
     pub fn is_still_filling(&self, cx: Context<'_>, rolls: &Rolls, node: NodeId) -> bool {
         let lagging = (node, Lagging);
-        // The first test spares each heartbeat of a long fill the walk over all unsealed segments.
-        self.has_fills(node)
+        // The first test spares each heartbeat of a long repair the walk over all unsealed
+        // segments.
+        self.has_repairs(node)
             || self
                 .node_copies(cx, rolls)
                 .get(&node)
@@ -265,8 +274,8 @@ impl Copies {
         }
     }
 
-    /// Returns how many fills have succeeded and how many have failed since the last call.
-    pub fn take_fill_counts(&mut self) -> [u64; 2] {
-        [&mut self.fills_done, &mut self.fills_failed].map(std::mem::take)
+    /// Returns how many repairs have succeeded and how many have failed since the last call.
+    pub fn take_repair_counts(&mut self) -> [u64; 2] {
+        [&mut self.repairs_done, &mut self.repairs_failed].map(std::mem::take)
     }
 }

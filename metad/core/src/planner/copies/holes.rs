@@ -1,9 +1,9 @@
 //! Lists the sealed records that no live node can read, and gives them up if an operator consents.
 //!
-//! The list comes from the holders' failed fills, each of which has asked every source. The consent
-//! carries a hash of the list, so it never covers an offset that the operator has not seen.
+//! The list comes from the holders' failed repairs, each of which has asked every source. The
+//! consent carries a hash of the list, so it never covers an offset that the operator has not seen.
 //!
-//! A holder is a node that should have a copy. In a fill, it fetches the records from the nodes
+//! A holder is a node that should have a copy. In a repair, it fetches the records from the nodes
 //! that have some, its sources. A hole is a run of offsets that none of them can read.
 
 use super::Copies;
@@ -92,8 +92,11 @@ impl Copies {
         if self.is_counting() {
             return Err(unavailable("the leader is counting copies: try again"));
         }
-        let (mut loss, mut changes) = (SealedLoss::default(), Vec::new());
-        let (mut absent, mut code, mut hole_count) = (BTreeSet::new(), Fnv::default(), 0);
+        let mut loss = SealedLoss::default();
+        let mut changes = Vec::new();
+        let mut absent = BTreeSet::new();
+        let mut code = Fnv::default();
+        let mut hole_count = 0;
         let lacking = self.ledger.without_good_copy(range);
         for survey in lacking.filter_map(|id| self.survey(cx, id)) {
             let Some((holes, digest)) = survey.holes() else {

@@ -1,10 +1,10 @@
 //! Keeps what each node has said about its copies on its newest session. None of it is replicated.
 //!
-//! A holder is a node that should have a copy, and a spare is a copy on another node. In a fill, a
-//! holder fetches the records of a copy that it lacks.
+//! A holder is a node that should have a copy, and a spare is a copy on another node. In a repair,
+//! a holder fetches the records of a copy that it lacks.
 
 use super::copy_map::CopyMap;
-use super::orders::{FillOrder, FillProgress};
+use super::orders::{RepairOrder, RepairProgress};
 use super::{Copies, copies_of};
 use crate::planner::requests::{invalid, unavailable};
 use crate::planner::{Context, SessionId};
@@ -60,13 +60,13 @@ pub(super) struct NodeInventory {
     pub verifying_since: Option<Tick>,
     /// The followers of this node's heads that lack committed records.
     pub lagging: BTreeSet<(SegmentId, NodeId)>,
-    /// The fills that the leader ordered on this session, and that have not ended.
-    pub ordered: BTreeMap<SegmentId, FillOrder>,
-    /// `None` while the node has no fills.
-    pub progress: Option<FillProgress>,
-    /// When a fill last failed that had failed several times before.
+    /// The repairs that the leader ordered on this session, and that have not ended.
+    pub ordered: BTreeMap<SegmentId, RepairOrder>,
+    /// `None` while the node has no repairs.
+    pub progress: Option<RepairProgress>,
+    /// When a repair last failed that had failed several times before.
     pub failing_at: Option<Tick>,
-    /// The fastest rate at which the node expects to fill.
+    /// The fastest rate at which the node expects to repair.
     pub repair_bytes_per_s: u64,
     /// The total size of the node's data disk.
     pub disk_bytes: u64,
@@ -74,17 +74,17 @@ pub(super) struct NodeInventory {
 
 impl Copies {
     /// Records the inventory of a page that [`Self::accept_page`] has accepted. Does not look at
-    /// its running fills or silent peers.
+    /// its running repairs or silent peers.
     pub fn note_inventory(&mut self, cx: Context<'_>, node: NodeId, inventory: Inventory) {
         for (id, state) in inventory.copies {
             self.note_copy(cx, node, id, state);
         }
         for failed in inventory.failed {
-            self.note_failed_fill(cx, node, failed);
+            self.note_failed_repair(cx, node, failed);
         }
         let known = self.inventory_mut(node);
         known.complete |= inventory.complete;
-        known.has_reported_bucket = inventory.builder.is_some();
+        known.has_reported_bucket = inventory.compactor.is_some();
         known.repair_bytes_per_s = inventory.repair_bytes_per_s;
         known.disk_bytes = inventory.disk_bytes;
         known.verifying = inventory.verifying;
@@ -102,14 +102,14 @@ impl Copies {
     pub fn accept_page(&mut self, cx: Context<'_>, page: &InventoryPage) -> Result<(), WireError> {
         let Inventory {
             copies,
-            filling,
+            repairing,
             failed,
             lagging,
             ..
         } = &page.inventory;
         if copies
             .len()
-            .max(filling.len())
+            .max(repairing.len())
             .max(failed.len())
             .max(lagging.len())
             > MAX_INVENTORY_COPIES
@@ -149,7 +149,7 @@ impl Copies {
         Ok(())
     }
 
-    /// Forgets the node's list of copies, its spares, its readings and its failed fills.
+    /// Forgets the node's list of copies, its spares, its readings and its failed repairs.
     pub(super) fn forget_inventory(&mut self, node: NodeId) {
         self.inventories.remove(&node);
         self.spares.retain(|(_, on), _| *on != node);
@@ -164,7 +164,7 @@ impl Copies {
     }
 
     /// Records what `node` has of a segment now. Once the node's list is complete, this also has
-    /// the segment assessed again, and a `Closed` copy ends its fill. Ignores an unknown segment
+    /// the segment assessed again, and a `Closed` copy ends its repair. Ignores an unknown segment
     /// beyond [`MAX_SURPLUS_COPIES`]. Panics if the node has no inventory.
     pub(super) fn note_copy(
         &mut self,
@@ -188,7 +188,7 @@ impl Copies {
                 CopyState::Closed(_) => self.note_closed_copy(cx, node, id),
                 // The copy is not late but gone.
                 CopyState::Absent => _ = self.sealed_at.remove(&id),
-                CopyState::Open | CopyState::Damaged => {}
+                CopyState::Open | CopyState::Corrupt => {}
             }
         }
         if has_changed {

@@ -1,6 +1,6 @@
 //! Keeps the findings of all sealed segments, with their sums, task queues and timers.
 //!
-//! A holder is a node that should have a copy, and it fills that copy by fetching the records. A
+//! A holder is a node that should have a copy. A
 //! node is present if it works and has listed its copies.
 
 use crate::location::{HostId, ZoneId};
@@ -14,8 +14,8 @@ pub(super) enum Finding {
     /// Good copies are too few, and none of the next three causes applies.
     Missing,
     /// A holder's copy is corrupt or has the wrong digest, and none is disputed.
-    Damaged,
-    /// A holder is absent, and no copy is damaged or disputed.
+    Corrupt,
+    /// A holder is absent, and no copy is corrupt or disputed.
     Away,
     /// The holders report different digests, and none is committed or has the most votes.
     Disputed,
@@ -25,9 +25,9 @@ pub(super) enum Finding {
     Unreadable,
     /// The segment needs another holder and cannot get one.
     Blocked,
-    /// The segment is under-replicated or crowded, and a holder's fills keep failing.
+    /// The segment is under-replicated or crowded, and a holder's repairs keep failing.
     Failing,
-    /// This holder's fill cannot be expected to succeed, so no estimate of its time is true.
+    /// This holder's repair cannot be expected to succeed, so no estimate of its time is true.
     Hopeless(NodeId),
     /// The segment has all its copies, but in too few zones or on too few hosts.
     Crowded,
@@ -41,8 +41,8 @@ pub(super) enum Finding {
     Unplaced,
     /// The segment is under-replicated, and this holder has no good copy.
     LackingOn(NodeId),
-    /// This present holder has to fill its copy, now or after a wait.
-    ToFill(NodeId),
+    /// This present holder has to repair its copy, now or after a wait.
+    ToRepair(NodeId),
     /// The segment would be unreadable while this node is stopped.
     ForbidsStop(NodeId),
     /// The segment would be unreadable while all nodes of this zone are stopped.
@@ -53,7 +53,7 @@ pub(super) enum Finding {
     ForbidsWipe(NodeId),
     /// Some records of this replicated segment may be only in this node's journal.
     NeedsJournal(NodeId),
-    /// This holder has to fill its copy, and only the segment's object has the records.
+    /// This holder has to repair its copy, and only the segment's object has the records.
     ToDownload(NodeId),
     /// The topic has `bucket = off`, and the segment does not have all its copies yet.
     NeedsObject,
@@ -64,9 +64,9 @@ pub(super) enum Finding {
 /// Something that the leader does for a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Task {
-    /// Order this holder to fill its copy.
-    Fill(NodeId),
-    /// Order this holder to fill its copy from the segment's object.
+    /// Order this holder to repair its copy.
+    Repair(NodeId),
+    /// Order this holder to repair its copy from the segment's object.
     Download(NodeId),
     /// Order this holder to read its copy, because a drop or a deletion relies on it.
     Read(NodeId),

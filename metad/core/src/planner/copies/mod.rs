@@ -12,16 +12,16 @@
 //! runs in small steps. A segment with all its copies, in enough `zones` and on enough hosts, has
 //! no findings.
 //!
-//! A holder is a node that should have a copy. In a fill, it fetches the records from other nodes.
+//! A holder is a node that should have a copy.
 
 mod assess;
-mod builders;
 mod changes;
 mod check;
 mod copy_map;
 mod departures;
 mod evidence;
 mod for_bucket;
+mod for_compaction;
 mod health;
 mod holes;
 mod inventory;
@@ -49,7 +49,7 @@ use crate::location::ZoneId;
 use crate::{Command, CopyChange, RollBy};
 use inventory::NodeInventory;
 use ledger::Ledger;
-use orders::FillFailure;
+use orders::RepairFailure;
 use rebalance::Rebalancing;
 use seamlog_wire::{NodeId, SegmentId, Tick};
 use standing::Standing;
@@ -82,8 +82,8 @@ pub(super) struct Copies {
     sealed_at: BTreeMap<SegmentId, Tick>,
     /// The replicas that may have lacked records at a seal in `sealed_at`.
     behind_at_seal: BTreeSet<(SegmentId, NodeId)>,
-    /// The holders whose latest fill failed.
-    failures: BTreeMap<(SegmentId, NodeId), FillFailure>,
+    /// The holders whose latest repair failed.
+    failures: BTreeMap<(SegmentId, NodeId), RepairFailure>,
     /// The readings of the segments that wait for a drop or a deletion.
     readings: BTreeMap<(SegmentId, NodeId), evidence::Reading>,
     /// The latest reading of each object for which a deletion or a repair waits.
@@ -100,10 +100,10 @@ pub(super) struct Copies {
     rebalancing: Rebalancing,
     /// The readings that checks have started, by the node that is to be wiped.
     verifications: BTreeMap<NodeId, verify::Verification>,
-    /// Number of fills that succeeded since the shell last asked.
-    fills_done: u64,
-    /// Number of fills that failed since the shell last asked.
-    fills_failed: u64,
+    /// Number of repairs that succeeded since the shell last asked.
+    repairs_done: u64,
+    /// Number of repairs that failed since the shell last asked.
+    repairs_failed: u64,
 }
 
 /// Returns the keys of all copies of a segment, for maps such as [`Copies::failures`].
@@ -217,7 +217,7 @@ impl Copies {
     /// Does the periodic work: proposes digests, changes of holders, and departures of nodes.
     /// While `heads_move` for load, no copy moves only to even out the disks. `object_changes`
     /// go into the same command.
-    pub fn sweep(
+    pub fn tick(
         &mut self,
         cx: Context<'_>,
         nodes: &Nodes,

@@ -1,37 +1,37 @@
-//! Tells a node which copies to fill, read and delete, and follows up on its fills.
+//! Tells a node which copies to repair, read and delete, and follows up on its repairs.
 //!
 //! The ledger only suggests segments. Each order rests on a fresh survey.
 //!
-//! A holder is a node that should have a copy. In a fill, it fetches the records from other nodes.
+//! A holder is a node that should have a copy.
 //! A closed copy is a finished one, with a digest.
 
 use super::ledger::Task;
 use super::{Copies, copies_of};
 use crate::planner::{Context, Nodes};
 use crate::state::records::SegmentRecord;
-use seamlog_wire::copies::{CopyOrder, CopyState, FailedFill, Fill};
+use seamlog_wire::copies::{CopyOrder, CopyState, FailedRepair, Repair};
 use seamlog_wire::{NodeId, SegmentId, Tick, backoff};
 use std::collections::BTreeSet;
 
-/// A node gets no further fills while those that wait on it have this size. This bounds the wait
-/// of an urgent fill.
+/// A node gets no further repairs while those that wait on it have this size. This bounds the wait
+/// of an urgent repair.
 const MAX_QUEUED_BYTES: u64 = 1 << 30;
-/// A node gets this many fills whatever their size, if `queued_fills` allows, so that it does not
-/// idle between heartbeats.
-const MIN_QUEUED_FILLS: usize = 4;
-/// A node gets only this many fills from the bucket at once, so that a slow bucket leaves it room
+/// A node gets this many repairs whatever their size, if `queued_repairs` allows, so that it does
+/// not idle between heartbeats.
+const MIN_QUEUED_REPAIRS: usize = 4;
+/// A node gets only this many repairs from the bucket at once, so that a slow bucket leaves it room
 /// for repairs from other nodes.
 const DOWNLOADS: usize = 2;
-/// A count and a size in bytes. A node gets more such fills while they stay below both.
+/// A count and a size in bytes. A node gets more such repairs while they stay below both.
 const SMALL_DOWNLOADS: (usize, u64) = (8, 4 << 20);
 /// One answer orders at most this many deletions of each kind.
 const MAX_DELETIONS: usize = 256;
 /// So many failures in a row need an operator. With the default backoff they take 15 seconds.
 const PERSISTENT_FAILURES: u32 = 6;
 
-/// What a fill was ordered with.
+/// What a repair was ordered with.
 #[derive(Clone, Debug)]
-pub(super) struct FillOrder {
+pub(super) struct RepairOrder {
     /// The version of the segment's holders at the time of the order.
     holders_version: u32,
     /// A node has arrived since the order, or a closed copy since its failure. The failure then
@@ -41,33 +41,33 @@ pub(super) struct FillOrder {
     is_download: bool,
 }
 
-/// How much a node has filled since it last had no fills.
+/// How much a node has repaired since it last had no repairs.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct FillProgress {
+pub(super) struct RepairProgress {
     pub since: Tick,
-    /// The number of fills that have succeeded.
-    pub fills: u64,
+    /// The number of repairs that have succeeded.
+    pub repairs: u64,
     /// The total size of their segments.
     pub bytes: u64,
 }
 
-/// The failed fills of one holder for one segment.
+/// The failed repairs of one holder for one segment.
 #[derive(Clone, Debug)]
-pub(super) struct FillFailure {
+pub(super) struct RepairFailure {
     /// Number of failures in a row.
     pub count: u32,
-    /// Since when the fills fail for another reason than unreadable offsets, such as a full disk.
+    /// Since when the repairs fail for another reason than unreadable offsets, such as a full disk.
     /// `None` if the latest one found such offsets.
     pub failing_since: Option<Tick>,
     backoff_ends_at: Tick,
     /// The order of the latest failure.
-    pub order: FillOrder,
+    pub order: RepairOrder,
     /// What the node said about the latest failure.
-    report: FailedFill,
+    report: FailedRepair,
 }
 
-impl FillFailure {
-    /// Returns whether the fills keep failing, for another reason than unreadable offsets.
+impl RepairFailure {
+    /// Returns whether the repairs keep failing, for another reason than unreadable offsets.
     pub fn persists(&self) -> bool {
         self.count >= PERSISTENT_FAILURES && self.failing_since.is_some()
     }
@@ -76,8 +76,8 @@ impl FillFailure {
         !self.order.outdated && self.order.holders_version == segment.holders_version
     }
 
-    /// Returns when to fill again: after the backoff, or `Tick(0)` if the order is outdated or the
-    /// holders have changed.
+    /// Returns when to repair again: after the backoff, or `Tick(0)` if the order is outdated or
+    /// the holders have changed.
     pub fn retry_at(&self, segment: &SegmentRecord) -> Tick {
         if self.is_current(segment) {
             self.backoff_ends_at
@@ -88,47 +88,47 @@ impl FillFailure {
 
     /// Returns the node's report if it found unreadable offsets, unless the order is outdated or
     /// the holders have changed.
-    pub fn holes_in(&self, segment: &SegmentRecord) -> Option<&FailedFill> {
+    pub fn holes_in(&self, segment: &SegmentRecord) -> Option<&FailedRepair> {
         (self.is_current(segment) && !self.report.holes.is_empty()).then_some(&self.report)
     }
 }
 
 impl Copies {
-    /// Returns the next orders for a node that has the fills `filling` already, and records them as
-    /// given: a copy to delete counts as absent at once. While the leader awaits any node's list of
-    /// copies, it orders only the deletion of discarded segments. Panics if the node has no
+    /// Returns the next orders for a node that has the repairs in `repairing` already, and records
+    /// them as given: a copy to delete counts as absent at once. While the leader awaits any node's
+    /// list of copies, it orders only the deletion of discarded segments. Panics if the node has no
     /// inventory.
     pub fn orders_for(
         &mut self,
         cx: Context<'_>,
         nodes: &Nodes,
         node: NodeId,
-        filling: &BTreeSet<SegmentId>,
+        repairing: &BTreeSet<SegmentId>,
         reaches_bucket: bool,
     ) -> Vec<CopyOrder> {
         let inventory = self.inventory_mut(node);
-        inventory.ordered.retain(|id, _| filling.contains(id));
+        inventory.ordered.retain(|id, _| repairing.contains(id));
         let discarded = inventory.discarded.iter().take(MAX_DELETIONS);
         let mut orders: Vec<_> = discarded
             .map(|&segment| CopyOrder::DeleteDiscarded { segment })
             .collect();
         if !self.awaits_inventory() {
             orders.extend(self.due_deletions(cx, nodes, node));
-            orders.extend(self.due_fills(cx, node, filling, reaches_bucket));
+            orders.extend(self.due_repairs(cx, node, repairing, reaches_bucket));
             orders.extend(self.due_verification(cx, node));
             orders.extend(self.due_reading(cx, node));
         }
         for order in &orders {
             match *order {
-                CopyOrder::Fill(ref fill @ Fill { segment, .. }) => {
-                    let order = FillOrder {
+                CopyOrder::Repair(ref repair @ Repair { segment, .. }) => {
+                    let order = RepairOrder {
                         holders_version: cx.meta.record(segment).holders_version,
                         outdated: false,
-                        is_download: fill.is_download(),
+                        is_download: repair.is_download(),
                     };
                     self.inventory_mut(node).ordered.insert(segment, order);
                 }
-                CopyOrder::Verify(_) | CopyOrder::Build(_) | CopyOrder::Bucket(_) => {}
+                CopyOrder::Verify(_) | CopyOrder::Compact(_) | CopyOrder::Bucket(_) => {}
                 // From now on the copy may vanish at any time. A node that keeps it lists it again.
                 CopyOrder::DeleteSpare { segment, .. } | CopyOrder::DeleteDiscarded { segment } => {
                     self.note_copy(cx, node, segment, CopyState::Absent);
@@ -136,9 +136,9 @@ impl Copies {
             }
         }
         let inventory = self.inventory_mut(node);
-        let progress = inventory.progress.unwrap_or(FillProgress {
+        let progress = inventory.progress.unwrap_or(RepairProgress {
             since: cx.now,
-            fills: 0,
+            repairs: 0,
             bytes: 0,
         });
         inventory.progress = (!inventory.ordered.is_empty()).then_some(progress);
@@ -158,40 +158,40 @@ impl Copies {
             .collect()
     }
 
-    /// Returns the fills from other nodes that are due, and then those from the bucket. Each kind
+    /// Returns the repairs from other nodes that are due, and then those from the bucket. Each kind
     /// has its own limit, so that no repair waits for the bucket (invariant B4).
-    fn due_fills(
+    fn due_repairs(
         &self,
         cx: Context<'_>,
         node: NodeId,
-        filling: &BTreeSet<SegmentId>,
+        repairing: &BTreeSet<SegmentId>,
         reaches_bucket: bool,
     ) -> Vec<CopyOrder> {
         let ordered = &self.inventories[&node].ordered;
         let is_download = |id: &SegmentId| ordered.get(id).is_some_and(|it| it.is_download);
-        let (downloads, others) = filling.iter().copied().partition(is_download);
-        let has_room = |count, bytes| count < MIN_QUEUED_FILLS || bytes < MAX_QUEUED_BYTES;
-        let mut orders = self.next_fills(cx, node, Task::Fill(node), others, has_room);
+        let (downloads, others) = repairing.iter().copied().partition(is_download);
+        let has_room = |count, bytes| count < MIN_QUEUED_REPAIRS || bytes < MAX_QUEUED_BYTES;
+        let mut orders = self.next_repairs(cx, node, Task::Repair(node), others, has_room);
         if reaches_bucket {
             let (small_count, small_bytes) = SMALL_DOWNLOADS;
             let has_room =
                 |count, bytes| count < DOWNLOADS || (count < small_count && bytes < small_bytes);
-            orders.extend(self.next_fills(cx, node, Task::Download(node), downloads, has_room));
+            orders.extend(self.next_repairs(cx, node, Task::Download(node), downloads, has_room));
         }
-        orders.retain(|order| !filling.contains(&order.segment));
-        orders.into_iter().map(CopyOrder::Fill).collect()
+        orders.retain(|order| !repairing.contains(&order.segment));
+        orders.into_iter().map(CopyOrder::Repair).collect()
     }
 
-    /// Takes fills from the queue of `task` while `has_room` allows. That gets the number and the
-    /// size of the fills so far, with those that are already `queued`.
-    fn next_fills(
+    /// Takes repairs from the queue of `task` while `has_room` allows. That gets the number and the
+    /// size of the repairs so far, with those that are already `queued`.
+    fn next_repairs(
         &self,
         cx: Context<'_>,
         node: NodeId,
         task: Task,
         queued: BTreeSet<SegmentId>,
         has_room: impl Fn(usize, u64) -> bool,
-    ) -> Vec<Fill> {
+    ) -> Vec<Repair> {
         let sizes = queued
             .iter()
             .filter_map(|id| Some(cx.meta.sealed(*id)?.bytes));
@@ -200,18 +200,18 @@ impl Copies {
         let due = due.take(
             cx.timing
                 .repair
-                .queued_fills
+                .queued_repairs
                 .max(1)
                 .saturating_sub(queued.len()),
         );
-        let mut fills = Vec::new();
+        let mut repairs = Vec::new();
         for survey in due.filter_map(|id| self.survey(cx, id)) {
-            if !has_room(queued.len() + fills.len(), queued_bytes) {
+            if !has_room(queued.len() + repairs.len(), queued_bytes) {
                 break;
             }
             if survey.is_due(task) {
                 queued_bytes = queued_bytes.saturating_add(survey.segment.bytes);
-                fills.push(Fill {
+                repairs.push(Repair {
                     segment: survey.id,
                     sources: survey.sources(node),
                     digest: survey.segment.digest,
@@ -219,11 +219,17 @@ impl Copies {
                 });
             }
         }
-        fills
+        repairs
     }
 
-    /// Records the failure and starts the backoff. Ignores a fill that this session did not order.
-    pub(super) fn note_failed_fill(&mut self, cx: Context<'_>, node: NodeId, report: FailedFill) {
+    /// Records the failure and starts the backoff. Ignores a repair that this session did not
+    /// order.
+    pub(super) fn note_failed_repair(
+        &mut self,
+        cx: Context<'_>,
+        node: NodeId,
+        report: FailedRepair,
+    ) {
         let id = report.segment;
         let Some(order) = self.inventory_mut(node).ordered.remove(&id) else {
             return;
@@ -232,8 +238,8 @@ impl Copies {
         let count = earlier.map_or(0, |earlier| earlier.count);
         let since = earlier.and_then(|earlier| earlier.failing_since);
         let doublings = count.min(if report.holes.is_empty() { 5 } else { 10 });
-        let wait_ms = backoff(cx.timing.repair.fill_retry_ms, u64::MAX, doublings);
-        let failure = FillFailure {
+        let wait_ms = backoff(cx.timing.repair.retry_ms, u64::MAX, doublings);
+        let failure = RepairFailure {
             count: count.saturating_add(1),
             failing_since: report.holes.is_empty().then(|| since.unwrap_or(cx.now)),
             backoff_ends_at: cx.now.after_ms(wait_ms),
@@ -245,19 +251,19 @@ impl Copies {
             self.inventory_mut(node).failing_at = Some(cx.now);
         }
         self.failures.insert((id, node), failure);
-        self.fills_failed += 1;
+        self.repairs_failed += 1;
         self.dirty.insert(id);
     }
 
-    /// Ends the node's fill of a known segment, and lets the other holders try again at once.
+    /// Ends the node's repair of a known segment, and lets the other holders try again at once.
     pub(super) fn note_closed_copy(&mut self, cx: Context<'_>, node: NodeId, id: SegmentId) {
         let inventory = self.inventory_mut(node);
         if inventory.ordered.remove(&id).is_some()
             && let Some(progress) = &mut inventory.progress
         {
             progress.bytes = progress.bytes.saturating_add(cx.meta.record(id).bytes);
-            progress.fills += 1;
-            self.fills_done += 1;
+            progress.repairs += 1;
+            self.repairs_done += 1;
         }
         self.failures.remove(&(id, node));
         for (_, failure) in self.failures.range_mut(copies_of(id)) {
@@ -265,9 +271,9 @@ impl Copies {
         }
     }
 
-    /// Ends all waits after failed fills, because a node has arrived that may have the records.
-    /// Marks the orders of failed and running fills as outdated.
-    pub(super) fn retry_all_fills(&mut self) {
+    /// Ends all waits after failed repairs, because a node has arrived that may have the records.
+    /// Marks the orders of failed and running repairs as outdated.
+    pub(super) fn retry_all_repairs(&mut self) {
         let failed = self.failures.values_mut().map(|failure| &mut failure.order);
         let running = self
             .inventories

@@ -1,5 +1,5 @@
 //! Lists the orphans: copies of segments that the metadata neither has nor lets a node delete, such
-//! as those created after the backup from which the cluster was founded again.
+//! as those created after the backup from which the cluster was bootstrapped again.
 
 use super::Copies;
 use crate::Meta;

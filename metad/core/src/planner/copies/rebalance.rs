@@ -1,6 +1,6 @@
 //! Moves copies to emptier nodes and evenly over their zones, while no segment needs a repair.
 //!
-//! A search walks over the sealed segments, a part at each sweep, and waits until the moves of that
+//! A search walks over the sealed segments, a part at each tick, and waits until the moves of that
 //! part are done. It starts with the newest segments, which retention keeps longest.
 
 use super::Copies;
@@ -11,8 +11,8 @@ use crate::{CopyChange, CopyStep};
 use seamlog_wire::{NodeId, SegmentId, Tick};
 use std::collections::BTreeSet;
 
-/// One sweep weighs at most this many pairs of a segment and a node.
-const PAIRS_PER_SWEEP: usize = 4096;
+/// One tick weighs at most this many pairs of a segment and a node.
+const PAIRS_PER_TICK: usize = 4096;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rebalancing {
@@ -46,7 +46,7 @@ impl Search {
 
 impl Copies {
     /// Starts or continues a search that is due. Returns at most `limit` changes that each add a
-    /// holder, and books the moves in `spread`; a later sweep drops the old holders. Returns none
+    /// holder, and books the moves in `spread`; a later tick drops the old holders. Returns none
     /// while copies are being counted, lacking or moving, a node is reserved, or `rebalance_ms` is
     /// 0.
     pub(super) fn rebalance(
@@ -55,11 +55,12 @@ impl Copies {
         spread: &mut Spread,
         limit: usize,
     ) -> Vec<CopyChange> {
-        let (settings, mut changes) = (cx.timing.repair, Vec::new());
+        let settings = cx.timing.repair;
+        let mut changes = Vec::new();
         let Some(mut search) = self.due_search(cx) else {
             return changes;
         };
-        let visits = limit.min(PAIRS_PER_SWEEP.div_ceil(cx.meta.nodes.len().max(1)));
+        let visits = limit.min(PAIRS_PER_TICK.div_ceil(cx.meta.nodes.len().max(1)));
         let mut ids = cx
             .meta
             .segments
@@ -74,7 +75,8 @@ impl Copies {
             else {
                 continue;
             };
-            let (holders, bytes) = (survey.segment.holders(), survey.segment.bytes);
+            let holders = survey.segment.holders();
+            let bytes = survey.segment.bytes;
             let nodes = survey.possible_holders();
             if let Some((from, to)) = spread.best_move(holders, nodes, bytes) {
                 spread.remove(from, bytes);

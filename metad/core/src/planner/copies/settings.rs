@@ -23,14 +23,14 @@ pub struct RepairSettings {
     /// take the place of a lost one. Nodes keep the segments that compaction has replaced for as
     /// long. A backup from snapshots must be finished within this time.
     pub spare_ms: u64,
-    /// Milliseconds before the leader repeats a failed fill. The time doubles with each failure, up
-    /// to a factor of 32, or of 1024 while some records are readable nowhere.
-    pub fill_retry_ms: u64,
-    /// Milliseconds for which a node's fills of a segment may fail before the leader asks another
+    /// Milliseconds before the leader repeats a failed repair. The time doubles with each failure,
+    /// up to a factor of 32, or of 1024 while some records are readable nowhere.
+    pub retry_ms: u64,
+    /// Milliseconds for which a node's repairs of a segment may fail before the leader asks another
     /// node too.
-    pub fill_patience_ms: u64,
-    /// Maximum number of fills that wait on one node.
-    pub queued_fills: usize,
+    pub patience_ms: u64,
+    /// Maximum number of repairs that wait on one node.
+    pub queued_repairs: usize,
     /// Minimum milliseconds between two rolls of a range away from replicas that a running node
     /// failed to open or to keep. It also limits the wait between rolls into an unused zone.
     pub reroll_ms: u64,
@@ -50,9 +50,9 @@ impl Default for RepairSettings {
             outage_ms: 60 * MINUTE_MS,
             inventory_wait_ms: MINUTE_MS,
             spare_ms: 10 * MINUTE_MS,
-            fill_retry_ms: 500,
-            fill_patience_ms: 30 * MINUTE_MS,
-            queued_fills: 256,
+            retry_ms: 500,
+            patience_ms: 30 * MINUTE_MS,
+            queued_repairs: 256,
             reroll_ms: 10 * MINUTE_MS,
             reservation_ms: 30 * MINUTE_MS,
             rebalance_ms: 10 * MINUTE_MS,

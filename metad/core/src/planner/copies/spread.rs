@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// Disks that differ by no more than this count as even, so that no copy moves back and forth.
 const MARGIN_PERCENT: u128 = 5;
-/// A node whose fills kept failing is the last choice for this long, or until its next session.
+/// A node whose repairs kept failing is the last choice for this long, or until its next session.
 const SHUN_MS: u64 = 24 * 3_600_000;
 
 /// Returns whether sealed segments of `held_bytes` leave a disk room for copies that only add a
@@ -28,8 +28,8 @@ struct Disk {
     held_bytes: u64,
     /// The size of the disk. 0 unless the node works and has listed its copies.
     disk_bytes: u64,
-    /// The node is draining, is low on space or has lately kept failing to fill, so it gets a copy
-    /// only if no other node can.
+    /// The node is draining, is low on space or has lately kept failing to repair, so it gets a
+    /// copy only if no other node can.
     last_choice: bool,
 }
 

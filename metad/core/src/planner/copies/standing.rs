@@ -131,7 +131,7 @@ impl Copies {
             new.is_present() && new.presence != self.standing(*id).presence
         };
         if standings.iter().any(arrived) {
-            self.retry_all_fills();
+            self.retry_all_repairs();
         }
         self.scan_due = true;
         let in_service = standings.values().filter(|node| node.in_service);
@@ -173,7 +173,8 @@ impl Copies {
             standing.presence = Presence::Present(inventory.session);
             return standing;
         }
-        let (old, uptime_ms) = (self.standings.get(&id), cx.uptime_ms());
+        let old = self.standings.get(&id);
+        let uptime_ms = cx.uptime_ms();
         let committed = cx.meta.departures.absent_since_ms.get(&id).copied();
         let since_ms = old
             .map_or(committed, |old| old.absent_since_ms)
@@ -191,7 +192,8 @@ impl Copies {
     /// Marks the nodes that have been away for too long. When many nodes go together, they usually
     /// return together, and copying all their data would swamp the others.
     fn end_waits(&self, cx: Context<'_>, standings: &mut BTreeMap<NodeId, Standing>) {
-        let (settings, uptime_ms) = (&cx.timing.repair, cx.uptime_ms());
+        let settings = &cx.timing.repair;
+        let uptime_ms = cx.uptime_ms();
         let away_ms = |node: &Standing| {
             let since_ms = node.absent_since_ms.filter(|_| !node.is_unknown());
             since_ms.map(|since_ms| uptime_ms.saturating_sub(since_ms))

@@ -4,9 +4,9 @@
 //! is committed, the right one is the one that more holders report than any other.
 //!
 //! A node is present if it works and has listed its copies. A holder is a node that should have a
-//! copy, and it fills that copy by fetching the records.
+//! copy.
 
-use super::orders::FillFailure;
+use super::orders::RepairFailure;
 use super::standing::Standing;
 use super::{Copies, copies_of};
 use crate::planner::Context;
@@ -26,8 +26,8 @@ pub(super) struct NodeCopy<'a> {
     pub state: CopyState,
     /// What the leader concludes from `state`, `standing` and the right digest.
     pub condition: CopyCondition,
-    /// Set if the node's latest fill of the segment failed.
-    pub failure: Option<&'a FillFailure>,
+    /// Set if the node's latest repair of the segment failed.
+    pub failure: Option<&'a RepairFailure>,
 }
 
 impl NodeCopy<'_> {
@@ -37,9 +37,9 @@ impl NodeCopy<'_> {
         self.condition == Confirmed && self.standing.is_dependable()
     }
 
-    /// Returns whether the node is present, and its fills of the segment fail again and again.
+    /// Returns whether the node is present, and its repairs of the segment fail again and again.
     pub(super) fn keeps_failing(&self) -> bool {
-        self.standing.is_present() && self.failure.is_some_and(FillFailure::persists)
+        self.standing.is_present() && self.failure.is_some_and(RepairFailure::persists)
     }
 
     /// Returns whether the node is present and may have some of the records.
@@ -89,7 +89,7 @@ impl Copies {
                 _ if !copy.standing.is_present() => Away,
                 CopyState::Closed(own) if Some(own) == digest => Confirmed,
                 CopyState::Closed(_) if digest.is_none() => Disputed,
-                CopyState::Closed(_) | CopyState::Damaged => Damaged,
+                CopyState::Closed(_) | CopyState::Corrupt => Corrupt,
                 CopyState::Open | CopyState::Absent if self.is_catching_up(cx, id, copy) => {
                     CatchingUp
                 }
@@ -111,7 +111,7 @@ impl Copies {
 
     /// Returns when the replicas of a segment must have reported finished copies: `catch_up_ms`
     /// after the seal. `None` if this leader did not see the seal, a copy has gone since, or a
-    /// sweep found that time over.
+    /// tick found that time over.
     pub(super) fn catch_up_deadline(&self, cx: Context<'_>, id: SegmentId) -> Option<Tick> {
         let sealed_at = self.sealed_at.get(&id)?;
         Some(sealed_at.after_ms(cx.timing.repair.catch_up_ms))
@@ -134,7 +134,7 @@ fn leading_digest(copies: &[NodeCopy<'_>]) -> Option<Digest> {
     let digests = || {
         copies.iter().filter_map(|copy| match copy.state {
             CopyState::Closed(digest) => Some(digest),
-            CopyState::Open | CopyState::Damaged | CopyState::Absent => None,
+            CopyState::Open | CopyState::Corrupt | CopyState::Absent => None,
         })
     };
     let votes = |digest| digests().filter(|other| *other == digest).count();
@@ -173,7 +173,8 @@ impl<'a> Survey<'a> {
 
     /// Returns whether the segment has records other than those whose loss was accepted.
     pub(super) fn has_records(&self) -> bool {
-        let (state, holes) = (&self.segment.state, self.segment.holes.iter());
+        let state = &self.segment.state;
+        let holes = self.segment.holes.iter();
         let lost: u64 = holes.map(|hole| hole.start.until(hole.end)).sum();
         state.start().map(|start| start.plus(lost)) < state.decision().map(|decision| decision.end)
     }
@@ -186,7 +187,7 @@ impl<'a> Survey<'a> {
     /// Returns whether some records are known to be readable on no live node, nor in the bucket.
     pub fn is_unreadable(&self) -> bool {
         let may_be_whole =
-            |copy: &NodeCopy<'_>| !matches!(copy.condition, Missing | Damaged | Away);
+            |copy: &NodeCopy<'_>| !matches!(copy.condition, Missing | Corrupt | Away);
         let mut failures = self.holders.iter().filter_map(|copy| copy.failure);
         self.has_records()
             && !self.segment.has_good_object()
@@ -195,7 +196,7 @@ impl<'a> Survey<'a> {
                 || failures.any(|failure| failure.holes_in(self.segment).is_some()))
     }
 
-    /// Returns the nodes from which `receiver` can fill its copy, the confirmed ones first. The
+    /// Returns the nodes from which `receiver` can repair its copy, the confirmed ones first. The
     /// order among equals varies with the segment, to spread the reads, and with each failure. The
     /// object comes last.
     pub fn sources(&self, receiver: NodeId) -> Vec<NodeId> {
@@ -205,7 +206,7 @@ impl<'a> Survey<'a> {
         let turn = self.id.0 + failure.map_or(0, |failure| u64::from(failure.count));
         let first = turn % sources.len().max(1) as u64;
         sources.rotate_left(first as usize);
-        sources.sort_by_key(|copy| (copy.condition != Confirmed, copy.condition == Damaged));
+        sources.sort_by_key(|copy| (copy.condition != Confirmed, copy.condition == Corrupt));
         let object = self.segment.object().map(|_| OBJECT_SOURCE);
         sources.iter().map(|copy| copy.node).chain(object).collect()
     }

@@ -34,7 +34,7 @@ impl Copies {
             Some(inventory) => match inventory.copies.get(id) {
                 CopyState::Open if lags(node) => Lagging,
                 CopyState::Open | CopyState::Closed(_) => Confirmed,
-                CopyState::Damaged => Damaged,
+                CopyState::Corrupt => Corrupt,
                 CopyState::Absent if is_young && id >= inventory.first_new_segment => CatchingUp,
                 CopyState::Absent => Missing,
             },
@@ -72,16 +72,16 @@ impl Copies {
             .filter_map(|(node, condition)| {
                 let inventory = self.present_inventory(node)?;
                 let had_time = cx.now >= inventory.began_at.after_ms(cx.timing.ready_timeout_ms);
-                let is_lost = condition == Damaged || (condition == Missing && had_time);
+                let is_lost = condition == Corrupt || (condition == Missing && had_time);
                 is_lost.then_some(id >= inventory.first_new_segment)
             });
         lost.min()
     }
 
-    /// Counts the replicas of an unsealed segment that are not away, damaged or missing.
+    /// Counts the replicas of an unsealed segment that are not away, corrupt or missing.
     pub fn working_replicas(&self, cx: Context<'_>, rolls: &Rolls, id: SegmentId) -> usize {
         let replicas = self.replicas(cx, rolls, id).into_iter();
-        let working = replicas.filter(|(_, it)| !matches!(it, Away | Damaged | Missing));
+        let working = replicas.filter(|(_, it)| !matches!(it, Away | Corrupt | Missing));
         working.count()
     }
 }

@@ -1,5 +1,5 @@
 //! Has the other holders read their copies before the leader lets a node be wiped. An inventory
-//! shows only the damage that its node has noticed.
+//! shows only the corruption that its node has noticed.
 //!
 //! The reading starts with the first question, and serves one yes. It ends early if nobody asks any
 //! more. A new session or leader starts it again.
@@ -53,7 +53,8 @@ impl Copies {
                 reads_for_wipe || run.ordered_below.get(&listed.session) != Some(&run.end)
             })
         })?;
-        let (name, mib) = (&reader.name, run.ordered_bytes >> 20);
+        let name = &reader.name;
+        let mib = run.ordered_bytes >> 20;
         run.expires_at = cx
             .now
             .after_ms(LINGER_MS)
@@ -82,7 +83,8 @@ impl Copies {
         })?;
         let below = run.ordered_below.entry(listed.session).or_default();
         let from = std::mem::replace(below, run.end);
-        let (mut ids, mut bytes) = (Vec::new(), 0);
+        let mut ids = Vec::new();
+        let mut bytes = 0;
         for (seen, (&id, segment)) in cx.meta.segments.range(from..run.end).enumerate() {
             if seen == ORDER_SEGMENTS || bytes >= ORDER_BYTES {
                 *below = id;

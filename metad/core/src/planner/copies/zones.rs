@@ -19,7 +19,8 @@ use std::collections::BTreeMap;
 
 /// Returns each registered node with its zone.
 pub(super) fn zones_of_nodes(meta: &Meta) -> Vec<(NodeId, ZoneId)> {
-    let (mut zones, mut nodes) = (BTreeMap::new(), Vec::new());
+    let mut zones = BTreeMap::new();
+    let mut nodes = Vec::new();
     for (&id, node) in &meta.nodes {
         nodes.push((id, *zones.entry(&node.view.zone).or_insert(ZoneId(id))));
     }

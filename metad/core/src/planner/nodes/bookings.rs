@@ -108,7 +108,8 @@ impl Bookings {
             booking.newest = (newest, cx.now);
         }
         // A candidate may stand by for hours, while its head takes all the writes.
-        let (head, is_new) = (cx.meta.record(head), !has_stayed(cx, booking));
+        let head = cx.meta.record(head);
+        let is_new = !has_stayed(cx, booking);
         let is_rolling = is_new || head.roll_requested > 0 || head.recovery.is_some();
         let nodes = match is_rolling {
             true => &cx.meta.record(newest).replicas,

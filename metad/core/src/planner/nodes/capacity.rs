@@ -131,7 +131,7 @@ impl Nodes {
         let has_lasted = |since: Tick| cx.now >= since.after_ms(LASTING_LAG_MS);
         let is_at_limit =
             is_busy || (known.lags_since.is_some_and(has_lasted) && known.capacity.is_none());
-        // Fills take all the time that appends leave, so they keep even a strong node busy.
+        // Repairs take all the time that appends leave, so they keep even a strong node busy.
         if is_at_limit && !is_filling && known.carried_per_s >= LEAST_CAPACITY {
             // One slow second lowers a capacity only by a twentieth.
             let faded = known.capacity.map_or(0, |it| it - it / 20);

@@ -216,10 +216,8 @@ impl Nodes {
         out: &Outbox,
         config: &TopicConfig,
     ) -> Result<Vec<Vec<NodeId>>, TooFewNodes> {
-        let (nodes, request) = (
-            self.node_loads(cx, out, None),
-            self.request(cx, config, &[], &[]),
-        );
+        let nodes = self.node_loads(cx, out, None);
+        let request = self.request(cx, config, &[], &[]);
         place_ranges(nodes, request, config.ranges as usize)
     }
 

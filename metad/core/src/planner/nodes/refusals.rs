@@ -28,7 +28,8 @@ impl Nodes {
             && cx.meta.node(node.id).is_none()
             && !cx.meta.nodes.is_empty();
         if !is_stranger && self.refusals.len() < MAX_REFUSALS {
-            let (name, until) = (node.name, cx.now.after_ms(REFUSAL_MS));
+            let name = node.name;
+            let until = cx.now.after_ms(REFUSAL_MS);
             self.refusals
                 .insert(node.id, RefusedNode { name, why, until });
         }
@@ -76,8 +77,8 @@ impl Nodes {
                 "its disk belongs to another cluster: correct its data_dir or [[metad]]; if metad \
                  has lost its data, see docs/operating/metad-members.md"
             }
-            HistoryMismatch::Lineage { .. } | HistoryMismatch::FoundedAgain(_) => {
-                "it knows another founding of this cluster: stop the members that are left from \
+            HistoryMismatch::Lineage { .. } | HistoryMismatch::BootstrappedAgain(_) => {
+                "it knows another bootstrap of this cluster: stop the members that are left from \
                  before the last `metad --force-new-cluster`"
             }
             HistoryMismatch::Behind { .. } | HistoryMismatch::Diverged { .. } => {

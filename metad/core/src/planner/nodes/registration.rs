@@ -34,7 +34,8 @@ impl Nodes {
             return out.reply(reply, Answer::Registration(Admission::Outdated { current }));
         }
         let synced_by = |incarnation| self.journals.end(cx.meta, node.id, incarnation);
-        let (claim, synced) = (&mut node.disk, synced_by(node.incarnation));
+        let claim = &mut node.disk;
+        let synced = synced_by(node.incarnation);
         if claim.journal_end < synced {
             return out.reply(
                 reply,

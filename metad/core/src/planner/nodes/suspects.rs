@@ -108,7 +108,10 @@ impl Nodes {
 
     /// Decides which nodes are suspect, and marks all ranges for reconciling if that changed.
     pub(super) fn update_suspects(&mut self, cx: Context<'_>, out: &mut Outbox) {
-        let (mut live, mut well, mut awaited, mut suspects) = (0, 0, 0, Vec::new());
+        let mut live = 0;
+        let mut well = 0;
+        let mut awaited = 0;
+        let mut suspects = Vec::new();
         for &id in cx.meta.nodes.keys().filter(|id| !self.is_lost(cx, **id)) {
             live += 1;
             let health = self.health(cx, id);

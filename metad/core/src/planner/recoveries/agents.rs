@@ -49,7 +49,7 @@ pub(super) struct AgentTimes {
 impl Recoveries {
     /// Returns whether head `id` is under recovery, has a failed primary or a suspect one that the
     /// other replicas can do without, was recently reported stalled, or dates from before the
-    /// cluster was founded again.
+    /// cluster was bootstrapped again.
     pub fn needs_recovery(
         &self,
         cx: Context<'_>,
@@ -126,7 +126,8 @@ impl Recoveries {
         loss_accepted: bool,
     ) -> Result<Command, String> {
         let segment = cx.meta.record(id);
-        let (all, needed) = (&segment.replicas, segment.quorum().recovery());
+        let all = &segment.replicas;
+        let needed = segment.quorum().recovery();
         let mut reachable = all.clone();
         reachable.retain(|node| nodes.is_reachable(cx, *node));
         if reachable.len() < needed && !loss_accepted {
@@ -154,7 +155,7 @@ impl Recoveries {
     /// Returns whether only the primary of head `id` can end its recovery, and has not given up.
     /// With `ack = replicated`, it needs no recovery quorum unless it has restarted (ADR 90).
     pub(super) fn is_primarys_turn(&self, cx: Context<'_>, nodes: &Nodes, id: SegmentId) -> bool {
-        let (head, Some(damaged)) = (cx.meta.record(id), self.damaged_replicas.get(&id)) else {
+        let (head, Some(corrupt)) = (cx.meta.record(id), self.corrupt_replicas.get(&id)) else {
             return false;
         };
         let has_given_up = self.agents.get(&id).is_some_and(|it| it.has_given_up);
@@ -162,13 +163,13 @@ impl Recoveries {
             |it: &Recovery| it.loss_accepted || (it.agent == head.primary() && has_given_up);
         cx.meta.config_of(head).ack == AckMode::Replicated
             && !head.recovery.as_deref().is_some_and(is_over)
-            && damaged.len() >= head.quorum().ack
-            && !damaged.contains(&head.primary())
+            && corrupt.len() >= head.quorum().ack
+            && !corrupt.contains(&head.primary())
             && !nodes.primary_failed(cx, head)
             && head.replicas.iter().all(|it| nodes.is_reachable(cx, *it))
     }
 
-    /// Picks one of `choices`. Above all it avoids damaged replicas, which have nothing to copy
+    /// Picks one of `choices`. Above all it avoids corrupt replicas, which have nothing to copy
     /// from; then suspect nodes; then full disks; then the agent that just failed; then the
     /// primary, where the fault most likely is.
     fn choose_agent(
@@ -183,13 +184,13 @@ impl Recoveries {
             return Some(segment.primary());
         }
         let previous = segment.recovery.as_ref().map(|recovery| recovery.agent);
-        let damaged = self.damaged_replicas.get(&id);
+        let corrupt = self.corrupt_replicas.get(&id);
         let rotation = segment.epoch().0 as usize % choices.len().max(1);
         choices.rotate_left(rotation);
         choices.into_iter().min_by_key(|&node| {
-            let is_damaged = damaged.is_some_and(|damaged| damaged.contains(&node));
+            let is_corrupt = corrupt.is_some_and(|corrupt| corrupt.contains(&node));
             (
-                is_damaged,
+                is_corrupt,
                 nodes.suspects().contains(&node),
                 nodes.space_level(cx, node),
                 Some(node) == previous,
@@ -250,7 +251,8 @@ impl Recoveries {
 
     /// Records why the segment needs a recovery, unless a cause is recorded already.
     fn note_detection(&mut self, cx: Context<'_>, nodes: &Nodes, id: SegmentId) {
-        let (segment, at) = (cx.meta.record(id), cx.now);
+        let segment = cx.meta.record(id);
+        let at = cx.now;
         let primary = nodes.health(cx, segment.primary());
         let lost = nodes.is_lost(cx, segment.primary());
         let (cause, since) = if cx.meta.primary_restarted(segment) {

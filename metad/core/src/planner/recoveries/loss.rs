@@ -26,11 +26,12 @@ impl Recoveries {
             if nodes.is_lost(cx, *node) && !nodes.is_ahead(cx, *node) {
                 return Some(format!("{name} is down or its disk failed"));
             }
-            let damaged = self.damaged_replicas.get(&id)?.contains(node);
-            damaged.then(|| format!("{name} lost its copy or the end of it"))
+            let corrupt = self.corrupt_replicas.get(&id)?.contains(node);
+            corrupt.then(|| format!("{name} lost its copy or the end of it"))
         };
         let problems: Vec<String> = head.replicas.iter().filter_map(problem).collect();
-        let (needed, all) = (head.quorum().recovery(), head.replicas.len());
+        let needed = head.quorum().recovery();
+        let all = head.replicas.len();
         let is_short = all - problems.len() < needed && !self.is_primarys_turn(cx, nodes, id);
         let is_given_up = cx.meta.bucket.is_restored && cx.meta.is_inherited(id);
         (self.needs_recovery(cx, nodes, out, id) && is_short && !is_given_up).then(|| {
@@ -60,8 +61,8 @@ impl Recoveries {
         })
     }
 
-    /// Returns whether head `id` dates from before the cluster was founded again, and its recovery
-    /// waits for more replicas to register.
+    /// Returns whether head `id` dates from before the cluster was bootstrapped again, and its
+    /// recovery waits for more replicas to register.
     pub fn awaits_replicas(&self, cx: Context<'_>, nodes: &Nodes, id: SegmentId) -> bool {
         cx.meta.is_inherited(id)
             && !cx.meta.bucket.is_restored
@@ -69,8 +70,9 @@ impl Recoveries {
             && !self.may_end_inherited(cx, nodes, id)
     }
 
-    /// Returns whether enough replicas are back to end a head from before the cluster was founded
-    /// again: all of them, or a recovery quorum once this leader has waited `RETURN_WAIT_MS`.
+    /// Returns whether enough replicas are back to end a head from before the cluster was
+    /// bootstrapped again: all of them, or a recovery quorum once this leader has waited
+    /// `RETURN_WAIT_MS`.
     fn may_end_inherited(&self, cx: Context<'_>, nodes: &Nodes, id: SegmentId) -> bool {
         let head = cx.meta.record(id);
         let back = head

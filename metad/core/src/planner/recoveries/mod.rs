@@ -29,7 +29,7 @@ pub(super) struct Recoveries {
     agents: BTreeMap<SegmentId, AgentTimes>,
     /// For each segment that an agent reported `Undecidable`: the replicas that lost their copy or
     /// do not know its end.
-    damaged_replicas: BTreeMap<SegmentId, Vec<NodeId>>,
+    corrupt_replicas: BTreeMap<SegmentId, Vec<NodeId>>,
     /// `CommitRoll` commands of agents that finished before their candidate was ready, by
     /// candidate. Each is proposed as soon as its candidate is ready.
     deferred_commits: BTreeMap<SegmentId, Command>,
@@ -66,9 +66,9 @@ impl Recoveries {
         cx.now < first.after_ms(OVERLOADED_STALL_MS)
     }
 
-    /// Records the replicas that the agent of segment `id` has reported as damaged.
-    pub fn note_damaged(&mut self, id: SegmentId, damaged: Vec<NodeId>) {
-        self.damaged_replicas.insert(id, damaged);
+    /// Records the replicas that the agent of segment `id` has reported as corrupt.
+    pub fn note_corrupt(&mut self, id: SegmentId, corrupt: Vec<NodeId>) {
+        self.corrupt_replicas.insert(id, corrupt);
         self.agents
             .entry(id)
             .and_modify(|it| it.has_given_up = true);
@@ -109,7 +109,7 @@ impl Recoveries {
     pub fn end_recovery(&mut self, id: SegmentId) {
         self.stalled_at.remove(&id);
         self.detections.remove(&id);
-        self.damaged_replicas.remove(&id);
+        self.corrupt_replicas.remove(&id);
         self.agents.remove(&id);
         self.awaited.remove(&id);
     }
@@ -120,7 +120,7 @@ impl Recoveries {
         self.excused.retain(|id, _| active(id));
         self.detections.retain(|id, _| active(id));
         self.deferred_commits.retain(|id, _| active(id));
-        self.damaged_replicas.retain(|id, _| active(id));
+        self.corrupt_replicas.retain(|id, _| active(id));
         self.agents.retain(|id, _| active(id));
         self.awaited.retain(active);
     }
@@ -133,8 +133,8 @@ mod tests {
     #[test]
     fn a_deleted_segment_is_forgotten_although_its_agent_has_no_timer_yet() {
         let mut recoveries = Recoveries::default();
-        recoveries.note_damaged(SegmentId(1), vec![NodeId(2)]);
+        recoveries.note_corrupt(SegmentId(1), vec![NodeId(2)]);
         recoveries.retain(|_| false);
-        assert!(recoveries.damaged_replicas.is_empty());
+        assert!(recoveries.corrupt_replicas.is_empty());
     }
 }

@@ -26,7 +26,7 @@ pub(super) fn due_expiry(cx: Context<'_>, range: RangeId) -> Option<Command> {
     let written_ms = sealed_ms(range.last_filled.or(range.first)?)?;
     let open_ms = cx.uptime_ms().saturating_sub(rolled_ms);
     // An older roll says nothing about the head, and a new leader cannot tell a roll's age.
-    let is_fresh = open_ms <= 2 * cx.timing.sweep_ms && rolled_ms > cx.clock.uptime_at_election.1;
+    let is_fresh = open_ms <= 2 * cx.timing.tick_ms && rolled_ms > cx.clock.uptime_at_election.1;
     let has_sealed = range.first != range.head;
     if has_sealed && is_fresh && rolled_ms.saturating_sub(written_ms) >= period_ms {
         return Some(Command::DeleteTopic { topic: range.topic });

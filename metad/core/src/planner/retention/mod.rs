@@ -8,7 +8,7 @@ use super::{Context, Outbox};
 use seamlog_wire::RangeId;
 
 /// Proposes the trim, the roll and the deletion that are due for `range`.
-pub(super) fn sweep(cx: Context<'_>, out: &mut Outbox, range: RangeId) {
+pub(super) fn tick(cx: Context<'_>, out: &mut Outbox, range: RangeId) {
     if let Some(trim) = trim::due_trim(cx, range) {
         out.propose(cx, trim);
     }

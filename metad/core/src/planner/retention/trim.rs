@@ -2,7 +2,7 @@
 //! records stays for its producer table. When it is too old, a roll seals an empty segment, which
 //! keeps that table in its place.
 //!
-//! The planner trims at each sweep, with the topic's newest settings. It does not trim at a roll,
+//! The planner trims at each tick, with the topic's newest settings. It does not trim at a roll,
 //! where another commit and the deletion of files would delay the new segment's first records.
 
 use crate::Command;
@@ -13,19 +13,20 @@ use seamlog_wire::topic::MIN_ROLL_AGE_MS;
 use seamlog_wire::traps::{self, Trap};
 use seamlog_wire::{RangeId, backoff};
 
-/// Limits the work of one log entry. The next sweep trims the rest.
+/// Limits the work of one log entry. The next tick trims the rest.
 const MAX_SEGMENTS_PER_TRIM: usize = 64;
 
-/// A trim waits this long for a pass of compaction, or a tenth of the retention age if that is
-/// less. The wait doubles with each failed pass, up to the second time.
-const PASS_PATIENCE_MS: (u64, u64) = (600_000, 24 * 3_600_000);
+/// A trim waits this long for a compaction, or a tenth of the retention age if that is
+/// less. The wait doubles with each failed compaction, up to the second time.
+const COMPACTION_PATIENCE_MS: (u64, u64) = (600_000, 24 * 3_600_000);
 
 /// Returns the request to roll the head of `range`, if its primary goes by an outdated age
 /// limit, or if records that are too old stay on the nodes only for their producer table.
 pub(super) fn due_retention_roll(cx: Context<'_>, range: RangeId) -> Option<Command> {
     let config = cx.meta.live_config(range).ok()?;
     let range = &cx.meta.ranges[&range];
-    let (id, limit_ms) = (range.head?, config.roll_age_ms());
+    let id = range.head?;
+    let limit_ms = config.roll_age_ms();
     let head = cx.meta.record(id);
     if limit_ms == 0 || head.roll_requested > 0 {
         return None;
@@ -51,15 +52,16 @@ pub(super) fn due_retention_roll(cx: Context<'_>, range: RangeId) -> Option<Comm
 pub(super) fn due_trim(cx: Context<'_>, range: RangeId) -> Option<Command> {
     let config = cx.meta.live_config(range).ok()?;
     let record = &cx.meta.ranges[&range];
-    let (first, last_filled) = (record.first?, record.last_filled?);
-    // A trim makes the running pass fail, and frequent trims would let none finish.
-    if let Some(pass) = cx.meta.compaction.passes.get(&range) {
+    let first = record.first?;
+    let last_filled = record.last_filled?;
+    // A trim makes the running compaction fail, and frequent trims would let none finish.
+    if let Some(compaction) = cx.meta.compaction.running.get(&range) {
         let has_age = config.cleanup.applies_retention() && config.retention_ms > 0;
         let tenth_ms = has_age.then_some(config.retention_ms / 10);
-        let first_ms = tenth_ms.unwrap_or(u64::MAX).min(PASS_PATIENCE_MS.0);
+        let first_ms = tenth_ms.unwrap_or(u64::MAX).min(COMPACTION_PATIENCE_MS.0);
         let failures = cx.meta.compaction.of(range).failures;
-        let patience_ms = backoff(first_ms, PASS_PATIENCE_MS.1, failures);
-        if cx.uptime_ms().saturating_sub(pass.began_ms) < patience_ms {
+        let patience_ms = backoff(first_ms, COMPACTION_PATIENCE_MS.1, failures);
+        if cx.uptime_ms().saturating_sub(compaction.began_ms) < patience_ms {
             return None;
         }
     }

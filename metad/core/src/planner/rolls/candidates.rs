@@ -86,7 +86,7 @@ impl Rolls {
             out.schedule.wake_at(until, prior.range);
             return Provision::Queued;
         }
-        // After a failure, the next sweep or change of a node tries again.
+        // After a failure, the next tick or change of a node tries again.
         let replicas = match nodes.place_successor(cx, out, prior, &waiting) {
             Ok(replicas) => replicas,
             Err(error) => return Provision::Blocked(error.to_string()),

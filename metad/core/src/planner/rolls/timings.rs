@@ -19,7 +19,7 @@ const MAX_IN_COMMAND: usize = 1024;
 /// The measurements that the leader has not proposed yet, by the new segment.
 #[derive(Debug, Default)]
 pub(super) struct Timings {
-    /// How long each `CommitRoll` took. These wait for a report or a sweep, so that their write
+    /// How long each `CommitRoll` took. These wait for a report or a tick, so that their write
     /// does not compete with the new segment's first records.
     pub commits_us: BTreeMap<SegmentId, u64>,
     gates: BTreeMap<SegmentId, GateStats>,

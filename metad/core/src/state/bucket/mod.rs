@@ -42,8 +42,8 @@ pub enum BucketStep {
 /// Why the cluster neither writes nor deletes anything in the bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum ReadOnly {
-    /// The cluster was founded again, and the old one may still run. A backup of the old one above
-    /// `known_version` shows that it has run since.
+    /// The cluster was bootstrapped again, and the old one may still run. A backup of the old one
+    /// above `known_version` shows that it has run since.
     Unadopted { known_version: u64 },
     /// Another history of this cluster has written this backup.
     Superseded(DatedName),

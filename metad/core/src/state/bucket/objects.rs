@@ -36,7 +36,8 @@ impl SegmentRecord {
 
     /// Returns the name of the object of this segment, whose id is `id`.
     pub fn object_name(&self, id: SegmentId) -> Option<ObjectName> {
-        let (start, object) = (self.state.start()?, self.object()?);
+        let start = self.state.start()?;
+        let object = self.object()?;
         Some(ObjectName::new(id, self.range, start, &object))
     }
 }
@@ -186,7 +187,7 @@ impl Meta {
             return self.was_removed(name.segment);
         };
         let is_outdated =
-            segment.holders_version > name.version || traps::active(Trap::SweepTakesUnnamed);
+            segment.holders_version > name.version || traps::active(Trap::GcTakesUnnamed);
         is_outdated && segment.object_name(name.segment) != Some(*name)
     }
 
@@ -200,7 +201,8 @@ impl Meta {
 
     /// Tells which objects on one page of a listing are garbage, and which the page lacks.
     pub fn find_garbage(&self, question: &GarbageQuestion) -> GarbageAnswer {
-        let (names, covers) = (BTreeSet::from_iter(&question.names), &question.covers);
+        let names = BTreeSet::from_iter(&question.names);
+        let covers = &question.covers;
         let is_unlisted = |(id, segment): &(&SegmentId, &SegmentRecord)| {
             let is_older = |it: &StoredObject| it.since_version <= question.listed_at;
             segment.is_sealed()
@@ -243,7 +245,8 @@ impl Meta {
                 bytes: amount.bytes,
             }
         };
-        let (sealed, done) = (sum(&holdings.by_topic, true), sum(&holdings.uploaded, true));
+        let sealed = sum(&holdings.by_topic, true);
+        let done = sum(&holdings.uploaded, true);
         TopicBucket {
             uploaded: of(&holdings.uploaded),
             offloaded: of(&holdings.offloaded),

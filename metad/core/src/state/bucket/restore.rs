@@ -1,6 +1,7 @@
-//! Founds the cluster again from a backup in the bucket, with no disk of the old cluster (ADR 104).
+//! Bootstraps the cluster again from a backup in the bucket, with no disk of the old cluster (ADR
+//! 104).
 //!
-//! The founding cuts each range behind its last object: the next segment becomes the head again,
+//! The bootstrap cuts each range after its last object: the next segment becomes the head again,
 //! and its recovery ends it with a gap, like that of any inherited head. So a restored range is a
 //! prefix of the old one, and no offset is used twice (invariant B5).
 
@@ -104,9 +105,9 @@ impl Meta {
         uploading.flat_map(|topic| topic.ranges.iter().copied())
     }
 
-    /// Like [`Meta::found_again`], for the state in `fetched`. It also cuts each range, drops all
-    /// holders, and forgets how to reach the old nodes and routers, which may still run.
-    pub fn found_from_bucket(
+    /// Like [`Meta::bootstrap_again`], for the state in `fetched`. It also cuts each range, drops
+    /// all holders, and forgets how to reach the old nodes and routers, which may still run.
+    pub fn bootstrap_from_bucket(
         &mut self,
         lineage: Lineage,
         fetched: &FetchedBackup,
@@ -118,12 +119,10 @@ impl Meta {
             point: self.restore_point(taken_ms, |_| false),
             ..Restored::default()
         };
-        self.found_again(lineage)?;
+        self.bootstrap_again(lineage)?;
         for id in Vec::from_iter(self.live_topics().map(|(id, _)| id)) {
-            let (name, ranges) = (
-                self.topics[&id].name.clone(),
-                self.topics[&id].ranges.clone(),
-            );
+            let name = self.topics[&id].name.clone();
+            let ranges = self.topics[&id].ranges.clone();
             ranges.into_iter().for_each(|range| self.cut(range));
             let is_usable = !is_group_log(&name) || self.has_group_snapshot(id);
             let objects = self.holdings.uploaded.get(id).count;
@@ -180,7 +179,8 @@ impl Meta {
     fn has_group_snapshot(&self, log: TopicId) -> bool {
         let topic = &self.topics[&log];
         topic.ranges.iter().all(|range| {
-            let (record, start) = (&self.ranges[range], self.ranges[range].log_start());
+            let record = &self.ranges[range];
+            let start = self.ranges[range].log_start();
             let end = record.head.and_then(|id| self.record(id).state.start());
             // A router raises the floor only to a segment with a snapshot. Otherwise snapshots
             // follow each other within a tenth of the retention.
@@ -210,7 +210,8 @@ impl Meta {
             self.reopen(head);
         }
         self.reserve_versions(head);
-        let (mut sealed_bytes, mut last_filled) = (0, None);
+        let mut sealed_bytes = 0;
+        let mut last_filled = None;
         for id in uploaded {
             self.set_holders(id, Vec::new());
             sealed_bytes += self.record(id).bytes;

@@ -1,44 +1,46 @@
 //! What the state knows about compaction (ADR 98): how far each range is compacted, the running
-//! passes, and the segments that passes have replaced.
+//! compactions, and the segments that compactions have replaced.
 //!
-//! A pass replaces the sealed segments at the front of a chain, its inputs, with new ones, its
-//! outputs. An output is off the chain until the swap, and an input after it. No new read
+//! A compaction replaces the sealed segments at the front of a chain, its inputs, with new ones,
+//! its outputs. An output is off the chain until the swap, and an input after it. No new read
 //! goes to a segment that is off the chain, and nobody repairs it.
 
 mod plan;
 mod swap;
 
-pub use plan::PassPlan;
+pub use plan::CompactionPlan;
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
 use seamlog_wire::bucket::Object;
-use seamlog_wire::compaction::{Build, Built};
+use seamlog_wire::compaction::{CompactionOrder, CompactionResult};
 use seamlog_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What a [`Command::Compact`](crate::Command::Compact) does to its range. `pass` is the id of the
-/// pass's first output, and `uptime_ms` is the cluster's uptime at the proposal.
+/// What a [`Command::Compact`](crate::Command::Compact) does to its range. `compaction` is the id
+/// of the compaction's first output, and `uptime_ms` is the cluster's uptime at the proposal.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum CompactionStep {
-    /// Starts a pass, and creates its outputs off the chain.
-    Plan(PassPlan),
-    /// Puts the outputs in the place of the inputs. All builders have reported `built`. metad
-    /// refuses it if the topic's settings, an input or a builder has changed since the plan.
+    /// Starts a compaction, and creates its outputs off the chain.
+    Plan(CompactionPlan),
+    /// Puts the outputs in the place of the inputs. All compactors have reported `built`. metad
+    /// refuses it if the topic's settings, an input or a compactor has changed since the plan.
     Swap {
-        pass: SegmentId,
-        built: Built,
+        #[serde(rename = "pass")]
+        compaction: SegmentId,
+        built: CompactionResult,
         uptime_ms: u64,
         /// The object of each output. A range that has objects needs them, or a restore would lose
         /// all that the inputs have kept.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         objects: Vec<Object>,
     },
-    /// Ends the pass without a swap, and reclaims its outputs.
+    /// Ends the compaction without a swap, and reclaims its outputs.
     Fail {
-        pass: SegmentId,
-        failure: PassFailure,
+        #[serde(rename = "pass")]
+        compaction: SegmentId,
+        failure: CompactionFailure,
         uptime_ms: u64,
     },
     /// Reclaims the inputs of the swaps up to this version of the state. Most nodes have a backup
@@ -46,19 +48,20 @@ pub enum CompactionStep {
     DeleteInputs { through_version: u64 },
 }
 
-/// Why a pass has ended without a swap.
+/// Why a compaction has ended without a swap.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct PassFailure {
+pub struct CompactionFailure {
     pub why: String,
-    /// The builder at fault, if one is. The next pass avoids it.
+    /// The compactor at fault, if one is. The next compaction avoids it.
     pub node: Option<NodeId>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Compaction {
-    /// The ranges that have had a pass or a request.
+    /// The ranges that have had a compaction or a request.
     ranges: BTreeMap<RangeId, CompactedRange>,
-    pub passes: BTreeMap<RangeId, Pass>,
+    #[serde(rename = "passes")]
+    pub running: BTreeMap<RangeId, RunningCompaction>,
     /// Each range's swaps whose inputs are not reclaimed yet, oldest first.
     pub replaced: BTreeMap<RangeId, Vec<Replaced>>,
 }
@@ -85,18 +88,18 @@ pub(crate) struct CompactedRange {
     /// The clean offset and the uptime of each swap that kept new tombstones above `horizon`.
     pub tombstones: Vec<(Offset, u64)>,
     /// The offset below which the outputs of the last swap have no records, and the uptime at the
-    /// plan of that pass.
+    /// plan of that compaction.
     pub erased: (Offset, u64),
     /// The head at the latest request for compaction.
     pub requested: Option<SegmentId>,
     /// The request covers the offsets below this one, and the rest of the segment `requested`.
     pub requested_end: Offset,
-    /// The next pass starts at this uptime at the earliest.
+    /// The next compaction starts at this uptime at the earliest.
     pub rests_until_ms: u64,
-    /// Number of passes that have failed since the last swap.
+    /// Number of compactions that have failed since the last swap.
     pub failures: u32,
     /// Why the latest of them has.
-    pub failure: Option<PassFailure>,
+    pub failure: Option<CompactionFailure>,
 }
 
 impl CompactedRange {
@@ -123,17 +126,18 @@ static NEVER_COMPACTED: CompactedRange = CompactedRange {
     failure: None,
 };
 
-/// A running pass.
+/// A running compaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct Pass {
-    /// What each builder must do.
-    pub order: Build,
-    pub builders: Vec<(NodeId, Incarnation)>,
+pub(crate) struct RunningCompaction {
+    /// What each compactor must do.
+    pub order: CompactionOrder,
+    #[serde(rename = "builders")]
+    pub compactors: Vec<(NodeId, Incarnation)>,
     /// The cluster's uptime at the plan.
     pub began_ms: u64,
 }
 
-impl Pass {
+impl RunningCompaction {
     pub fn outputs(&self) -> impl Iterator<Item = SegmentId> {
         self.order.outputs.iter().map(|(id, _)| *id)
     }
@@ -142,17 +146,17 @@ impl Pass {
 impl Compaction {
     /// Returns whether a snapshot can leave this out, so that release 0.2 reads the same state.
     pub(super) fn is_unused(&self) -> bool {
-        self.ranges.is_empty() && self.passes.is_empty() && self.replaced.is_empty()
+        self.ranges.is_empty() && self.running.is_empty() && self.replaced.is_empty()
     }
 
     pub fn of(&self, range: RangeId) -> &CompactedRange {
         self.ranges.get(&range).unwrap_or(&NEVER_COMPACTED)
     }
 
-    /// Returns the running pass that `node` builds, and its range.
-    pub fn built_by(&self, node: NodeId) -> Option<(RangeId, &Pass)> {
-        let mut passes = self.passes.iter().map(|(range, pass)| (*range, pass));
-        passes.find(|(_, pass)| pass.builders.iter().any(|(id, _)| *id == node))
+    /// Returns the compaction that `node` runs, and its range.
+    pub fn built_by(&self, node: NodeId) -> Option<(RangeId, &RunningCompaction)> {
+        let mut running = self.running.iter().map(|(range, it)| (*range, it));
+        running.find(|(_, it)| it.compactors.iter().any(|(id, _)| *id == node))
     }
 
     /// Iterates over the segments that the swaps of `range` have replaced, and nodes still keep.
@@ -164,7 +168,7 @@ impl Compaction {
     /// Iterates over all segments that are off the chain and not being deleted.
     pub(super) fn off_chain(&self) -> impl Iterator<Item = SegmentId> {
         let replaced = self.replaced.keys().flat_map(|id| self.replaced_in(*id));
-        replaced.chain(self.passes.values().flat_map(Pass::outputs))
+        replaced.chain(self.running.values().flat_map(RunningCompaction::outputs))
     }
 }
 
@@ -177,18 +181,18 @@ impl Meta {
     pub(super) fn compact(&mut self, range: RangeId, step: &CompactionStep) -> CommandResult {
         self.live_config(range)?;
         match step {
-            CompactionStep::Plan(plan) => self.plan_pass(range, plan),
+            CompactionStep::Plan(plan) => self.plan_compaction(range, plan),
             CompactionStep::Swap {
-                pass,
+                compaction,
                 built,
                 uptime_ms,
                 objects,
-            } => self.swap(range, *pass, (built, objects), *uptime_ms),
+            } => self.swap(range, *compaction, (built, objects), *uptime_ms),
             CompactionStep::Fail {
-                pass,
+                compaction,
                 failure,
                 uptime_ms,
-            } => self.fail_pass(range, *pass, failure, *uptime_ms),
+            } => self.fail_compaction(range, *compaction, failure, *uptime_ms),
             CompactionStep::DeleteInputs { through_version } => {
                 self.delete_inputs(range, *through_version);
                 Ok(Outcome::Done)
@@ -196,7 +200,7 @@ impl Meta {
         }
     }
 
-    /// Records that passes must compact each range through this segment of it.
+    /// Records that each range must be compacted through this segment of it.
     pub(super) fn request_compaction(&mut self, heads: &[(RangeId, SegmentId)]) -> CommandResult {
         for (range, _) in heads {
             self.live_config(*range)?;
@@ -221,23 +225,23 @@ impl Meta {
 
     /// Reclaims all that compaction has of a range whose topic is deleted.
     pub(super) fn forget_compaction(&mut self, range: RangeId) {
-        self.drop_pass(range);
+        self.drop_compaction(range);
         self.delete_inputs(range, u64::MAX);
         self.compaction.ranges.remove(&range);
     }
 
-    /// Lowers what the range knows of its passes to `end`, where a restore has cut its chain.
+    /// Lowers what the range knows of its compactions to `end`, where a restore has cut its chain.
     pub(super) fn cut_compaction(&mut self, range: RangeId, end: Offset) {
         if let Some(state) = self.compaction.ranges.get_mut(&range) {
             state.cut(end);
         }
     }
 
-    /// Ends the range's pass, if it has one, and reclaims its outputs.
-    pub(super) fn drop_pass(&mut self, range: RangeId) -> Option<Pass> {
-        let pass = self.compaction.passes.remove(&range)?;
-        self.reclaim_trees(pass.outputs().collect());
-        Some(pass)
+    /// Ends the range's compaction, if it has one, and reclaims its outputs.
+    pub(super) fn drop_compaction(&mut self, range: RangeId) -> Option<RunningCompaction> {
+        let compaction = self.compaction.running.remove(&range)?;
+        self.reclaim_trees(compaction.outputs().collect());
+        Some(compaction)
     }
 
     fn delete_inputs(&mut self, range: RangeId, through_version: u64) {

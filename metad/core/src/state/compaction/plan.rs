@@ -1,25 +1,27 @@
-//! Applies the command that starts a pass.
+//! Applies the command that starts a compaction.
 //!
 //! The inputs begin at the front of the chain, because a segment's footer names its successor, and
 //! only the front has no predecessor. They end before the segment that keeps the producer table.
 
-use super::Pass;
+use super::RunningCompaction;
 use crate::state::records::SegmentRecord;
 use crate::state::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
-use seamlog_wire::compaction::{Build, BuildInput, PassRules};
+use seamlog_wire::compaction::{CompactionInput, CompactionOrder, CompactionRules};
 use seamlog_wire::meta::{BeginRight, SegmentState};
 use seamlog_wire::{Incarnation, NodeId, Offset, RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
 
-/// The leader's choices for a pass.
+/// The leader's choices for a compaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct PassPlan {
+pub struct CompactionPlan {
     /// The inputs of each output, in offset order.
     pub inputs: Vec<Vec<SegmentId>>,
     /// The nodes that build the outputs and then hold them, as many as the topic has replicas.
-    pub builders: Vec<(NodeId, Incarnation)>,
-    /// The most keys for which each builder has memory; 0 if the pass only erases deleted records.
+    #[serde(rename = "builders")]
+    pub compactors: Vec<(NodeId, Incarnation)>,
+    /// The most keys for which each compactor has memory; 0 if the compaction only erases deleted
+    /// records.
     pub max_keys: u64,
     /// The tombstones below this offset have expired.
     pub horizon: Offset,
@@ -30,47 +32,53 @@ pub struct PassPlan {
 }
 
 impl Meta {
-    /// Starts a pass. A repetition succeeds without effect.
-    pub(super) fn plan_pass(&mut self, range: RangeId, plan: &PassPlan) -> CommandResult {
-        if let Some(pass) = self.compaction.passes.get(&range) {
-            let is_same = (&pass.builders, pass.began_ms) == (&plan.builders, plan.uptime_ms);
-            let refusal = Refusal::StalePass("another pass is running");
+    /// Starts a compaction. A repetition succeeds without effect.
+    pub(super) fn plan_compaction(
+        &mut self,
+        range: RangeId,
+        plan: &CompactionPlan,
+    ) -> CommandResult {
+        if let Some(compaction) = self.compaction.running.get(&range) {
+            let is_same =
+                (&compaction.compactors, compaction.began_ms) == (&plan.compactors, plan.uptime_ms);
+            let refusal = Refusal::StaleCompaction("another compaction is running");
             return is_same.then_some(Outcome::Done).ok_or(refusal);
         }
-        let builders = Vec::from_iter(plan.builders.iter().map(|(node, _)| *node));
+        let compactors = Vec::from_iter(plan.compactors.iter().map(|(node, _)| *node));
         let config = self.live_config(range)?;
-        self.check_replicas(&builders, config, builders.len())?;
-        self.check_plan(range, plan).map_err(Refusal::StalePass)?;
+        self.check_replicas(&compactors, config, compactors.len())?;
+        self.check_plan(range, plan)
+            .map_err(Refusal::StaleCompaction)?;
 
         let ids = Vec::from_iter(plan.inputs.iter().map(|_| self.allocate_id()));
         let mut outputs = Vec::new();
         for (index, (&id, inputs)) in ids.iter().zip(&plan.inputs).enumerate() {
-            let output = self.new_output(range, inputs, ids.get(index + 1).copied(), &builders);
+            let output = self.new_output(range, inputs, ids.get(index + 1).copied(), &compactors);
             self.segments.insert(id, output);
             self.changed.segments.insert(id, None);
             let inputs = inputs.iter().filter_map(|input| self.as_input(*input));
             outputs.push((id, inputs.collect()));
         }
-        let rules = PassRules {
+        let rules = CompactionRules {
             floor: self.ranges[&range].log_start(),
             clean: self.clean_offset(range),
             horizon: plan.horizon,
             max_keys: plan.max_keys,
         };
-        let pass = Pass {
-            order: Build {
-                pass: ids[0],
+        let compaction = RunningCompaction {
+            order: CompactionOrder {
+                compaction: ids[0],
                 rules,
                 outputs,
             },
-            builders: plan.builders.clone(),
+            compactors: plan.compactors.clone(),
             began_ms: plan.uptime_ms,
         };
-        self.compaction.passes.insert(range, pass);
+        self.compaction.running.insert(range, compaction);
         Ok(Outcome::Done)
     }
 
-    fn check_plan(&self, range: RangeId, plan: &PassPlan) -> Result<(), &'static str> {
+    fn check_plan(&self, range: RangeId, plan: &CompactionPlan) -> Result<(), &'static str> {
         let require = |holds: bool, otherwise| holds.then_some(()).ok_or(otherwise);
         let record = &self.ranges[&range];
         let is_current = plan.config_index == self.config_index(record.topic);
@@ -100,12 +108,16 @@ impl Meta {
                 && !self.is_departing(node)
                 && self.compaction.built_by(node).is_none()
         };
-        require(plan.builders.iter().all(is_free), "a builder is not free")
+        require(
+            plan.compactors.iter().all(is_free),
+            "a compactor is not free",
+        )
     }
 
-    /// Describes a segment for the builders. `None` unless it is sealed in a chain, with a digest.
-    pub(super) fn as_input(&self, segment: SegmentId) -> Option<BuildInput> {
-        Some(BuildInput {
+    /// Describes a segment for the compactors. `None` unless it is sealed in a chain, with a
+    /// digest.
+    pub(super) fn as_input(&self, segment: SegmentId) -> Option<CompactionInput> {
+        Some(CompactionInput {
             segment,
             digest: self.digest(segment)?,
             holes: self.holes(segment),
@@ -119,7 +131,7 @@ impl Meta {
         range: RangeId,
         inputs: &[SegmentId],
         next: Option<SegmentId>,
-        builders: &[NodeId],
+        compactors: &[NodeId],
     ) -> SegmentRecord {
         const CHECKED: &str = "an output has sealed inputs with records";
         let mut records = inputs.iter().map(|id| self.record(*id));
@@ -144,7 +156,7 @@ impl Meta {
             off_chain: true,
             sealed_at_ms: newest.sealed_at_ms,
             sealed_uptime_ms: newest.sealed_uptime_ms,
-            ..self.new_record(range, None, 1, builders.to_vec(), BeginRight::Root)
+            ..self.new_record(range, None, 1, compactors.to_vec(), BeginRight::Root)
         }
     }
 }

@@ -1,44 +1,51 @@
-//! Applies the two commands that end a pass: its swap, or its failure.
+//! Applies the two commands that end a compaction: its swap, or its failure.
 //!
 //! A swap leaves the log start where it is, and deletes nothing (invariant C3).
 
-use super::{CompactedRange, PassFailure, Replaced};
+use super::{CompactedRange, CompactionFailure, Replaced};
 use crate::state::{CommandResult, Meta};
 use crate::{Outcome, Refusal};
 use seamlog_wire::bucket::Object;
-use seamlog_wire::compaction::Built;
+use seamlog_wire::compaction::CompactionResult;
 use seamlog_wire::traps::{self, Trap};
 use seamlog_wire::{RangeId, SegmentId, backoff};
 
 /// A range remembers this many swaps that kept new tombstones.
 const MAX_TOMBSTONE_MARKS: usize = 16;
-/// The rest after a failed pass doubles from the first of these times to the second.
+/// The rest after a failed compaction doubles from the first of these times to the second.
 const RETRY_MS: (u64, u64) = (1_000, 600_000);
 
 impl Meta {
-    /// Returns why the range's running pass can never be swapped in, if it cannot.
-    pub(crate) fn pass_obstacle(&self, range: RangeId) -> Option<PassFailure> {
-        let pass = self.compaction.passes.get(&range)?;
-        let failure = |why, node| Some(PassFailure { why, node });
-        let output = self.record(pass.order.pass);
+    /// Returns why the range's running compaction can never be swapped in, if it cannot.
+    pub(crate) fn compaction_obstacle(&self, range: RangeId) -> Option<CompactionFailure> {
+        let compaction = self.compaction.running.get(&range)?;
+        let failure = |why, node| Some(CompactionFailure { why, node });
+        let output = self.record(compaction.order.compaction);
         if output.config_index != self.config_index(output.topic) {
             return failure("the topic's settings changed".to_owned(), None);
         }
-        let mut inputs = pass.order.outputs.iter().flat_map(|(_, inputs)| inputs);
+        let mut inputs = compaction
+            .order
+            .outputs
+            .iter()
+            .flat_map(|(_, inputs)| inputs);
         if let Some(input) = inputs.find(|it| self.as_input(it.segment).as_ref() != Some(it)) {
             let why = format!("retention or an accepted loss changed {}", input.segment);
             return failure(why, None);
         }
-        pass.builders.iter().find_map(|&(node, incarnation)| {
-            if self.check_alive(node, incarnation).is_err() {
-                failure(format!("the builder {node} stopped"), Some(node))
-            } else if self.is_departing(node) {
-                let why = format!("the builder {node} is leaving or reserved");
-                failure(why, Some(node))
-            } else {
-                None
-            }
-        })
+        compaction
+            .compactors
+            .iter()
+            .find_map(|&(node, incarnation)| {
+                if self.check_alive(node, incarnation).is_err() {
+                    failure(format!("the compactor {node} stopped"), Some(node))
+                } else if self.is_departing(node) {
+                    let why = format!("the compactor {node} is leaving or reserved");
+                    failure(why, Some(node))
+                } else {
+                    None
+                }
+            })
     }
 
     /// Moves the outputs into the chain and the inputs off it. A repetition succeeds.
@@ -46,29 +53,39 @@ impl Meta {
         &mut self,
         range: RangeId,
         id: SegmentId,
-        (built, objects): (&Built, &[Object]),
+        (built, objects): (&CompactionResult, &[Object]),
         uptime_ms: u64,
     ) -> CommandResult {
         if self.ranges[&range].first == Some(id) {
             return Ok(Outcome::Done);
         }
-        let pass = self.compaction.passes.get(&range);
-        let pass = pass.filter(|pass| pass.order.pass == id && self.pass_obstacle(range).is_none());
-        let pass = pass.ok_or(Refusal::StalePass("the pass has ended, or must fail"))?;
-        let last = pass.outputs().last().map(|id| &self.record(id).state);
+        let compaction = self.compaction.running.get(&range);
+        let compaction = compaction.filter(|compaction| {
+            compaction.order.compaction == id && self.compaction_obstacle(range).is_none()
+        });
+        let compaction = compaction.ok_or(Refusal::StaleCompaction(
+            "the compaction has ended, or must fail",
+        ))?;
+        let last = compaction.outputs().last().map(|id| &self.record(id).state);
         let end = last.and_then(|state| state.decision()).map(|it| it.end);
         let needs_objects =
             self.ranges[&range].last_uploaded.is_some() && !traps::active(Trap::SwapBeforeUpload);
-        if built.outputs.len() != pass.order.outputs.len()
+        if built.outputs.len() != compaction.order.outputs.len()
             || (needs_objects && objects.len() != built.outputs.len())
-            || built.clean < pass.order.rules.clean
+            || built.clean < compaction.order.rules.clean
             || Some(built.clean) > end
         {
-            return Err(Refusal::StalePass("the result does not fit the pass"));
+            return Err(Refusal::StaleCompaction(
+                "the result does not fit the compaction",
+            ));
         }
 
-        let pass = self.compaction.passes.remove(&range).expect("found above");
-        let inputs = pass.order.outputs.iter().flat_map(|(_, inputs)| inputs);
+        let compaction = self.compaction.running.remove(&range).expect("found above");
+        let inputs = compaction
+            .order
+            .outputs
+            .iter()
+            .flat_map(|(_, inputs)| inputs);
         let inputs = Vec::from_iter(inputs.map(|input| input.segment));
         let mut sealed_bytes = self.ranges[&range].sealed_bytes;
         for &input in &inputs {
@@ -77,7 +94,7 @@ impl Meta {
             segment.off_chain = true;
             sealed_bytes -= segment.bytes;
         }
-        for (output, &(digest, bytes)) in pass.outputs().zip(&built.outputs) {
+        for (output, &(digest, bytes)) in compaction.outputs().zip(&built.outputs) {
             let segment = self.change(output);
             (segment.off_chain, segment.digest, segment.bytes) = (false, Some(digest), bytes);
             self.holdings.add(&self.segments[&output]);
@@ -85,7 +102,7 @@ impl Meta {
         }
         let record = self.range_mut(range);
         (record.first, record.sealed_bytes) = (Some(id), sealed_bytes);
-        self.swap_objects(range, &Vec::from_iter(pass.outputs()), objects);
+        self.swap_objects(range, &Vec::from_iter(compaction.outputs()), objects);
         let swaps = self.compaction.replaced.entry(range).or_default();
         swaps.push(Replaced {
             version: self.version,
@@ -100,33 +117,42 @@ impl Meta {
         let state = self.compaction.ranges.entry(range).or_default();
         state.clean = built.clean;
         state.awaits_marker = built.awaits_marker;
-        state.erased = (pass.order.rules.floor.min(built.clean), pass.began_ms);
-        state.horizon = state.horizon.max(pass.order.rules.horizon);
+        state.erased = (
+            compaction.order.rules.floor.min(built.clean),
+            compaction.began_ms,
+        );
+        state.horizon = state.horizon.max(compaction.order.rules.horizon);
         state.tombstones.retain(|(below, _)| *below > state.horizon);
         if built.has_new_tombstones {
             state.note_tombstones(self.uptime_ms);
         }
-        state.rests_until_ms = uptime_ms + uptime_ms.saturating_sub(pass.began_ms);
+        state.rests_until_ms = uptime_ms + uptime_ms.saturating_sub(compaction.began_ms);
         (state.failures, state.failure) = (0, None);
         Ok(Outcome::Done)
     }
 
-    /// Ends the pass and reclaims its outputs. Succeeds without effect if it has ended already.
-    pub(super) fn fail_pass(
+    /// Ends the compaction and reclaims its outputs. Succeeds without effect if it has ended
+    /// already.
+    pub(super) fn fail_compaction(
         &mut self,
         range: RangeId,
         id: SegmentId,
-        failure: &PassFailure,
+        failure: &CompactionFailure,
         uptime_ms: u64,
     ) -> CommandResult {
-        let running = self.compaction.passes.get(&range).map(|it| it.order.pass);
+        let running = self
+            .compaction
+            .running
+            .get(&range)
+            .map(|it| it.order.compaction);
         if running == Some(id)
-            && let Some(pass) = self.drop_pass(range)
+            && let Some(compaction) = self.drop_compaction(range)
         {
             self.uptime_ms = self.uptime_ms.max(uptime_ms);
             let state = self.compaction.ranges.entry(range).or_default();
             let rest_ms = backoff(RETRY_MS.0, RETRY_MS.1, state.failures);
-            state.rests_until_ms = uptime_ms + uptime_ms.saturating_sub(pass.began_ms).max(rest_ms);
+            state.rests_until_ms =
+                uptime_ms + uptime_ms.saturating_sub(compaction.began_ms).max(rest_ms);
             state.failures = state.failures.saturating_add(1);
             state.failure = Some(failure.clone());
         }
@@ -150,7 +176,7 @@ impl CompactedRange {
 }
 
 #[test]
-fn the_marks_of_frequent_passes_stay_spread_over_time() {
+fn the_marks_of_frequent_compactions_stay_spread_over_time() {
     let mut range = CompactedRange::default();
     (0..1000).for_each(|uptime_ms| range.note_tombstones(uptime_ms));
     let mut gaps = range.tombstones.windows(2).map(|two| two[1].1 - two[0].1);

@@ -88,7 +88,8 @@ fn a_roll_of_all_ranges_uses_all_nodes_even_without_the_balancer() {
 #[test]
 fn each_kind_of_topic_moves_as_far_as_its_settings_allow() {
     let grown = |change: fn(&mut TopicConfig)| {
-        let (mut world, mut config) = (World::new(true), ranges(12));
+        let mut world = World::new(true);
+        let mut config = ranges(12);
         change(&mut config);
         world.add_nodes(3, AMPLE);
         world.create(config, MIB);
@@ -133,7 +134,7 @@ fn sealed_copies_wait_until_the_heads_have_moved() {
     assert!(world.moved_copies > 0);
 }
 
-/// Returns the processor time of this thread, which other programs on the machine do not lengthen.
+/// Returns the CPU time of this thread, which other programs on the machine do not lengthen.
 fn thread_time_us() -> u64 {
     let figures = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
     figures.split(' ').next().unwrap().parse::<u64>().unwrap() / 1000
@@ -165,7 +166,8 @@ fn a_large_cluster_settles() {
     world.run(20);
     world.new_leader();
     let seconds = 30 * (1..=20).find(|_| world.run(30) == 0).expect("it settles");
-    let (after, longest_us) = (world.unevenness(), world.longest_step_us);
+    let after = world.unevenness();
+    let longest_us = world.longest_step_us;
     println!(
         "{nodes} nodes, {topics}000 ranges: {} moves within {seconds} s; the busiest node went \
          from {before:.2} to {after:.2} times the mean; the longest step took {longest_us} us",

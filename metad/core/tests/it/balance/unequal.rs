@@ -81,9 +81,9 @@ fn a_node_that_was_slow_for_a_moment_gets_load_back_when_the_others_need_it() {
 
 /// Regression: the leader took such a node's rate of appends for its limit, and moved heads away.
 #[test]
-fn a_node_that_fills_keep_busy_is_not_taken_for_a_weak_one() {
+fn a_node_that_repairs_keep_busy_is_not_taken_for_a_weak_one() {
     let (mut world, all) = running(4, AMPLE, 24);
-    world.nodes.get_mut(&1).unwrap().fills = true;
+    world.nodes.get_mut(&1).unwrap().repairs = true;
     // Some calm node now carries a little more than the busy one.
     let elsewhere = |range: &&RangeId| !world.heads[*range].contains(&NodeId(1));
     let range = *all.iter().find(elsewhere).unwrap();
@@ -113,7 +113,8 @@ fn a_follower_that_keeps_lagging_gives_up_load() {
 /// A candidate on such a node was once released and placed there again, for a credit each time.
 #[test]
 fn a_node_that_may_take_no_load_costs_no_credits() {
-    let (mut world, mut config) = (World::new(true), ranges(12));
+    let mut world = World::new(true);
+    let mut config = ranges(12);
     config.anticipation = Anticipation::AtOpen;
     world.add_nodes(3, AMPLE);
     world.create(config, MIB);

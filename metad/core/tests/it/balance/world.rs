@@ -32,7 +32,7 @@ pub struct Node {
     /// The primaries report that the node lags behind them.
     pub lags: bool,
     /// It fetches copies, which takes all its spare time.
-    pub fills: bool,
+    pub repairs: bool,
     incarnation: u64,
     session: u64,
     page: u64,
@@ -216,12 +216,13 @@ impl World {
                 reports[at(node)].stored_bytes += *rate as u64;
             }
         }
-        let (began, count) = (self.now, self.nodes.len() as u64);
+        let began = self.now;
+        let count = self.nodes.len() as u64;
         for ((id, mut report), load) in (1..).zip(reports).zip(self.loads_of(&rates)) {
             self.now = began.after_us(u64::from(id) * 1_000_000 / count);
             let node = &self.nodes[&id];
             (report.over_ms, report.busy_percent) = (1000, (100.0 * load / node.power) as u8);
-            if node.fills {
+            if node.repairs {
                 report.busy_percent = 100;
             }
             if node.runs {
@@ -237,14 +238,15 @@ impl World {
         let lagging = self.nodes.iter().filter(|(_, it)| it.lags);
         let lagging = lagging.map(|(id, _)| (SegmentId(0), NodeId(*id))).collect();
         let node = self.nodes.get_mut(&id).unwrap();
-        let (incarnation, session) = (Incarnation(node.incarnation), SessionId(node.session));
+        let incarnation = Incarnation(node.incarnation);
+        let session = SessionId(node.session);
         let unlisted = std::mem::take(&mut node.unlisted).into_iter();
         let state = |id| node.copies.get(&id).copied().unwrap_or(CopyState::Absent);
         let inventory = Inventory {
             copies: unlisted.map(|id| (id, state(id))).collect(),
             complete: true,
             disk_bytes: 1 << 40,
-            filling: Vec::from_iter(node.fills.then_some(SegmentId(0))),
+            repairing: Vec::from_iter(node.repairs.then_some(SegmentId(0))),
             lagging,
             load,
             ..Inventory::default()
@@ -286,10 +288,12 @@ impl World {
 
     fn step(&mut self, input: Input) {
         let read = |world: &World| world.stopwatch.map_or(0, |read| read());
-        let (kind, mut out) = (std::mem::discriminant(&input), Vec::new());
+        let kind = std::mem::discriminant(&input);
+        let mut out = Vec::new();
         let began = read(self);
         self.planner.step(self.now, input, &self.meta, &mut out);
-        let (took_us, now) = (read(self) - began, self.now);
+        let took_us = read(self) - began;
+        let now = self.now;
         if took_us >= SLOW_STEP_US {
             println!("{now:?}: a step with the input {kind:?} took {took_us} us");
         }
@@ -332,7 +336,8 @@ impl World {
         let Some(view) = self.meta.segment(segment) else {
             return;
         };
-        let (spec, primary) = (&view.spec, view.spec.primary());
+        let spec = &view.spec;
+        let primary = view.spec.primary();
         let copy = match view.state {
             SegmentState::Sealed { .. } => CopyState::Closed(Digest(1)),
             _ if view.state.is_discarded() => CopyState::Absent,
@@ -380,7 +385,8 @@ impl World {
     /// Ends head `id` as its primary or its agent would, if it must end and a candidate is ready.
     fn end_head(&mut self, id: SegmentId) {
         let head = self.meta.segment(id).unwrap();
-        let (start, range) = (head.start().unwrap().0, head.spec.range);
+        let start = head.start().unwrap().0;
+        let range = head.spec.range;
         let is_ready = |id: &SegmentId| {
             let view = self.meta.segment(*id).unwrap();
             matches!(view.state, SegmentState::Ready { .. }) && !view.release_asked

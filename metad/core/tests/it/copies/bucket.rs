@@ -21,7 +21,8 @@ impl Fleet {
     /// Starts four nodes at format level 5, and seals five segments.
     pub fn upgraded() -> Fleet {
         let mut fleet = Fleet::new(4, 3, 5);
-        let (number, release) = (LEVEL_OF_0_4, "0.4.0".to_owned());
+        let number = LEVEL_OF_0_4;
+        let release = "0.4.0".to_owned();
         fleet
             .rig
             .commit(None, Command::RaiseLevel(FormatLevel { number, release }));
@@ -110,7 +111,8 @@ fn the_leader_waits_for_nodes_that_have_not_reported_their_bucket_yet() {
         let asks_for_retry = matches!(&answer, Answer::Failed(error) if error.retryable);
         assert!(asks_for_retry, "{answer:?}");
     }
-    let (rig, unknown) = (&fleet.rig, HealthState::Unknown);
+    let rig = &fleet.rig;
+    let unknown = HealthState::Unknown;
     let state = rig.planner.copy_health(rig.now, &rig.meta, None).state;
     assert_eq!(state, unknown);
 
@@ -208,7 +210,7 @@ fn a_lost_object_without_copies_is_unreadable_until_it_is_put_back() {
         .rig
         .planner
         .node_copies(fleet.rig.now, &fleet.rig.meta);
-    assert!(nodes.values().all(|it| it.to_fill == 0), "{nodes:?}");
+    assert!(nodes.values().all(|it| it.to_repair == 0), "{nodes:?}");
     fleet.fake().objects = objects;
     fleet.heal(70_000);
     fleet.until(10_000, |it| it.loss_ms().is_some());
@@ -265,11 +267,11 @@ fn downloads_that_hang_leave_room_for_repairs_and_keep_no_node_filling() {
     let is_freed = |it: &Fleet| (1..=4).all(|node| it.held_by(node) <= 1);
     fleet.until(FREED_MS, is_freed);
     fleet.run(FREED_MS);
-    (1..=4).for_each(|node| fleet.disk(node).fills_hang = true);
+    (1..=4).for_each(|node| fleet.disk(node).repairs_hang = true);
     fleet.set_bucket(BucketMode::Off, 0);
     fleet.run(5_000);
     for node in 1..=4 {
-        assert!((1..=8).contains(&fleet.disk(node).fills.len()) && !fleet.is_filling(node));
+        assert!((1..=8).contains(&fleet.disk(node).repairs.len()) && !fleet.is_filling(node));
     }
     let last = fleet.sealed().pop().unwrap();
     let node = last.holders[0].0;
@@ -278,7 +280,7 @@ fn downloads_that_hang_leave_room_for_repairs_and_keep_no_node_filling() {
     assert!(
         fleet
             .disk(node)
-            .fills
+            .repairs
             .iter()
             .any(|it| it.segment == last.spec.id)
     );
@@ -288,10 +290,8 @@ fn downloads_that_hang_leave_room_for_repairs_and_keep_no_node_filling() {
 fn a_misnamed_bucket_condemns_nothing_and_takes_no_upload() {
     let mut fleet = Fleet::offloaded();
     let right = fleet.fake();
-    let (objects, backups) = (
-        std::mem::take(&mut right.objects),
-        std::mem::take(&mut right.backups),
-    );
+    let objects = std::mem::take(&mut right.objects);
+    let backups = std::mem::take(&mut right.backups);
     fleet.run(61_000);
     fleet.fake().suspects.push(FIRST);
     fleet.write(2);
@@ -397,9 +397,10 @@ fn a_restore_keeps_the_uploaded_front_and_the_old_cluster_yields_to_its_backup()
     fleet.run(61_000);
     let lost = fleet.sealed().split_off(uploaded.len());
     let (name, mut meta) = fleet.fake().backups.last().unwrap().clone();
-    let (newest, backup) = (name, Default::default());
+    let newest = name;
+    let backup = Default::default();
     let lineage = Lineage { number: 1, tag: 9 };
-    let restored = meta.found_from_bucket(
+    let restored = meta.bootstrap_from_bucket(
         lineage,
         &FetchedBackup {
             name,
@@ -468,8 +469,9 @@ fn a_restore_claims_no_time_for_a_reused_backup_or_a_stuck_head() {
             newest: name,
             backup: vec![0; backup_bytes].into(),
         };
-        let (mut meta, lineage) = (fleet.rig.meta.clone(), Lineage { number: 1, tag: 9 });
-        let restored = meta.found_from_bucket(lineage, &fetched).unwrap();
+        let mut meta = fleet.rig.meta.clone();
+        let lineage = Lineage { number: 1, tag: 9 };
+        let restored = meta.bootstrap_from_bucket(lineage, &fetched).unwrap();
         name.unix_ms - restored.point.unix_ms
     };
     assert_eq!(loss_ms(&fleet, 0), HOUR_MS);

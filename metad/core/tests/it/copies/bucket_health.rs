@@ -84,7 +84,8 @@ fn low_disks_give_up_all_sealed_records_without_waiting_and_heads_then_rest() {
 fn an_orphans_object_goes_with_its_topic_or_on_request() {
     let mut fleet = Fleet::offloaded();
     let (name, mut restored) = fleet.fake().backups.last().unwrap().clone();
-    let (newest, backup) = (name, Default::default());
+    let newest = name;
+    let backup = Default::default();
     let fetched = FetchedBackup {
         name,
         newest,
@@ -98,7 +99,7 @@ fn an_orphans_object_goes_with_its_topic_or_on_request() {
         |id: &SegmentId| restored.segment(*id).is_some_and(|it| it.object.is_none());
     let head = (1..).map(SegmentId).find(has_no_object).unwrap();
     let version = restored.segment(head).unwrap().holders_version;
-    restored.found_from_bucket(lineage, &fetched).unwrap();
+    restored.bootstrap_from_bucket(lineage, &fetched).unwrap();
     assert!(restored.segment(head).unwrap().holders_version > version);
     let of_topic = ObjectName {
         segment,
@@ -139,7 +140,8 @@ fn new_topics_use_the_bucket_by_default_only_if_the_cluster_has_one() {
         } else {
             Fleet::upgraded()
         };
-        let (set, reset) = (TopicOptions::of_new_cluster(), Default::default());
+        let set = TopicOptions::of_new_cluster();
+        let reset = Default::default();
         fleet
             .rig
             .call(AdminChange::AlterTopicDefaults(AlterDefaults {

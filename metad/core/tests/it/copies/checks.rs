@@ -62,7 +62,7 @@ fn an_unused_reservation_ends_on_request_or_in_time() {
 fn the_answers_follow_the_copies_that_are_left() {
     let mut fleet = Fleet::new(3, 3, 1);
     for (node, expected) in [(1, [Yes, No]), (2, [No, No])] {
-        fleet.disk(node).fills_hang = true;
+        fleet.disk(node).repairs_hang = true;
         fleet.disk(node).copies.remove(&FIRST);
         fleet.step();
         assert_eq!(
@@ -98,7 +98,7 @@ fn a_ready_successor_that_has_lost_a_replica_forbids_the_wipe_of_another() {
     fleet
         .disk(3)
         .copies
-        .insert(SegmentId(2), CopyState::Damaged);
+        .insert(SegmentId(2), CopyState::Corrupt);
     fleet.exchange(3);
     assert_eq!(answers(&fleet, 1), [No, No]);
 }
@@ -134,7 +134,9 @@ fn the_node_of_a_ready_successor_with_a_single_copy_may_not_be_wiped() {
 
 /// Asks for a wipe of the node until the answer is known.
 pub fn verified_answer(fleet: &mut Fleet, node: u32) -> CheckAnswer {
-    let (node, purpose, reserve) = (NodeId(node), Wipe, false);
+    let node = NodeId(node);
+    let purpose = Wipe;
+    let reserve = false;
     for _ in 0..10 {
         match fleet.rig.call(AdminChange::CheckNode {
             node,
@@ -164,7 +166,7 @@ fn each_yes_to_a_wipe_needs_a_fresh_reading_of_the_other_copies() {
             fleet.rig.head().unwrap()
         };
         fleet.disk(3).rotten.push(id);
-        fleet.disk(3).fills_hang = true;
+        fleet.disk(3).repairs_hang = true;
         assert_eq!(answers(&fleet, 1), [Yes, Yes], "nobody has noticed");
         assert_eq!(verified_answer(&mut fleet, 1), No);
     }
@@ -248,7 +250,7 @@ fn a_replica_that_is_not_listed_yet_at_the_seal_may_be_needed() {
     // Node 2 opens its replica only after the first list of its new session.
     fleet.rig.break_session(2);
     fleet.disk(2).copies.remove(&FIRST);
-    fleet.disk(3).copies.insert(FIRST, CopyState::Damaged);
+    fleet.disk(3).copies.insert(FIRST, CopyState::Corrupt);
     [2, 3].into_iter().for_each(|node| fleet.exchange(node));
     fleet.rig.advance(50);
     assert!(fleet.rig.seal(1, 0..3, 2));
@@ -273,7 +275,7 @@ fn a_primary_loses_its_head_at_once_when_a_second_follower_falls_silent() {
     }
 }
 
-/// A node with a damaged journal stays away until it may be wiped.
+/// A node with a corrupt journal stays away until it may be wiped.
 #[test]
 fn a_head_regains_a_lost_replica_although_another_node_is_away() {
     let mut fleet = Fleet::new(5, 5, 1);

@@ -1,11 +1,11 @@
-//! When passes of compaction run, what ends them, and when their inputs go.
+//! When compactions run, what ends them, and when their inputs go.
 
 use super::fleet::{FIRST, Fleet, SPARE_MS};
 use crate::common::RANGE;
 use metad_core::*;
 use seamlog_wire::admin::AdminChange;
 use seamlog_wire::codec::LEVEL_OF_0_3;
-use seamlog_wire::compaction::{BuildState, Built, CompactionInfo};
+use seamlog_wire::compaction::{CompactionInfo, CompactionResult, CompactorState};
 use seamlog_wire::copies::{CopyState, Digest};
 use seamlog_wire::health::HealthState;
 use seamlog_wire::identity::Lineage;
@@ -14,14 +14,16 @@ use seamlog_wire::units::FOREVER_MS;
 use seamlog_wire::{Offset, SegmentId};
 
 fn raise_level(fleet: &mut Fleet) {
-    let (number, release) = (LEVEL_OF_0_3, "0.3.0".into());
+    let number = LEVEL_OF_0_3;
+    let release = "0.3.0".into();
     fleet
         .rig
         .commit(None, Command::RaiseLevel(FormatLevel { number, release }));
 }
 
 fn alter(fleet: &mut Fleet, change: impl FnOnce(&mut AlterTopic)) {
-    let (name, mut patch) = ("t".into(), AlterTopic::default());
+    let name = "t".into();
+    let mut patch = AlterTopic::default();
     change(&mut patch);
     let answer = fleet.rig.call(AdminChange::AlterTopic { name, patch });
     assert!(matches!(answer, Answer::Topic(_)), "{answer:?}");
@@ -46,7 +48,8 @@ fn off_chain(fleet: &Fleet) -> usize {
     fleet.rig.meta.segments().filter(|it| it.off_chain).count()
 }
 
-/// Returns a fleet whose topic has five sealed segments of three records, and is due for a pass.
+/// Returns a fleet whose topic has five sealed segments of three records, and is due for a
+/// compaction.
 fn due_fleet(nodes: u32) -> Fleet {
     let mut fleet = Fleet::new(nodes, 3, 5);
     raise_level(&mut fleet);
@@ -54,10 +57,10 @@ fn due_fleet(nodes: u32) -> Fleet {
     fleet
 }
 
-/// Returns a fleet of three nodes with a running pass, which waits for node 3.
-fn held_pass() -> Fleet {
+/// Returns a fleet of three nodes with a running compaction, which waits for node 3.
+fn held_compaction() -> Fleet {
     let mut fleet = due_fleet(3);
-    fleet.disk(3).build_state = Some(BuildState::Running { percent: 40 });
+    fleet.disk(3).compactor_state = Some(CompactorState::Running { percent: 40 });
     fleet.until(10_000, |fleet| info(fleet).running.is_some());
     fleet.run(3_000);
     assert_eq!((info(&fleet).running, chain(&fleet)[0]), (Some(40), FIRST));
@@ -111,17 +114,17 @@ fn an_output_is_repaired_like_any_sealed_segment() {
     let mut fleet = due_fleet(3);
     fleet.until(10_000, |fleet| info(fleet).clean > Offset(0));
     let output = chain(&fleet)[0];
-    fleet.disk(2).copies.insert(output, CopyState::Damaged);
+    fleet.disk(2).copies.insert(output, CopyState::Corrupt);
     fleet.heal(10_000);
     assert_eq!(fleet.copies(output), [1, 2, 3]);
 }
 
 #[test]
-fn a_new_leader_goes_on_with_a_pass() {
-    let mut fleet = held_pass();
+fn a_new_leader_goes_on_with_a_compaction() {
+    let mut fleet = held_compaction();
     assert_eq!(fleet.disk(1).build.as_ref().unwrap().rules.max_keys, 1001);
     fleet.rig.new_leader();
-    fleet.disk(3).build_state = None;
+    fleet.disk(3).compactor_state = None;
     fleet.until(10_000, |fleet| info(fleet).clean > Offset(0));
     let is_failure = |it: &Command| {
         matches!(
@@ -136,10 +139,10 @@ fn a_new_leader_goes_on_with_a_pass() {
 }
 
 #[test]
-fn builders_that_differ_end_the_pass() {
-    let mut fleet = held_pass();
+fn compactors_that_differ_end_the_compaction() {
+    let mut fleet = held_compaction();
     let outputs = fleet.disk(3).build.as_ref().unwrap().outputs.len();
-    fleet.disk(3).build_state = Some(BuildState::Built(Built {
+    fleet.disk(3).compactor_state = Some(CompactorState::Built(CompactionResult {
         outputs: vec![(Digest(7), 1); outputs],
         clean: Offset(3),
         has_new_tombstones: false,
@@ -149,42 +152,42 @@ fn builders_that_differ_end_the_pass() {
 }
 
 #[test]
-fn a_damaged_output_ends_the_pass() {
-    let mut fleet = held_pass();
-    let output = fleet.disk(1).build.as_ref().unwrap().pass;
-    fleet.disk(1).copies.insert(output, CopyState::Damaged);
+fn a_corrupt_output_ends_the_compaction() {
+    let mut fleet = held_compaction();
+    let output = fleet.disk(1).build.as_ref().unwrap().compaction;
+    fleet.disk(1).copies.insert(output, CopyState::Corrupt);
     await_failure(&mut fleet, "segd-1 has no sound copy");
 }
 
 #[test]
-fn a_restart_or_a_new_setting_ends_the_pass() {
-    let mut fleet = held_pass();
+fn a_restart_or_a_new_setting_ends_the_compaction() {
+    let mut fleet = held_compaction();
     fleet.rig.restart(2);
     await_failure(&mut fleet, "segd-2 stopped");
 
-    let mut fleet = held_pass();
+    let mut fleet = held_compaction();
     alter(&mut fleet, |it| it.min_compaction_lag_ms = Some(3_600_000));
-    fleet.disk(3).build_state = None;
+    fleet.disk(3).compactor_state = None;
     await_failure(&mut fleet, "settings changed");
     fleet.run(30_000);
     assert_eq!(chain(&fleet)[0], FIRST);
 }
 
 #[test]
-fn failures_make_a_range_overdue_until_a_pass_succeeds() {
-    let mut fleet = held_pass();
-    fleet.disk(3).build_state = Some(BuildState::Failed("the disk is nearly full".into()));
+fn failures_make_a_range_overdue_until_a_compaction_succeeds() {
+    let mut fleet = held_compaction();
+    fleet.disk(3).compactor_state = Some(CompactorState::Failed("the disk is nearly full".into()));
     let waits = |fleet: &Fleet| fleet.rig.planner.waits(fleet.rig.now, &fleet.rig.meta);
     fleet.until(30_000, |fleet| !waits(fleet).is_empty());
     let why = waits(&fleet).remove(0).why;
     assert!(why.starts_with("t range 0: compaction is overdue") && why.contains("nearly full"));
-    fleet.disk(3).build_state = None;
+    fleet.disk(3).compactor_state = None;
     fleet.until(30_000, |fleet| info(fleet).failure.is_none());
     assert!(waits(&fleet).is_empty());
 }
 
 #[test]
-fn inputs_stay_until_most_nodes_have_a_backup_and_the_passes_stop_at_a_limit() {
+fn inputs_stay_until_most_nodes_have_a_backup_and_the_compactions_stop_at_a_limit() {
     let mut fleet = due_fleet(3);
     let version = Some(fleet.rig.meta.version());
     (fleet.disk(1).backup_version, fleet.disk(2).backup_version) = (version, version);
@@ -209,7 +212,7 @@ fn inputs_stay_until_most_nodes_have_a_backup_and_the_passes_stop_at_a_limit() {
 }
 
 #[test]
-fn tombstones_expire_after_their_retention_and_make_a_pass_due() {
+fn tombstones_expire_after_their_retention_and_make_a_compaction_due() {
     let mut fleet = due_fleet(3);
     alter(&mut fleet, |it| {
         (it.tombstone_retention_ms, it.min_dirty_percent) = (Some(40_000), Some(100))
@@ -231,7 +234,7 @@ fn tombstones_expire_after_their_retention_and_make_a_pass_due() {
 }
 
 #[test]
-fn the_maximal_lag_makes_a_pass_due_whatever_the_ratio_is() {
+fn the_maximal_lag_makes_a_compaction_due_whatever_the_ratio_is() {
     let mut fleet = due_fleet(3);
     alter(&mut fleet, |it| {
         (it.max_compaction_lag_ms, it.min_dirty_percent) = (Some(80_000), Some(100))
@@ -244,10 +247,10 @@ fn the_maximal_lag_makes_a_pass_due_whatever_the_ratio_is() {
 }
 
 #[test]
-fn a_trim_waits_a_tenth_of_the_retention_and_then_ends_the_pass() {
+fn a_trim_waits_a_tenth_of_the_retention_and_then_ends_the_compaction() {
     let mut fleet = Fleet::new(3, 3, 5);
     raise_level(&mut fleet);
-    fleet.disk(3).build_state = Some(BuildState::Running { percent: 40 });
+    fleet.disk(3).compactor_state = Some(CompactorState::Running { percent: 40 });
     alter(&mut fleet, |it| {
         (it.cleanup, it.retention_ms) = (Some(Cleanup::CompactDelete), Some(100_000))
     });
@@ -262,16 +265,19 @@ fn a_trim_waits_a_tenth_of_the_retention_and_then_ends_the_pass() {
 }
 
 #[test]
-fn a_deletion_or_a_new_founding_drops_the_pass() {
-    let mut fleet = held_pass();
-    let output = fleet.disk(1).build.as_ref().unwrap().pass;
+fn a_deletion_or_a_new_bootstrap_drops_the_compaction() {
+    let mut fleet = held_compaction();
+    let output = fleet.disk(1).build.as_ref().unwrap().compaction;
     let mut restored = Meta::restore(&fleet.rig.meta.snapshot()).unwrap();
     restored.apply(&Command::BeginTerm { tag: 1 });
-    restored.found_again(Lineage { number: 1, tag: 2 }).unwrap();
+    restored
+        .bootstrap_again(Lineage { number: 1, tag: 2 })
+        .unwrap();
     assert!(restored.is_orphan(output) && restored.segment(output).is_none());
     assert_eq!(restored.chain(RANGE).next(), Some(FIRST));
 
-    let (name, id) = ("t".into(), None);
+    let name = "t".into();
+    let id = None;
     fleet.rig.call(AdminChange::DeleteTopic { name, id });
     fleet.until(5_000, |fleet| fleet.rig.meta.segments().count() == 0);
 }
@@ -294,7 +300,7 @@ fn a_topic_from_before_the_upgrade_keeps_its_history_until_its_lag_is_lowered() 
 }
 
 #[test]
-fn a_pass_erases_deleted_records_in_any_topic_once_in_each_maximal_lag() {
+fn a_compaction_erases_deleted_records_in_any_topic_once_in_each_maximal_lag() {
     let mut fleet = Fleet::new(3, 3, 5);
     raise_level(&mut fleet);
     alter(&mut fleet, |it| it.max_compaction_lag_ms = Some(60_000));
@@ -335,14 +341,15 @@ fn a_floor_beyond_the_end_causes_only_two_rolls_in_each_maximal_lag() {
     let mut fleet = Fleet::new(3, 3, 5);
     raise_level(&mut fleet);
     alter(&mut fleet, |it| it.max_compaction_lag_ms = Some(60_000));
-    let (before, starts) = (fleet.rig.meta.counters().used, vec![(RANGE, Offset(999))]);
+    let before = fleet.rig.meta.counters().used;
+    let starts = vec![(RANGE, Offset(999))];
     fleet.rig.commit(None, Command::DeleteRecords(starts));
     fleet.run(125_000);
     assert!((3..=5).contains(&(fleet.rig.meta.counters().used - before)));
 }
 
 #[test]
-fn a_request_ends_at_its_offset_although_later_passes_fill_their_maps() {
+fn a_request_ends_at_its_offset_although_later_compactions_fill_their_maps() {
     let mut fleet = due_fleet(3);
     request(&mut fleet);
     fleet.until(30_000, |fleet| !info(fleet).is_requested);
@@ -360,8 +367,8 @@ fn a_request_ends_at_its_offset_although_later_passes_fill_their_maps() {
 }
 
 #[test]
-fn a_pass_without_progress_becomes_overdue() {
-    let mut fleet = held_pass();
+fn a_compaction_without_progress_becomes_overdue() {
+    let mut fleet = held_compaction();
     let waits = |fleet: &Fleet, ms| {
         let later = fleet.rig.now.after_ms(ms);
         let all = fleet.rig.planner.waits(later, &fleet.rig.meta);
@@ -369,7 +376,7 @@ fn a_pass_without_progress_becomes_overdue() {
             .any(|it| it.why.contains("segd-3 makes no progress"))
     };
     assert!(waits(&fleet, 3_599_000));
-    fleet.disk(3).build_state = Some(BuildState::Running { percent: 41 });
+    fleet.disk(3).compactor_state = Some(CompactorState::Running { percent: 41 });
     fleet.run(500);
     assert!(!waits(&fleet, 3_599_000));
 }

@@ -23,7 +23,7 @@ fn the_one_good_copy_stays_when_the_replica_count_falls() {
         let mut fleet = Fleet::new(3, 3, 1);
         for node in (1..=3).filter(|node| *node != good) {
             fleet.disk(node).rotten.push(FIRST);
-            fleet.disk(node).fills_hang = true;
+            fleet.disk(node).repairs_hang = true;
         }
         fleet.set_replicas(1);
         fleet.run(SPARE_MS + 5000);
@@ -66,13 +66,14 @@ fn a_drop_waits_for_the_slowest_reader_and_outdated_readings_are_repeated() {
 fn a_node_leaves_only_after_the_other_copies_are_read_and_repaired() {
     let mut fleet = Fleet::new(4, 3, 1);
     let holders = fleet.rig.view(1).holders;
-    let (leaving, rotten) = (holders[0], holders[1].0);
+    let leaving = holders[0];
+    let rotten = holders[1].0;
     fleet.disk(rotten).rotten.push(FIRST);
-    fleet.disk(rotten).fills_hang = true;
+    fleet.disk(rotten).repairs_hang = true;
     fleet.remove(leaving.0);
     fleet.run(8000);
     assert!(fleet.rig.view(1).holders.contains(&leaving));
-    fleet.disk(rotten).fills_hang = false;
+    fleet.disk(rotten).repairs_hang = false;
     fleet.until(8000, |fleet| fleet.rig.meta.node(leaving).is_none());
 }
 
@@ -82,23 +83,26 @@ fn a_node_does_not_leave_with_the_last_good_copy_as_its_spare() {
     let holders = fleet.rig.view(1).holders;
     for holder in &holders {
         let disk = fleet.disk(holder.0);
-        disk.copies.insert(FIRST, CopyState::Damaged);
-        disk.fills_hang = true;
+        disk.copies.insert(FIRST, CopyState::Corrupt);
+        disk.repairs_hang = true;
         fleet.exchange(holder.0);
     }
     fleet.remove(spare);
-    // Only the fills of the first segment hang, so the node can hand over all that it holds.
+    // Only the repairs of the first segment hang, so the node can hand over all that it holds.
     for _ in 0..80 {
         fleet.step();
         for holder in &holders {
             let disk = fleet.disk(holder.0);
-            let others = disk.fills.extract_if(.., |fill| fill.segment != FIRST);
-            disk.copies.extend(others.map(|fill| (fill.segment, GOOD)));
+            let others = disk
+                .repairs
+                .extract_if(.., |repair| repair.segment != FIRST);
+            disk.copies
+                .extend(others.map(|repair| (repair.segment, GOOD)));
         }
     }
     assert!(fleet.held_by(spare) == 0 && fleet.rig.meta.node(NodeId(spare)).is_some());
     for holder in &holders {
-        fleet.disk(holder.0).fills_hang = false;
+        fleet.disk(holder.0).repairs_hang = false;
     }
     fleet.until(8000, |fleet| fleet.rig.meta.node(NodeId(spare)).is_none());
 }
@@ -106,12 +110,13 @@ fn a_node_does_not_leave_with_the_last_good_copy_as_its_spare() {
 #[test]
 fn the_wipe_of_a_spare_needs_a_reading_too() {
     let (mut fleet, _, spare) = lowered_to(2);
-    let (node, drain) = (NodeId(spare), true);
+    let node = NodeId(spare);
+    let drain = true;
     fleet.rig.call(AdminChange::DrainNode { node, drain });
     fleet.run(1000);
     for holder in fleet.rig.view(1).holders {
         fleet.disk(holder.0).rotten.push(FIRST);
-        fleet.disk(holder.0).fills_hang = true;
+        fleet.disk(holder.0).repairs_hang = true;
     }
     assert_eq!(verified_answer(&mut fleet, spare), CheckAnswer::No);
     assert_eq!(fleet.copies(FIRST), [spare]);

@@ -92,7 +92,7 @@ impl FakeBucket {
                 JobResult::BackupPut(Some((name, 100)))
             }
             BucketTask::CheckBackup { .. } => JobResult::BackupSound,
-            BucketTask::Sweep { .. } | BucketTask::List => {
+            BucketTask::CollectGarbage { .. } | BucketTask::List => {
                 let answer = meta.find_garbage(&GarbageQuestion {
                     names: self.objects.keys().copied().collect(),
                     covers: SegmentId(0)..SegmentId(u64::MAX),
@@ -102,7 +102,7 @@ impl FakeBucket {
                 self.suspects
                     .extend(answer.unlisted.into_iter().filter(|_| lacks_objects));
                 let orphans = answer.orphans;
-                JobResult::Swept {
+                JobResult::Collected {
                     lacks_objects,
                     orphans,
                 }

@@ -1,6 +1,6 @@
 //! Gives the rig's nodes disks. After every step, it checks the leader's claims against them.
 //!
-//! A holder is a node that should have a copy. In a fill, it fetches that copy from other nodes.
+//! A holder is a node that should have a copy.
 
 use super::fake_bucket::FakeBucket;
 use crate::common::registration;
@@ -8,8 +8,10 @@ use crate::rig::{Rig, SEGMENT_BYTES};
 use metad_core::*;
 use seamlog_wire::admin::AdminChange;
 use seamlog_wire::bucket::{JobResult, OBJECT_SOURCE, ObjectName};
-use seamlog_wire::compaction::{Build, BuildState, BuilderReport, Built};
-use seamlog_wire::copies::{CopyOrder, CopyState, Digest, FailedFill, Fill, Inventory};
+use seamlog_wire::compaction::{
+    CompactionOrder, CompactionResult, CompactorReport, CompactorState,
+};
+use seamlog_wire::copies::{CopyOrder, CopyState, Digest, FailedRepair, Inventory, Repair};
 use seamlog_wire::health::{CopyHealth, HealthState};
 use seamlog_wire::meta::{SegmentState, SegmentView};
 use seamlog_wire::report::Report;
@@ -26,7 +28,7 @@ pub const AWAY_MS: u64 = 10_000;
 pub const OUTAGE_MS: u64 = 40_000;
 /// How long a node keeps a copy that has moved elsewhere.
 pub const SPARE_MS: u64 = 15_000;
-/// How long a node's fills may fail before the leader asks another node.
+/// How long a node's repairs may fail before the leader asks another node.
 pub const PATIENCE_MS: u64 = 20_000;
 /// How long a node stays reserved for maintenance at most.
 pub const RESERVATION_MS: u64 = 20_000;
@@ -39,31 +41,31 @@ pub struct Disk {
     pub copies: BTreeMap<SegmentId, CopyState>,
     /// The node opens no replica below this id.
     pub first_segment: SegmentId,
-    /// The fills that wait. The node ends one in each step.
-    pub fills: Vec<Fill>,
-    /// While set, the node ends no fill.
-    pub fills_hang: bool,
-    /// While set, fills fail even from a good source, except those with accepted holes.
-    pub fills_fail: bool,
+    /// The repairs that wait. The node ends one in each step.
+    pub repairs: Vec<Repair>,
+    /// While set, the node ends no repair.
+    pub repairs_hang: bool,
+    /// While set, repairs fail even from a good source, except those with accepted holes.
+    pub repairs_fail: bool,
     /// How many records at a segment's start the node finds when no copy is good.
     pub salvages: u64,
     /// The size of the disk, if it is small.
     pub bytes: Option<u64>,
-    /// Number of fills that the node was ever ordered to make.
+    /// Number of repairs that the node was ever ordered to make.
     pub ordered: usize,
-    /// The copies with damage that the node finds only by reading them.
+    /// The copies with corruption that the node finds only by reading them.
     pub rotten: Vec<SegmentId>,
     /// What the node reports about its followers and peers.
     pub links: Inventory,
-    /// The order of the node's latest pass. The node carries it out in its next step.
-    pub build: Option<Build>,
+    /// The order of the node's latest compaction. The node carries it out in its next step.
+    pub build: Option<CompactionOrder>,
     /// If set, the node reports this in place of the right result.
-    pub build_state: Option<BuildState>,
-    /// If set, the key map of each pass is full at this offset.
+    pub compactor_state: Option<CompactorState>,
+    /// If set, the key map of each compaction is full at this offset.
     pub map_ends_at: Option<Offset>,
     /// If set, the node's backup of metad stays at this version.
     pub backup_version: Option<u64>,
-    /// While set, the node omits its bucket and builder reports, as it does just after a start.
+    /// While set, the node omits its bucket and compactor reports, as it does just after a start.
     pub is_unmarked: bool,
     /// The results of jobs in the bucket, for the next heartbeat.
     results: Vec<(u64, JobResult)>,
@@ -89,7 +91,7 @@ impl Fleet {
             outage_ms: OUTAGE_MS,
             spare_ms: SPARE_MS,
             reroll_ms: REROLL_MS,
-            fill_patience_ms: PATIENCE_MS,
+            patience_ms: PATIENCE_MS,
             reservation_ms: RESERVATION_MS,
             ..RepairSettings::default()
         };
@@ -300,7 +302,8 @@ impl Fleet {
             .iter()
             .filter(|view| view.holders.contains(&NodeId(node)))
         {
-            let (segment, disk) = (view.spec.id, self.disk(node));
+            let segment = view.spec.id;
+            let disk = self.disk(node);
             if view.state.is_discarded() {
                 disk.copies.remove(&segment);
                 self.rig.report(
@@ -322,20 +325,21 @@ impl Fleet {
         }
     }
 
-    /// Ends the node's oldest fill, and returns its failure if it fails.
-    fn fill_one(&mut self, node: u32) -> Option<FailedFill> {
+    /// Ends the node's oldest repair, and returns its failure if it fails.
+    fn repair_one(&mut self, node: u32) -> Option<FailedRepair> {
         let disk = self.disk(node);
-        let fill = (!disk.fills_hang && !disk.fills.is_empty()).then(|| disk.fills.remove(0))?;
-        let segment = fill.segment;
-        if let Some(patched) = fill.digest.filter(|_| !fill.holes.is_empty()) {
+        let repair =
+            (!disk.repairs_hang && !disk.repairs.is_empty()).then(|| disk.repairs.remove(0))?;
+        let segment = repair.segment;
+        if let Some(patched) = repair.digest.filter(|_| !repair.holes.is_empty()) {
             disk.copies.insert(segment, CopyState::Closed(patched));
             return None;
         }
-        let readable = fill.sources.iter().any(|id| match *id {
+        let readable = repair.sources.iter().any(|id| match *id {
             OBJECT_SOURCE => self.has_object(segment),
             NodeId(node) => self.copies(segment).contains(&node),
         });
-        if readable && !self.disk(node).fills_fail {
+        if readable && !self.disk(node).repairs_fail {
             self.disk(node).copies.insert(segment, GOOD);
             return None;
         }
@@ -343,19 +347,21 @@ impl Fleet {
         let hole = state.start()?.plus(self.disk(node).salvages)..state.decision()?.end;
         let patched = (!readable).then_some(Digest(100 + hole.start.0));
         let holes = Vec::from_iter((!readable).then_some(hole));
-        Some(FailedFill {
+        Some(FailedRepair {
             segment,
             holes,
             patched,
         })
     }
 
-    /// Makes the outputs of the node's pass, each with a tombstone and a tenth of a segment's size.
-    fn builder_report(&mut self, node: u32) -> BuilderReport {
-        let (meta, disk) = (&self.rig.meta, self.disks.entry(node).or_default());
+    /// Makes the outputs of the node's compaction, each with a tombstone and a tenth of a segment's
+    /// size.
+    fn compactor_report(&mut self, node: u32) -> CompactorReport {
+        let meta = &self.rig.meta;
+        let disk = self.disks.entry(node).or_default();
         let runs = |view: SegmentView| view.off_chain && !view.state.is_discarded();
         disk.build
-            .take_if(|order| !meta.segment(order.pass).is_some_and(runs));
+            .take_if(|order| !meta.segment(order.compaction).is_some_and(runs));
         let build = disk.build.as_ref().map(|order| {
             let ids = Vec::from_iter(order.outputs.iter().map(|(id, _)| *id));
             let last = meta.segment(ids[ids.len() - 1]).unwrap();
@@ -363,34 +369,36 @@ impl Fleet {
                 disk.copies.entry(*id).or_insert(GOOD);
             }
             let end = last.state.decision().unwrap().end;
-            let built = Built {
+            let built = CompactionResult {
                 outputs: vec![(Digest(7), SEGMENT_BYTES / 10); ids.len()],
                 clean: disk.map_ends_at.map_or(end, |at| at.min(end)),
                 has_new_tombstones: order.rules.clean < end,
                 awaits_marker: false,
             };
             (
-                order.pass,
-                disk.build_state.clone().unwrap_or(BuildState::Built(built)),
+                order.compaction,
+                disk.compactor_state
+                    .clone()
+                    .unwrap_or(CompactorState::Built(built)),
             )
         });
-        BuilderReport {
+        CompactorReport {
             max_keys: 1000 + u64::from(node),
             backup_version: disk.backup_version.unwrap_or(meta.version()),
             build,
         }
     }
 
-    /// Sends a heartbeat, ends at most one fill, lists the node's changes, and obeys the answer.
+    /// Sends a heartbeat, ends at most one repair, lists the node's changes, and obeys the answer.
     /// Drops the session if the leader refuses. Panics if an order deletes a copy that is needed.
     pub fn exchange(&mut self, node: u32) {
         if !self.rig.heartbeat(node) {
             self.rig.sessions.remove(&node);
             return;
         }
-        let failed = Vec::from_iter(self.fill_one(node));
+        let failed = Vec::from_iter(self.repair_one(node));
         let is_marked = !self.disk(node).is_unmarked;
-        let builder = is_marked.then(|| self.builder_report(node));
+        let compactor = is_marked.then(|| self.compactor_report(node));
         let mut results = std::mem::take(&mut self.disk(node).results);
         let pages = self.disk(node).told.1;
         let bucket = self
@@ -399,10 +407,11 @@ impl Fleet {
             .filter(|_| is_marked)
             .map(|it| it.report(pages, &mut results));
         self.disk(node).results = results;
-        let (session, disk) = (self.rig.sessions[&node], self.disk(node));
+        let session = self.rig.sessions[&node];
+        let disk = self.disk(node);
         if disk.told.0 != session {
             disk.told = (session, 0, BTreeMap::new());
-            disk.fills.clear();
+            disk.repairs.clear();
         }
         let next = (session, disk.told.1 + 1, disk.copies.clone());
         let (_, number, told) = std::mem::replace(&mut disk.told, next);
@@ -412,15 +421,16 @@ impl Fleet {
         let inventory = Inventory {
             copies: copies.into_iter().collect(),
             complete: true,
-            filling: disk.fills.iter().map(|fill| fill.segment).collect(),
+            repairing: disk.repairs.iter().map(|repair| repair.segment).collect(),
             failed,
             repair_bytes_per_s: 1000,
-            builder,
+            compactor,
             bucket,
             disk_bytes: disk.bytes.unwrap_or(1 << 41),
             ..disk.links.clone()
         };
-        let (incarnation, reply) = (Incarnation(self.rig.running[&node]), self.rig.reply());
+        let incarnation = Incarnation(self.rig.running[&node]);
+        let reply = self.rig.reply();
         let page = InventoryPage {
             node: NodeId(node),
             incarnation,
@@ -437,11 +447,11 @@ impl Fleet {
 
     fn obey(&mut self, node: u32, order: CopyOrder) {
         match order {
-            CopyOrder::Fill(fill) => {
-                self.disk(node).fills.push(fill);
+            CopyOrder::Repair(repair) => {
+                self.disk(node).repairs.push(repair);
                 self.disk(node).ordered += 1;
             }
-            CopyOrder::Build(order) => self.disk(node).build = Some(order),
+            CopyOrder::Compact(order) => self.disk(node).build = Some(order),
             CopyOrder::Bucket(job) => {
                 let bucket = self.bucket.as_mut().expect("only workers get jobs");
                 let result = bucket.run(&self.rig.meta, node, job.task);
@@ -450,7 +460,7 @@ impl Fleet {
             CopyOrder::Verify(ids) => {
                 let disk = self.disk(node);
                 let found = disk.rotten.extract_if(.., |id| ids.contains(id));
-                disk.copies.extend(found.map(|id| (id, CopyState::Damaged)));
+                disk.copies.extend(found.map(|id| (id, CopyState::Corrupt)));
                 self.exchange(node); // `step` holds the leader to what the disks show.
             }
             CopyOrder::DeleteSpare { segment, .. } => {

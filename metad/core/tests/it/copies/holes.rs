@@ -49,10 +49,10 @@ fn accept(code: u64, also_absent: &[String]) -> AdminChange {
 fn the_list_waits_for_every_holder_and_spares_what_one_of_them_has() {
     let mut fleet = Fleet::with_absent_copies(1);
     fleet.disk(2).salvages = 2;
-    fleet.disk(2).fills_hang = true;
+    fleet.disk(2).repairs_hang = true;
     fleet.run(3000);
     assert!(fleet.loss().segments.is_empty() && fleet.loss().searching > 0);
-    fleet.disk(2).fills_hang = false;
+    fleet.disk(2).repairs_hang = false;
     fleet.run(3000);
     assert_eq!(fleet.health().seconds_left, None);
     let loss = fleet.loss();
@@ -94,7 +94,7 @@ fn a_copy_that_returns_after_the_command_is_neither_counted_nor_deleted() {
     fleet.start_blank(4);
     fleet.until(10_000, |fleet| fleet.copies(FIRST) == [1, 2, 4]);
     fleet.rig.restart(3);
-    fleet.disk(3).fills_hang = true;
+    fleet.disk(3).repairs_hang = true;
     fleet.run(2 * SPARE_MS);
     assert_eq!(
         fleet.rig.view(1).holders[..3].iter().max(),
@@ -164,7 +164,7 @@ fn orphans_and_shortened_segments_are_shown_until_an_operator_acknowledges_them(
     fleet
         .rig
         .meta
-        .found_again(seamlog_wire::identity::Lineage { number: 1, tag: 1 })
+        .bootstrap_again(seamlog_wire::identity::Lineage { number: 1, tag: 1 })
         .unwrap();
     fleet.rig.new_leader();
     fleet.disk(1).copies.insert(newer, GOOD);

@@ -69,11 +69,11 @@ fn a_new_host_gets_a_copy_of_each_crowded_segment_and_then_nothing_moves() {
     let mut fleet = on_hosts("aabb");
     assert_eq!((fleet.health().state, fewest_hosts(&fleet)), (Healthy, 2));
     start_on(&mut fleet, "c", 1);
-    fleet.disk(5).fills_hang = true;
+    fleet.disk(5).repairs_hang = true;
     fleet.run(6000);
     let health = fleet.health();
     assert_eq!((health.state, health.crowded), (Healing, health.sealed));
-    fleet.disk(5).fills_hang = false;
+    fleet.disk(5).repairs_hang = false;
     fleet.heal(20_000);
     assert_eq!(fewest_hosts(&fleet), 3);
 
@@ -125,12 +125,12 @@ fn a_host_may_stop_once_the_others_have_their_copies() {
     let mut fleet = on_hosts("aaa");
     assert!(check(&fleet, "a").reasons[0].contains("no other host"));
     start_on(&mut fleet, "bc", 1);
-    (fleet.disk(4).fills_hang, fleet.disk(5).fills_hang) = (true, true);
+    (fleet.disk(4).repairs_hang, fleet.disk(5).repairs_hang) = (true, true);
     fleet.run(6000);
     let early = check(&fleet, "a");
     assert_eq!(early.answer, No);
     assert!(early.reasons[0].contains("sealed segments"), "{early:?}");
-    (fleet.disk(4).fills_hang, fleet.disk(5).fills_hang) = (false, false);
+    (fleet.disk(4).repairs_hang, fleet.disk(5).repairs_hang) = (false, false);
     fleet.heal(30_000);
     assert_eq!(check(&fleet, "a").answer, Yes);
     fleet.rig.new_leader();

@@ -1,4 +1,4 @@
-//! Tests of the question whether a node may give up its damaged journal.
+//! Tests of the question whether a node may give up its corrupt journal.
 
 use super::fleet::Fleet;
 use metad_core::{Answer, Input};

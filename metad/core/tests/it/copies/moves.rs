@@ -16,7 +16,8 @@ fn a_removed_node_hands_over_everything_and_stays_out_until_its_disk_is_empty() 
     let mut fleet = Fleet::new(4, 3, 8);
     fleet.rig.prepare_successor(9);
     assert_eq!(fleet.remove(1), Answer::Recorded);
-    let (node, departure) = (NodeId(1), Departure::Forget);
+    let node = NodeId(1);
+    let departure = Departure::Forget;
     let early = fleet.rig.meta.apply(&Command::Depart { node, departure });
     assert_eq!(early.outcome.refusal(), Some(&Refusal::NodeInUse(node)));
     fleet.until(10_000, |fleet| {
@@ -68,8 +69,8 @@ fn new_nodes_receive_old_data_until_the_disks_are_even_and_then_nothing_moves() 
         held.iter().all(|count| (19..=21).contains(count)),
         "{held:?}"
     );
-    let fills: usize = (1..=6).map(|node| fleet.disk(node).ordered).sum();
-    assert!(fills <= 100, "{fills} fills for 60 moves");
+    let repairs: usize = (1..=6).map(|node| fleet.disk(node).ordered).sum();
+    assert!(repairs <= 100, "{repairs} repairs for 60 moves");
     let before = fleet.sealed();
     fleet.rig.new_leader();
     fleet.run(3000);
@@ -139,10 +140,10 @@ fn an_idle_head_moves_once_to_a_zone_that_has_returned() {
 }
 
 #[test]
-fn rebalancing_leaves_a_node_alone_whose_fills_kept_failing() {
+fn rebalancing_leaves_a_node_alone_whose_repairs_kept_failing() {
     let mut fleet = Fleet::new(3, 3, 8);
     fleet.start_blank(4);
-    fleet.disk(4).fills_fail = true;
+    fleet.disk(4).repairs_fail = true;
     fleet.run(PATIENCE_MS + 10_000);
     assert!(fleet.disk(4).ordered > 0);
     assert_eq!((fleet.held_by(4), fleet.health().moving), (0, 0));
@@ -172,7 +173,8 @@ fn a_removed_disk_stays_out_until_it_is_admitted() {
     );
     assert!(matches!(fleet.rig.call(admit()), Answer::Failed(_)));
 
-    let (number, release) = (seamlog_wire::codec::LEVEL_OF_0_2, String::new());
+    let number = seamlog_wire::codec::LEVEL_OF_0_2;
+    let release = String::new();
     let raise = Command::RaiseLevel(FormatLevel { number, release });
     fleet.rig.commit(None, raise);
     assert!(!may_join(&fleet, false) && may_join(&fleet, true));

@@ -31,7 +31,7 @@ fn a_node_that_was_down_gets_what_was_sealed_meanwhile() {
 }
 
 #[test]
-fn routers_learn_of_a_lacking_copy_until_it_is_filled() {
+fn routers_learn_of_a_lacking_copy_until_it_is_repaired() {
     let mut fleet = Fleet::new(3, 3, 4);
     let good_copies = |fleet: &Fleet| {
         let rig = &fleet.rig;
@@ -100,22 +100,25 @@ fn constant_rolls_leave_the_cluster_healthy() {
 }
 
 #[test]
-fn the_segment_with_the_fewest_copies_is_filled_first() {
+fn the_segment_with_the_fewest_copies_is_repaired_first() {
     let mut fleet = Fleet::new(3, 3, 4);
     fleet
         .disk(1)
         .copies
-        .insert(SegmentId(3), CopyState::Damaged);
+        .insert(SegmentId(3), CopyState::Corrupt);
     fleet
         .disk(2)
         .copies
         .insert(FIRST, CopyState::Closed(Digest(8)));
     fleet.disk(2).copies.remove(&SegmentId(3));
     fleet.step();
-    assert_eq!(fleet.health().damaged, 2);
-    let fill = &fleet.disk(2).fills[0];
-    assert_eq!((fill.segment, fill.digest), (SegmentId(3), Some(Digest(7))));
-    assert_eq!(fill.sources, [3, 1].map(NodeId));
+    assert_eq!(fleet.health().corrupt, 2);
+    let repair = &fleet.disk(2).repairs[0];
+    assert_eq!(
+        (repair.segment, repair.digest),
+        (SegmentId(3), Some(Digest(7)))
+    );
+    assert_eq!(repair.sources, [3, 1].map(NodeId));
     fleet.heal(1000);
 }
 
@@ -138,9 +141,9 @@ fn differing_copies_are_outvoted_or_else_disputed() {
 }
 
 #[test]
-fn failing_fills_back_off_and_then_another_node_takes_over() {
+fn failing_repairs_back_off_and_then_another_node_takes_over() {
     let mut fleet = Fleet::new(4, 3, 1);
-    fleet.disk(1).fills_fail = true;
+    fleet.disk(1).repairs_fail = true;
     fleet.disk(1).copies.remove(&FIRST);
     fleet.run(PATIENCE_MS);
     assert_eq!((fleet.disk(1).ordered, fleet.held_by(4)), (6, 0));
@@ -202,7 +205,7 @@ fn a_lost_node_that_none_can_replace_needs_an_operator() {
 fn a_node_that_opens_no_replicas_does_not_make_a_range_roll_forever() {
     let mut fleet = Fleet::new(3, 3, 0);
     fleet.disk(3).first_segment = SegmentId(u64::MAX);
-    fleet.disk(3).copies.insert(FIRST, CopyState::Damaged);
+    fleet.disk(3).copies.insert(FIRST, CopyState::Corrupt);
     fleet.run(40_000);
     assert_eq!(
         (fleet.health().sealed, fleet.health().open_under_replicated),
@@ -211,13 +214,15 @@ fn a_node_that_opens_no_replicas_does_not_make_a_range_roll_forever() {
 }
 
 #[test]
-fn many_segments_are_counted_in_steps_and_filled_in_batches() {
+fn many_segments_are_counted_in_steps_and_repaired_in_batches() {
     const COUNT: u64 = 3000;
     let mut fleet = Fleet::new(3, 3, 0);
     let nodes = || [1, 2, 3].map(NodeId).to_vec();
     for id in 1..=COUNT {
-        let (prior, segment) = (SegmentId(id), SegmentId(id + 1));
-        let (meta, opening) = (&mut fleet.rig.meta, Default::default());
+        let prior = SegmentId(id);
+        let segment = SegmentId(id + 1);
+        let meta = &mut fleet.rig.meta;
+        let opening = Default::default();
         meta.apply(&Command::Prepare {
             prior,
             attempt: 1,
@@ -243,7 +248,7 @@ fn many_segments_are_counted_in_steps_and_filled_in_batches() {
     (1..=3).for_each(|node| fleet.exchange(node));
     assert!(fleet.health().state == Unknown && fleet.health().missing < COUNT);
     assert!(fleet.is_filling(1));
-    assert_eq!(fleet.disk(3).fills.len(), 256);
+    assert_eq!(fleet.disk(3).repairs.len(), 256);
     for _ in 0..2 {
         assert!(fleet.rig.planner.next_deadline() <= Some(fleet.rig.now.after_ms(2)));
         fleet.rig.pause_leader(2);
@@ -255,7 +260,7 @@ fn many_segments_are_counted_in_steps_and_filled_in_batches() {
 }
 
 #[test]
-fn a_fill_does_not_decide_a_dispute() {
+fn a_repair_does_not_decide_a_dispute() {
     let mut fleet = Fleet::new(3, 3, 0);
     fleet.write(1);
     let other = CopyState::Closed(Digest(8));
@@ -274,18 +279,18 @@ fn a_head_rolls_although_its_successor_lost_a_replica_too() {
     fleet.rig.prepare_successor(1);
     fleet.step();
     for id in [FIRST, SegmentId(2)] {
-        fleet.disk(3).copies.insert(id, CopyState::Damaged);
+        fleet.disk(3).copies.insert(id, CopyState::Corrupt);
     }
     fleet.heal(10_000);
 }
 
 #[test]
-fn one_slow_fill_does_not_inflate_the_time_left() {
+fn one_slow_repair_does_not_inflate_the_time_left() {
     let mut fleet = Fleet::new(3, 3, 4);
     fleet.disk(3).copies.retain(|id, _| id.0 > 4);
-    fleet.disk(3).fills_hang = true;
+    fleet.disk(3).repairs_hang = true;
     fleet.run(4000);
-    fleet.disk(3).fills_hang = false;
+    fleet.disk(3).repairs_hang = false;
     fleet.step();
     assert_eq!(fleet.health().seconds_left, Some(3));
 }

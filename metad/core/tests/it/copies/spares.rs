@@ -28,7 +28,7 @@ fn a_spare_is_deleted_after_its_time() {
 fn the_spare_is_taken_back_when_a_good_holder_loses_its_disk() {
     let mut fleet = with_spare();
     fleet.start_blank(1);
-    fleet.disk(1).fills_hang = true;
+    fleet.disk(1).repairs_hang = true;
     fleet.run(2 * SPARE_MS);
     assert_eq!(fleet.copies(FIRST), [2, 3]);
     assert!(fleet.rig.view(1).holders.contains(&NodeId(3)));
@@ -37,7 +37,8 @@ fn the_spare_is_taken_back_when_a_good_holder_loses_its_disk() {
 #[test]
 fn a_spare_stays_while_a_holder_is_reserved() {
     let mut fleet = with_spare();
-    let (node, purpose) = (NodeId(1), CheckFor::QuickWipe);
+    let node = NodeId(1);
+    let purpose = CheckFor::QuickWipe;
     fleet.rig.call(AdminChange::DrainNode { node, drain: true });
     fleet.run(1000);
     fleet.rig.call(AdminChange::CheckNode {

@@ -11,7 +11,8 @@ use seamlog_wire::space::SpaceLevel;
 use seamlog_wire::{Incarnation, NodeId};
 
 fn reserve(fleet: &mut Fleet, node: u32, purpose: CheckFor) {
-    let (node, reserve) = (NodeId(node), true);
+    let node = NodeId(node);
+    let reserve = true;
     fleet.rig.call(AdminChange::CheckNode {
         node,
         purpose,

@@ -35,7 +35,7 @@ fn the_cluster_is_healthy_only_when_a_new_zone_has_every_segment() {
     let mut fleet = in_one_zone();
     assert!(check(&fleet, "rack-1").reasons[0].contains("no other zone"));
     fleet.start_blank(2);
-    fleet.disk(2).fills_hang = true;
+    fleet.disk(2).repairs_hang = true;
     fleet.run(6000);
     let health = fleet.health();
     assert_eq!((health.state, health.under_replicated), (Healing, 0));
@@ -44,7 +44,7 @@ fn the_cluster_is_healthy_only_when_a_new_zone_has_every_segment() {
     let unreadable = format!("{} of the sealed segments", health.sealed);
     assert!(check(&fleet, "rack-1").reasons[0].starts_with(&unreadable));
 
-    fleet.disk(2).fills_hang = false;
+    fleet.disk(2).repairs_hang = false;
     fleet.until(5000, |fleet| fleet.health().state == Healthy);
     for view in fleet.sealed() {
         assert!(fleet.copies(view.spec.id).contains(&2), "{view:?}");
@@ -58,7 +58,7 @@ fn the_cluster_is_healthy_only_when_a_new_zone_has_every_segment() {
 }
 
 #[test]
-fn a_zone_that_returns_fills_only_what_it_missed() {
+fn a_zone_that_returns_repairs_only_what_it_missed() {
     let mut fleet = Fleet::new(3, 3, 6);
     fleet.start_beside(4, 1);
     fleet.rig.kill(2);
@@ -88,14 +88,14 @@ fn a_zone_without_room_needs_an_operator() {
 }
 
 #[test]
-fn a_zone_whose_fills_fail_needs_an_operator_and_heals_when_they_work() {
+fn a_zone_whose_repairs_fail_needs_an_operator_and_heals_when_they_work() {
     let mut fleet = in_one_zone();
     fleet.start_blank(2);
-    fleet.disk(2).fills_fail = true;
+    fleet.disk(2).repairs_fail = true;
     fleet.until(PATIENCE_MS + 3000, |fleet| fleet.health().failing > 0);
     assert_eq!(fleet.health().state, NeedsOperator);
     fleet.run(PATIENCE_MS);
-    fleet.disk(2).fills_fail = false;
+    fleet.disk(2).repairs_fail = false;
     fleet.heal(40_000);
     assert_eq!(fleet.held_by(2), fleet.sealed().len());
 }

@@ -31,7 +31,7 @@ structs! {
     Decision { end, next }
     ReplicaTail { start, durable_end, seal }
     TableSnapshot { entries }
-    ProducerEntry { id, epoch, batches; slot, checksums_since_abort }
+    ProducerEntry { id, epoch, batches; txn, checksums_since_abort }
     RememberedBatch { base_sequence, last_sequence, base_offset }
     WireError { code, certainty, retryable, detail }
     RangeSpan { topic, first, count }

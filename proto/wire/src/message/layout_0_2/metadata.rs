@@ -1,7 +1,7 @@
 //! The layouts of registrations, reports, heartbeats and orders.
 
 use super::{Layout, enums, structs};
-use crate::copies::{CopyOrder, CopyState, Digest, FailedFill, Fill, Inventory};
+use crate::copies::{CopyOrder, CopyState, Digest, FailedRepair, Inventory, Repair};
 use crate::identity::{Admission, HistoryPoint, Lineage, Verdict};
 use crate::ids::{Incarnation, TraceContext};
 use crate::meta::RollReason;
@@ -21,12 +21,12 @@ structs! {
     GateStats { gate_us, first_append_us, first_commit_us, first_delivery_us }
     AgentStats { fence_us, begin_us, safe_us, promised, copied_records, bytes }
     Inventory {
-        copies, complete, filling, failed, verifying, lagging, silent_peers, repair_bytes_per_s,
-        disk_bytes; load, builder, bucket
+        copies, complete, repairing, failed, verifying, lagging, silent_peers, repair_bytes_per_s,
+        disk_bytes; load, compactor, bucket
     }
     Digest { 0 }
-    FailedFill { segment, holes, patched }
-    Fill { segment, sources, digest, holes }
+    FailedRepair { segment, holes, patched }
+    Repair { segment, sources, digest, holes }
     SpaceReport { disk, largest }
     DiskSpace { level, total_bytes, full_in_s }
     Verdict { create_from, lost_below }
@@ -43,7 +43,7 @@ enums! {
         4 Released { segment },
         5 Reclaimed { segment, node },
         6 Stalled { segment },
-        7 Undecidable { segment, epoch, damaged },
+        7 Undecidable { segment, epoch, corrupt },
         8 Recovered { segment, epoch, end, next, stats },
         9 Disputed { segment },
         10 Shortened { segment, committed },
@@ -53,9 +53,9 @@ enums! {
         0 Operator, 1 Drain, 2 ReplicaLost, 3 ReplicaCount, 4 Retention, 5 Expiry, 6 DiskSpace
     }
     MarkBasis { 0 Lead, 1 Floor, 2 Unmeasured, 3 AtOpen, 4 Off }
-    CopyState { 0 Open, 1 Closed(it), 2 Damaged, 3 Absent }
+    CopyState { 0 Open, 1 Closed(it), 2 Corrupt, 3 Absent }
     CopyOrder {
-        0 Fill(it),
+        0 Repair(it),
         1 DeleteSpare { segment, holders_version },
         2 DeleteDiscarded { segment },
         3 Verify(it),
@@ -65,6 +65,6 @@ enums! {
         0 Admitted { verdict, at },
         1 Outdated { current },
         2 RolledBack { synced },
-        3 FoundedAgain { at },
+        3 BootstrappedAgain { at },
     }
 }

@@ -51,7 +51,8 @@ fn parse(key: &str, value: &str) -> Result<TopicOptions, String> {
         "log.retention.hours" | "log.retention.minutes" => Err("set log.retention.ms")?,
         "log.roll.hours" => Err("set log.roll.ms")?,
         _ => {
-            let (rows, mut patch) = (rows(&TopicConfig::default()), AlterTopic::default());
+            let rows = rows(&TopicConfig::default());
+            let mut patch = AlterTopic::default();
             let is_row =
                 |row: &&(&str, &str, _, _)| row.1 == key && !["", COMPRESSION].contains(&key);
             let why = "only defaults for new topics can change; see `seam topic defaults --help`";

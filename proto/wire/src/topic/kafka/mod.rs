@@ -47,15 +47,12 @@ pub fn rows(config: &TopicConfig) -> [(&'static str, &'static str, ValueType, St
         Ok(_) | Err(_) => none.to_owned(),
     };
     let record = config.max_record_bytes.to_string();
-    let (bytes, ms) = (
-        limit(config.retention_bytes, "-1"),
-        limit(config.retention_ms, "-1"),
-    );
-    let (size, age) = (
-        config.segment_bytes.to_string(),
-        limit(config.max_age_ms, UNLIMITED),
-    );
-    let (policy, quorum) = (policy(config.cleanup), config.ack_quorum);
+    let bytes = limit(config.retention_bytes, "-1");
+    let ms = limit(config.retention_ms, "-1");
+    let size = config.segment_bytes.to_string();
+    let age = limit(config.max_age_ms, UNLIMITED);
+    let policy = policy(config.cleanup);
+    let quorum = config.ack_quorum;
     let ratio = format!("{:?}", f64::from(config.min_dirty_percent) / 100.0);
     let min_lag = config.min_compaction_lag_ms.to_string();
     let max_lag = limit(config.max_compaction_lag_ms, UNLIMITED);
@@ -125,7 +122,8 @@ impl KafkaEdits {
     /// # Errors
     /// Says which key or value is wrong. An unknown key may be reset, as in Kafka.
     fn patch(&self, replicas: u8, cluster: TopicOptions) -> Result<AlterTopic, String> {
-        let (mut patch, defaults) = (AlterTopic::default(), rows(&new_topic(cluster, replicas)));
+        let mut patch = AlterTopic::default();
+        let defaults = rows(&new_topic(cluster, replicas));
         for (key, value) in &self.0 {
             let default = defaults.iter().find(|row| row.0 == key).map(|row| &row.3);
             if let Some(value) = value.as_ref().or(default) {
@@ -229,7 +227,8 @@ pub fn reconcile(mut config: TopicConfig) -> Result<TopicConfig, String> {
 
 /// Says how the effect of the stored `key` differs from that in Kafka, if it does.
 pub fn remark(config: &TopicConfig, key: &str) -> Option<String> {
-    let (value, quorum) = (config.kafka.get(key)?, config.ack_quorum);
+    let value = config.kafka.get(key)?;
+    let quorum = config.ack_quorum;
     let number = value.parse::<u64>().unwrap_or_default();
     Some(match key {
         COMPRESSION if value == "producer" => return None,

@@ -80,10 +80,8 @@ fn a_reset_alone_never_switches_the_bucket_off() {
 
 #[test]
 fn no_topic_uploads_while_a_key_says_that_it_does_not() {
-    let (on, no_copies) = (
-        with(ENABLE, "true"),
-        with(NO_COPIES, "true").expect("valid"),
-    );
+    let on = with(ENABLE, "true");
+    let no_copies = with(NO_COPIES, "true").expect("valid");
     assert!(edited(&on.expect("valid"), &[(NO_COPIES, Some("true"))]).is_err());
     assert!(edited(&no_copies, &[(ENABLE, Some("true"))]).is_err());
     let of_operator = TopicConfig {
@@ -138,7 +136,8 @@ fn a_limit_that_nobody_would_keep_is_refused_unless_the_topic_has_it_already() {
         ("max.decompressed.message.bytes", "1000", "routers"),
     ] {
         let edits = KafkaEdits([(key.into(), Some(value.into()))].into());
-        let (mut old, none) = (TopicConfig::default(), TopicOptions::default());
+        let mut old = TopicConfig::default();
+        let none = TopicOptions::default();
         assert!(
             edits
                 .applied_to(&old, none)

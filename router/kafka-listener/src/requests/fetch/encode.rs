@@ -29,7 +29,8 @@ impl Response for FetchAnswer {
     fn append_to(&self, frame: &mut Pieces, version: i16) -> anyhow::Result<()> {
         let Answer { response, records } = &self.0;
         let is_flexible = version >= FLEXIBLE_VERSION;
-        let (empty_bytes, mut from) = (if is_flexible { 1 } else { 4 }, 0);
+        let empty_bytes = if is_flexible { 1 } else { 4 };
+        let mut from = 0;
         let mut outline = Vec::new();
         response.encode(&mut outline, version)?;
         for (end, records) in ends_of_records(response, version)?.into_iter().zip(records) {
@@ -50,7 +51,8 @@ impl Response for FetchAnswer {
 /// partitions and the topics are each the last field of their struct, and the router sets no tags.
 fn ends_of_records(response: &FetchResponse, version: i16) -> anyhow::Result<Vec<usize>> {
     let tag_bytes = usize::from(version >= FLEXIBLE_VERSION);
-    let (mut ends, mut topic_end) = (Vec::new(), response.compute_size(version)? - tag_bytes);
+    let mut ends = Vec::new();
+    let mut topic_end = response.compute_size(version)? - tag_bytes;
     for topic in response.responses.iter().rev() {
         let mut partition_end = topic_end - tag_bytes;
         for partition in topic.partitions.iter().rev() {
@@ -105,7 +107,8 @@ fn each_version_has_the_bytes_that_the_codec_writes() {
         records: topics.concat().into_iter().map(buffers).collect(),
     });
     for version in FetchResponse::VERSIONS.min..=FetchResponse::VERSIONS.max {
-        let (mut frame, mut expected) = (Pieces::default(), Vec::new());
+        let mut frame = Pieces::default();
+        let mut expected = Vec::new();
         answer.append_to(&mut frame, version).expect("it encodes");
         assert!(frame.copied.len() < 1000, "large records are shared");
         response(true)

@@ -72,7 +72,8 @@ impl Fetches {
         part: &mut RequestMemory<'_>,
     ) -> FetchAnswer {
         let mut fetcher = self.fetcher.lock().await;
-        let (clock, by_id) = (session.clock(), version >= TOPIC_ID_VERSION);
+        let clock = session.clock();
+        let by_id = version >= TOPIC_ID_VERSION;
         let isolation = fetch::isolation_of(request.isolation_level);
         let begun = fetcher.begin(clock.now(), &request, by_id, |topic, index, from| {
             let name = range_name(session, topic, index, by_id)?;
@@ -127,7 +128,8 @@ impl Fetches {
         fetcher: &mut Fetcher<KafkaCursor>,
         fetch: &Fetch,
     ) {
-        let (clock, mut stop) = (session.clock(), pin!(session.stop().cancelled()));
+        let clock = session.clock();
+        let mut stop = pin!(session.stop().cancelled());
         loop {
             let due = fetcher.due(fetch);
             if due <= clock.now() {
@@ -161,7 +163,8 @@ async fn close_idle_cursors(
             () = sleep(IDLE) => {}
         }
         let is_wanted = session.is_memory_short() || session.has_waiting_readers();
-        let (now, history) = (session.clock().now(), session.broker_history());
+        let now = session.clock().now();
+        let history = session.broker_history();
         let is_moving = history.settled_within(now, IDLE.as_millis() as u64);
         let idle = if is_wanted || is_moving {
             SHORT_IDLE

@@ -75,7 +75,8 @@ impl TopicChanges {
 }
 
 pub async fn offset_commit(cx: &Context, request: OffsetCommitRequest) -> OffsetCommitResponse {
-    let (mut topics, mut response) = (Vec::new(), OffsetCommitResponse::default());
+    let mut topics = Vec::new();
+    let mut response = OffsetCommitResponse::default();
     // A forbidden group comes before any error of a topic.
     let group = Resource::Group(request.group_id.as_str());
     let allowed = require(&cx.session, Operation::Read, group).map_err(|refusal| refusal.0);
@@ -123,8 +124,10 @@ pub async fn txn_offset_commit(
     cx: &Context,
     request: TxnOffsetCommitRequest,
 ) -> TxnOffsetCommitResponse {
-    let (mut topics, mut response) = (Vec::new(), TxnOffsetCommitResponse::default());
-    let (id, group) = (request.transactional_id.as_str(), request.group_id.as_str());
+    let mut topics = Vec::new();
+    let mut response = TxnOffsetCommitResponse::default();
+    let id = request.transactional_id.as_str();
+    let group = request.group_id.as_str();
     let found = cx.transactions.range_of(&cx.session, Operation::Write, id);
     let by = found
         .await
@@ -180,7 +183,8 @@ pub async fn txn_offset_commit(
 }
 
 pub async fn offset_delete(cx: &Context, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
-    let (mut topics, mut response) = (Vec::new(), OffsetDeleteResponse::default());
+    let mut topics = Vec::new();
+    let mut response = OffsetDeleteResponse::default();
     for topic in request.topics {
         consume_budget().await;
         let mut changes = TopicChanges(readable(cx, topic.name.as_str()));

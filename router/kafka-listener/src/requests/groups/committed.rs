@@ -28,14 +28,16 @@ const NO_EPOCH: i32 = -1;
 type Wanted = Vec<(TopicName, Vec<i32>)>;
 
 pub async fn offset_fetch(cx: &Context, request: OffsetFetchRequest) -> OffsetFetchResponse {
-    let (mut held, is_stable) = (Vec::new(), request.require_stable);
+    let mut held = Vec::new();
+    let is_stable = request.require_stable;
     if cx.version < FIRST_BATCHED_VERSION {
         let wanted = request
             .topics
             .map(|all| Vec::from_iter(all.into_iter().map(|it| (it.name, it.partition_indexes))));
         return unbatched(fetch_group(cx, request.group_id, wanted, is_stable, &mut held).await);
     }
-    let (mut response, mut seen) = (OffsetFetchResponse::default(), BTreeSet::new());
+    let mut response = OffsetFetchResponse::default();
+    let mut seen = BTreeSet::new();
     for group in request.groups {
         if seen.insert(group.group_id.clone()) {
             let wanted = group.topics.map(|all| {
@@ -62,9 +64,11 @@ async fn fetch_group(
         .ask(&cx.session, group.as_str(), Request::FetchCommits)
         .await;
     let outcome = hold(outcome, held);
-    let (error_code, mut commits) = (code(&outcome), outcome.unwrap_or_default());
+    let error_code = code(&outcome);
+    let mut commits = outcome.unwrap_or_default();
     commits.pending.retain(|_, _| is_stable);
-    let (mut topics, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut topics = Vec::new();
+    let mut seen = BTreeSet::new();
     for (name, indices) in wanted.unwrap_or_else(|| all_of(cx, &commits)) {
         consume_budget().await;
         let topic = Resource::Topic(name.as_str());

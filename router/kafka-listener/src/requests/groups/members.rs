@@ -22,7 +22,8 @@ const FIRST_BATCHED_LEAVE: i16 = 3;
 
 pub async fn join_group(cx: &Context, request: JoinGroupRequest) -> JoinGroupResponse {
     let join = join_of(cx, &request);
-    let (group, member) = (request.group_id.as_str().to_owned(), join.member.id.clone());
+    let group = request.group_id.as_str().to_owned();
+    let member = join.member.id.clone();
     drop(request);
     let ask = |reply| Request::Join(join, reply);
     let (error, member) = match cx.groups.ask(&cx.session, &group, ask).await {
@@ -77,7 +78,8 @@ fn joined_response(joined: Joined) -> JoinGroupResponse {
 }
 
 pub async fn sync_group(cx: &Context, request: SyncGroupRequest) -> SyncGroupResponse {
-    let (group, sync) = (request.group_id.as_str().to_owned(), sync_of(&request));
+    let group = request.group_id.as_str().to_owned();
+    let sync = sync_of(&request);
     drop(request);
     let ask = |reply| Request::Sync(sync, reply);
     match cx.groups.ask(&cx.session, &group, ask).await {

@@ -1,4 +1,4 @@
-//! The requests about rules, users and quotas, and how they change the policy (ADR 72, ADR 88).
+//! The requests about ACLs, users and quotas, and how they change the policy (ADR 72, ADR 88).
 //!
 //! metad decides each change again. The check here keeps a refused client's work away from it.
 

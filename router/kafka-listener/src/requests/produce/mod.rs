@@ -80,7 +80,8 @@ impl Producing {
         let id = id.filter(|id| !id.is_empty());
         let acks = admit(session, &request, id);
         let verification = Verification::of(cx, id.filter(|_| acks.is_ok()), &request).await;
-        let (mut pause_ms, mut written) = (0, Written::default());
+        let mut pause_ms = 0;
+        let mut written = Written::default();
         let mut record_errors_left = MAX_RECORD_ERRORS;
         let mut topics = Vec::with_capacity(request.topic_data.len());
         for topic in request.topic_data {
@@ -89,7 +90,8 @@ impl Producing {
                 let bytes = data.records.as_ref().map_or(0, |batch| batch.len());
                 let mut sent = match &acks {
                     Ok(acks) => {
-                        let (topic, transaction) = (topic.name.as_str(), (id, &verification));
+                        let topic = topic.name.as_str();
+                        let transaction = (id, &verification);
                         self.send_batch(session, steer, topic, data, *acks, transaction)
                             .await
                     }
@@ -132,7 +134,8 @@ impl Producing {
         acks: Acks,
         (transactional_id, verification): (Option<&str>, &Verification),
     ) -> SentBatch {
-        let (index, batch) = (data.index, data.records.unwrap_or_default());
+        let index = data.index;
+        let batch = data.records.unwrap_or_default();
         match self.partition(session, topic, index) {
             Ok(partition) => {
                 let producer = partition.arrived(&batch);
@@ -160,7 +163,7 @@ impl Producing {
         }
     }
 
-    /// Returns the open partition, or opens it. An open one asks the rules only after a change.
+    /// Returns the open partition, or opens it. An open one asks the ACLs only after a change.
     fn partition(
         &mut self,
         session: &Session,
@@ -170,7 +173,8 @@ impl Producing {
         if index < 0 || validate_user_name(topic).is_err() {
             return Err(Failure::new(ResponseError::UnknownTopicOrPartition, ""));
         }
-        let (key, known) = ((topic.to_owned(), index), &mut self.partitions);
+        let key = (topic.to_owned(), index);
+        let known = &mut self.partitions;
         if let Some(partition) = known.get(&key)
             && !partition.appender.is_topic_deleted()
         {

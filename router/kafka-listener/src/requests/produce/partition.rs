@@ -84,7 +84,8 @@ impl Partition {
     /// Notes that `batch` has arrived. Returns `None` unless it names a producer.
     pub fn arrived(&self, batch: &[u8]) -> Option<Sequenced> {
         let header = BatchHeader::parse(batch).ok()?;
-        let (stamp, records) = (header.producer?, header.record_count);
+        let stamp = header.producer?;
+        let records = header.record_count;
         let earlier = self.state.lock().last_batches.arrived(stamp, records);
         Some(Sequenced { stamp, earlier })
     }

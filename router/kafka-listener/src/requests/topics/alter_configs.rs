@@ -89,8 +89,10 @@ async fn alter(
     replaces: bool,
     by: Deadline,
 ) -> Result<(), Refusal> {
-    let (session, resource) = (&cx.session, resource.once()?);
-    let (edits, cluster) = (edits(&resource.configs)?, session.topic_defaults());
+    let session = &cx.session;
+    let resource = resource.once()?;
+    let edits = edits(&resource.configs)?;
+    let cluster = session.topic_defaults();
     let invalid = |why: String| Refusal::new(InvalidConfig, why);
     if resource.resource_type == BROKER_RESOURCE && resource.resource_name.is_empty() {
         require(session, Operation::AlterConfigs, Resource::Cluster)?;

@@ -25,7 +25,8 @@ use uuid::Uuid;
 const MAX_TOPICS: usize = 10_000;
 
 pub async fn serve(cx: &Context, request: CreateTopicsRequest) -> CreateTopicsResponse {
-    let (by, only_checks) = (Deadline::after(request.timeout_ms), request.validate_only);
+    let by = Deadline::after(request.timeout_ms);
+    let only_checks = request.validate_only;
     let topics = distinct(request.topics, |topic| topic.name.clone());
     let (taken, rest) = topics.split_at(topics.len().min(MAX_TOPICS));
     let mut outcomes = Vec::new();
@@ -48,7 +49,8 @@ async fn create(
     only_checks: bool,
     by: Deadline,
 ) -> Result<(Uuid, TopicConfig), Refusal> {
-    let (session, topic) = (&cx.session, topic.once()?);
+    let session = &cx.session;
+    let topic = topic.once()?;
     let name = topic.name.as_str();
     if validate_user_name(name).is_err() {
         let why = format!(

@@ -12,7 +12,8 @@ use seamlog_wire::policy::Operation;
 use tokio::task::coop::consume_budget;
 
 pub async fn serve(cx: &Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
-    let (by, only_checks) = (Deadline::after(request.timeout_ms), request.validate_only);
+    let by = Deadline::after(request.timeout_ms);
+    let only_checks = request.validate_only;
     let topics = distinct(request.topics, |topic| topic.name.clone());
     let mut results = Vec::new();
     for some in topics.chunks(TOPICS_AT_ONCE) {
@@ -36,7 +37,8 @@ async fn grow(
 ) -> Result<(), Refusal> {
     let topic = topic.once()?;
     let mut config = find(session, Operation::Alter, &topic.name)?.config;
-    let (old, total) = (config.ranges, u32::try_from(topic.count).unwrap_or(0));
+    let old = config.ranges;
+    let total = u32::try_from(topic.count).unwrap_or(0);
     if total <= old {
         let why = format!("the topic has {old} partitions already; give a higher number");
         return Err(Refusal::new(InvalidPartitions, why));

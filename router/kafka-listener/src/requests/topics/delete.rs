@@ -14,7 +14,8 @@ use tokio::task::coop::consume_budget;
 use uuid::Uuid;
 
 pub async fn serve(cx: &Context, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
-    let (by, mut topics) = (Deadline::after(request.timeout_ms), request.topics);
+    let by = Deadline::after(request.timeout_ms);
+    let mut topics = request.topics;
     for name in request.topic_names {
         topics.push(DeleteTopicState::default().with_name(Some(name)));
     }

@@ -18,11 +18,12 @@ use seamlog_wire::policy::Operation;
 use std::collections::BTreeMap;
 use tokio::task::coop::consume_budget;
 
-/// The offset that stands for the committed end.
+/// The offset that stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 
 pub async fn serve(cx: &Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
-    let (by, mut results) = (Deadline::after(request.timeout_ms), Vec::new());
+    let by = Deadline::after(request.timeout_ms);
+    let mut results = Vec::new();
     for some in request.topics.chunks(TOPICS_AT_ONCE) {
         consume_budget().await;
         let calls = Vec::from_iter(some.iter().map(|topic| delete(&cx.session, topic, by)));

@@ -25,7 +25,8 @@ pub async fn serve(cx: &Context, request: DescribeConfigsRequest) -> DescribeCon
         let resource = named.item;
         let found = entries(cx, resource.resource_type, &resource.resource_name);
         let (code, message) = status(&found);
-        let (mut found, keys) = (found.unwrap_or_default(), resource.configuration_keys);
+        let mut found = found.unwrap_or_default();
+        let keys = resource.configuration_keys;
         if let Some(keys) = keys.filter(|keys| !keys.is_empty() && !named.is_repeated) {
             found.retain(|entry| keys.iter().any(|key| key.as_str() == entry.key));
         }
@@ -44,7 +45,8 @@ pub async fn serve(cx: &Context, request: DescribeConfigsRequest) -> DescribeCon
 fn entries(cx: &Context, kind: i8, name: &str) -> Result<Vec<Entry>, Refusal> {
     let (session, kafka) = (&cx.session, &cx.config);
     let brokers = session.brokers();
-    let (own, cluster) = (brokers.own(), session.topic_defaults());
+    let own = brokers.own();
+    let cluster = session.topic_defaults();
     if kind == BROKER_RESOURCE {
         require(session, Operation::DescribeConfigs, Resource::Cluster)?;
     }

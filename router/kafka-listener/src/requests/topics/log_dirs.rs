@@ -24,7 +24,8 @@ const DIRECTORY: &str = "/seamlog";
 type Wanted = Vec<(String, BTreeSet<u32>)>;
 
 pub async fn serve(cx: &Context, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
-    let (session, response) = (&cx.session, DescribeLogDirsResponse::default());
+    let session = &cx.session;
+    let response = DescribeLogDirsResponse::default();
     if let Err(Refusal(error, _)) = require(session, Operation::Describe, Resource::Cluster) {
         // Below version 3 the code is not sent, and clients take an empty list for this refusal.
         return response.with_error_code(error.code());

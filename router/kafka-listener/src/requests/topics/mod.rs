@@ -71,7 +71,8 @@ impl<T> Named<T> {
 
 /// Returns the first of the `items` with each key, in their order.
 fn distinct<T, K: Ord>(items: Vec<T>, key: impl Fn(&T) -> K) -> Vec<Named<T>> {
-    let (mut places, mut named) = (BTreeMap::new(), Vec::<Named<T>>::new());
+    let mut places = BTreeMap::new();
+    let mut named = Vec::<Named<T>>::new();
     for item in items {
         let place: usize = *places.entry(key(&item)).or_insert(named.len());
         match named.get_mut(place) {
@@ -100,7 +101,8 @@ fn find(session: &Session, operation: Operation, name: &str) -> Result<TopicView
 
 /// Returns the settings of a new topic whose creator chooses nothing.
 pub fn new_topic(cx: &Context) -> TopicConfig {
-    let (cluster, own) = (cx.session.topic_defaults(), default_topic(&cx.config));
+    let cluster = cx.session.topic_defaults();
+    let own = default_topic(&cx.config);
     TopicConfig {
         ranges: cluster.ranges.unwrap_or(own.ranges),
         ..kafka::new_topic(cluster, cluster.replicas.unwrap_or(own.replicas))

@@ -37,7 +37,8 @@ pub async fn alter(
     let may_change = request.allow_replication_factor_change;
     let topics = distinct(request.topics, |topic| topic.name.clone());
     // Only the first refused partitions get the reason, or a small request would get a huge answer.
-    let (mut results, mut reasons) = (Vec::new(), 0..MAX_RANGES);
+    let mut results = Vec::new();
+    let mut reasons = 0..MAX_RANGES;
     for some in topics.chunks(TOPICS_AT_ONCE) {
         consume_budget().await;
         let calls = Vec::from_iter(
@@ -103,7 +104,8 @@ pub fn list(
         let indexes = topic.partition_indexes.iter();
         indexes.map(|index| (topic.name.as_str(), *index))
     });
-    let (named, mut topics) = (BTreeSet::from_iter(named), Vec::new());
+    let named = BTreeSet::from_iter(named);
+    let mut topics = Vec::new();
     for topic in session.visible_topics().into_iter().filter(|_| code == 0) {
         let is_asked = |index| request.topics.is_none() || named.contains(&(&topic.name, index));
         let partitions = in_progress(session, &topic, &is_asked);
@@ -128,7 +130,8 @@ fn in_progress(
     topic: &TopicView,
     is_asked: &dyn Fn(i32) -> bool,
 ) -> Vec<OngoingPartitionReassignment> {
-    let (brokers, mut found) = (session.brokers(), Vec::new());
+    let brokers = session.brokers();
+    let mut found = Vec::new();
     for (index, range) in (0..).zip(&topic.ranges).filter(|it| is_asked(it.0)) {
         let adding = usize::from(session.copies_to_add(*range));
         if adding > 0 {

@@ -27,7 +27,8 @@ pub async fn list(cx: &Context, request: ListTransactionsRequest) -> ListTransac
     };
     let states = BTreeSet::from_iter(request.state_filters.iter().map(|it| it.as_str()));
     let producers = BTreeSet::from_iter(request.producer_id_filters.iter().map(|it| it.0 as u64));
-    let (now_ms, least_ms) = (unix_ms() as i64, request.duration_filter);
+    let now_ms = unix_ms() as i64;
+    let least_ms = request.duration_filter;
     found.retain(|it| {
         (states.is_empty() || states.contains(state_name(it.status)))
             && (producers.is_empty() || producers.contains(&it.producer.id.0))
@@ -54,7 +55,8 @@ pub async fn describe(
     let ids = BTreeSet::from_iter(request.transactional_ids.iter().map(|id| id.to_string()));
     let found = cx.transactions.describe(&cx.session, ids.clone()).await;
     let found = found.map(|all| BTreeMap::from_iter(all.into_iter().map(|it| (it.id.clone(), it))));
-    let (mut found, mut states) = (found.map_err(|error| failure_of(&error)), Vec::new());
+    let mut found = found.map_err(|error| failure_of(&error));
+    let mut states = Vec::new();
     for id in ids {
         consume_budget().await;
         let allowed = require(

@@ -81,7 +81,8 @@ async fn start(
     request: &InitProducerIdRequest,
 ) -> Result<Instance, ResponseError> {
     admit(cx, id).await?;
-    let (producer, epoch) = (request.producer_id.0, request.producer_epoch);
+    let producer = request.producer_id.0;
+    let epoch = request.producer_epoch;
     let current = instance_of(producer, epoch);
     if current.is_none() && (producer, epoch) != (-1, -1) {
         return Err(ResponseError::InvalidRequest);
@@ -115,7 +116,9 @@ pub async fn add_partitions(
         request.v3_and_below_producer_epoch,
     );
     let mut admitted = admit_instance(cx, id, producer, epoch).await;
-    let (mut added, mut topics, mut has_refusal) = (Additions::default(), Vec::new(), false);
+    let mut added = Additions::default();
+    let mut topics = Vec::new();
+    let mut has_refusal = false;
     for topic in request.v3_and_below_topics {
         let mut results = Vec::new();
         for index in topic.partitions {
@@ -167,10 +170,12 @@ fn add_partition(
 }
 
 pub async fn add_offsets(cx: &Context, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
-    let (id, group) = (request.transactional_id.as_str(), request.group_id.as_str());
+    let id = request.transactional_id.as_str();
+    let group = request.group_id.as_str();
     let adding = async {
         let by = admit_instance(cx, id, request.producer_id, request.producer_epoch).await?;
-        let (mut added, model) = (Additions::default(), default_topic(&cx.config));
+        let mut added = Additions::default();
+        let model = default_topic(&cx.config);
         match added.add_group(&cx.session, group, &model).await {
             Ok(()) => applied(
                 cx,

@@ -32,7 +32,8 @@ pub async fn describe_producers(
         let found = look_up(&session, paid, topic.as_str(), index).await;
         ((topic, index), found)
     });
-    let (mut topics, mut held) = (BTreeMap::<TopicName, Vec<_>>::new(), Vec::new());
+    let mut topics = BTreeMap::<TopicName, Vec<_>>::new();
+    let mut held = Vec::new();
     for ((topic, index), found) in BTreeMap::from_iter(found.await) {
         let answer = PartitionResponse::default().with_partition_index(index);
         topics.entry(topic).or_default().push(match found {

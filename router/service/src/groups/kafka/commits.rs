@@ -4,7 +4,7 @@ use super::request::{Commit, Commits};
 use crate::session::handle::Session;
 use router_kafka_core::group::{Outcome, ResponseError};
 use seamlog_group::kafka::{RangeCommit, TopicCommits};
-use seamlog_group::state::{FoldOutcome, Group};
+use seamlog_group::state::{ApplyOutcome, Group};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the commits of `group`, without those in deleted topics.
@@ -49,16 +49,16 @@ pub fn commits_of(session: &Session, group: &Group) -> Commits {
     }
 }
 
-pub fn commit_outcome(folded: &FoldOutcome) -> Outcome<()> {
-    match folded {
-        FoldOutcome::Applied => Ok(()),
-        FoldOutcome::Stale => Err(ResponseError::UnknownTopicOrPartition),
-        FoldOutcome::Full(_) => Err(ResponseError::InvalidCommitOffsetSize),
-        FoldOutcome::ProducerFenced => Err(ResponseError::InvalidProducerEpoch),
-        FoldOutcome::AskAgain => Err(ResponseError::CoordinatorLoadInProgress),
-        FoldOutcome::OtherKind
-        | FoldOutcome::NotAMember
-        | FoldOutcome::Fenced(_)
-        | FoldOutcome::InUse(_) => Err(ResponseError::UnknownMemberId),
+pub fn commit_outcome(applied: &ApplyOutcome) -> Outcome<()> {
+    match applied {
+        ApplyOutcome::Applied => Ok(()),
+        ApplyOutcome::Stale => Err(ResponseError::UnknownTopicOrPartition),
+        ApplyOutcome::Full(_) => Err(ResponseError::InvalidCommitOffsetSize),
+        ApplyOutcome::ProducerFenced => Err(ResponseError::InvalidProducerEpoch),
+        ApplyOutcome::AskAgain => Err(ResponseError::CoordinatorLoadInProgress),
+        ApplyOutcome::OtherKind
+        | ApplyOutcome::NotAMember
+        | ApplyOutcome::Fenced(_)
+        | ApplyOutcome::InUse(_) => Err(ResponseError::UnknownMemberId),
     }
 }

@@ -71,7 +71,8 @@ impl Groups {
         if matches!(request, Request::Commit { .. }) {
             session.wait_for_group_quota(request.memory_bytes()).await;
         }
-        let (operation, group) = (request.operation(), Resource::Group(name));
+        let operation = request.operation();
+        let group = Resource::Group(name);
         let unavailable = request.unavailable();
         let forbidden = |error: WireError| {
             if error.code == ErrorCode::NotAuthorized {

@@ -15,7 +15,7 @@ use router_kafka_core::group::{
 use seamlog_group::kafka::{
     CONSUMER_PROTOCOL, KafkaChange, KafkaMember, PendingCommits, Round, TopicCommits,
 };
-use seamlog_group::state::{FoldOutcome, Group};
+use seamlog_group::state::{ApplyOutcome, Group};
 use seamlog_transport::clock::Clock;
 use seamlog_transport::pool::Held;
 use seamlog_wire::policy::Operation;
@@ -297,7 +297,8 @@ impl<'a> GroupTask<'a> {
             },
             Request::FetchCommits(reply) => {
                 self.flush().await?;
-                let (own, state) = (self.own, self.state());
+                let own = self.own;
+                let state = self.state();
                 if let Some(log) = &self.log
                     && log.state().pending().next().is_some()
                 {
@@ -341,26 +342,26 @@ impl<'a> GroupTask<'a> {
         }
         let outcomes = self.write(changes).await?;
         let (for_members, for_task) = match outcomes.get(replies.len()) {
-            None | Some(FoldOutcome::Applied) => (Ok(()), Ok(())),
-            Some(&FoldOutcome::Full(what)) => (
+            None | Some(ApplyOutcome::Applied) => (Ok(()), Ok(())),
+            Some(&ApplyOutcome::Full(what)) => (
                 Err(ResponseError::GroupMaxSizeReached),
                 Err(TaskError::Full(what)),
             ),
-            Some(FoldOutcome::OtherKind) => (
+            Some(ApplyOutcome::OtherKind) => (
                 Err(ResponseError::InconsistentGroupProtocol),
                 Err(TaskError::NativeMembers),
             ),
             Some(
-                FoldOutcome::Stale
-                | FoldOutcome::NotAMember
-                | FoldOutcome::Fenced(_)
-                | FoldOutcome::InUse(_)
-                | FoldOutcome::ProducerFenced
-                | FoldOutcome::AskAgain,
+                ApplyOutcome::Stale
+                | ApplyOutcome::NotAMember
+                | ApplyOutcome::Fenced(_)
+                | ApplyOutcome::InUse(_)
+                | ApplyOutcome::ProducerFenced
+                | ApplyOutcome::AskAgain,
             ) => return Err(GroupLogError::Superseded.into()),
         };
-        for (reply, folded) in replies.into_iter().zip(&outcomes) {
-            answer(reply, commit_outcome(folded));
+        for (reply, applied) in replies.into_iter().zip(&outcomes) {
+            answer(reply, commit_outcome(applied));
         }
         for (reply, outcome) in joins {
             answer(reply, for_members.and(outcome));
@@ -371,7 +372,7 @@ impl<'a> GroupTask<'a> {
         for_task
     }
 
-    async fn write(&mut self, changes: Vec<KafkaChange>) -> Result<Vec<FoldOutcome>, TaskError> {
+    async fn write(&mut self, changes: Vec<KafkaChange>) -> Result<Vec<ApplyOutcome>, TaskError> {
         if changes.is_empty() {
             return Ok(Vec::new());
         }

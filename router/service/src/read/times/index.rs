@@ -123,7 +123,8 @@ impl TimeIndexes {
         span: &Span,
         target_ms: i64,
     ) -> Result<TimeHint, WireError> {
-        let (metadata, segment) = (&self.cluster.metadata, span.segment);
+        let metadata = &self.cluster.metadata;
+        let segment = span.segment;
         let deadline = Instant::now() + self.cluster.process.limits.query();
         let mut error = moved(range);
         while Instant::now() < deadline && !metadata.read().discarded(segment) {

@@ -65,7 +65,8 @@ impl Scanner<'_> {
         offsets: Range<Offset>,
         target_ms: i64,
     ) -> Result<Option<TimedOffset>, WireError> {
-        let (from, mut scan) = (offsets.start, Scan::new(self, offsets));
+        let from = offsets.start;
+        let mut scan = Scan::new(self, offsets);
         while let Some((header, batch)) = scan.next_batch().await? {
             if header.max_timestamp_ms >= target_ms {
                 // The turn may take long, and the feed would read ahead meanwhile.
@@ -81,8 +82,10 @@ impl Scanner<'_> {
 
     /// Returns the first record with the largest timestamp among `offsets`.
     pub async fn largest(&self, offsets: Range<Offset>) -> Result<Option<TimedOffset>, WireError> {
-        let (from, mut scan) = (offsets.start, Scan::new(self, offsets));
-        let (mut cut, mut top) = (None, None::<(i64, Bytes)>);
+        let from = offsets.start;
+        let mut scan = Scan::new(self, offsets);
+        let mut cut = None;
+        let mut top = None::<(i64, Bytes)>;
         while let Some((header, batch)) = scan.next_batch().await? {
             let time_ms = header.max_timestamp_ms;
             if header.base_offset < from {
@@ -111,7 +114,8 @@ impl Scanner<'_> {
                 SeekStep::Found(at) => return Ok(at),
             };
             let mut scan = Scan::new(self, at..seek.offsets.end);
-            let (mut read, mut time_ms) = (at..at, i64::MAX);
+            let mut read = at..at;
+            let mut time_ms = i64::MAX;
             // An entry without records has no time, so it counts as a part of the batch after it.
             while let Some((header, batch)) = scan.next().await? {
                 read = read.start.min(header.base_offset)..header.next_offset();
@@ -138,8 +142,10 @@ async fn decode(
     batch: Bytes,
     from: Offset,
 ) -> Result<impl Iterator<Item = TimedOffset>, WireError> {
-    let (_turn, throttle) = (search.meter.turn(0).await, search.meter.throttle.clone());
-    let (cluster, limits) = (&search.feeds.cluster, BatchLimits::of_stored());
+    let _turn = search.meter.turn(0).await;
+    let throttle = search.meter.throttle.clone();
+    let cluster = &search.feeds.cluster;
+    let limits = BatchLimits::of_stored();
     let threads = &search.client.shares().threads;
     let decoded = unpack(&cluster.process.memory, threads, limits, move |limits| {
         let began = Instant::now();
@@ -173,7 +179,9 @@ struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     fn new(search: &'a Scanner<'a>, offsets: Range<Offset>) -> Self {
-        let (range, next, until) = (search.range, offsets.start, Some(offsets.end));
+        let range = search.range;
+        let next = offsets.start;
+        let until = Some(offsets.end);
         search.note_if_cold(next);
         Scan {
             search,
@@ -194,7 +202,8 @@ impl<'a> Scan<'a> {
     }
 
     async fn next(&mut self) -> Result<Option<(BatchHeader, Bytes)>, WireError> {
-        let (search, share) = (self.search, &self.search.client.shares().feeds);
+        let search = self.search;
+        let share = &self.search.client.shares().feeds;
         while self.unread.is_empty() {
             // Even an empty slice may keep its message's part.
             self.unread = Bytes::new();

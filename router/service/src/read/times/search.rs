@@ -24,7 +24,7 @@ type Found = Result<Option<TimedOffset>, WireError>;
 pub struct Search<'a> {
     scanner: Scanner<'a>,
     indexes: &'a TimeIndexes,
-    /// The log start and the committed end when the search began.
+    /// The log start and the high watermark when the search began.
     pub log: Range<Offset>,
     _place: Held,
 }

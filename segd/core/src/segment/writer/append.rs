@@ -66,7 +66,9 @@ impl Writer {
 
     /// Writes the append, treats it as a retry, or answers with an error.
     fn admit(&mut self, append: PendingAppend, cx: &mut Context<'_>) {
-        let (stream, seq, limit) = (append.stream, append.seq, cx.settings.unacked_bytes);
+        let stream = append.stream;
+        let seq = append.seq;
+        let limit = cx.settings.unacked_bytes;
         cx.accept_through(stream, seq);
         if let Some(marker) = append.header.marker() {
             return self.admit_marker(&marker, append, cx);
@@ -80,10 +82,10 @@ impl Writer {
             append.header.is_transactional && traps::active(Trap::TransactionalRetryWritten);
         let claim = claim(&append.header).filter(|_| !is_unchecked);
         let verdict = claim.map(|claim| match append.resumes {
-            true => self.replica.table.judge_resumed(&claim),
-            false => self.replica.table.judge(&claim),
+            true => self.replica.table.check_resumed(&claim),
+            false => self.replica.table.check_sequence(&claim),
         });
-        // A batch behind a refused one is out of sequence, but the full disk is the cause.
+        // A batch after a refused one is out of sequence, but the full disk is the cause.
         if !matches!(verdict, Some(SequenceCheck::Duplicate { .. }))
             && let Some(error) = cx.disk_full_error(&self.spec)
         {
@@ -97,7 +99,7 @@ impl Writer {
                 WireError::retry(ErrorCode::Overloaded, detail)
             }
             None | Some(SequenceCheck::New) => {
-                match self.replica.table.check_slot(&append.header) {
+                match self.replica.table.check_transaction(&append.header) {
                     Ok(()) => return self.write_new(append, cx),
                     Err(error) => error,
                 }
@@ -122,7 +124,7 @@ impl Writer {
     /// quorum has room.
     fn admit_marker(&mut self, marker: &Marker, append: PendingAppend, cx: &mut Context<'_>) {
         let table = &self.replica.table;
-        match table.judge_marker(marker, self.primary.assigned()) {
+        match table.check_marker(marker, self.primary.assigned()) {
             MarkerCheck::Write => self.write_new(append, cx),
             MarkerCheck::Acknowledge { end } => {
                 let last = Offset(end.0.saturating_sub(1));

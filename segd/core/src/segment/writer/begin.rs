@@ -223,7 +223,9 @@ impl Writer {
         self.marks.restart(cx.now, pace);
         self.timings.begun = Some(cx.now);
         self.pending_start = PendingStart::default();
-        let (segment, start, table) = (cx.segment, self.start(), Some(table.snapshot()));
+        let segment = cx.segment;
+        let start = self.start();
+        let table = Some(table.snapshot());
         let request = WriteRequest::records(Epoch::PRIMARY, start, start..start);
         self.replica.write(cx.me, request, table, Bytes::new(), cx);
         for node in self.primary.open_on().collect::<Vec<_>>() {
@@ -259,7 +261,8 @@ impl Writer {
     /// table. Repeats until the segment has begun and its gate is open, or the primary closes. Does
     /// nothing without a view of an old segment.
     pub fn subscribe_to_seal(&mut self, cx: &mut Context<'_>) {
-        let (watcher, begun) = (cx.segment, self.primary.start().is_some());
+        let watcher = cx.segment;
+        let begun = self.primary.start().is_some();
         let finished = self.primary.is_closed() || (begun && self.primary.gate().is_open());
         let Some(prior) = cx.metadata.prior(watcher).filter(|_| !finished) else {
             return;

@@ -24,7 +24,7 @@ const MAX_BACKOFF: u32 = 3;
 pub(super) struct Followers {
     progress: BTreeMap<NodeId, FollowerProgress>,
     pub cache: BatchCache,
-    /// The committed end at the previous check for lag. Each follower should have reached it.
+    /// The high watermark at the previous check for lag. Each follower should have reached it.
     due: Offset,
 }
 
@@ -121,7 +121,8 @@ impl BatchCache {
     /// `max_bytes`. `None` if that batch is not cached.
     fn read(&self, from: Offset, max_bytes: usize) -> Option<Chunk> {
         let first = self.batches.binary_search_by_key(&from, |b| b.base).ok()?;
-        let (mut last, mut bytes) = (first, self.batches[first].payload.len());
+        let mut last = first;
+        let mut bytes = self.batches[first].payload.len();
         while let Some(batch) = self.batches.get(last + 1)
             && bytes + batch.payload.len() <= max_bytes
         {
@@ -291,7 +292,8 @@ impl Replicator<'_> {
 
     /// Sends `chunk` and counts it as in flight. The segment's last chunk carries the seal entry.
     fn send_records(&mut self, chunk: Chunk, cx: &mut Context<'_>) {
-        let (follower, bytes) = (&mut *self.follower, chunk.payload.len());
+        let follower = &mut *self.follower;
+        let bytes = chunk.payload.len();
         follower.next_to_send = Some(chunk.next);
         follower.in_flight.push_back((chunk.next, bytes));
         follower.in_flight_bytes += bytes;

@@ -50,10 +50,10 @@ pub(crate) struct Writer {
     pub(super) roll: roll::OutgoingRoll,
     /// When the segment began, first committed and first served a reader; for traces and reports.
     timings: timings::StartTimings,
-    /// The committed end and the decision that tails (read streams) were last given. `None` until
+    /// The high watermark and the decision that tails (read streams) were last given. `None` until
     /// begun.
     published: Option<(Offset, Option<Decision>)>,
-    /// The committed end at the previous stall check, or `None` if nothing was waiting then.
+    /// The high watermark at the previous stall check, or `None` if nothing was waiting then.
     committed_at_last_check: Option<Offset>,
 }
 
@@ -106,7 +106,8 @@ impl Writer {
             return;
         };
         self.replica.committed = committed;
-        let (start, decision) = (self.primary.start(), self.primary.decision());
+        let start = self.primary.start();
+        let decision = self.primary.decision();
         let mut visible = committed;
         if traps::active(Trap::PastCommitted) {
             visible = visible.max(self.replica.state.durable_end());
@@ -170,7 +171,8 @@ impl Writer {
             let chosen = view.primary_incarnation.unwrap_or(cx.incarnation);
             if chosen == cx.incarnation || traps::active(Trap::PrimaryResumes) {
                 // The start implies the old segment's decision, even if that segment is deleted.
-                let (end, next) = (start, cx.segment);
+                let end = start;
+                let next = cx.segment;
                 self.primary.prior_decided(Decision { end, next });
                 self.learn_start(start, None, cx);
             } else {
@@ -276,7 +278,8 @@ impl Writer {
 
     /// Panics if the primary's offsets break an invariant.
     pub(super) fn assert_invariants(&self) {
-        let (id, primary) = (self.spec.id, &self.primary);
+        let id = self.spec.id;
+        let primary = &self.primary;
         assert!(self.window.is_in_order(), "R2: {id} acks out of order");
         if let (Some(start), Some(committed)) = (primary.start(), primary.committed()) {
             assert!(

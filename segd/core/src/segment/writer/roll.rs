@@ -142,7 +142,8 @@ impl Writer {
     /// Asks metad for a candidate, at most once in each retry interval.
     fn announce(&mut self, cx: &mut Context<'_>) {
         let retry_us = cx.unhurried_us(cx.settings.announce_retry_us);
-        let (roll, now) = (&mut self.roll, cx.now);
+        let roll = &mut self.roll;
+        let now = cx.now;
         let elapsed_us = roll.last_announced_at.map_or(retry_us, |at| now.since(at));
         if elapsed_us < retry_us {
             return cx.timer_within(Timer::Roll, retry_us - elapsed_us);
@@ -170,7 +171,8 @@ impl Writer {
     /// unless it is chosen. Ignores a recovery's candidate. Panics if `id` has no view.
     pub fn on_candidate_view(&mut self, id: SegmentId, cx: &mut Context<'_>) {
         let view = &cx.metadata.views[&id];
-        let (spec, handoff) = (&view.spec, &mut self.roll.handoff);
+        let spec = &view.spec;
+        let handoff = &mut self.roll.handoff;
         let open_on = match &view.state {
             _ if spec.begin_right != BeginRight::Primary => return,
             SegmentState::Planned => 0,
@@ -178,7 +180,8 @@ impl Writer {
             SegmentState::Reclaiming | SegmentState::Reclaimed => return handoff.remove(id),
             _ => return,
         };
-        let (node, incarnation) = (spec.primary(), view.primary_incarnation);
+        let node = spec.primary();
+        let incarnation = view.primary_incarnation;
         if incarnation.is_none_or(|incarnation| cx.metadata.is_current(node, incarnation)) {
             handoff.update(id, spec.attempt, node, open_on, spec.replicas.len());
             if open_on > 0 && !self.roll.tables_sent.contains_key(&id) {
@@ -195,7 +198,8 @@ impl Writer {
     }
 
     fn on_candidate_ready(&mut self, candidate: &SegmentSpec, cx: &mut Context<'_>) {
-        let (roll, table) = (&mut self.roll, &self.replica.table);
+        let roll = &mut self.roll;
+        let table = &self.replica.table;
         roll.ready_at = Some(cx.now);
         if let Some(latency_us) = roll.first_announced_at.map(|at| cx.now.since(at)) {
             roll.stats.announce_to_ready_us = latency_us;
@@ -221,7 +225,8 @@ impl Writer {
             return;
         }
         // An idle segment may stand between its soft mark and its hard cap for months.
-        let (end, usual_us) = (self.primary.assigned(), cx.settings.ping_interval_us);
+        let end = self.primary.assigned();
+        let usual_us = cx.settings.ping_interval_us;
         let is_idle = std::mem::replace(&mut roll.end_at_ping, end) == end
             && roll.due_at.is_none()
             && roll.unanswered_pings.is_empty();
@@ -292,7 +297,8 @@ impl Writer {
     }
 
     fn measure_switch(&mut self, cx: &mut Context<'_>) {
-        let (roll, now) = (&mut self.roll, cx.now);
+        let roll = &mut self.roll;
+        let now = cx.now;
         roll.switched_at = Some(now);
         roll.stats.switch_wait_us = roll.due_at.map_or(0, |at| now.since(at));
         roll.stats.switched_by = Some(self.marks.switch_cause(now));

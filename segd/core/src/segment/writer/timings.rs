@@ -18,7 +18,7 @@ pub(super) struct StartTimings {
     pub gate_opened: Option<Tick>,
     /// The first append got its offsets.
     pub first_append: Option<Tick>,
-    /// The committed end first rose above the start.
+    /// The high watermark first rose above the start.
     pub first_commit: Option<Tick>,
     /// The first records were sent to a reader.
     pub first_delivery: Option<Tick>,
@@ -57,7 +57,8 @@ impl StartTimings {
         if before.first_delivery_us != gate.first_delivery_us {
             cx.span_as_new("successor.first_delivery", self.first_commit);
         }
-        let (segment, mut delay_us) = (cx.segment, cx.settings.measures_delay_us);
+        let segment = cx.segment;
+        let mut delay_us = cx.settings.measures_delay_us;
         if self.first_commit.is_none() {
             // The first commit replaces this report, so a node with many rolls waits longer for it.
             delay_us = cx.unhurried_us(delay_us).min(4 * delay_us);

@@ -70,7 +70,9 @@ pub(super) struct AppendWindow {
 impl AppendWindow {
     /// Queues an append that cannot get offsets yet, or answers `Overloaded` if the queue is full.
     pub fn hold(&mut self, append: PendingAppend, cx: &mut Context<'_>) {
-        let (segment, limit, seq) = (cx.segment, cx.held_limit(), append.seq);
+        let segment = cx.segment;
+        let limit = cx.held_limit();
+        let seq = append.seq;
         if self.has_held() && self.held_bytes + append.batch.len() > limit {
             // No `accept_through` here: `Moved` would then cover the held appends before this one.
             let detail = format!("{segment} cannot hold back more than {limit} bytes of appends");

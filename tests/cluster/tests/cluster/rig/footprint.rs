@@ -33,7 +33,8 @@ impl Footprint {
 
     /// Reads the file `name` in the `/proc` directory of the first service of `role`.
     pub fn proc_file(&self, role: &str, name: &str) -> String {
-        let (processes, settings) = (self.processes(), format!("{role}-1.toml"));
+        let processes = self.processes();
+        let settings = format!("{role}-1.toml");
         let process = processes.iter().find(|line| line.contains(&settings));
         let (dir, _) = process
             .and_then(|line| line.split_once(':'))

@@ -121,7 +121,8 @@ impl Load {
     /// Panics if the producer or the tail has seen an error.
     pub fn check(&self) {
         let errors = self.shared.errors.lock();
-        let (count, first) = (errors.len(), &errors[..errors.len().min(5)]);
+        let count = errors.len();
+        let first = &errors[..errors.len().min(5)];
         assert!(count == 0, "{count} errors at the client: {first:?}");
     }
 
@@ -169,7 +170,9 @@ pub async fn read_all(topic: &Topic) -> u64 {
 }
 
 async fn write(producer: Producer, shared: Arc<LoadCounters>) -> u64 {
-    let (mut sent, mut due, mut last) = (0, 0.0, Instant::now());
+    let mut sent = 0;
+    let mut due = 0.0;
+    let mut last = Instant::now();
     let mut step = tokio::time::interval(STEP);
     while !shared.stopped.load(Ordering::Relaxed) {
         step.tick().await;

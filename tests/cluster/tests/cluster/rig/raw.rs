@@ -76,7 +76,8 @@ impl RawClient {
             .expect("valid")
             .with_greetings();
         let endpoint = quic::client_endpoint(&tls, &QuicConfig::default()).expect("a socket");
-        let (any, addr) = (Default::default(), cluster.addr(router));
+        let any = Default::default();
+        let addr = cluster.addr(router);
         let connection = quic::connect_in(&any, &endpoint, &addr, router, TIMEOUT)
             .await
             .expect("let in");

@@ -68,7 +68,8 @@ impl Topic {
     /// Writes `records` one by one with a new producer. Returns the offset of the last, or 0 if
     /// there is none.
     pub async fn write(&self, records: impl IntoIterator<Item = Record>) -> u64 {
-        let (producer, mut last) = (self.producer().await, 0);
+        let producer = self.producer().await;
+        let mut last = 0;
         for record in records {
             last = send(&producer, record).await;
         }

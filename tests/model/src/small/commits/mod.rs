@@ -1,8 +1,8 @@
 //! One producer runs two transactions, on two ranges and through two routers.
 //!
-//! The coordinator's fold, the producer tables and the filter are the real ones. Every request,
-//! entry, batch and marker may arrive at any later time. The checks are the invariants T1 to T3
-//! and T5, and the goal is T4: no transaction and no slot stays open.
+//! The coordinator's state machine, the producer tables and the filter are the real ones. Every
+//! request, entry, batch and marker may arrive at any later time. The checks are the invariants T1
+//! to T3 and T5, and the goal is T4: no transaction stays open, at the coordinator or in a range.
 
 mod hole;
 mod producer;
@@ -46,9 +46,9 @@ pub enum Step {
     Done(usize),
     /// A timeout fires after the producer has finished.
     Expire,
-    /// A router notes a range's open slot after the producer has finished.
+    /// A router notes a range's open transaction after the producer has finished.
     Suspect(usize),
-    /// That router reads the coordinator's log, and aborts the slot if it is a stray.
+    /// That router reads the coordinator's log, and aborts the transaction if it hangs.
     Check,
 
     // The faults.
@@ -64,7 +64,7 @@ pub enum Step {
     GiveUp,
     /// The producer gives its batch up, aborts, and uses the sequence again, as librdkafka does.
     Rewind,
-    /// The same, but the producer has sent a second batch behind the first.
+    /// The same, but the producer has sent a second batch after the first.
     RewindTwo,
     /// The producer sends an `Add` and an abort without waiting, and aborts on a new connection.
     AbortBehindAdd,
@@ -115,7 +115,8 @@ pub struct State {
     producer: Producer,
     /// The messages on their way, each with whether the producer waits for its answer.
     net: Vec<(Shared<Message>, bool)>,
-    /// A slot that a router has noted, as its range and the marker that would abort it.
+    /// An open transaction that a router has noted, as its range and the marker that would abort
+    /// it.
     suspect: Option<(usize, Marker)>,
     /// The number of each transaction whose `Add` was applied for the waiting producer.
     numbers: [Option<u64>; 2],
@@ -391,13 +392,14 @@ impl State {
     }
 
     fn expire(&mut self) -> Option<()> {
-        let (id, number) = (ID.to_owned(), self.id()?.open.as_ref()?.number);
+        let id = ID.to_owned();
+        let number = self.id()?.open.as_ref()?.number;
         only_if(self.append(&Entry::Expire { id, number }, None).answer == Answer::Applied)
     }
 
     fn suspect(&mut self, range: usize) -> Option<()> {
         only_if(self.suspect.is_none())?;
-        self.suspect = Some((range, self.ranges[range].stray_marker()?));
+        self.suspect = Some((range, self.ranges[range].hanging_abort()?));
         Some(())
     }
 

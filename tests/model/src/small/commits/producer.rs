@@ -111,7 +111,8 @@ impl Producer {
 }
 
 fn add(by: Instance, origin: Origin, ranges: &[usize]) -> Request {
-    let (name, indices) = (String::new(), ranges.iter().map(|it| *it as u32).collect());
+    let name = String::new();
+    let indices = ranges.iter().map(|it| *it as u32).collect();
     Request::Add {
         by,
         origin,
@@ -123,7 +124,8 @@ impl State {
     pub(super) fn send(&mut self) -> Option<()> {
         let producer = &self.producer;
         only_if(producer.wait == Wait::Nothing)?;
-        let (turn, origin) = (producer.turn, Origin::Connection(producer.connection));
+        let turn = producer.turn;
+        let origin = Origin::Connection(producer.connection);
         let request = match (producer.phase, producer.instance) {
             (Phase::Init, current) => Request::Init {
                 principal: String::new(),
@@ -133,7 +135,8 @@ impl State {
             },
             (Phase::Add, by) => add(by?, origin, RANGES_OF[turn]),
             (Phase::Write(position), by) => {
-                let (range, by) = (RANGES_OF[turn][position], by?);
+                let range = RANGES_OF[turn][position];
+                let by = by?;
                 let sequence = producer.sequences[range];
                 let batch = Written::Batch { turn, by, sequence };
                 return self.write(range, batch, Ack::Producer { turn, position });
@@ -154,7 +157,8 @@ impl State {
         let Wait::Verdict(Verdict { answer, after }) = self.producer.wait else {
             return None;
         };
-        let (turn, router) = (self.producer.turn, self.producer.router());
+        let turn = self.producer.turn;
+        let router = self.producer.router();
         only_if(after.is_none_or(|number| self.has_finished(router, number)))?;
         if answer == Answer::Busy {
             // The router's next append begins with the `Done`.
@@ -278,8 +282,10 @@ impl State {
 
     pub(super) fn abort_behind_add(&mut self) -> Option<()> {
         only_if(self.producer.phase == Phase::Choose)?;
-        let (turn, by) = (self.producer.turn, self.producer.instance?);
-        let (origin, outcome) = (Origin::Connection(self.producer.connection), Outcome::Abort);
+        let turn = self.producer.turn;
+        let by = self.producer.instance?;
+        let origin = Origin::Connection(self.producer.connection);
+        let outcome = Outcome::Abort;
         let abort = Request::End {
             by,
             origin,

@@ -70,13 +70,16 @@ impl Range {
     pub fn append(&mut self, written: Written, ack: Ack) -> bool {
         let header = header(self.entries.len(), written);
         let retry_end = match (header.marker(), claim(&header)) {
-            (Some(marker), _) => match self.table.judge_marker(&marker, header.base_offset) {
+            (Some(marker), _) => match self.table.check_marker(&marker, header.base_offset) {
                 MarkerCheck::Write => None,
                 MarkerCheck::Acknowledge { end } => Some(end),
             },
             (None, _) if !self.reuse.admits(&self.table, &header) => return false,
-            (None, claim) => match self.table.judge(&claim.expect("a batch has a producer")) {
-                SequenceCheck::New if self.table.check_slot(&header).is_ok() => None,
+            (None, claim) => match self
+                .table
+                .check_sequence(&claim.expect("a batch has a producer"))
+            {
+                SequenceCheck::New if self.table.check_transaction(&header).is_ok() => None,
                 SequenceCheck::Duplicate { base_offset } => Some(base_offset.plus(1)),
                 SequenceCheck::New
                 | SequenceCheck::Fenced { .. }
@@ -129,7 +132,7 @@ impl Range {
         self.entries[..self.committed].contains(&Written::Marker(marker))
     }
 
-    /// Returns the transaction of each batch in the open slot.
+    /// Returns the transaction of each batch in the open transaction.
     pub fn unmarked_turns(&self) -> Vec<usize> {
         let open = self
             .table
@@ -142,8 +145,8 @@ impl Range {
         turns.collect()
     }
 
-    pub fn stray_marker(&self) -> Option<Marker> {
-        self.table.states().iter().find_map(|it| it.stray_marker())
+    pub fn hanging_abort(&self) -> Option<Marker> {
+        self.table.states().iter().find_map(|it| it.hanging_abort())
     }
 
     /// Returns the transaction of each batch that a reader passes, and what the reader takes for

@@ -53,9 +53,9 @@ pub struct Decisions {
     pub audits: bool,
     /// The leader has the node's copy deleted.
     pub frees: bool,
-    /// The version up to which a sweep may obey lists of garbage.
+    /// The version up to which a garbage collection may obey lists of garbage.
     pub oldest_kept: Option<u64>,
-    /// The leader has ordered a put or a sweep.
+    /// The leader has ordered a put or a garbage collection.
     pub writes: bool,
     /// The leader lets an operator adopt the bucket without force.
     pub adopts: bool,
@@ -94,7 +94,7 @@ impl<'a> Leader<'a> {
     /// Starts a planner that waits for nothing.
     fn elect(meta: &'a Meta, findings: Findings) -> Self {
         let mut timing = PlannerTiming {
-            sweep_ms: 1,
+            tick_ms: 1,
             ..PlannerTiming::default()
         };
         timing.repair.spare_ms = 0;
@@ -174,7 +174,9 @@ impl<'a> Leader<'a> {
         let decisions = &mut self.decisions;
         decisions.writes |= matches!(
             task,
-            BucketTask::Put { .. } | BucketTask::PutBackup { .. } | BucketTask::Sweep { .. }
+            BucketTask::Put { .. }
+                | BucketTask::PutBackup { .. }
+                | BucketTask::CollectGarbage { .. }
         );
         Some(match task {
             BucketTask::Probe { .. } => JobResult::Listed {
@@ -190,14 +192,15 @@ impl<'a> Leader<'a> {
                 decisions.reader.get_or_insert(node);
                 SOUND
             }
-            // The model takes the backups. A leader sweeps only once it has seen one recorded.
+            // The model takes the backups. A leader collects garbage only once it has seen one
+            // recorded.
             BucketTask::PutBackup { .. } => {
                 JobResult::BackupPut(self.meta.kept_backups().last().map(|it| (it.name, 1)))
             }
             BucketTask::CheckBackup { .. } => JobResult::BackupSound,
-            BucketTask::Sweep { oldest_kept } => {
+            BucketTask::CollectGarbage { oldest_kept } => {
                 decisions.oldest_kept = Some(oldest_kept);
-                JobResult::Swept {
+                JobResult::Collected {
                     lacks_objects: false,
                     orphans: Default::default(),
                 }

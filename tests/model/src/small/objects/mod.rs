@@ -1,8 +1,9 @@
 //! The model of one sealed segment, its objects and two kept backups (B1 to B3, and B5).
 //!
-//! Two leaders may each have an upload, and the former's may still be committed. A sweeper lists
-//! garbage, and its deletions take effect at any later time. An operator may restore a second
-//! cluster from the newest backup, and adopt the bucket while the old cluster goes on.
+//! Two leaders may each have an upload, and the former's may still be committed. A garbage
+//! collector lists garbage, and its deletions take effect at any later time. An operator may
+//! restore a second cluster from the newest backup, and adopt the bucket while the old cluster goes
+//! on.
 //!
 //! Only a reading that fails takes a step of its own, so no fault lies between a sound one and the
 //! deletion of the copy. Nothing could save the records then.
@@ -26,7 +27,7 @@ const MAX_VERSION: u64 = 70;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Stored {
     Sound,
-    Damaged,
+    Corrupt,
     /// The uploader has another bucket, and only it finds the object.
     Elsewhere,
 }
@@ -54,7 +55,7 @@ pub struct State {
     kept: Vec<MetaId>,
     /// The state in a backup that is stored and not recorded yet.
     unrecorded: Option<MetaId>,
-    /// The sweeper's list of garbage, with its version.
+    /// The garbage collector's list of garbage, with its version.
     list: Option<(u64, Vec<ObjectName>)>,
     /// The deletions that the bucket has got and not carried out.
     doomed: BTreeSet<ObjectName>,
@@ -79,14 +80,14 @@ pub enum Step {
     PutBackup,
     RecordBackup,
     ListGarbage,
-    /// The sweeper obeys its list, and sends the deletions.
-    Sweep,
+    /// The garbage collector obeys its list, and sends the deletions.
+    CollectGarbage,
     /// One deletion takes effect.
     Delete,
     /// The second cluster adopts the bucket without force, and puts its first backup.
     Adopt,
     NewLeader,
-    /// The committed object is damaged while the node has its copy.
+    /// The committed object is corrupt while the node has its copy.
     HarmObject,
     /// The nodes read the committed object, and the bucket answers thus whatever it has.
     Read(Get),
@@ -111,7 +112,7 @@ impl Protocol for Objects {
     type Step = Step;
 
     fn start(&mut self) -> State {
-        let meta = self.metas.after(start::founding());
+        let meta = self.metas.after(start::bootstrap());
         let mut state = State {
             meta,
             has_copy: true,
@@ -125,8 +126,15 @@ impl Protocol for Objects {
     fn steps() -> [Vec<Step>; 2] {
         use Step::*;
         let uploads = [Put(Stored::Sound), Commit(0), Commit(1), Change, Free];
-        let others = [PutBackup, RecordBackup, ListGarbage, Sweep, Delete, Adopt];
-        let puts = [Put(Stored::Damaged), Put(Stored::Elsewhere)];
+        let others = [
+            PutBackup,
+            RecordBackup,
+            ListGarbage,
+            CollectGarbage,
+            Delete,
+            Adopt,
+        ];
+        let puts = [Put(Stored::Corrupt), Put(Stored::Elsewhere)];
         let reads = [Read(Get::TimedOut), Read(Get::Renamed)];
         [
             [&uploads[..], &others].concat(),
@@ -149,12 +157,14 @@ impl Protocol for Objects {
             Step::Free => {
                 only_if(state.has_copy && self.decisions(state, state.meta).frees)?;
                 state.has_copy = false;
-                let (name, newest) = (object_of(&meta), self.metas.get(*state.kept.last()?));
+                let name = object_of(&meta);
+                let newest = self.metas.get(*state.kept.last()?);
                 let is_sound = name.is_some_and(|it| state.objects.get(&it) == Some(&true));
                 assert!(is_sound, "B2: the last copy goes, and the object is bad");
                 assert!(object_of(&newest) == name, "B2: no backup names the object");
             }
-            // Only a backup that changes what the sweeper or the leader may do is worth its states.
+            // Only a backup that changes what the garbage collector or the leader may do is worth
+            // its states.
             Step::PutBackup => {
                 let oldest = self.metas.get(state.kept[0]);
                 let list_waits = (state.list.as_ref()).is_some_and(|it| it.0 > oldest.version());
@@ -170,7 +180,7 @@ impl Protocol for Objects {
                 only_if(!list.1.is_empty())?;
                 state.list = Some(list);
             }
-            Step::Sweep => {
+            Step::CollectGarbage => {
                 let (version, names) = state.list.take()?;
                 only_if(Some(version) <= self.decisions(state, state.meta).oldest_kept)?;
                 only_if(self.may_write(state))?;
@@ -272,7 +282,8 @@ impl Objects {
         entry.or_insert_with(|| decide(&meta, found).into()).clone()
     }
 
-    /// A node lists the backups before it puts one or sweeps, and stops at those of a rival.
+    /// A node lists the backups before it puts one or collects garbage, and stops at those of a
+    /// rival.
     fn may_write(&self, state: &State) -> bool {
         let meta = self.metas.get(state.meta);
         let lineage = backup_name(&meta).lineage;
@@ -308,7 +319,7 @@ impl Objects {
         }
         let passes = decisions.reader.is_none_or(|reader| match stored {
             Stored::Sound => true,
-            Stored::Damaged => false,
+            Stored::Corrupt => false,
             Stored::Elsewhere => reader == NODES[0],
         });
         state.uploads[0] = Some(Upload {
@@ -327,7 +338,8 @@ impl Objects {
             self.metas.apply(&mut state.meta, command)?;
         }
         if object_of(&self.metas.get(state.meta)) == Some(upload.name) {
-            let (stored, exists) = (upload.stored, state.objects.contains_key(&upload.name));
+            let stored = upload.stored;
+            let exists = state.objects.contains_key(&upload.name);
             assert!(stored == Stored::Sound, "B1: the object is {stored:?}");
             assert!(exists, "B3: metad commits a deleted object");
         }
@@ -341,7 +353,8 @@ impl Objects {
         let meta = self.metas.get(state.meta);
         state.kept.push(saved);
         state.kept.retain(|id| {
-            let (mut kept, version) = (meta.kept_backups().iter(), self.metas.get(*id).version());
+            let mut kept = meta.kept_backups().iter();
+            let version = self.metas.get(*id).version();
             kept.any(|it| it.name.version == version)
         });
         Some(())

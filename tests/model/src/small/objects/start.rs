@@ -9,8 +9,9 @@ use seamlog_wire::{Incarnation, NodeId, Offset, SegmentId};
 
 /// Returns the commands that seal the segment on one node, in a topic with a bucket. A later
 /// segment and the head are on a third node, which is dead and so plays no part.
-pub fn founding() -> Vec<Command> {
-    let (incarnation, further) = (Incarnation(1), NodeId(3));
+pub fn bootstrap() -> Vec<Command> {
+    let incarnation = Incarnation(1);
+    let further = NodeId(3);
     let ready = |segment, on| Command::MarkReady {
         segment,
         open_on: vec![on],
@@ -32,7 +33,8 @@ pub fn founding() -> Vec<Command> {
     });
     commands.push(ready(SEGMENT, NODES[0]));
     for number in [1, 2] {
-        let (prior, next) = (SegmentId(number), SegmentId(number + 1));
+        let prior = SegmentId(number);
+        let next = SegmentId(number + 1);
         let roll = RollDecision::new(prior, Offset(number), next, RollBy::Planned);
         let prepare = Command::Prepare {
             prior,

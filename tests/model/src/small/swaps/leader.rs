@@ -6,7 +6,9 @@ use super::Work;
 use crate::small::bucket::{DIGEST, NODES, ROUNDS, heartbeat};
 use metad_core::{Answer, Command, CopyStep, Effect, Input, Meta, Planner, PlannerTiming};
 use seamlog_wire::bucket::{BackupListing, BucketReport, BucketTask, JobResult, ObjectName};
-use seamlog_wire::compaction::{Build, BuildState, BuilderReport, Built};
+use seamlog_wire::compaction::{
+    CompactionOrder, CompactionResult, CompactorReport, CompactorState,
+};
 use seamlog_wire::copies::{CopyOrder, CopyState, Inventory};
 use seamlog_wire::{Machine, SegmentId, Tick};
 
@@ -14,23 +16,24 @@ use seamlog_wire::{Machine, SegmentId, Tick};
 pub struct Decisions {
     /// The puts that the leader has ordered, and that have not ended.
     pub puts: Vec<ObjectName>,
-    /// The order to a builder that has not begun.
-    pub build: Option<Build>,
+    /// The order to a compactor that has not begun.
+    pub build: Option<CompactionOrder>,
     /// The commit of the uploads that are read back.
     pub commit: Option<Command>,
-    /// The next step of the pass.
-    pub pass: Option<Command>,
+    /// The next step of the compaction.
+    pub compaction: Option<Command>,
 }
 
 pub fn decide(meta: &Meta, work: &Work) -> Decisions {
     let mut timing = PlannerTiming {
-        sweep_ms: 1,
+        tick_ms: 1,
         ..PlannerTiming::default()
     };
     // The model moves no copy, and the proposal of a move would hold up those of uploads.
     timing.repair.rebalance_ms = 0;
     let mut planner = Planner::new(timing);
-    let (mut decisions, mut effects) = (Decisions::default(), Vec::new());
+    let mut decisions = Decisions::default();
+    let mut effects = Vec::new();
     let mut results: [Vec<(u64, JobResult)>; 2] = Default::default();
     planner.step(Tick(0), Input::BecameLeader, meta, &mut effects);
     for number in 0..=ROUNDS {
@@ -46,7 +49,7 @@ pub fn decide(meta: &Meta, work: &Work) -> Decisions {
             };
             if node == NODES[0] {
                 inventory.copies = copies(meta, work);
-                inventory.builder = Some(builder_report(work));
+                inventory.compactor = Some(compactor_report(work));
             }
             for input in heartbeat(meta, node, number, inventory) {
                 planner.step(now, input, meta, &mut effects);
@@ -74,19 +77,19 @@ fn copies(meta: &Meta, work: &Work) -> Vec<(SegmentId, CopyState)> {
     closed.map(|id| (id, CopyState::Closed(DIGEST))).collect()
 }
 
-fn builder_report(work: &Work) -> BuilderReport {
+fn compactor_report(work: &Work) -> CompactorReport {
     let build = work.built.as_ref().map(|order| {
-        let built = Built {
+        let built = CompactionResult {
             outputs: vec![(DIGEST, 1); order.outputs.len()],
             clean: work.built_end,
             has_new_tombstones: false,
             awaits_marker: false,
         };
-        (order.pass, BuildState::Built(built))
+        (order.compaction, CompactorState::Built(built))
     });
-    BuilderReport {
+    CompactorReport {
         build,
-        ..BuilderReport::default()
+        ..CompactorReport::default()
     }
 }
 
@@ -98,7 +101,7 @@ impl Decisions {
         work: &Work,
         order: &CopyOrder,
     ) -> Option<(u64, JobResult)> {
-        if let CopyOrder::Build(build) = order {
+        if let CopyOrder::Compact(build) = order {
             self.build = Some(build.clone());
         }
         let CopyOrder::Bucket(job) = order else {
@@ -126,7 +129,9 @@ impl Decisions {
             },
             // The model takes the backups.
             BucketTask::PutBackup { .. } => JobResult::BackupPut(None),
-            BucketTask::CheckBackup { .. } | BucketTask::Sweep { .. } | BucketTask::List => {
+            BucketTask::CheckBackup { .. }
+            | BucketTask::CollectGarbage { .. }
+            | BucketTask::List => {
                 return None;
             }
         };
@@ -135,7 +140,7 @@ impl Decisions {
 
     fn take_proposal(&mut self, command: Command) {
         if let Command::Compact { .. } = command {
-            self.pass = Some(command);
+            self.compaction = Some(command);
         } else if let Command::ChangeCopies(changes) = &command
             && (changes.iter()).any(|it| matches!(it.step, CopyStep::SetObject(_)))
         {

@@ -1,10 +1,11 @@
-//! The model of one pass of compaction in a range with a bucket (invariant B5).
+//! The model of one compaction in a range with a bucket (invariant B5).
 //!
-//! The uploads of the inputs, the pass and the uploads of its outputs run in any order. metad
+//! The uploads of the inputs, the compaction and the uploads of its outputs run in any order. metad
 //! applies each proposal at any later time, so a swap may meet objects that its leader has not
 //! seen. A node may put a backup at any moment, and all disks may burn at any moment.
 //!
-//! Each put succeeds, and no sweep runs. The model `objects` has bad puts and sweeps.
+//! Each put succeeds, and no garbage collection runs. The model `objects` has bad puts and garbage
+//! collection.
 
 mod leader;
 mod start;
@@ -15,15 +16,15 @@ use super::metas::{MetaId, Metas};
 use leader::{Decisions, decide};
 use metad_core::{Command, Meta};
 use seamlog_wire::bucket::ObjectName;
-use seamlog_wire::compaction::Build;
+use seamlog_wire::compaction::CompactionOrder;
 use seamlog_wire::{Offset, RangeId, SegmentId};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 use std::rc::Rc;
 
 const RANGE: RangeId = RangeId(1);
-/// The key of each record, by its offset. The second output has the only `a` that a pass keeps, so
-/// the first output alone cannot stand for the first input.
+/// The key of each record, by its offset. The second output has the only `a` that a compaction
+/// keeps, so the first output alone cannot stand for the first input.
 const KEYS: &[u8] = b"abacbdce";
 /// No run needs this many commands.
 const MAX_VERSION: u64 = 50;
@@ -36,8 +37,8 @@ type Keys = BTreeMap<char, u64>;
 struct Work {
     /// The objects in the bucket.
     objects: BTreeSet<ObjectName>,
-    /// The order whose outputs the builder has.
-    built: Option<Build>,
+    /// The order whose outputs the compactor has.
+    built: Option<CompactionOrder>,
     /// The offset at which those outputs end.
     built_end: Offset,
 }
@@ -48,8 +49,8 @@ pub struct State {
     work: Work,
     /// The proposed commit of uploads.
     commit: Option<Command>,
-    /// The proposed step of the pass.
-    pass: Option<Command>,
+    /// The proposed step of the compaction.
+    compaction: Option<Command>,
     /// The state in the newest backup.
     backup: MetaId,
     /// The keys that any backup so far has had in the bucket.
@@ -64,9 +65,9 @@ pub enum Step {
     Build,
     ProposeCommit,
     ApplyCommit,
-    /// The leader proposes the plan of the pass, or its swap.
-    ProposePass,
-    ApplyPass,
+    /// The leader proposes the plan of the compaction, or its swap.
+    ProposeCompaction,
+    ApplyCompaction,
     PutBackup,
     /// All disks burn, and an operator restores the newest backup. That ends the run, so the step
     /// leads to no new state.
@@ -78,7 +79,7 @@ pub struct Swaps {
     inputs: u64,
     metas: Metas,
     decisions: HashMap<(MetaId, Work), Rc<Decisions>>,
-    /// The state that each backup is restored to, or the panic of its founding.
+    /// The state that each backup is restored to, or the panic of its bootstrap.
     restores: HashMap<MetaId, Result<Meta, String>>,
 }
 
@@ -87,8 +88,9 @@ impl Protocol for Swaps {
     type Step = Step;
 
     fn start(&mut self) -> State {
-        let backup = self.metas.after(start::founding(self.inputs + 1));
-        let (first, mut meta) = (self.metas.get(backup), backup);
+        let backup = self.metas.after(start::bootstrap(self.inputs + 1));
+        let first = self.metas.get(backup);
+        let mut meta = backup;
         let recorded = self.metas.apply(&mut meta, record_backup(&first, &first));
         recorded.expect("metad takes it");
         State {
@@ -101,7 +103,7 @@ impl Protocol for Swaps {
     fn steps() -> [Vec<Step>; 2] {
         use Step::*;
         let uploads = [Put(0), Put(1), Put(2), Put(3), ProposeCommit, ApplyCommit];
-        let others = [Build, ProposePass, ApplyPass, PutBackup];
+        let others = [Build, ProposeCompaction, ApplyCompaction, PutBackup];
         [[&uploads[..], &others].concat(), vec![Burn]]
     }
 
@@ -122,13 +124,15 @@ impl Protocol for Swaps {
                 only_if(state.commit.is_none())?;
                 state.commit = Some(self.decisions(state).commit.clone()?);
             }
-            Step::ProposePass => {
-                only_if(state.pass.is_none())?;
-                state.pass = Some(self.decisions(state).pass.clone()?);
+            Step::ProposeCompaction => {
+                only_if(state.compaction.is_none())?;
+                state.compaction = Some(self.decisions(state).compaction.clone()?);
             }
             // A refusal ends a proposal too.
             Step::ApplyCommit => _ = self.metas.apply(&mut state.meta, state.commit.take()?),
-            Step::ApplyPass => _ = self.metas.apply(&mut state.meta, state.pass.take()?),
+            Step::ApplyCompaction => {
+                _ = self.metas.apply(&mut state.meta, state.compaction.take()?)
+            }
             Step::PutBackup => {
                 state.backup = state.meta;
                 for (key, offset) in state.work.keys_in_bucket(&meta) {
@@ -150,7 +154,7 @@ impl Protocol for Swaps {
 }
 
 impl Swaps {
-    /// The pass has this many inputs, and as many outputs.
+    /// The compaction has this many inputs, and as many outputs.
     pub fn new(inputs: u64) -> Swaps {
         Swaps {
             inputs,
@@ -166,7 +170,7 @@ impl Swaps {
         (entry.or_insert_with(|| decide(&meta, &state.work).into())).clone()
     }
 
-    /// A founding that panics brings no key back.
+    /// A bootstrap that panics brings no key back.
     fn check_restore(&mut self, state: &State) {
         let backup = self.metas.get(state.backup);
         let entry = self.restores.entry(state.backup);

@@ -9,13 +9,14 @@ use seamlog_wire::{Incarnation, Offset, SegmentId};
 
 /// Each sealed segment has this many records.
 const RECORDS: u64 = 2;
-/// Each sealed segment is full, so each input of a pass gets an output of its own.
+/// Each sealed segment is full, so each input of a compaction gets an output of its own.
 const SEGMENT_BYTES: u64 = 1 << 20;
 
 /// Returns the commands that seal this many segments on the first node, in a compacted topic with a
-/// bucket. A pass takes all but the last of them.
-pub fn founding(segments: u64) -> Vec<Command> {
-    let (incarnation, holder) = (Incarnation(1), NODES[0]);
+/// bucket. A compaction takes all but the last of them.
+pub fn bootstrap(segments: u64) -> Vec<Command> {
+    let incarnation = Incarnation(1);
+    let holder = NODES[0];
     let ready = |segment| Command::MarkReady {
         segment,
         open_on: vec![holder],
@@ -41,7 +42,8 @@ pub fn founding(segments: u64) -> Vec<Command> {
     });
     commands.push(ready(SEGMENT));
     for number in 1..=segments {
-        let (prior, next) = (SegmentId(number), SegmentId(number + 1));
+        let prior = SegmentId(number);
+        let next = SegmentId(number + 1);
         let prepare = Command::Prepare {
             prior,
             attempt: 1,

@@ -105,7 +105,7 @@ impl World {
         } else if view.holders.is_empty() {
             // Only a get reveals harm, and a node may serve all readers from its cache.
             let is_ignored = !self.has_sound_object(view) && !self.has_unseen_harm(view);
-            is_ignored.then_some("is only in a damaged object")
+            is_ignored.then_some("is only in a corrupt object")
         } else {
             (config.offloads() && may_leave).then_some("is not offloaded")
         }
@@ -121,7 +121,8 @@ impl World {
             if let Some(name) = ObjectName::parse(path, self.history().cluster) {
                 let view = self.meta.segment(name.segment);
                 // The old cluster may have uploaded a segment after it made the restored backup.
-                // The sweep keeps that object until the segment's version is higher (ADR 104).
+                // The garbage collection keeps that object until the segment's version is higher
+                // (ADR 104).
                 let is_later = |it: &SegmentView| name.version >= it.holders_version;
                 let is_of_old_cluster = view.as_ref().is_some_and(is_later)
                     && name.segment.0 < self.history().lineage.first_id();

@@ -97,7 +97,8 @@ impl SimBucket {
 
     /// Returns what `harm` leaves of `bytes`.
     pub(super) fn harmed(&mut self, bytes: &Bytes, harm: ObjectHarm) -> Option<Bytes> {
-        let (position, bit) = (self.rng.index(bytes.len()), self.rng.below(8));
+        let position = self.rng.index(bytes.len());
+        let bit = self.rng.below(8);
         match harm {
             ObjectHarm::Cut => Some(bytes.slice(..position)),
             ObjectHarm::Flip => {

@@ -2,7 +2,7 @@
 //!
 //! The `plan` gives a seed a bucket and its `faults`. Each node reaches it through a `store`. The
 //! `operator` switches the topic's bucket on and off, and reads old records. `ending` waits for the
-//! uploads and the sweeps, and some runs end with a `restore` in place of that.
+//! uploads and garbage collection, and some runs end with a `restore` in place of that.
 
 pub mod ending;
 pub mod faults;

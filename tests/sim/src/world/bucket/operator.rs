@@ -84,7 +84,8 @@ async fn read_old_records(client: Client) {
 impl World {
     /// Checks that the operator gets the committed records or an error (invariant B5).
     fn on_old_record(&mut self, item: Result<ConsumedRecord, ConsumeError>) {
-        let (n, readers) = (self.plan.sizes.consumers, &mut self.oracle.readers);
+        let n = self.plan.sizes.consumers;
+        let readers = &mut self.oracle.readers;
         match item {
             Ok(record) => {
                 let header = record.headers.first().map(|it| &it.1);

@@ -133,7 +133,8 @@ fn draw_faults(plan: &Plan, restores: bool, rng: &mut Rng) -> Vec<Fault> {
     // A restore has no copy from which it could repair an object.
     if !gives_up && !restores && rng.percent(35) {
         for _ in 0..rng.between(1, 4) {
-            let (harm, percent) = (rng.pick(&harms), rng.pick(&[30, 100]));
+            let harm = rng.pick(&harms);
+            let percent = rng.pick(&[30, 100]);
             faults.push(Fault::HarmObjects { harm, percent });
         }
     }
@@ -169,11 +170,7 @@ fn draw_fault_at_job(plan: &Plan, rng: &mut Rng) -> Fault {
     // With `ack = replicated`, one more crash could lose acked records.
     let may_crash = plan.topic.ack == AckMode::Durable;
     Fault::At {
-        moment: rng.pick(&[
-            Moment::PutOrdered,
-            Moment::CheckOrdered,
-            Moment::SweepOrdered,
-        ]),
+        moment: rng.pick(&[Moment::PutOrdered, Moment::CheckOrdered, Moment::GcOrdered]),
         after_us: rng.pick(&[0, 2 * MS, 10 * MS, 110 * MS]),
         then: match rng.below(4) {
             0 if may_crash => Triggered::Crash { down_us: us },

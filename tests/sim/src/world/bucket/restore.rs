@@ -40,7 +40,7 @@ const ADOPTION_US: u64 = 8_000 * MS;
 
 /// What the backup promises for one range.
 struct Prefix {
-    /// The offset behind the backup's last object.
+    /// The offset after the backup's last object.
     end: Offset,
     /// The records that the nodes have had in the segments with these objects.
     records: Vec<(Offset, RecordId)>,
@@ -59,8 +59,8 @@ pub async fn run() {
     };
     let fetched = fetch_backup(&remote, None, u64::MAX, |_, _| ()).await;
     let fetched = fetched.expect("B5: the bucket has a sound backup");
-    let founding = metad::restore_from_bucket(&fetched, plan().seed);
-    let (_, meta, restored) = founding.expect("B5: a backup can be restored");
+    let bootstrap = metad::restore_from_bucket(&fetched, plan().seed);
+    let (_, meta, restored) = bootstrap.expect("B5: a backup can be restored");
     let prefixes = world(|world| {
         trace!(world, "a restore from {:?}: {restored:?}", fetched.name);
         let prefixes = world.promised_by(&fetched, restored.point.unix_ms);
@@ -124,7 +124,8 @@ async fn destroy() {
 }
 
 async fn use_restored_cluster(prefixes: Vec<Prefix>, newest: DatedName) {
-    let (client, plan) = (connect(OPERATOR), plan());
+    let client = connect(OPERATOR);
+    let plan = plan();
     for (range, prefix) in (0..).zip(prefixes) {
         let builder = client.producer(TOPIC).range(range);
         let producer = retry(|| builder.clone().build()).await;
@@ -179,7 +180,8 @@ async fn read_range(client: &Client, index: u32, prefix: Prefix, new: (Offset, R
             Err(error) => panic!("B5: a reader of a restored range fails: {error}"),
         }
     }
-    let (start, mut due) = (log_start(), prefix.records);
+    let start = log_start();
+    let mut due = prefix.records;
     due.push(new);
     let strays = Vec::from_iter(read.iter().filter(|it| !due.contains(it)));
     assert!(strays.is_empty(), "B5: the old range had no {strays:?}");
@@ -205,7 +207,7 @@ impl World {
         missing.unwrap_or_default().to_owned()
     }
 
-    /// Returns the offset behind all that the old cluster has acknowledged or shown in a range.
+    /// Returns the offset after all that the old cluster has acknowledged or shown in a range.
     fn used_below(&self, range: u32) -> Offset {
         let acked = self.oracle.records.acks(range).map(|it| it.offset.plus(1));
         acked.fold(self.oracle.readers.log(range).end(), Offset::max)

@@ -150,7 +150,9 @@ impl ObjectStore for SimStore {
         Box::pin(async move {
             let pieces: Vec<Bytes> = pieces.try_collect().await?;
             let troubles = self.arrive(Call::Put).await?;
-            let (node, name, hits) = (self.node, name.to_owned(), troubles.clone());
+            let node = self.node;
+            let name = name.to_owned();
+            let hits = troubles.clone();
             let whole = Bytes::from(pieces.concat());
             change(&troubles, move |it| it.store(node, name, whole, &hits))
         })
@@ -162,7 +164,8 @@ impl ObjectStore for SimStore {
         bytes: Range<u64>,
     ) -> BoxFuture<'a, Result<Bytes, StoreError>> {
         Box::pin(async move {
-            let (node, arrival) = (self.node, self.arrive(Call::Get).await);
+            let node = self.node;
+            let arrival = self.arrive(Call::Get).await;
             world(|world| {
                 if arrival == Err(StoreError::NotFound) {
                     world.oracle.objects.note_renamed(node, name);
@@ -193,7 +196,9 @@ impl ObjectStore for SimStore {
     fn delete<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), StoreError>> {
         Box::pin(async move {
             let troubles = self.arrive(Call::Delete).await?;
-            let (node, name, hits) = (self.node, name.to_owned(), troubles.clone());
+            let node = self.node;
+            let name = name.to_owned();
+            let hits = troubles.clone();
             let lineage = world(|world| world.history().lineage);
             change(&troubles, move |world| {
                 trace!(world, "the bucket: {node:?} deletes {name}, {hits:?}");

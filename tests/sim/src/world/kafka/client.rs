@@ -124,7 +124,8 @@ impl KafkaClient {
 
     /// Gives the connection to `router` up, if there is one. The next request opens another.
     pub fn stall(&mut self, router: Proc) -> Option<Stalled> {
-        let (connection, stuck) = (self.connections.remove(&router)?, Vec::new());
+        let connection = self.connections.remove(&router)?;
+        let stuck = Vec::new();
         Some(Stalled { connection, stuck })
     }
 
@@ -135,7 +136,8 @@ impl KafkaClient {
     {
         let connection = self.connections.get_mut(&router)?;
         connection.answered += 1;
-        let (stream, expected) = (&mut connection.stream, connection.answered);
+        let stream = &mut connection.stream;
+        let expected = connection.answered;
         let frame = in_time(async {
             let mut frame = vec![0; stream.read_u32().await? as usize];
             stream.read_exact(&mut frame).await?;

@@ -125,7 +125,8 @@ pub(super) fn cut(some: &[Proc], others: &[Proc]) {
 async fn deletion(mut member: Visitor) {
     let coordinator = member.commit(1, false).await;
     let old = until_head(&topic_of(GROUP)).await.spec;
-    let (sizes, routers) = (plan().sizes, routers());
+    let sizes = plan().sizes;
+    let routers = routers();
     let other = routers
         .iter()
         .position(|it| *it != coordinator)
@@ -205,7 +206,8 @@ async fn new_reader(mut reader: Visitor) {
 
 async fn idle_groups(operator: Client) {
     const NEWER: &str = "newer";
-    let (sizes, mut logs) = (plan().sizes, Vec::new());
+    let sizes = plan().sizes;
+    let mut logs = Vec::new();
     for n in 0..20 * sizes.segds {
         let group = format!("idle-{n}");
         Visitor::new(OPERATOR, &group).commit(1, false).await;

@@ -63,12 +63,11 @@ struct View {
 }
 
 pub async fn run(producer: &mut Producer, cut: LongCut) {
-    let (sizes, partition) = (plan().sizes, producer.partition as usize);
+    let sizes = plan().sizes;
+    let partition = producer.partition as usize;
     let all = |kind: fn(u8) -> Proc, count| Vec::from_iter((0..count).map(kind));
-    let (routers, metads) = (
-        all(Proc::Router, sizes.routers),
-        all(Proc::Metad, sizes.metads),
-    );
+    let routers = all(Proc::Router, sizes.routers);
+    let metads = all(Proc::Metad, sizes.metads);
     let asker = &mut KafkaClient::new(producer.client.who);
     let is_whole = |it: &View| it.brokers == routers.len() && !it.leaders.contains(&None);
     let agree = |views: &[View]| views.iter().all(|it| *it == views[0] && is_whole(it));
@@ -140,7 +139,8 @@ pub async fn run(producer: &mut Producer, cut: LongCut) {
 /// Returns the nodes of the partition's head and of its candidates, to which it may just roll.
 fn nodes_at_head(partition: usize) -> Vec<Proc> {
     world(|world| {
-        let (range, meta) = (world.ranges()[partition], &world.meta);
+        let range = world.ranges()[partition];
+        let meta = &world.meta;
         let head = meta.range(range).and_then(|it| it.head);
         let views = head
             .into_iter()

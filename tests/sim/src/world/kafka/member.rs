@@ -87,7 +87,8 @@ impl Member {
         if !self.client.fetch(positions).await {
             back_off().await;
         }
-        let (who, positions) = (self.client.who, positions.clone());
+        let who = self.client.who;
+        let positions = positions.clone();
         let chance = |percent| draw(who, |rng| rng.percent(percent));
         if !positions.is_empty() && chance(settings().commit_percent) {
             self.commit(router, &positions).await
@@ -160,9 +161,11 @@ impl Member {
 
     /// Commits `positions`. The metadata of each partition is the oracle's id of that commit.
     async fn commit(&mut self, router: Proc, positions: &Positions) -> Result<(), Setback> {
-        let (mut ids, mut topic) = (Vec::new(), OffsetCommitRequestTopic::default());
+        let mut ids = Vec::new();
+        let mut topic = OffsetCommitRequestTopic::default();
         for (&partition, &offset) in positions {
-            let (now, generation) = (host::now_us(), self.generation);
+            let now = host::now_us();
+            let generation = self.generation;
             let id = world(|world| {
                 world
                     .oracle
@@ -200,7 +203,8 @@ impl Member {
         let request = OffsetFetchRequest::default()
             .with_group_id(group_id())
             .with_topics(Some(vec![topic]));
-        let (asked_at, mut positions) = (host::now_us(), Positions::new());
+        let asked_at = host::now_us();
+        let mut positions = Positions::new();
         let answer = self.client.call(router, 7, &request).await;
         let answer = answer.ok_or(Setback::Coordinator)?;
         assert_reader_goes_on(answer.error_code);
@@ -224,7 +228,8 @@ impl Member {
 /// Deals the partitions out, one byte for each, and moves them on with each generation. Only the
 /// leader's answer lists any members.
 fn assign(joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
-    let (count, shift) = (joined.members.len(), joined.generation_id as usize);
+    let count = joined.members.len();
+    let shift = joined.generation_id as usize;
     let assignments = joined.members.iter().enumerate().map(|(index, member)| {
         let all = 0..plan().topic.ranges as u8;
         let own = all.filter(|partition| (usize::from(*partition) + shift) % count == index);

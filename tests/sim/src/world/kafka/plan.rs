@@ -29,7 +29,7 @@ pub struct KafkaPlan {
     /// Whether the members search for the timestamps of some records that they fetch.
     #[serde(default)]
     pub searches: bool,
-    /// Whether the idempotent producer's first batch gets lost, while those behind it arrive.
+    /// Whether the idempotent producer's first batch gets lost, while those after it arrive.
     #[serde(default)]
     pub loses_first_batch: bool,
     /// The cut that follows the probes.
@@ -86,12 +86,11 @@ pub fn draw(plan: &mut Plan, mode: FaultMode, rng: &mut Rng) {
 fn draw_fault(sizes: Sizes, rng: &mut Rng) -> Fault {
     let routers = Vec::from_iter((0..sizes.routers).map(Proc::Router));
     let clients = Vec::from_iter((sizes.sdk_clients()..sizes.clients()).map(Proc::Client));
-    let (router, client) = (rng.pick(&routers), rng.pick(&clients));
+    let router = rng.pick(&routers);
+    let client = rng.pick(&clients);
     let member = rng.pick(&clients[sizes.kafka_producers.into()..]);
-    let (who, for_us) = (
-        rng.pick(&[router, member]),
-        rng.between(100 * MS, 2_000 * MS),
-    );
+    let who = rng.pick(&[router, member]);
+    let for_us = rng.between(100 * MS, 2_000 * MS);
     let cut_from = |to, one_way| Fault::Cut {
         from: vec![router],
         to,

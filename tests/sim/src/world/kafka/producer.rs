@@ -45,7 +45,8 @@ struct Batch {
 
 /// Runs client `n` through the plan's load and the probes.
 pub async fn run(n: u8, is_idempotent: bool) {
-    let (plan, who) = (plan(), Proc::Client(n));
+    let plan = plan();
+    let who = Proc::Client(n);
     let mut producer = Producer {
         client: KafkaClient::new(who),
         n,
@@ -77,7 +78,8 @@ pub async fn run(n: u8, is_idempotent: bool) {
 
 impl Producer {
     async fn produce(&mut self, mut batches: usize) {
-        let (load, stage) = (&plan().load, world(|world| world.stage));
+        let load = &plan().load;
+        let stage = world(|world| world.stage);
         // A producer that the faults have held up drops the rest of its load when they end.
         while batches > 0 && world(|world| world.stage == stage) {
             let count = batches.min(load.in_flight).min(MAX_IN_FLIGHT);
@@ -102,7 +104,8 @@ impl Producer {
 
     fn add_batch(&mut self, max_records: u32) {
         let count = draw(self.client.who, |rng| rng.between(1, max_records.into())) as u32;
-        let (producer, numbers) = (self.n, self.next_record..self.next_record + count);
+        let producer = self.n;
+        let numbers = self.next_record..self.next_record + count;
         let records = Vec::from_iter(numbers.map(|record| RecordId { producer, record }));
         for &id in &records {
             let now = host::now_us();
@@ -139,7 +142,8 @@ impl Producer {
         let Some(router) = self.client.leader(self.partition).await else {
             return;
         };
-        let (sent_at, mut is_forgotten) = (host::now_us(), false);
+        let sent_at = host::now_us();
+        let mut is_forgotten = false;
         let lost = usize::from(std::mem::take(&mut self.loses_oldest));
         let overtakes = lost > 0 && self.unacked.len() > lost;
         world(|world| world.reached(Situation::KafkaFirstBatchLost, overtakes));
@@ -226,7 +230,8 @@ impl Producer {
         let timestamp_ms = (1 << 42) + number + number * 7 % 10;
         for id in &batch.records {
             let record = plan().record(*id);
-            let (key, value) = (record.key.as_deref(), record.value.as_deref());
+            let key = record.key.as_deref();
+            let value = record.value.as_deref();
             let pushed = builder.push(timestamp_ms, key, value, &record.headers);
             pushed.expect("the record is small");
         }

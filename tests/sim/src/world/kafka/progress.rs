@@ -46,7 +46,8 @@ impl World {
     /// Describes what the members have yet to do in this stage.
     pub(in crate::world) fn unsettled_members(&self) -> Option<String> {
         self.plan.kafka?;
-        let (group, members) = (&self.group, self.plan.sizes.kafka_members);
+        let group = &self.group;
+        let members = self.plan.sizes.kafka_members;
         if self.stage == Stage::FinalRead {
             let waiting = members - group.finished;
             let missing = format!("the group's log is unread, and {waiting} members wait");

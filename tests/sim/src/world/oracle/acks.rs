@@ -20,7 +20,7 @@ impl World {
     /// `segment` and the segments before it, because the ack of a retry can name an earlier offset.
     pub(in crate::world) fn check_ack(&self, n: u8, segment: SegmentId, offset: Offset) {
         let holders = |id: SegmentId, replicas: &[NodeId]| {
-            let (mut held, mut damaged) = (0, 0);
+            let (mut held, mut corrupt) = (0, 0);
             for node in replicas {
                 let segd = self.node_by_id(*node);
                 let extent = self.ackable(*node, id);
@@ -28,11 +28,11 @@ impl World {
                 if (extent.start..extent.end).contains(&offset) || id < segd.lost_below {
                     held += 1;
                 } else if self.oracle.testimony.was_needed(id, *node) {
-                    damaged += 1;
+                    corrupt += 1;
                 }
             }
-            // A damaged file counts like a lost disk, but only beside a real copy (ADR 46).
-            if held > 0 { held + damaged } else { 0 }
+            // A corrupt file counts like a lost disk, but only beside a real copy (ADR 46).
+            if held > 0 { held + corrupt } else { 0 }
         };
         // Retention may have deleted the record, or even the whole segment while its primary was
         // paused.
@@ -43,8 +43,8 @@ impl World {
         if range.is_some_and(|range| offset < range.start) {
             return;
         }
-        // Once a pass has replaced the record's segment, other checks count its copies.
-        if Some(&offset) < self.oracle.passes.ends.get(&view.spec.range) {
+        // Once a compaction has replaced the record's segment, other checks count its copies.
+        if Some(&offset) < self.oracle.compactions.ends.get(&view.spec.range) {
             return;
         }
         let mut best = None;

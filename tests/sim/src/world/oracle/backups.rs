@@ -10,7 +10,7 @@ use seamlog_wire::identity::Lineage;
 use std::collections::BTreeSet;
 
 impl World {
-    /// Returns the state in a backup, unless the bucket has lost or damaged that.
+    /// Returns the state in a backup, unless the bucket has lost or corrupted that.
     pub(in crate::world) fn stored_backup(&self, name: &DatedName) -> Option<Meta> {
         let bytes = self.bucket.objects.get(&name.path(Folder::Backups))?;
         Meta::restore(backup::snapshot_of(bytes)?).ok()
@@ -19,7 +19,8 @@ impl World {
     /// Checks a backup that metad has just recorded.
     pub(super) fn check_backup(&mut self, name: DatedName) {
         self.note_backup(name);
-        let (path, is_alone) = (name.path(Folder::Backups), self.meta.nodes().count() == 1);
+        let path = name.path(Folder::Backups);
+        let is_alone = self.meta.nodes().count() == 1;
         let fate = self.oracle.objects.fate(&path);
         let mut gets = fate.gets.iter();
         assert!(
@@ -31,7 +32,7 @@ impl World {
     /// Notes which objects a kept backup names. Asserts that no node has deleted one of them.
     pub(in crate::world) fn note_backup(&mut self, name: DatedName) {
         let Some(meta) = self.stored_backup(&name) else {
-            panic!("B2: metad keeps {name:?}, which the bucket has lost or damaged");
+            panic!("B2: metad keeps {name:?}, which the bucket has lost or corrupted");
         };
         let objects = BTreeSet::from_iter(meta.segments().filter_map(|it| ObjectName::of(&it)));
         for path in objects.iter().map(|it| it.path(name.cluster)) {
@@ -56,7 +57,8 @@ impl World {
 
     /// Checks a deletion that takes effect now, and that a node of `lineage` has sent.
     pub(in crate::world) fn check_removal(&mut self, path: &str, lineage: Lineage) {
-        let (now, mut kept) = (self.history(), self.meta.kept_backups());
+        let now = self.history();
+        let mut kept = self.meta.kept_backups();
         if lineage != now.lineage {
             // The restored state lists backups that the old cluster may have dropped since.
             let fetched = kept.iter().rposition(|it| it.name.lineage == lineage);
@@ -88,7 +90,7 @@ impl World {
                 !may_be_committed,
                 "B3: a node deletes {path}, which metad can still commit"
             );
-            self.reached(Situation::ObjectSwept, true);
+            self.reached(Situation::ObjectCollected, true);
         }
         self.oracle.objects.fate(path).is_deleted = true;
     }

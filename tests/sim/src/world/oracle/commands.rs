@@ -41,8 +41,8 @@ impl World {
         match command {
             Command::Compact { range, step } => {
                 let has_failed = matches!(step, CompactionStep::Fail { .. });
-                self.reached(Situation::PassFailed, has_failed);
-                self.check_pass(before, *range);
+                self.reached(Situation::CompactionFailed, has_failed);
+                self.check_compaction(before, *range);
             }
             Command::RegisterNode(new) => {
                 self.check_not_foreign(new);
@@ -96,10 +96,10 @@ impl World {
             return;
         }
         if new.state.is_discarded() {
-            let is_filled = self.oracle.health.is_being_filled(id);
+            let is_repaired = self.oracle.health.is_being_repaired(id);
             let is_trim = matches!(command, Command::Trim { .. });
-            self.reached(Situation::TrimDuringFill, is_filled && is_trim);
-            self.reached(Situation::DeletionDuringFill, is_filled && !is_trim);
+            self.reached(Situation::TrimDuringRepair, is_repaired && is_trim);
+            self.reached(Situation::DeletionDuringRepair, is_repaired && !is_trim);
             // The oracle has not heard of this trim yet, so only an operator's floor is that high.
             let start = self
                 .oracle
@@ -138,7 +138,8 @@ impl World {
 
     /// Asserts that no holder, present or absent, can read a record that has just been given up.
     fn check_holes(&mut self, before: &Meta, view: &SegmentView) {
-        let (id, mut holes) = (view.spec.id, self.meta.holes(view.spec.id));
+        let id = view.spec.id;
+        let mut holes = self.meta.holes(view.spec.id);
         assert!(
             self.oracle.copies.ruined.contains(&id),
             "R1: {id} has lost {holes:?}"

@@ -1,4 +1,4 @@
-//! Checks the commits of the Kafka group. It does not use the routers' fold of the group's log.
+//! Checks the commits of the Kafka group. It does not use the routers' state machine.
 //!
 //! - `commit`: a confirmed commit is in the log, and no later read returns an older one.
 //! - `superseded`: no coordinator confirms a commit after another has taken the log over.
@@ -101,7 +101,8 @@ impl Commits {
 
     /// Checks the group's whole log. Returns how many commits came from superseded coordinators.
     pub fn check_log(&self, entries: &[(Offset, GroupEntry)]) -> usize {
-        let (mut applied, mut fenced) = (BTreeSet::new(), 0);
+        let mut applied = BTreeSet::new();
+        let mut fenced = 0;
         // The writer and the offset of the last entry that counts.
         let mut last: Option<(u64, Offset)> = None;
         let mut generation = 0;

@@ -68,7 +68,9 @@ impl World {
     /// Asserts that the leader may count at least as many holders as the topic asks for. The
     /// panic's message begins with `occasion`.
     pub(super) fn assert_enough_copies(&self, view: &SegmentView, occasion: &str) {
-        let (id, wanted, mut good) = (view.spec.id, self.wanted_copies(view), view.holders.clone());
+        let id = view.spec.id;
+        let wanted = self.wanted_copies(view);
+        let mut good = view.holders.clone();
         good.retain(|node| self.may_count(*node, id));
         assert!(
             good.len() >= wanted,
@@ -79,8 +81,9 @@ impl World {
     /// Records a closed copy that node `n` is about to report. The first time, asserts that the
     /// file has the reported digest, if the segment is sealed and no fault has harmed the file.
     pub(in crate::world) fn check_listed(&mut self, n: u8, segment: SegmentId, state: CopyState) {
-        let (node, incarnation) = (id_of(n), self.node(n).process.incarnation);
-        self.reached(Situation::DamageFound, state == CopyState::Damaged);
+        let node = id_of(n);
+        let incarnation = self.node(n).process.incarnation;
+        self.reached(Situation::CorruptionFound, state == CopyState::Corrupt);
         if let CopyState::Closed(digest) = state {
             self.note_entries(node, segment, digest);
         }
@@ -166,7 +169,8 @@ impl World {
     /// Records that node `n` deletes what it has of `segment`. If metad retains the segment,
     /// asserts that a leader has ordered this within `DELETE_ORDER_US`, allowing for clock drift.
     pub(in crate::world) fn check_deletion(&mut self, n: u8, segment: SegmentId) {
-        let (node, incarnation) = (id_of(n), self.node(n).process.incarnation);
+        let node = id_of(n);
+        let incarnation = self.node(n).process.incarnation;
         self.node(n).closed.remove(&segment);
         let copies = &mut self.oracle.copies;
         copies
@@ -201,10 +205,8 @@ impl World {
                 && let Some(view) = self.meta.segment(id).filter(|it| it.state.is_unsealed())
                 && let Some(start) = view.state.start()
             {
-                let (has, acked) = (
-                    replica.written_end().max(start),
-                    self.oracle.promises.acked(n, id),
-                );
+                let has = replica.written_end().max(start);
+                let acked = self.oracle.promises.acked(n, id);
                 assert!(
                     acked <= has,
                     "H5: {} acked {id} below {acked}, and vouches for {has}",
@@ -224,7 +226,8 @@ impl World {
         }
         for view in self.sealed().filter(|view| view.holders.contains(&node)) {
             let is_wiped = |other: NodeId| {
-                let (id, shadow) = (view.spec.id, self.node_by_id(other));
+                let id = view.spec.id;
+                let shadow = self.node_by_id(other);
                 // A replica that is there and has never acked a record has lost nothing.
                 let only_lags = shadow.replicas.contains_key(&id)
                     && Some(self.oracle.promises.acked(index_of(other), id)) <= view.state.start();

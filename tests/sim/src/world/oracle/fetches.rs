@@ -76,7 +76,8 @@ impl World {
         record: &Record,
         found: (i64, i64),
     ) {
-        let (readers, at) = (&self.oracle.readers, record.offset);
+        let readers = &self.oracle.readers;
+        let at = record.offset;
         if readers.keeps(range, Offset(at as u64)) {
             assert!(
                 (0..=at).contains(&found.0) && found.1 >= record.timestamp,

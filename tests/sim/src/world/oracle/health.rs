@@ -1,14 +1,14 @@
 //! Follows the planner of metad's true leader, and checks what it would tell an operator.
 //!
 //! The true leader is the member that leads the log now, whatever others believe. A node's
-//! inventory is its report of its copies. In a fill, a node fetches a copy that it lacks. Times are
-//! simulated microseconds.
+//! inventory is its report of its copies. In a repair, a node fetches a copy that it lacks. Times
+//! are simulated microseconds.
 
 use crate::host::{self, Seen};
 use crate::world::coverage::Situation;
 use crate::world::fault::Moment;
 use crate::world::probe::cast;
-use crate::world::servers::{CATCH_UP_MS, INVENTORY_COPIES, QUEUED_FILLS};
+use crate::world::servers::{CATCH_UP_MS, INVENTORY_COPIES, QUEUED_REPAIRS};
 use crate::world::trace::trace;
 use crate::world::{MS, World};
 use metad_core::{Answer, Command, CopyStep, Effect, Input, InventoryPage, Planner};
@@ -40,8 +40,8 @@ pub struct Health {
     pub(super) changed_at: BTreeMap<SegmentId, u64>,
     /// When a leader first proposed to seal each segment. Its age cannot count from earlier.
     pub(super) seal_proposed_at: BTreeMap<SegmentId, u64>,
-    /// The fills that each node has listed or been given with its latest heartbeat.
-    fills: BTreeMap<NodeId, Vec<SegmentId>>,
+    /// The repairs that each node has listed or been given with its latest heartbeat.
+    repairs: BTreeMap<NodeId, Vec<SegmentId>>,
     /// For how long the leader has left each head alone that it could have recovered.
     pub(super) neglected_us: BTreeMap<SegmentId, u64>,
     /// The node whose inventory the leader is answering.
@@ -53,13 +53,15 @@ pub struct Health {
 }
 
 impl Health {
-    /// Returns whether `fills` has the segment for any node, even one that has crashed since.
-    pub fn is_being_filled(&self, segment: SegmentId) -> bool {
-        self.fills.values().any(|fills| fills.contains(&segment))
+    /// Returns whether `repairs` has the segment for any node, even one that has crashed since.
+    pub fn is_being_repaired(&self, segment: SegmentId) -> bool {
+        self.repairs
+            .values()
+            .any(|repairs| repairs.contains(&segment))
     }
 
-    pub fn has_fills(&self) -> bool {
-        self.fills.values().any(|fills| !fills.is_empty())
+    pub fn has_repairs(&self) -> bool {
+        self.repairs.values().any(|repairs| !repairs.is_empty())
     }
 }
 
@@ -113,33 +115,33 @@ impl World {
         if has_news || page.number == 0 {
             trace!(self, "the leader hears {page:?}");
         }
-        // Fills of an earlier session may still be running.
+        // Repairs of an earlier session may still be running.
         let is_bounded = inventory.copies.len() <= INVENTORY_COPIES
-            && inventory.filling.len() <= 2 * QUEUED_FILLS;
+            && inventory.repairing.len() <= 2 * QUEUED_REPAIRS;
         assert!(is_bounded, "H13: {node} sends {inventory:?}");
         self.reached(Situation::InventoryPaged, !inventory.complete);
-        self.reached(Situation::FillFailed, !inventory.failed.is_empty());
+        self.reached(Situation::RepairFailed, !inventory.failed.is_empty());
         self.oracle.health.answering = *node;
         self.oracle
             .health
-            .fills
-            .insert(*node, inventory.filling.clone());
+            .repairs
+            .insert(*node, inventory.repairing.clone());
     }
 
     fn on_order(&mut self, order: &CopyOrder) {
         let node = self.oracle.health.answering;
         trace!(self, "the leader tells {node}: {order:?}");
         match *order {
-            CopyOrder::Fill(ref fill) => {
-                self.stats.fills_ordered += 1;
+            CopyOrder::Repair(ref repair) => {
+                self.stats.repairs_ordered += 1;
                 self.oracle
                     .health
-                    .fills
+                    .repairs
                     .entry(node)
                     .or_default()
-                    .push(fill.segment);
-                self.reach_moment(node, Moment::FillOrdered);
-                if let Some(source) = fill.sources.first().filter(|it| **it != OBJECT_SOURCE) {
+                    .push(repair.segment);
+                self.reach_moment(node, Moment::RepairOrdered);
+                if let Some(source) = repair.sources.first().filter(|it| **it != OBJECT_SOURCE) {
                     self.reach_moment(*source, Moment::SourceNamed);
                 }
             }
@@ -147,7 +149,7 @@ impl World {
                 self.check_delete_order(node, segment);
                 self.reach_moment(node, Moment::DeleteOrdered);
             }
-            CopyOrder::Build(_) => self.reach_moment(node, Moment::FillOrdered),
+            CopyOrder::Compact(_) => self.reach_moment(node, Moment::RepairOrdered),
             CopyOrder::Bucket(ref job) => match job.task {
                 BucketTask::Put { .. } | BucketTask::PutBackup { .. } => {
                     self.reach_moment(node, Moment::PutOrdered);
@@ -155,7 +157,7 @@ impl World {
                 BucketTask::Check { .. } | BucketTask::CheckBackup { .. } => {
                     self.reach_moment(node, Moment::CheckOrdered);
                 }
-                BucketTask::Sweep { .. } => self.reach_moment(node, Moment::SweepOrdered),
+                BucketTask::CollectGarbage { .. } => self.reach_moment(node, Moment::GcOrdered),
                 BucketTask::Probe { .. } | BucketTask::List => {}
             },
             CopyOrder::Verify(ref segments) => self.note_reading(node, segments),
@@ -184,13 +186,15 @@ impl World {
 
     /// Asks for what `seam status` shows.
     fn ask(&mut self, planner: &Planner, now: Tick) {
-        let (said, now_us) = (planner.copy_health(now, &self.meta, None), host::now_us());
+        let said = planner.copy_health(now, &self.meta, None);
+        let now_us = host::now_us();
         self.check_precautions(planner, now, now_us - self.oracle.health.asked_at);
         let is_news = said.state != self.oracle.health.said.state;
         if is_news {
             trace!(self, "the leader says {said:?}");
         }
-        let (health, is_healthy) = (&mut self.oracle.health, said.state == HealthState::Healthy);
+        let health = &mut self.oracle.health;
+        let is_healthy = said.state == HealthState::Healthy;
         let nodes = is_healthy.then(|| planner.node_copies(now, &self.meta));
         let filling = nodes
             .into_iter()

@@ -6,13 +6,13 @@ mod acks;
 mod backups;
 mod commands;
 mod commits;
+mod compactions;
 mod copies;
 mod decided;
 mod fetches;
 mod health;
 mod log;
 mod objects;
-mod passes;
 mod precautions;
 mod promises;
 mod readers;
@@ -51,8 +51,8 @@ pub struct Oracle {
     pub health: health::Health,
     /// What has happened to each object in the bucket.
     pub objects: objects::Objects,
-    /// What the passes of compaction have read and replaced.
-    pub passes: passes::Passes,
+    /// What the compactions have read and replaced.
+    pub compactions: compactions::Compactions,
     /// The outcome of each record that a producer sent.
     pub records: Records,
     /// What each consumer has received.
@@ -61,7 +61,7 @@ pub struct Oracle {
     pub decided: Boundaries,
     /// The fences and acks that each replica has sent.
     pub promises: Promises,
-    /// What damaged replicas can still tell a recovery.
+    /// What corrupt replicas can still tell a recovery.
     pub testimony: testimony::Testimony,
 }
 
@@ -73,7 +73,7 @@ impl Oracle {
             copies: Default::default(),
             health: Default::default(),
             objects: Default::default(),
-            passes: Default::default(),
+            compactions: Default::default(),
             records: Records::default(),
             // The last range is the log of the Kafka group, and the last consumer is the operator.
             readers: Readers::new(plan.topic.ranges + 1, plan.sizes.consumers + 1),

@@ -201,7 +201,7 @@ impl World {
         assert!(!fate.is_deleted, "B3: metad commits the deleted {path}");
         assert!(
             self.has_sound_object(view),
-            "B1: metad commits {path}, which the bucket has lost or damaged"
+            "B1: metad commits {path}, which the bucket has lost or corrupted"
         );
         let mut others = fate.gets.iter().filter(|(node, ..)| *node != fate.writer);
         assert!(
@@ -251,7 +251,7 @@ impl World {
         let occasion = format!("B2: the leader has a last copy of {id} deleted");
         assert!(
             self.has_sound_object(&view) || self.oracle.copies.ruined.contains(&id),
-            "{occasion}, and the bucket has lost or damaged its object"
+            "{occasion}, and the bucket has lost or corrupted its object"
         );
         assert!(
             self.is_vouched_for(&view),

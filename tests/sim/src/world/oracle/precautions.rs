@@ -8,7 +8,7 @@ use seamlog_wire::health::CheckFor;
 use seamlog_wire::meta::NodeState;
 use seamlog_wire::{NodeId, SegmentId, Tick};
 
-/// How long an idle leader may leave such a head alone. It exceeds two sweeps.
+/// How long an idle leader may leave such a head alone. It exceeds two ticks.
 const PATIENCE_US: u64 = 450 * MS;
 /// One look counts for at most this time, because the leader may have been paused since the last.
 const LOOK_US: u64 = 100 * MS;
@@ -18,10 +18,11 @@ const FRESH_MS: u64 = 150;
 impl World {
     /// Looks at the leader `elapsed_us` after the last look, and panics if it neglects a head.
     pub(super) fn check_precautions(&mut self, planner: &Planner, now: Tick, elapsed_us: u64) {
-        let (heads, backlog) = (self.recoverable_heads(planner, now), planner.backlog());
+        let heads = self.recoverable_heads(planner, now);
+        let backlog = planner.backlog();
         let neglected = &mut self.oracle.health.neglected_us;
         neglected.retain(|id, _| heads.contains(id));
-        // With the default timeouts a sweep takes longer than the patience.
+        // With the default timeouts a tick takes longer than the patience.
         if backlog.proposals + backlog.paced > 0 || self.plan.default_timeouts {
             return;
         }

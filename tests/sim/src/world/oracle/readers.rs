@@ -16,7 +16,7 @@ pub struct Readers {
     starts: Vec<Offset>,
     /// For each range, the first offset of each accepted loss.
     losses: Vec<BTreeSet<Offset>>,
-    /// The records that passes have removed, each with its range.
+    /// The records that compactions have removed, each with its range.
     removed: BTreeSet<(u32, Offset)>,
     /// The accepted holes in sealed segments, each with its range.
     holes: Vec<(u32, Range<Offset>)>,
@@ -90,7 +90,7 @@ impl Readers {
         self.next[usize::from(consumer)] = Expected::At(start);
     }
 
-    /// Records that metad has swapped in a pass that removes the record at `offset`.
+    /// Records that metad has swapped in a compaction that removes the record at `offset`.
     pub fn removed(&mut self, range: u32, offset: Offset) {
         self.removed.insert((range, offset));
     }
@@ -99,7 +99,7 @@ impl Readers {
         self.removed.contains(&(range, offset))
     }
 
-    /// Returns the first offset from `from` on that no pass has removed.
+    /// Returns the first offset from `from` on that no compaction has removed.
     pub fn first_kept(&self, range: u32, mut from: Offset) -> Offset {
         while self.is_removed(range, from) {
             from = from.plus(1);
@@ -107,7 +107,7 @@ impl Readers {
         from
     }
 
-    /// Records a gap entry in the input of a pass.
+    /// Records a gap entry in the input of a compaction.
     pub fn gap_shown(&mut self, range: u32, gap: Range<Offset>) {
         self.shown[range as usize].add_gap(gap.start, gap.end);
     }
@@ -140,7 +140,8 @@ impl Readers {
         self.shown[range as usize].add_gap(base, lost.end);
     }
 
-    /// Returns whether no deletion, pass or accepted loss can have taken the record at `offset`.
+    /// Returns whether no deletion, compaction or accepted loss can have taken the record at
+    /// `offset`.
     pub fn keeps(&self, range: u32, offset: Offset) -> bool {
         let is_in_hole = self
             .holes

@@ -152,7 +152,8 @@ impl Records {
         );
         record.result = AppendResult::Acked(offset);
         let range = record.range;
-        let (id, at_us) = (value, now);
+        let id = value;
+        let at_us = now;
         self.acks.push((range, Ack { id, offset, at_us }));
         self.ack_latencies.push((now, now - record.sent_at));
         if record.keeps_order
@@ -230,10 +231,8 @@ impl Records {
                 continue;
             };
             let before = at.entry(value).or_default();
-            let (sent, copies) = (
-                self.records.get(&value),
-                since_gap.entry(value).or_default(),
-            );
+            let sent = self.records.get(&value);
+            let copies = since_gap.entry(value).or_default();
             *copies += 1;
             assert!(
                 *copies <= sent.map_or(1, |it| it.max_copies),

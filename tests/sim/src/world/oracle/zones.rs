@@ -38,7 +38,8 @@ impl World {
 
     /// Returns whether a sealed segment has records, and its good copies lie in too few zones.
     pub(in crate::world) fn is_crowded(&self, view: &SegmentView, in_service: &[NodeId]) -> bool {
-        let (id, mut good) = (view.spec.id, view.holders.clone());
+        let id = view.spec.id;
+        let mut good = view.holders.clone();
         good.retain(|node| self.may_count(*node, id));
         let holes = self.meta.holes(id);
         let lost: u64 = holes.iter().map(|hole| hole.start.until(hole.end)).sum();
@@ -53,10 +54,8 @@ impl World {
             return;
         }
         // The log learns of a failure late. The leader knows the rate only of a node that works.
-        let (copies, mut nodes) = (
-            planner.node_copies(now, &self.meta),
-            self.nodes_in_service(),
-        );
+        let copies = planner.node_copies(now, &self.meta);
+        let mut nodes = self.nodes_in_service();
         nodes.retain(|id| copies[id].repair_bytes_per_s > 0);
         for view in self.sealed() {
             let age_us = host::now_us() - self.oracle.health.changed_at[&view.spec.id];

@@ -1,4 +1,4 @@
-//! `seam acl`: adds, removes and lists rules.
+//! `seam acl`: adds, removes and lists ACLs.
 
 use super::change;
 use crate::global::Global;
@@ -8,55 +8,53 @@ use crate::units::count;
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use seamlog::Admin;
-use seamlog::policy::{
-    Effect, MAX_CHANGES, Operation, PolicyChange, ResourceType, Rule, RuleFilter,
-};
+use seamlog::policy::{Acl, AclFilter, Effect, MAX_CHANGES, Operation, PolicyChange, ResourceType};
 use serde_json::json;
 use std::collections::BTreeSet;
 
 #[derive(Debug, Subcommand)]
 pub enum AclCommand {
-    /// Add a rule for each operation and resource. See docs/operating/access.md.
+    /// Add an ACL for each operation and resource. See docs/operating/access.md.
     #[command(after_help = "\
 Examples:
   seam acl add --principal User:CN=shop --producer --topic orders
   seam acl add --principal User:CN=billing --consumer --topic orders --group billing
   seam acl add --principal User:ann --operation create,delete --topic 'ann-*'
   seam acl add --principal 'User:*' --deny --operation delete --topic orders")]
-    Add(Rules),
-    /// Remove the rules that the same flags have added. Streams that relied on them end.
+    Add(Acls),
+    /// Remove the ACLs that the same flags have added. Streams that relied on them end.
     #[command(after_help = "\
 Examples:
   seam acl remove --principal User:CN=shop --producer --topic orders
   seam acl remove --principal User:CN=shop --all")]
     Remove {
         #[command(flatten)]
-        rules: Rules,
-        /// Remove all rules that allow this principal something; with --deny, all that deny.
+        acls: Acls,
+        /// Remove all ACLs that allow this principal something; with --deny, all that deny.
         #[arg(long, conflicts_with_all = ["operation", "producer", "consumer"])]
         #[arg(conflicts_with_all = ["topic", "group", "transactional_id", "cluster"])]
         all: bool,
     },
-    /// Show the rules.
+    /// Show the ACLs.
     #[command(after_help = "Examples:\n  seam acl list\n  seam acl list --topic orders")]
     List {
-        /// Only the rules that name this principal. Those of User:* apply to it too.
+        /// Only the ACLs that name this principal. Those of User:* apply to it too.
         #[arg(long)]
         principal: Option<String>,
-        /// Only the rules that apply to this topic.
+        /// Only the ACLs that apply to this topic.
         #[arg(long, conflicts_with = "group")]
         topic: Option<String>,
-        /// Only the rules that apply to this consumer group.
+        /// Only the ACLs that apply to this consumer group.
         #[arg(long)]
         group: Option<String>,
-        /// Only the rules that apply to this transactional id.
+        /// Only the ACLs that apply to this transactional id.
         #[arg(long, value_name = "ID", conflicts_with_all = ["topic", "group"])]
         transactional_id: Option<String>,
     },
 }
 
 #[derive(Debug, Args)]
-pub struct Rules {
+pub struct Acls {
     /// User:CN=NAME for a certificate, User:NAME for a password, or User:* for everybody.
     #[arg(long)]
     principal: String,
@@ -82,12 +80,12 @@ pub struct Rules {
     /// The cluster itself.
     #[arg(long)]
     cluster: bool,
-    /// Deny the operations. Such a rule wins over all that allow.
+    /// Deny the operations. Such an ACL wins over all that allow.
     #[arg(long)]
     deny: bool,
 }
 
-impl Rules {
+impl Acls {
     fn effect(&self) -> Effect {
         if self.deny {
             Effect::Deny
@@ -96,10 +94,10 @@ impl Rules {
         }
     }
 
-    /// Returns the rules that the flags name. Fails if one is invalid, or if a flag would be lost.
-    fn expand(&self) -> Result<Vec<Rule>> {
+    /// Returns the ACLs that the flags name. Fails if one is invalid, or if a flag would be lost.
+    fn expand(&self) -> Result<Vec<Acl>> {
         let cluster = Vec::from_iter(self.cluster.then(String::new));
-        let mut rules = BTreeSet::new();
+        let mut acls = BTreeSet::new();
         for (kind, names) in [
             (ResourceType::Topic, &self.topic),
             (ResourceType::Group, &self.group),
@@ -118,76 +116,76 @@ impl Rules {
                 "no operation applies to the {kind}; add --operation"
             );
             for operation in operations {
-                rules.extend(allowing(&self.principal, operation, kind, names)?);
+                acls.extend(allowing(&self.principal, operation, kind, names)?);
             }
         }
         ensure!(
-            !rules.is_empty(),
+            !acls.is_empty(),
             "add --topic, --group, --transactional-id or --cluster"
         );
         let effect = self.effect();
         Ok(Vec::from_iter(
-            rules.into_iter().map(|rule| Rule { effect, ..rule }),
+            acls.into_iter().map(|acl| Acl { effect, ..acl }),
         ))
     }
 
-    /// Returns the named rules, or `all` of the principal. Fails if one does not exist, because the
-    /// operator would take an access for revoked that another rule gives.
-    async fn existing(&self, admin: &Admin, all: bool) -> Result<Vec<Rule>> {
+    /// Returns the named ACLs, or `all` of the principal. Fails if one does not exist, because the
+    /// operator would take an access for revoked that another ACL gives.
+    async fn existing(&self, admin: &Admin, all: bool) -> Result<Vec<Acl>> {
         let principal = &self.principal;
-        let filter = RuleFilter {
+        let filter = AclFilter {
             principal: Some(principal.clone()),
             effect: Some(self.effect()),
-            ..RuleFilter::default()
+            ..AclFilter::default()
         };
-        let existing = admin.list_rules(filter).await?;
+        let existing = admin.list_acls(filter).await?;
         let remedy = "nothing was changed; see `seam acl list`";
         if all {
             ensure!(
                 !existing.is_empty(),
-                "{principal} has no such rules, and {remedy}"
+                "{principal} has no such ACLs, and {remedy}"
             );
             return Ok(existing);
         }
         let named = self.expand()?;
-        for rule in &named {
+        for acl in &named {
             ensure!(
-                existing.contains(rule),
-                "there is no rule \"{rule}\", and {remedy}"
+                existing.contains(acl),
+                "there is no ACL \"{acl}\", and {remedy}"
             );
         }
         Ok(named)
     }
 }
 
-/// Returns a checked rule for each of the `names`.
+/// Returns a checked ACL for each of the `names`.
 pub fn allowing(
     principal: &str,
     operation: Operation,
     kind: ResourceType,
     names: &[String],
-) -> Result<Vec<Rule>> {
-    let mut rules = Vec::new();
+) -> Result<Vec<Acl>> {
+    let mut acls = Vec::new();
     for name in names {
-        let rule = Rule::allow(principal, operation, kind, name);
-        rule.check()?;
-        rules.push(rule);
+        let acl = Acl::allow(principal, operation, kind, name);
+        acl.check()?;
+        acls.push(acl);
     }
-    Ok(rules)
+    Ok(acls)
 }
 
 impl AclCommand {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         let admin = session::admin(global).await?;
         match self {
-            AclCommand::Add(rules) => {
-                let added = rules.expand()?;
-                warn_of_unknown_user(&admin, &rules.principal).await?;
-                apply(&admin, &added, PolicyChange::AddRule, "added", out).await
+            AclCommand::Add(acls) => {
+                let added = acls.expand()?;
+                warn_of_unknown_user(&admin, &acls.principal).await?;
+                apply(&admin, &added, PolicyChange::AddAcl, "added", out).await
             }
-            AclCommand::Remove { rules, all } => {
-                let removed = rules.existing(&admin, all).await?;
-                apply(&admin, &removed, PolicyChange::RemoveRule, "removed", out).await
+            AclCommand::Remove { acls, all } => {
+                let removed = acls.existing(&admin, all).await?;
+                apply(&admin, &removed, PolicyChange::RemoveAcl, "removed", out).await
             }
             AclCommand::List {
                 principal,
@@ -199,16 +197,16 @@ impl AclCommand {
                 let group = group.map(|name| (ResourceType::Group, name));
                 let id = transactional_id.map(|name| (ResourceType::TransactionalId, name));
                 let (resource_type, name) = topic.or(group).or(id).unzip();
-                let filter = RuleFilter {
+                let filter = AclFilter {
                     principal,
                     resource_type,
                     name,
                     covering: true,
-                    ..RuleFilter::default()
+                    ..AclFilter::default()
                 };
-                let mut rules = admin.list_rules(filter).await?;
-                rules.sort();
-                out.json_or_line(&rules, lines(&rules) + &count(rules.len() as u64, "rule"))
+                let mut acls = admin.list_acls(filter).await?;
+                acls.sort();
+                out.json_or_line(&acls, lines(&acls) + &count(acls.len() as u64, "ACL"))
             }
         }
     }
@@ -229,37 +227,39 @@ pub async fn warn_of_unknown_user(admin: &Admin, principal: &str) -> Result<()> 
 
 async fn apply(
     admin: &Admin,
-    rules: &[Rule],
-    to_change: fn(Rule) -> PolicyChange,
+    acls: &[Acl],
+    to_change: fn(Acl) -> PolicyChange,
     verb: &str,
     out: &mut Out,
 ) -> Result<()> {
-    let (mut changed, mut lagging) = (0, Vec::new());
-    for part in rules.chunks(MAX_CHANGES) {
+    let mut changed = 0;
+    let mut lagging = Vec::new();
+    for part in acls.chunks(MAX_CHANGES) {
         let done = change(admin, part.iter().cloned().map(to_change).collect()).await?;
         changed += u64::from(done.changed);
         lagging = done.lagging_routers;
     }
-    let value = json!({ "rules": rules, "changed": changed, "lagging_routers": lagging });
+    let value =
+        json!({ "acls": acls, "rules": acls, "changed": changed, "lagging_routers": lagging });
     out.json_or_line(
         &value,
-        format!("{}{verb} {}", lines(rules), count(changed, "rule")),
+        format!("{}{verb} {}", lines(acls), count(changed, "ACL")),
     )
 }
 
-/// Returns a line for each rule, each with its newline.
-pub fn lines(rules: &[Rule]) -> String {
-    rules.iter().map(|rule| rule.to_string() + "\n").collect()
+/// Returns a line for each ACL, each with its newline.
+pub fn lines(acls: &[Acl]) -> String {
+    acls.iter().map(|acl| acl.to_string() + "\n").collect()
 }
 
 #[test]
-fn flags_become_rules_and_none_is_lost() {
+fn flags_become_acls_and_none_is_lost() {
     use clap::FromArgMatches;
     let expand = |flags: &str| {
         let line = format!("add --principal User:a {flags}");
-        let typed = Rules::augment_args(clap::Command::new("add"));
+        let typed = Acls::augment_args(clap::Command::new("add"));
         let typed = typed.try_get_matches_from(line.split(' '))?;
-        anyhow::Ok(lines(&Rules::from_arg_matches(&typed)?.expand()?))
+        anyhow::Ok(lines(&Acls::from_arg_matches(&typed)?.expand()?))
     };
     assert_eq!(
         expand("--producer --consumer --topic t-* --group g").expect("valid"),

@@ -1,4 +1,4 @@
-//! `seam access issue`: gives an application its credentials, its rules and its clients' settings.
+//! `seam access issue`: gives an application its credentials, its ACLs and its clients' settings.
 
 use super::{acl, change, user};
 use crate::global::Global;
@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use clap::Args;
 use seam_hosts::application::Application;
 use seamlog::policy::{
-    AccessInfo, Operation, PolicyChange, ResourceType, Rule, draw_password, new_user,
+    AccessInfo, Acl, Operation, PolicyChange, ResourceType, draw_password, new_user,
 };
 use seamlog::{Admin, ClientConfig, RouterView};
 use seamlog_wire::access::Principal;
@@ -56,7 +56,8 @@ impl Issue {
         info: &AccessInfo,
         out: &mut Out,
     ) -> Result<()> {
-        let (name, config) = (&self.name, ClientConfig::load(&global.config)?);
+        let name = &self.name;
+        let config = ClientConfig::load(&global.config)?;
         let dir = absolute(self.out.clone().unwrap_or_else(|| name.into()))?;
         let ca = absolute(&config.tls.ca)?;
         let routers = admin.list_routers().await?;
@@ -88,8 +89,8 @@ impl Issue {
             )
         };
         let principal = &*principal.user;
-        let rules = self.rules(principal)?;
-        changes.extend(rules.iter().cloned().map(PolicyChange::AddRule));
+        let acls = self.acls(principal)?;
+        changes.extend(acls.iter().cloned().map(PolicyChange::AddAcl));
         self.warn_of_missing_topics(admin).await?;
 
         credentials.create_folders()?;
@@ -99,7 +100,8 @@ impl Issue {
         let files = credentials.write();
         let files = files.context("the cluster has the change, but the folder is incomplete")?;
 
-        let (mut text, shown) = (acl::lines(&rules), dir.display());
+        let mut text = acl::lines(&acls);
+        let shown = dir.display();
         text += &format!("{shown} has the files of {principal}: {}", spaced(&files));
         if let Some(copy) = credentials.kept_copy() {
             text += &format!("\nKeep {} to revoke the certificate.", copy.display());
@@ -118,7 +120,8 @@ impl Issue {
             "principal": principal,
             "dir": shown.to_string(),
             "files": files,
-            "rules": rules,
+            "acls": acls,
+            "rules": acls,
         });
         out.json_or_line(&value, text)
     }
@@ -136,8 +139,8 @@ impl Issue {
         Ok(())
     }
 
-    fn rules(&self, principal: &str) -> Result<Vec<Rule>> {
-        let mut rules = Vec::new();
+    fn acls(&self, principal: &str) -> Result<Vec<Acl>> {
+        let mut acls = Vec::new();
         for (operation, kind, names) in [
             (Operation::Write, ResourceType::Topic, &self.produce),
             (Operation::Read, ResourceType::Topic, &self.consume),
@@ -148,8 +151,8 @@ impl Issue {
                 &self.transactional_id,
             ),
         ] {
-            rules.extend(acl::allowing(principal, operation, kind, names)?);
+            acls.extend(acl::allowing(principal, operation, kind, names)?);
         }
-        Ok(rules)
+        Ok(acls)
     }
 }

@@ -19,15 +19,15 @@ use serde_json::json;
 
 #[derive(Debug, Subcommand)]
 pub enum AccessCommand {
-    /// Give an application its credentials, its rules, and a folder with its clients' settings.
+    /// Give an application its credentials, its ACLs, and a folder with its clients' settings.
     Issue(issue::Issue),
-    /// Show the mode, the admins, and whom the rules would have refused in the last day.
+    /// Show the mode, the admins, and whom the ACLs would have refused in the last day.
     #[command(after_help = "Example:\n  seam access status")]
     Status,
-    /// Refuse what no rule allows. Asks first if that would have hit somebody in the last day.
+    /// Refuse what no ACL allows. Asks first if that would have hit somebody in the last day.
     #[command(after_help = "Example:\n  seam access enforce")]
     Enforce(Consent),
-    /// Serve what no rule allows, and only log it.
+    /// Serve what no ACL allows, and only log it.
     #[command(after_help = "Example:\n  seam access warn")]
     Warn(Consent),
 }
@@ -71,7 +71,9 @@ pub async fn change(admin: &Admin, changes: Vec<PolicyChange>) -> Result<PolicyC
 
 fn refusals(info: &AccessInfo) -> Vec<String> {
     let lines = info.would_refuse.iter().map(|one| {
-        let (principal, age_s, why) = (&one.principal, one.age_s, &one.refusal);
+        let principal = &one.principal;
+        let age_s = one.age_s;
+        let why = &one.refusal;
         printable(&format!(
             "`enforce` would have refused {principal} {age_s} s ago: {why}"
         ))
@@ -83,9 +85,12 @@ fn print(info: &AccessInfo, out: &mut Out) -> Result<()> {
     let mut lines = vec![
         format!("mode    {}", info.mode),
         format!("admins  {}", spaced(&info.admins)),
-        format!("rules   {}", info.rules),
+        format!("ACLs    {}", info.acls),
         format!("users   {}", info.users),
     ];
     lines.extend(refusals(info));
-    out.json_or_line(info, lines.join("\n"))
+    if out.is_json() {
+        return out.json_with_new_keys(info);
+    }
+    out.line(lines.join("\n"))
 }

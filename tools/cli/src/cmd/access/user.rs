@@ -15,11 +15,11 @@ use serde_json::json;
 
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
-    /// Create a user, and print its password. `seam access issue --password` also adds rules and
+    /// Create a user, and print its password. `seam access issue --password` also adds ACLs and
     /// writes the clients' settings.
     #[command(after_help = "Example:\n  seam user create billing")]
     Create {
-        /// Rules call this user User:NAME.
+        /// ACLs call this user User:NAME.
         name: String,
     },
     /// Print a new password for a user, and close its connections.
@@ -28,7 +28,7 @@ pub enum UserCommand {
         /// The user's name.
         name: String,
     },
-    /// Delete a user, and close its connections. Its rules stay.
+    /// Delete a user, and close its connections. Its ACLs stay.
     #[command(after_help = "Example:\n  seam user delete billing")]
     Delete {
         /// The user's name.
@@ -59,7 +59,7 @@ impl UserCommand {
                 consent.ask(&format!("delete the user {name}"))?;
                 let done = change(&admin, vec![PolicyChange::RemoveUser(name.clone())]).await?;
                 let value = json!({ "deleted": name, "lagging_routers": done.lagging_routers });
-                out.json_or_line(&value, format!("deleted the user {name}; its rules stay"))
+                out.json_or_line(&value, format!("deleted the user {name}; its ACLs stay"))
             }
             UserCommand::List if out.is_json() => out.json(&users),
             UserCommand::List => out.table(&["USER"], users.into_iter().map(|name| [name])),

@@ -79,7 +79,9 @@ async fn show_all(
             ends.push(found.earliest..end);
         }
     }
-    let (mut printed, count, mut has_said) = (0, asked.count.unwrap_or(u64::MAX), false);
+    let mut printed = 0;
+    let count = asked.count.unwrap_or(u64::MAX);
+    let mut has_said = false;
     let mut reader_gone = std::pin::pin!(reader_gone());
     while printed < count {
         let max = if printed < SINGLE_RECORDS && is_pipe() {
@@ -158,7 +160,8 @@ async fn show(batch: Vec<ConsumedRecord>, out: &mut Out) -> Result<u64> {
 /// Returns `None` until the member has read its own ranges up to `ends`, which is indexed by range.
 /// Then returns how many records other members have yet to commit, and whether all those are alive.
 fn unread_elsewhere(assignment: &Assignment, ends: &[Range<Offset>]) -> Option<(u64, bool)> {
-    let (mut unread, mut all_alive) = (0, true);
+    let mut unread = 0;
+    let mut all_alive = true;
     for (range, ends) in (0..).zip(ends) {
         if let Some(other) = assignment.others.get(&range) {
             let left = other

@@ -41,7 +41,8 @@ impl Consume {
             config.router_ping_ms.get_or_insert(ping_ms);
             client = Client::connect(config)?;
         }
-        let (lines, mut dial) = (out.lines(), None::<JoinHandle<bool>>);
+        let lines = out.lines();
+        let mut dial = None::<JoinHandle<bool>>;
         let look = || {
             // The call is ready at once while a router answers the connection's pings. Otherwise it
             // dials, and needs a task because others may wait for that dial.

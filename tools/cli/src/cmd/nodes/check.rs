@@ -43,8 +43,8 @@ pub struct CheckArgs {
     /// node has restarted, is released, or after repair.reservation_ms (30 minutes by default).
     #[arg(long)]
     reserve: bool,
-    /// With --for wipe: do not have the other copies read first. The answer then misses damage that
-    /// no node has noticed yet.
+    /// With --for wipe: do not have the other copies read first. The answer then misses corruption
+    /// that no node has noticed yet.
     #[arg(long)]
     quick: bool,
     /// Ask again until the answer is yes, for up to this time, such as 10m.

@@ -89,7 +89,7 @@ impl Nodes {
         let admin = session::admin(global).await?;
         let nodes = admin.list_nodes().await?;
         if out.is_json() {
-            return out.json(&nodes);
+            return out.json_with_new_keys(&nodes);
         }
         let headings = [
             "NODE",

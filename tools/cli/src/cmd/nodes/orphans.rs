@@ -17,7 +17,7 @@ pub async fn list(acknowledge: bool, global: &Global, out: &mut Out) -> Result<(
         admin.acknowledge_losses().await?;
     }
     if out.is_json() {
-        return out.json(&nodes);
+        return out.json_with_new_keys(&nodes);
     }
     if nodes.iter().all(|node| node.count == Some(0)) {
         return out.line("no node has orphans");

@@ -33,7 +33,8 @@ impl RemoveArgs {
     /// Orders the removal. Unless `no_wait` is set, shows its progress until metad has forgotten
     /// the node. A signal or a stalled removal fails the command, but the order stays.
     pub async fn run(&self, global: &Global, out: &mut Out) -> Result<()> {
-        let (admin, name) = (session::admin(global).await?, &self.node);
+        let admin = session::admin(global).await?;
+        let name = &self.node;
         let found = find(&admin, name).await;
         let is_unknown = matches!(found, Err(OpsError::UnknownNode(_)));
         if is_unknown && admin.health().await?.removed_nodes.contains(name) {
@@ -50,7 +51,8 @@ impl RemoveArgs {
             let text = format!("{name} is leaving: keep it running while `seam nodes` lists it");
             return out.json_or_line(&json!({ "node": name, "state": NodeStatus::Leaving }), text);
         }
-        let (mut signals, progress) = (interrupt::Signals::watch()?, Progress::on_stderr());
+        let mut signals = interrupt::Signals::watch()?;
+        let progress = Progress::on_stderr();
         tokio::select! {
             removed = removal::wait(&admin, &ids, &progress) => removed?,
             signal = signals.next() => {

@@ -88,7 +88,8 @@ impl Metrics {
             count_findings(&registry, &Survey::take(&config).await?);
             return out.line(registry.render().trim_end());
         };
-        let (shown, mut was_troubled) = (register(Sample::default(), 0), false);
+        let shown = register(Sample::default(), 0);
+        let mut was_troubled = false;
         let server = serve_metrics(addr, shown.clone(), || "{}".to_owned()).await?;
         out.line(format!("serving http://{}/metrics", server.local_addr()))?;
         out.flush()?;

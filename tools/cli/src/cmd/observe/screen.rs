@@ -50,7 +50,8 @@ impl Screen {
             .ok()
             .filter(|size| size.ws_row > 0 && size.ws_col > 0);
         let (rows, width) = size.map_or((24, 80), |size| (size.ws_row.into(), size.ws_col.into()));
-        let (mut frame, mut lines) = (String::new(), lines(rows));
+        let mut frame = String::new();
+        let mut lines = lines(rows);
         lines.resize(rows, String::new());
         for (line, row) in lines.iter().zip(1_usize..) {
             let style = if row > 1 && lines[row - 2].is_empty() && !line.is_empty() {

@@ -69,7 +69,8 @@ impl Top {
             }
         });
         activity::clear();
-        let (mut signals, mut screen) = (Signals::watch()?, Screen::open()?);
+        let mut signals = Signals::watch()?;
+        let mut screen = Screen::open()?;
         while !screen.wants_to_quit() {
             screen.draw(|rows| {
                 let (sample, at, error) = &*latest.borrow();

@@ -39,10 +39,8 @@ pub fn lines(sample: &Sample, height: usize) -> Vec<String> {
         nodes.len(),
         routers.len(),
     ];
-    let (mut shown, room) = (
-        all.map(|rows| rows.min(height)),
-        height.saturating_sub(lines.len()),
-    );
+    let mut shown = all.map(|rows| rows.min(height));
+    let room = height.saturating_sub(lines.len());
     // A table also has an empty line, its headings, and perhaps a line that counts the rest.
     let needs = |(&shown, all): (&usize, usize)| shown + 2 * all.min(1) + usize::from(shown < all);
     while shown.iter().zip(all).map(needs).sum::<usize>() > room

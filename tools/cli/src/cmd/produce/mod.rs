@@ -65,7 +65,8 @@ impl Produce {
         let producer = builder.build().await?;
         // Up to here a signal kills the command, which is fine because nothing was sent.
         let mut signals = Signals::watch()?;
-        let (began, tally) = (Instant::now(), SharedTally::default());
+        let began = Instant::now();
+        let tally = SharedTally::default();
         let (stop, stopped) = oneshot::channel();
         let look = || {
             let tally = tally.lock();

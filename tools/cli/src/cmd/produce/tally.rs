@@ -115,7 +115,8 @@ impl Tally {
     /// Returns the error message of the command, or `None` if no record failed.
     pub fn failure_text(&self) -> Option<String> {
         let (first, failure) = self.first_failure.as_ref()?;
-        let (records, failed) = (count(self.records(), "record"), self.failed.max(1));
+        let records = count(self.records(), "record");
+        let failed = self.failed.max(1);
         let mut text = format!("{records} written, {failed} failed: line {first}: {failure}");
         if *first > 1 {
             text += "; all lines before it are written";

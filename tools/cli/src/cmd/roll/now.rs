@@ -35,13 +35,16 @@ pub async fn run(
     let info = admin.describe_topic(topic).await?;
     let (mut rolled, mut lines) = (Vec::new(), Vec::new());
     for roll in &rolls {
-        let (old, new, offset) = (roll.segment.0, roll.next.0, roll.end);
+        let old = roll.segment.0;
+        let new = roll.next.0;
+        let offset = roll.end;
         let range = range_index(&info, roll);
         let took_us = Timeline::of(roll, &info).worked_us();
         rolled.push(json!({
             "range": range, "segment": old, "next": new, "offset": offset, "took_us": took_us,
         }));
-        let (range, took) = (or_dash(range), units::span(Duration::from_micros(took_us)));
+        let range = or_dash(range);
+        let took = units::span(Duration::from_micros(took_us));
         lines.push(format!(
             "{topic} range {range}: {old} → {new} at offset {offset} after {took}"
         ));

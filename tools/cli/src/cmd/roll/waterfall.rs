@@ -15,7 +15,8 @@ const SHRUNK_WIDTH: u64 = 8;
 pub fn draw(line: &Timeline, out: &mut Out) -> Result<()> {
     let rows = line.phases.iter().map(|phase| {
         let mark = if phase.critical { symbol(phase) } else { " " };
-        let (name, process) = (format!("  {mark} {}", phase.phase), phase.process.clone());
+        let name = format!("  {mark} {}", phase.phase);
+        let process = phase.process.clone();
         let [start, end, took] = [phase.start_us, phase.end_us, phase.took_us].map(as_millis);
         [name, process, start, end, took, bar(line, phase)]
     });

@@ -72,7 +72,8 @@ pub async fn run(client: Client) {
         pause: Duration::from_millis(rng.pick(&[20, 80, 80, 150])),
         patience: PATIENCE,
     };
-    let (history, is_ending) = (Mutex::default(), Cell::new(false));
+    let history = Mutex::default();
+    let is_ending = Cell::new(false);
     let strikes = async {
         faults::inject(&client, &config).await;
         is_ending.set(true);

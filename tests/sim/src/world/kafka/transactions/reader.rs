@@ -81,7 +81,10 @@ impl Reader {
         for record in sets.flat_map(|it| it.records) {
             let offset = record.offset as u64;
             let is_stable = record.offset < data.last_stable_offset || data.high_watermark < 0;
-            assert!(is_stable, "T3: a fetch has a record beyond its stable end");
+            assert!(
+                is_stable,
+                "T3: a fetch has a record beyond its last stable offset"
+            );
             let value = record.value.unwrap_or_default();
             if value == END {
                 self.has_ended[partition as usize] = true;

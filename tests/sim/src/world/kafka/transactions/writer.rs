@@ -90,7 +90,8 @@ pub async fn run(
         stalled: None,
         is_aborting: false,
     };
-    let (mut is_started, mut deadline_us) = (false, None);
+    let mut is_started = false;
+    let mut deadline_us = None;
     for number in 1.. {
         tokio::time::sleep(load.pause).await;
         let now_us = host::now_us();
@@ -193,7 +194,8 @@ impl Writer<'_> {
             To::Coordinator => 1,
         };
         if self.coordinators[key_type].is_none() {
-            let (router, name) = (self.client.any_router(), self.name.as_str());
+            let router = self.client.any_router();
+            let name = self.name.as_str();
             let found = self.client.coordinator_of(router, key_type as i8, name);
             self.coordinators[key_type] = found.await;
         }
@@ -281,7 +283,8 @@ impl Writer<'_> {
     }
 
     fn produce_request(&self, partition: u32, record: seamlog::Record) -> ProduceRequest {
-        let (id, sequence) = (self.id.0 as u64, self.sequences[partition as usize]);
+        let id = self.id.0 as u64;
+        let sequence = self.sequences[partition as usize];
         let stamp = (seamlog_wire::ProducerId(id), self.epoch, sequence);
         let mut builder = BatchBuilder::new(Compression::None, Some(stamp));
         let pushed = builder.push(0, record.key.as_deref(), record.value.as_deref(), &[]);
@@ -306,10 +309,8 @@ impl Writer<'_> {
     }
 
     async fn commit_offset(&mut self, offset: u64) -> Result<(), Refused> {
-        let (id, group) = (
-            TransactionalId(self.name.clone()),
-            GroupId(self.name.clone()),
-        );
+        let id = TransactionalId(self.name.clone());
+        let group = GroupId(self.name.clone());
         let request = AddOffsetsToTxnRequest::default()
             .with_transactional_id(id.clone())
             .with_producer_id(self.id)
