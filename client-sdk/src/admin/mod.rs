@@ -436,10 +436,10 @@ fn read_error(what: &str, error: MetaError) -> Error {
     if let MetaError::Undecodable(_) = error {
         return Error::Protocol { what, detail };
     }
-    let source = WireError {
-        certainty: Certainty::Definite,
-        ..WireError::from(error)
-    };
+    let is_temporary = error.is_temporary();
+    let mut source = WireError::from(error);
+    source.certainty = Certainty::Definite;
+    source.retryable |= is_temporary;
     Error::Request { what, source }
 }
 
@@ -454,6 +454,17 @@ mod tests {
             last: String::new(),
             unsure,
         }
+    }
+
+    /// `seam bucket adopt` gave up after seconds, although metad had asked it to wait.
+    #[test]
+    fn a_refusal_for_now_is_retryable() {
+        let mut status = tonic::Status::failed_precondition("the old cluster may still run");
+        assert!(!change_error("", MetaError::Refused(status.clone())).is_retryable());
+        let key = seamlog_transport::meta_client::RETRY_KEY;
+        let flag = tonic::metadata::MetadataValue::from_static("1");
+        status.metadata_mut().insert(key, flag);
+        assert!(change_error("", MetaError::Refused(status)).is_retryable());
     }
 
     #[test]

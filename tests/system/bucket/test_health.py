@@ -82,6 +82,15 @@ def test_only_force_takes_a_running_clusters_bucket_and_that_is_then_not_healthy
         attempt(PROGRAMS / "seam", "dev", "down", "--dir", "drill", "--wipe")
 
 
+@pytest.mark.parametrize("cluster", [["metad.bucket.backup_ms=15000"]], indirect=True)
+def test_an_adoption_waits_until_the_old_clusters_backup_is_overdue(cluster):
+    """Regression: the command gave up after a few seconds."""
+    write_parts(cluster, "first")
+    restore(cluster)
+    cluster.seam("bucket adopt")
+    assert "bucket-read-only" not in codes(cluster)
+
+
 @pytest.mark.parametrize("cluster", [["metad.bucket.keep_ms=5000"]], indirect=True)
 @pytest.mark.parametrize("line", ["topic delete orders --yes", "bucket delete-orphans --yes"])
 def test_objects_from_after_the_backup_are_named_and_go_on_request(cluster, line):

@@ -40,6 +40,11 @@ impl MetaError {
         }
     }
 
+    /// Returns true if a member refused the request only for now, with [`RETRY_KEY`].
+    pub fn is_temporary(&self) -> bool {
+        matches!(self, MetaError::Refused(status) if status.metadata().contains_key(RETRY_KEY))
+    }
+
     /// Returns true if a member refused the caller or its request for good: as invalid, as existing
     /// already or as not permitted, and without [`RETRY_KEY`].
     pub fn is_final(&self) -> bool {
@@ -50,7 +55,7 @@ impl MetaError {
             status.code(),
             Code::InvalidArgument | Code::AlreadyExists | Code::PermissionDenied
         );
-        is_at_fault && !status.metadata().contains_key(RETRY_KEY)
+        is_at_fault && !self.is_temporary()
     }
 }
 
