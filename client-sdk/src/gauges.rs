@@ -1,5 +1,5 @@
-//! The queries that the console repeats (ADR 75). They are cheap on a cluster of any size, and no
-//! part of the SDK's stable interface.
+//! The queries that the console repeats (ADR 75). They are cheap on a cluster of any size, and are
+//! not part of the SDK's stable interface.
 
 use crate::admin::Admin;
 use crate::client::Client;
@@ -25,7 +25,7 @@ impl Admin {
 }
 
 impl Client {
-    /// Returns how full each head in `span` is, or `None` where its primary has not told.
+    /// Returns how full each head in `span` is, or `None` where its primary has not reported it.
     #[doc(hidden)]
     pub async fn head_gauges(&self, span: RangeSpan) -> Result<Vec<Option<HeadGauge>>, Error> {
         let what = format!("ask for the heads of {:?}", span.topic);

@@ -191,7 +191,8 @@ async fn find_at_router(
 }
 
 /// Yields the topic's number of ranges every [`GROWTH_INTERVAL`] in which a router answers. A
-/// router may lag, so a number can be lower than an earlier one. Ends if the name passes on.
+/// router may lag, so a number can be lower than an earlier one. Ends if a newer topic has the
+/// name.
 pub(crate) fn range_counts(
     routers: Arc<RouterConnector>,
     topic: &str,

@@ -68,8 +68,8 @@ impl Server {
     }
 
     /// Like `start`, with loaded certificates, and with `cluster` and `updates` in place of metad.
-    /// For Kafka clients, such a router is the only broker. It evicts nobody, because the memory of
-    /// its process may be that of other services.
+    /// For Kafka clients, such a router is the only broker. It evicts no clients when memory is
+    /// short, because other services may share its process.
     pub async fn start_with(
         config: RouterConfig,
         tls: TlsMaterial,

@@ -69,9 +69,9 @@ pub struct Server {
 }
 
 impl Server {
-    /// Reads the data directory, stores a new incarnation, binds the sockets and starts the node's
-    /// tasks. Waits for metad only if the journal is corrupt, or the folder's format level is too
-    /// low. The caller must have checked the settings.
+    /// Reads the data directory, stores the number of this run, binds the sockets and starts the
+    /// node's tasks. Waits for metad only if the journal is corrupt, or the folder's format level
+    /// is too low. The caller must have checked the settings.
     pub async fn start(config: SegdConfig) -> anyhow::Result<Server> {
         let settings = config.limits.core();
         Server::start_with(config, settings, None).await

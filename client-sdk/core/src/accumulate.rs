@@ -20,10 +20,11 @@ const INITIAL_BATCH_BYTES: usize = 128 << 10;
 /// While this many batches are unanswered, the next one goes on gathering records. Most of the cost
 /// of an append belongs to the batch, not to its bytes.
 const EAGER_BATCHES: usize = 2;
-/// The longest such wait. On a longer round trip, more batches are therefore under way.
+/// The longest time that a batch gathers records for that reason. With a longer round trip, more
+/// than `EAGER_BATCHES` batches are therefore in flight.
 const GATHER_US: u64 = 5_000;
-/// Under a quota, a batch closes at this fraction of a second's bytes. Other clients' appends wait
-/// behind a whole batch, so many small ones disturb them less than a few large ones.
+/// Under a quota, a batch closes at the quota's bytes per second divided by this. Other clients'
+/// appends wait behind a whole batch, so many small ones disturb them less than a few large ones.
 const QUOTA_DIVISOR: u64 = 100;
 /// No quota closes a batch below this size.
 const MIN_QUOTA_BATCH_BYTES: u64 = 16 << 10;

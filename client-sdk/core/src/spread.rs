@@ -2,25 +2,26 @@
 //!
 //! A connection moves into its client's zone. Among routers that are equally near, a busy one moves
 //! only to a router with fewer busy connections. Byte rates alone would mislead: saturated routers
-//! show equal rates whatever waits for them, and a slow router looks idle.
+//! show equal rates whatever their backlog, and a slow router looks idle.
 
 use seamlog_wire::mix::SplitMix64;
 use seamlog_wire::routers::RouterLoad;
 use seamlog_wire::{Tick, backoff};
 use std::collections::BTreeMap;
 
-/// The shortest and the longest time between two looks at the loads.
+/// The shortest and the longest time between two looks. In a look, a connection asks its router for
+/// the loads of all routers.
 const LOOK_MIN_US: u64 = 2_000_000;
 const LOOK_MAX_US: u64 = 6_000_000;
 /// A slower connection does not move for load. Routers count one as busy at half of this rate.
 const BUSY_BYTES_PER_S: u64 = 16 << 10;
-/// No connection leaves a router for load that carries less.
+/// A connection moves for load only if its router carries at least this rate.
 const LOADED_BYTES_PER_S: u64 = 256 << 10;
 /// How long a router that has failed is no target. The time doubles if it fails again afterwards.
 const SHUN_MIN_US: u64 = 10_000_000;
 const SHUN_MAX_US: u64 = 600_000_000;
 
-/// What a connection knows when it compares routers.
+/// A connection's current router and its own rate, which it compares with other routers.
 #[derive(Clone, Copy, Debug)]
 pub struct Standing<'a> {
     /// The load of the connection's router, which includes the connection.
@@ -84,7 +85,8 @@ impl Spread {
         if self.is_near(target) != is_near {
             return Some(target);
         }
-        // All clients of a router see the same figures. Only its surplus may act on them.
+        // All clients of a router see the same figures. Each moves only with a probability, so that
+        // the router loses just its surplus.
         let is_peer = |it: &&RouterLoad| self.is_open(now, it) && self.is_near(it) == is_near;
         let peers = Vec::from_iter(others.iter().filter(is_peer));
         let by_count = surplus(here.router, &peers, |it| it.busy_connections.into());

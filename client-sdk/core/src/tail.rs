@@ -64,7 +64,7 @@ pub enum TailInput {
     Opened { start: Offset },
     /// A batch with the offsets `base..next` arrived.
     Batch { base: Offset, next: Offset },
-    /// The router has sent all records below `end`, and ends a stream that does not follow.
+    /// The router has sent all records below `end`, and ends a stream that waits for no new ones.
     Ended { end: Offset },
     /// The router ended the stream with an error, or the shell could not reach a router.
     Refused { error: WireError },

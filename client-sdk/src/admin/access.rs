@@ -1,4 +1,5 @@
-//! Reads and changes who may do what: the ACLs, the users and the mode.
+//! Reads and changes who may do what: the ACLs, the users and the enforcement mode (`off`, `warn`
+//! or `enforce`).
 
 use super::Admin;
 use crate::error::Error;
@@ -38,7 +39,8 @@ impl Admin {
         self.read("list users", request::ListUsers).await
     }
 
-    /// Returns the mode, the admins, and whom only the mode `warn` has let through lately.
+    /// Returns the mode, the admins, and the principals whose recent requests `warn` has allowed
+    /// but `enforce` would have refused.
     pub async fn describe_access(&self) -> Result<AccessInfo, Error> {
         self.read("describe the policy", request::DescribeAccess)
             .await

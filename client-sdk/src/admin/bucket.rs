@@ -1,4 +1,5 @@
-//! Adopts and verifies the cluster's bucket, and deletes its orphans.
+//! Operators' calls on the cluster's bucket (its object store): adopt it after a restore, verify
+//! it, and delete its orphans, the objects of segments that no range has.
 
 use super::Admin;
 use crate::error::Error;
@@ -6,8 +7,9 @@ use seamlog_wire::admin::request;
 
 impl Admin {
     /// Lets a cluster that was restored or bootstrapped again write to its bucket and delete from
-    /// it. Never call it in a drill: the old cluster then stops its uploads. It does not wait for
-    /// the cluster's first backup, which [`BucketHealth::backups`](crate::BucketHealth) shows.
+    /// it. Never call it in a drill, a trial restore beside the running cluster: that cluster would
+    /// stop its uploads. It does not wait for the cluster's first backup, which
+    /// [`BucketHealth::backups`](crate::BucketHealth) shows.
     ///
     /// Fails with a retryable error until a node has just listed the bucket, and for good if no
     /// node has a bucket. Without `force` it also fails if the old cluster has written a backup

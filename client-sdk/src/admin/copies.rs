@@ -54,8 +54,8 @@ impl Admin {
         self.read(&format!("check node {node}"), check).await
     }
 
-    /// Like [`Self::check_node`], but metad records a yes, and later checks count the node as
-    /// absent. The reservation ends when the node has restarted and listed its copies, with
+    /// Like [`Self::check_node`], but metad records a yes as a reservation: later checks count the
+    /// node as absent. The reservation ends when the node has restarted and listed its copies, with
     /// [`Self::release_node`], or after [`NodeCheck::reserved_ms`].
     pub async fn reserve_node(&self, node: u32, purpose: CheckFor) -> Result<NodeCheck, Error> {
         let check = request::CheckNode {

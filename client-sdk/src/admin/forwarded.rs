@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// How long one router may try. It covers a silent member, or a refusal that passes.
+/// How long one router may try. That outlasts a silent metad member or a transient refusal.
 const ROUTER_PATIENCE: Duration = Duration::from_secs(5);
 /// A router gives up at most this long before the client, so that the client learns its reason.
 const MAX_MARGIN: Duration = Duration::from_secs(1);

@@ -13,7 +13,7 @@ impl Admin {
     }
 
     /// Returns the cluster's time in Unix milliseconds, or `None` while fewer than three nodes have
-    /// told theirs. Unlike [`Admin::status`], it needs no ACL.
+    /// reported their clocks. Unlike [`Admin::status`], it needs no ACL.
     pub async fn cluster_time(&self) -> Result<Option<u64>, Error> {
         self.read("ask for the time", request::ClusterTime).await
     }

@@ -21,8 +21,8 @@ impl Admin {
         self.change(&what, request::AddRanges { name, total }).await
     }
 
-    /// Asks for the compaction of each range up to its present end, except for the segments
-    /// that the topic's minimal lag protects. Fails if compaction is off for the topic.
+    /// Asks for the compaction of each range up to its current end, except for the segments that
+    /// the topic's minimum compaction lag protects. Fails if compaction is off for the topic.
     ///
     /// It returns at once. A range is done when its [`CompactionInfo`](crate::CompactionInfo) no
     /// longer says `is_requested`.

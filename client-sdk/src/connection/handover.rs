@@ -1,7 +1,7 @@
-//! Opens a stream's successor when the connector has moved to another router (ADR 94).
+//! Hands a stream over to another router: when the client's connection has moved there, this opens
+//! a successor of the stream on the new connection (ADR 94).
 //!
-//! The old stream works on until the new router has accepted the successor, and for good if it
-//! never does.
+//! The old stream stays in use unless and until the new router accepts the successor.
 
 use super::{DialNumber, RouterConnector, RouterStream};
 use crate::query::ATTEMPT_TIMEOUT;

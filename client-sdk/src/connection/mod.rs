@@ -92,9 +92,9 @@ pub(crate) struct RouterConnector {
     /// Modulo the number of routers, the index of the one to dial next. It starts at random. The
     /// task that dials holds this lock, and others wait for it.
     next_dial: tokio::sync::Mutex<usize>,
-    /// Counts the dials since the last success. It tells when the learned routers have their turn.
+    /// Counts the dials since the last success. It decides when to try the `learned` routers.
     dials: AtomicUsize,
-    /// Routers that the settings do not list. The connector dials them after all that they do.
+    /// Routers that the settings do not list. The connector dials them after the listed ones.
     learned: Mutex<Vec<Peer>>,
     /// The indices of the routers with which authentication has failed since any router last
     /// answered. One router may have an old CA or a wrong clock, so the failure is final only when

@@ -16,14 +16,15 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// How often a look dials addresses that several routers share, to reach a better one by chance.
+/// How many times one search for a better router (a *look*) dials addresses that several routers
+/// share, such as a load balancer's, to reach a better one by chance.
 const SHARED_DIALS: usize = 12;
 /// The connector remembers this many routers that its settings do not list, for a failover.
 const LEARNED_ROUTERS: usize = 4;
 /// How long a new connection's first user waits for its move into the client's zone.
 const FIRST_LOOK_PATIENCE: Duration = Duration::from_millis(500);
 
-/// Looks now and then, for as long as the connection `dial` is open and current.
+/// Looks for a better router periodically, while the connection `dial` is open and current.
 pub(super) async fn run(connector: Weak<RouterConnector>, dial: DialNumber) {
     let mut last = None::<(Instant, u64)>;
     let mut router_zone = None;
@@ -53,8 +54,8 @@ pub(super) async fn run(connector: Weak<RouterConnector>, dial: DialNumber) {
 }
 
 impl RouterConnector {
-    /// Gives the connection `dial` time to move into the client's zone, because a read that does
-    /// not follow stays on the connection on which it began.
+    /// Gives the connection `dial` time to move into the client's zone, because a read with
+    /// `follow(false)` stays on the connection on which it began.
     pub(super) async fn await_first_look(&self, dial: DialNumber) {
         if self.config.zone.is_some() {
             let mut looked = self.looked.subscribe();
@@ -111,8 +112,8 @@ impl RouterConnector {
         None
     }
 
-    /// Returns a connection to `target`, or to another router behind the same address, if that
-    /// router is better by its own word. Shuns a `target` that it does not reach.
+    /// Returns a connection to `target`, or to another router behind the same address, if the load
+    /// that this router itself reports is better. Avoids an unreachable `target` for a while.
     async fn reach(
         &self,
         here: Standing<'_>,

@@ -1,7 +1,7 @@
 //! A clock that stops while the application does not poll its consumer.
 //!
 //! A consumer has no task of its own. While the application is busy nobody reads the streams, so
-//! routers cannot send. A consumer that does not follow must not count that silence as a failure.
+//! routers cannot send. A consumer with `follow(false)` must not count that silence as a failure.
 
 use crate::clock::micros;
 use seamlog_transport::clock::Clock;

@@ -19,7 +19,8 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long a consumer that follows waits for a stream to open, dialing included.
+/// The time limit for opening a stream, dialing included, if the consumer follows the range (waits
+/// for new records at its end).
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 /// A consumer that does not follow always expects a frame. It leaves a router that is silent for
 /// `request_timeout_ms / ATTEMPTS`, or for `MAX_SILENCE` if that is shorter.
@@ -52,8 +53,8 @@ pub(super) struct RangeReader {
     runner: Runner<Tail>,
     /// `Some` exactly while the machine considers its stream open.
     stream: Option<RouterStream>,
-    /// The handover of the last stream that opened. `None` unless the consumer follows: a new
-    /// stream would end at a later offset.
+    /// Moves the last opened stream to another router when the connection moves. `None` unless the
+    /// consumer follows: a new stream would end at a later offset.
     handover: Option<Handover>,
     /// The batches of the last frame that the machine has not seen yet.
     batches: VecDeque<Bytes>,

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Returns the offset that `from` stands for at this moment. An explicit offset is returned
-/// unchecked. If `source` follows, retries until a router answers.
+/// unchecked. If `source.follow` is set, retries until a router answers.
 pub(crate) async fn resolve(
     source: &Arc<TopicSource>,
     range: u32,

@@ -60,7 +60,8 @@ impl Groups {
     ///
     /// Without `force`, fails while a running member consumes the topic, and may take a session
     /// timeout to evict dead members. With `force`, running members continue from the new offsets.
-    /// Kafka members count whatever they consume, and `force` makes them join again.
+    /// Kafka members block a reset whichever topics they consume, and `force` makes them join
+    /// again.
     pub async fn reset(
         &self,
         group: &str,

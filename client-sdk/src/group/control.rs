@@ -25,8 +25,8 @@ pub struct Assignment {
     pub joined: bool,
     /// Rises whenever the members change, or a range moves or is reset.
     pub generation: u64,
-    /// The member's ranges by index, including those that it is handing over. Each has the next
-    /// offset to deliver, once that is known and unless an error comes first.
+    /// The member's ranges by index, including those that it is handing over. Each maps to the next
+    /// offset to deliver, or to `None` if that is unknown or the consumer yields an error first.
     pub ranges: BTreeMap<u32, Option<Offset>>,
     /// The topic's other ranges, by index.
     pub others: BTreeMap<u32, OtherRange>,

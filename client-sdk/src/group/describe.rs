@@ -1,5 +1,5 @@
-//! Lists and describes consumer groups, those of Kafka clients too. metad names the logs, and a
-//! router reads them.
+//! Lists and describes consumer groups, those of Kafka clients too. Each group has a log, an
+//! internal topic: metad lists these topics, and a router reads them.
 
 use super::admin::unknown;
 use super::log::{self, LOGS_AT_ONCE};
@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How long a description waits for the name of a transaction.
+/// How long a description waits for the id of the open transaction that blocks a range.
 const NAME_LIMIT: Duration = Duration::from_secs(2);
 
 /// The id of the Kafka member that has each range of one topic, by range index.

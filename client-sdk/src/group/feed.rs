@@ -22,7 +22,8 @@ pub struct Feed {
     terms: BTreeMap<u32, u64>,
     /// The owned ranges at the last [`Self::sync`].
     pub owned: BTreeMap<u32, AssignedRange>,
-    /// The owned ranges as the events so far describe them. `None` if that equals `owned`.
+    /// The owned ranges as the application knows them from its events. `None` if that equals
+    /// `owned`.
     announced: Option<BTreeMap<u32, AssignedRange>>,
     /// The ranges that the application has paused, owned or not.
     pub paused: BTreeSet<u32>,
@@ -31,7 +32,8 @@ pub struct Feed {
     /// The reader's error and, if that reports a gap, the term of its range. No record overtakes
     /// it.
     pub error: Option<(ConsumeError, u64)>,
-    /// The ranges and terms with records that the application's next call finishes.
+    /// The ranges and terms whose delivered records count as processed at the application's next
+    /// call.
     implied: Vec<(u32, u64)>,
 }
 

@@ -21,7 +21,8 @@ use tokio::time::Instant;
 
 /// The pause before the task reopens a log that a router did not know.
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
-/// How often the owner of range 0 checks that the group's log is as safe as the topic.
+/// How often the owner of range 0 checks that the group's log has at least the topic's replicas and
+/// ack quorum.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// The most records of the log that the machine takes in one step.
 const MAX_RECORDS_PER_STEP: usize = 512;

@@ -19,7 +19,8 @@ pub struct MemberShared {
     /// The group's name, and the id of its log.
     pub group: String,
     pub log: TopicId,
-    /// The clock of the lease.
+    /// The clock of the lease: the time in which the member may deliver records, because nobody can
+    /// have evicted it yet.
     pub clock: Clock,
     pub ownership: Mutex<Ownership>,
     /// Wakes the application's consumer after the task has changed `ownership`.
@@ -31,7 +32,8 @@ pub struct MemberShared {
 }
 
 impl MemberShared {
-    /// Terms start again in a re-created group, but its log has a higher id.
+    /// Returns the fencing token for `term`. It includes the log's id, because terms start again in
+    /// a re-created group, whose log has a higher id.
     pub fn fencing_token(&self, term: u64) -> u64 {
         (self.log.0 << 32) + term
     }

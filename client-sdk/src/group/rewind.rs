@@ -1,7 +1,7 @@
 //! Takes a group back to the commits that it had at an earlier time.
 //!
-//! A reset to that time would go by the arrival of the input, and skip the backlog that the group
-//! had then. So this replays the group's own log up to that time.
+//! A reset to that time would seek by the arrival times of the topic's records, and so skip the
+//! backlog that the group had then. A rewind instead replays the group's own log up to that time.
 
 use super::Groups;
 use super::admin::unknown;

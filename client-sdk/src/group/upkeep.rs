@@ -1,5 +1,5 @@
-//! Creates a group's log, keeps it as safe as the topics that the group reads, and removes deleted
-//! topics from the group. Only the creation has to wait for metad.
+//! Creates a group's log, keeps it as well replicated as the topics that the group reads, and
+//! removes deleted topics from the group. Only the creation has to wait for metad.
 
 use super::log::{self, GroupLog, LOGS_AT_ONCE};
 use crate::query::ATTEMPT_TIMEOUT;
@@ -13,7 +13,7 @@ use seamlog_wire::{ErrorCode, TopicId};
 use std::collections::BTreeSet;
 use tokio::time::timeout;
 
-/// What a member asks of its group's log.
+/// The settings that a member needs its group's log to have.
 #[derive(Clone)]
 pub struct LogNeeds {
     pub client: Client,
@@ -45,7 +45,8 @@ impl LogNeeds {
     /// Creates the log if it is missing, and otherwise [raises](Self::raise) its settings.
     pub async fn ensure(&self) -> Result<(), Error> {
         let is_missing = match log::find(&self.client, &self.log()).await {
-            // The next refusal names Read, which a member needs, and this one only Describe.
+            // Go on to the creation: its refusal names the permission Read, which a member needs,
+            // while this one names only Describe.
             Err(error) if is_refusal(&error) => true,
             found => found?.is_none(),
         };
@@ -59,8 +60,8 @@ impl LogNeeds {
     }
 
     /// Gives the log at least the replicas and the ack quorum of the consumed topic, and sets its
-    /// expiry. Fails if the rules refuse that. Only logs any other failure, because a member must
-    /// be able to read while metad is down.
+    /// expiry. Fails if the ACLs refuse that. Only logs any other failure, because a member must be
+    /// able to read while metad is down.
     pub async fn raise(self) -> Result<(), Error> {
         let why = match timeout(ATTEMPT_TIMEOUT, self.ask(false)).await {
             Ok(Err(error)) if !is_refusal(&error) => error.to_string(),

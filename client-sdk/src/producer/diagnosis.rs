@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 #[derive(Default)]
 pub(super) struct Diagnosis {
-    /// Why the range is stuck or unserved, by metad's latest answer. `None` if no reason is known.
+    /// Why the range takes no writes, by metad's latest answer. `None` if no reason is known.
     reason: Arc<Mutex<Option<String>>>,
 }
 

@@ -30,7 +30,7 @@ pub struct FlushError {
     pub last: SendError,
 }
 
-/// The failures from a producer's start up to some moment. A clone counts by itself.
+/// The failures from a producer's start up to some moment. A clone is an independent copy.
 #[derive(Default)]
 pub(super) struct Failures(Mutex<Option<FlushError>>);
 
@@ -51,8 +51,8 @@ impl Failures {
         });
     }
 
-    /// Awaits `outcomes`, catches up with `all`, and returns the failures that `self` lacked before
-    /// the wait. Calls that overlap therefore each report a failure.
+    /// Awaits `outcomes`, copies the producer's total `all` into `self`, and returns the failures
+    /// that `self` lacked before the wait. Calls that overlap therefore each report a failure.
     pub async fn catch_up(&self, all: &Failures, outcomes: impl Future) -> Result<(), FlushError> {
         let (failed, uncertain) = counts(&self.0.lock());
         outcomes.await;

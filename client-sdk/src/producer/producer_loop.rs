@@ -63,7 +63,8 @@ pub(super) struct ProducerLoop {
     opening: Option<BoxFuture<'static, (ProduceStreamId, OpenResult, Option<DialNumber>)>>,
     /// `None` until a router accepts a stream, and again after the stream fails.
     stream: Option<ProduceStream>,
-    /// The handover of the last stream that opened. It runs only while there is a `stream`.
+    /// Moves the last opened stream to another router when the connection moves. It runs only while
+    /// there is a `stream`.
     handover: Option<Handover>,
     /// The stream that waits at the new router until the machine has left `stream`.
     successor: Option<(FromRouter, RouterStream)>,

@@ -40,7 +40,8 @@ async fn change(client: &Client, what: &str, request: TxnRequest) -> Result<(), 
         .map_err(Error::during(what))
 }
 
-/// Adds to a transaction. Its error is definite, because the transaction then cannot commit.
+/// Sends a request that adds ranges or offsets to a transaction. Any error counts as definite,
+/// because the transaction then cannot commit.
 async fn add(client: &Client, what: &str, request: TxnRequest) -> Result<(), Error> {
     let added = send(client, request).await.map_err(forwarded::definite);
     added.map(drop).map_err(Error::during(what))

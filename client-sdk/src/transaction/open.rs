@@ -1,4 +1,5 @@
-//! One open transaction: it adds each range before it writes there, and commits or aborts.
+//! One open transaction: it registers each range with the coordinator before it writes there, and
+//! then commits or aborts.
 
 use super::{TransactionalProducer, add, change};
 use crate::error::require_range;

@@ -1,11 +1,12 @@
 //! The commands of the replicated log, and their outcomes.
 //!
-//! Every command is a compare-and-set: it names the attempt, epoch, incarnation or counter that it
-//! expects. Repeating a command gives the same outcome and changes nothing. The leader's choices,
-//! such as placement, are part of the command, so that all members apply the same ones.
+//! Every command is a compare-and-set: it names the attempt, epoch, incarnation (run of a node's
+//! process) or counter that it expects. Repeating a command gives the same outcome and changes
+//! nothing. The leader's choices, such as placement, are part of the command, so that all members
+//! apply the same ones.
 //!
-//! Every list of replicas starts with the primary. Attempts count from 1, separately for each old
-//! segment.
+//! Every list of replicas starts with the primary. The candidates that may succeed one old segment
+//! are its attempts, which count from 1.
 
 use crate::{CopyChange, Departure, Meta, OpeningStats, RecoveryStats, Refusal};
 use seamlog_wire::identity::DiskClaim;
@@ -175,8 +176,8 @@ pub enum Command {
         expected: u32,
         placements: Vec<Vec<NodeId>>,
     },
-    /// Raises the floor of each range to its offset, unless the log start is that high already.
-    /// Nobody can read below a floor.
+    /// Deletes the records of each range below the given offset, which becomes the range's floor.
+    /// Skips a range whose log start is that high already. Nobody can read below a floor.
     #[serde(rename = "RaiseStarts")]
     DeleteRecords(Vec<(RangeId, Offset)>),
     /// Reclaims every segment of the topic and frees its name.
@@ -238,7 +239,7 @@ pub enum Command {
     /// Gives up unreadable records of sealed segments. Refused if a node has returned or one of the
     /// segments has changed since the leader listed them.
     AcceptHoles(crate::AcceptedHoles),
-    /// Records that a node is absent, reserved, leaving or gone.
+    /// Records that a node is absent, reserved for a stop or a wipe, being removed, or gone.
     Depart { node: NodeId, departure: Departure },
     /// Records that `node` has deleted its replica of a reclaimed or trimmed segment.
     ConfirmReclaimed { segment: SegmentId, node: NodeId },

@@ -3,7 +3,8 @@
 use crate::{BucketSettings, RepairSettings};
 use serde::{Deserialize, Serialize};
 
-/// Time for all replicas of a head to return after the cluster was bootstrapped again.
+/// After the cluster was bootstrapped again, the leader waits this long for all replicas of a head.
+/// Then a recovery quorum suffices to recover it.
 pub(crate) const RETURN_WAIT_MS: u64 = 30_000;
 
 /// Bounds on the size of the replicated state. They are part of its snapshot, so every member must
@@ -41,10 +42,10 @@ pub struct PlannerTiming {
     /// silent.
     pub node_suspect_ms: u64,
     /// The leader moves the primaries off a node that has missed more than this many heartbeats, or
-    /// that stutters, while most other nodes are well. 0 turns this off.
+    /// that stalls again and again, while most other nodes are well. 0 turns this off.
     pub node_late_heartbeats: u64,
     /// The leader moves the primaries off a node whose disk has finished no write for this many
-    /// milliseconds, or again and again for a fifth of them, while most other nodes are well. 0
+    /// milliseconds, or repeatedly for a fifth of that time, while most other nodes are well. 0
     /// turns this off.
     pub node_disk_wait_ms: u64,
     /// Time that a node has to replace a broken session before the leader declares it dead. A

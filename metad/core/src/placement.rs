@@ -2,8 +2,8 @@
 //! smaller node id. Among healthy nodes the zone counts most, and then the load (ADR 91).
 //!
 //! Normally only usable nodes get replicas. A roll must also succeed with fewer usable nodes than
-//! replicas, so a request may allow other nodes as followers. They catch up when they return.
-//! If usable nodes cannot even form the quorum, draining ones stand in (ADR 47).
+//! replicas, so a request may allow other nodes as followers. They catch up when they return. If
+//! usable nodes cannot even form the quorum, draining ones count as usable (ADR 47).
 
 use crate::location::{HostId, Location, Neighbours};
 use seamlog_wire::NodeId;
@@ -18,7 +18,8 @@ use thiserror::Error;
 pub enum Fitness {
     #[default]
     Usable,
-    /// The node works, but is drained, reserved, leaving or about to stop.
+    /// The node works, but is being drained or removed, is about to stop, or an operator has
+    /// reserved it for a stop or a wipe.
     Draining,
     /// The node has missed heartbeats or lost its session, but is not dead yet.
     Unresponsive,
@@ -29,7 +30,9 @@ pub enum Fitness {
     DiskFailed,
 }
 
-/// A range with less work a second than this is *idle*, and goes by the number of segments.
+/// A range's *rate* is the bytes that it appends per second, plus a fixed cost for each batch. A
+/// range below this rate is *idle*: it is placed by the nodes' numbers of ranges, not by their
+/// load.
 pub const IDLE_RATE: u64 = 4 << 10;
 
 /// Returns how many times a range's rate counts on its replica at `position`. The primary also
@@ -38,7 +41,7 @@ pub fn shares(position: usize) -> u64 {
     if position == 0 { 2 } else { 1 }
 }
 
-/// The ranges that count on a node. Each range counts on one set of nodes.
+/// The ranges whose load is attributed to a node. Each range counts on only one set of nodes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Booked {
     /// Number of ranges whose primary is the node.
@@ -94,7 +97,7 @@ impl NodeLoad {
         self.load_with(0)
     }
 
-    /// Like [`Self::load`], with `more` work a second on the node.
+    /// Like [`Self::load`], with the rate `more` added to the node.
     pub fn load_with(&self, more: u64) -> u64 {
         (self.booked.load + more).saturating_mul(100) / self.weight_percent.max(1)
     }
@@ -138,7 +141,7 @@ pub struct PlacementRequest<'a> {
     /// The number of nodes that round-robin placement skips for a range's first segment. Leave it 0
     /// unless `prior` is empty.
     pub rotation: usize,
-    /// The range's work a second. The nodes' loads must not include it.
+    /// The range's rate. The nodes' loads must not include it.
     pub rate: u64,
     /// Nodes to choose last, because they have just failed to open a candidate. They still come
     /// before any unusable node. The list is in id order.

@@ -27,8 +27,8 @@ pub enum Refusal {
     UnknownSegment(SegmentId),
     #[error("{0} is deleted")]
     TopicDeleted(TopicId),
-    /// `given` is not the incarnation that is registered, or that opened the segment. It may be
-    /// older or newer; only a newer one is retryable.
+    /// `given` is not the incarnation (run of the node's process) that is registered, or that
+    /// opened the segment. It may be older or newer; only a newer one is retryable.
     #[error("{node} has incarnation {current}, not {given}: register with a higher incarnation")]
     StaleIncarnation {
         node: NodeId,

@@ -1,8 +1,9 @@
 //! Places the first segments of all ranges of a new topic.
 //!
 //! Each choice weighs every node, which takes too long for a thousand ranges on a thousand nodes.
-//! The nodes of a large cluster are therefore dealt into hands with the same mix of zones, and the
-//! hands take turns. A hand is passed over if it offers less than the whole cluster does.
+//! The nodes of a large cluster are therefore split into groups with the same mix of zones, called
+//! *hands* as in a card game. The ranges go to the hands round-robin. A hand is skipped if its best
+//! placement is worse than that of the whole cluster.
 
 use crate::placement::{
     NodeLoad, PlacementRequest, TooFewNodes, add_load, crowding, drawbacks, find, place,

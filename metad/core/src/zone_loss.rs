@@ -6,8 +6,8 @@ use seamlog_wire::topic::is_internal;
 use std::collections::BTreeMap;
 
 impl Meta {
-    /// Returns the names of those topics. A dead node counts as present, so that the answer
-    /// describes the cluster's layout and not a passing failure.
+    /// Returns the names of those topics. Dead nodes count too, so that the answer describes the
+    /// cluster's layout and not a passing failure.
     pub fn zone_dependent_topics(&self) -> Vec<String> {
         let mut zones = BTreeMap::new();
         for node in self.nodes().filter(|node| !self.is_leaving(node.id)) {

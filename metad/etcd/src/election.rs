@@ -28,7 +28,8 @@ pub async fn run(shared: Arc<MemberState>) {
         leadership.mark_unchanged();
         match shared.election().leader {
             // An earlier process of this member left the key behind. A key with this name that is
-            // newer than this process belongs to a live namesake, and must stay.
+            // newer than this process belongs to another live process with the same name, and must
+            // stay.
             Some(leader)
                 if leader.name == *name && shared.first_revision.get() >= Some(&leader.term) =>
             {

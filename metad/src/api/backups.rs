@@ -1,4 +1,4 @@
-//! The gRPC service `Backups`, from which each node fetches a recent backup of the state.
+//! The gRPC service `Backups`, from which each node fetches a recent backup of metad's state.
 //!
 //! Taking a backup encodes the whole state, and every node stores it. So the leader reuses a backup
 //! for a time that grows with its size.

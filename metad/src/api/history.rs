@@ -1,8 +1,8 @@
-//! Keeps a member from serving callers that know another cluster or another history, so that they
-//! never act on its views or orders (invariant H6).
+//! Refuses callers that belong to another cluster, or have seen metadata that this cluster never
+//! had or has lost. They must never act on this member's views or orders (invariant H6).
 //!
-//! A point names one version of a cluster's metadata. A state contains the points that it has
-//! passed through. A lineage is the history from one bootstrap of the cluster on.
+//! A history point names one version of a cluster's metadata. A state contains the points that it
+//! has passed through. A lineage is the history from one bootstrap of the cluster on.
 
 use crate::api::status::{bad_request, not_leader, read_failed};
 use crate::engine::Engine;
@@ -29,8 +29,8 @@ pub fn seen_by(engine: &Engine, call: &MetadataMap) -> Result<Option<HistoryPoin
     seen.map_err(|why| bad_request(engine, format!("{HISTORY_POINT_KEY} does not parse: {why}")))
 }
 
-/// Refuses a call that names another cluster. Any member does so, and names neither its leader nor
-/// its members, which the caller would take for its own.
+/// Refuses a call that names another cluster. Any member does so. The refusal names no leader and
+/// no members, because the caller would take them for those of its own cluster.
 pub fn check_cluster(engine: &Engine, call: &MetadataMap) -> Result<(), Status> {
     let theirs = cluster_named_in(call).filter(|_| !traps::active(Trap::AnyHistoryAccepted));
     let Err(OtherCluster { ours, theirs }) = engine.cluster.check(theirs) else {
@@ -63,8 +63,8 @@ pub async fn leaders_mismatch(
     Ok(mismatch(engine, seen))
 }
 
-/// Counts a bad request and returns `FailedPrecondition`. The refusal is not final: the right state
-/// may return.
+/// Counts a bad request and returns `FailedPrecondition`. The refusal is not final: a state that
+/// contains the caller's point may be restored later.
 pub fn refuse(engine: &Engine, why: &HistoryMismatch) -> Status {
     engine.metrics.bad_requests.inc();
     Status::failed_precondition(why.to_string())

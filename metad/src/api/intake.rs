@@ -2,7 +2,8 @@
 //! and routers pass unchanged, so they never wait for a client's.
 //!
 //! A client may call only the service `Admin`. Its request and its answer count against its
-//! principal's share of one pool. `access` decides later what the client may do.
+//! principal's limit in a memory pool that all clients share. `access` decides later what the
+//! client may do.
 
 use crate::engine::Engine;
 use axum::body::Body;
@@ -31,7 +32,7 @@ const CALL_BYTES: usize = 32 << 10;
 /// How long a client may take to send a request that it has begun.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(10);
 
-/// Returns `routes` behind these bounds.
+/// Wraps `routes` in a layer that enforces the limits on clients' calls.
 pub fn guard(routes: Routes, engine: Arc<Engine>, pool: Arc<Pool>) -> Routes {
     let layer =
         from_fn(move |call: Request, next: Next| serve(engine.clone(), pool.clone(), call, next));

@@ -1,4 +1,5 @@
-//! Tells nodes, routers and clients of members that their settings lack.
+//! Sends the current list of metad's members to nodes, routers and clients, whose settings may not
+//! name the members that were added later.
 
 use crate::engine::Engine;
 use futures::{Stream, TryStreamExt};
@@ -19,8 +20,8 @@ pub fn list_for_clients(engine: &Engine) -> Option<String> {
     Some(MemberAddr::format_list(&engine.log().members())).filter(|list| !list.is_empty())
 }
 
-/// Puts [`list_for_clients`] into a passing update or keep-alive, at first and whenever it differs
-/// from the list sent last. Looks at most once in [`CHECK_INTERVAL`], and adds no message itself.
+/// Puts [`list_for_clients`] into the first of `updates`, and into a later one whenever the list
+/// has changed. Looks at most once in [`CHECK_INTERVAL`], and adds no message itself.
 ///
 /// A router may make no call but its watch, and must know the new members before the last old one
 /// is removed.

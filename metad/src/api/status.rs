@@ -30,8 +30,8 @@ pub fn not_leader(engine: &Engine) -> Status {
     status
 }
 
-/// Returns the status for a read whose barrier failed, so that this member cannot vouch for the
-/// newest state. Only `NotLeader` names the leader.
+/// Returns the status for a read whose barrier failed, so that this member cannot prove that its
+/// state is the newest. Only `NotLeader` names the leader.
 pub fn read_failed(engine: &Engine, why: &ProposeError) -> Status {
     match why {
         ProposeError::NotLeader { .. } => not_leader(engine),

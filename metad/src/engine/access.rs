@@ -6,13 +6,13 @@ use seamlog_service::audit::Audit;
 use std::sync::Arc;
 use tokio::sync::{Mutex, Notify};
 
-/// What a member needs beside the policy in its state.
+/// What a member needs beside the access policy (ACLs, users and quotas) in its state.
 #[derive(Default)]
 pub struct Access {
     pub config: AccessConfig,
-    /// A new cluster without admins stays in the mode `off`. Only the simulator sets this.
+    /// A new cluster without admins keeps the ACL mode `off`. Only the simulator sets this.
     pub may_stay_off: bool,
-    /// Stops the member: it must bootstrap the cluster, and its settings name no admin.
+    /// Stops the member if it has to bootstrap the cluster while its settings name no admin.
     pub lacks_admin: Notify,
     pub audit: Audit,
     pub routers: RouterVersions,

@@ -71,9 +71,9 @@ impl NodeClocks {
         self.each(|node| node.unreached.then(|| node.name.clone()))
     }
 
-    /// Returns the median. Of two middle clocks it takes the later, with which no seek skips
-    /// records. This member's clock counts only beside fewer than three nodes, because it may share
-    /// its machine with one.
+    /// Returns the median. Of two middle clocks it takes the later, so that no seek by time skips
+    /// records. This member's own clock counts only while fewer than three nodes report theirs,
+    /// because the member may share its machine with a node.
     pub fn cluster_time(&self) -> ClusterTime {
         let mut clocks = self.each(|node| (node.unix_ms > 0).then(|| node.now_ms()));
         let agreed = clocks.len() >= 3;

@@ -27,7 +27,8 @@ pub struct Hub {
 struct Ring {
     /// The version just before the oldest buffered update, or the newest if none is buffered.
     base: u64,
-    /// Encoded [`MetaUpdate`]s, oldest first. A change of the policy comes with an empty twin.
+    /// Encoded [`MetaUpdate`]s, oldest first. A change of the access policy also has an empty
+    /// update of the same version, for the watchers that are not routers.
     updates: VecDeque<(Bytes, Option<Bytes>)>,
     /// Total size of `updates`.
     bytes: usize,

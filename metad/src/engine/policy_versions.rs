@@ -1,13 +1,14 @@
-//! Knows which version of the policy each router has, so that a change can wait for them.
+//! Tracks which version of the access policy (ACLs, users and quotas) each router has, so that the
+//! call that changes the policy can wait until the routers have it.
 //!
-//! Only the leader gets their reports, and it keeps them in memory.
+//! Only the leader gets the routers' reports, and it keeps them in memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-/// How long a change waits for the routers. A client waits 2.5 s for the leader.
+/// How long a change waits for the routers. It stays below a client's timeout of 2.5 s.
 const CONFIRM_WITHIN: Duration = Duration::from_secs(1);
 /// A router that is not registered counts as gone after this time without a report.
 const FORGET_AFTER: Duration = Duration::from_secs(600);

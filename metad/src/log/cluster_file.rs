@@ -1,4 +1,4 @@
-//! The file `cluster`, with which a member remembers whose log it has followed in etcd.
+//! The file `cluster`, with which a member remembers which cluster's log it has followed in etcd.
 //!
 //! Endpoints and a prefix say nothing about the log behind them. Without the file, a member with
 //! wrong settings would join another cluster, or bootstrap a new one.

@@ -63,7 +63,7 @@ impl Log {
         }
     }
 
-    /// Returns whether the embedded log lives on its reserve.
+    /// Returns whether the embedded log's disk is full, so that only its reserved space is left.
     pub fn is_disk_full(&self) -> bool {
         self.disk()
             .is_some_and(|(_, disk)| disk.level == seamlog_wire::space::SpaceLevel::Full)

@@ -1,6 +1,7 @@
 //! Keeps this release out of a cluster whose format level is too low for it (ADR 79).
 //!
-//! Every log begins below that level, so only a state that is up to date can be refused.
+//! Every log begins below the oldest level that this release supports. So a low level is a reason
+//! to refuse only if the state is up to date.
 
 use super::replay::replay;
 use super::survey::ask_status;
@@ -13,8 +14,8 @@ use seamlog_transport::cluster::KnownCluster;
 use seamlog_wire::codec::OLDEST_LEVEL;
 use seamlog_wire::members::MemberAddr;
 
-/// Decides whether an embedded log may start in a folder whose mark is too low. It may if another
-/// member or its own entries show that the level has risen.
+/// Decides whether an embedded log may start in a folder whose file `format` names too low a level.
+/// It may if another member or the log's own entries show that the level has risen.
 pub async fn check_folder(config: &MetadConfig, dial: &Dialer) -> Result<(), StartError> {
     let settings = config.log_settings();
     let unknown = KnownCluster::default();
@@ -40,8 +41,8 @@ pub async fn check_folder(config: &MetadConfig, dial: &Dialer) -> Result<(), Sta
     })
 }
 
-/// A member without a leader may not have applied the rise yet. Its release then shows whether it
-/// has passed these checks itself.
+/// Whether `member` shows that the level is high enough. Without a leader it may not have applied
+/// the new level yet. Its release then shows whether it has passed these checks itself.
 fn shows_rise(member: &StatusResponse) -> bool {
     let own = member.releases.iter().find(|it| it.name == member.name);
     let release = own.and_then(|it| it.release.as_ref());

@@ -7,7 +7,8 @@ use seamlog_transport::cluster::KnownCluster;
 use seamlog_wire::members::MemberAddr;
 use std::time::Duration;
 
-/// How long the leader waits for a member's list of processes. A client waits 2.5 s for the leader.
+/// How long the leader waits for a member's list of processes. It stays below the 2.5 s for which a
+/// client waits for the leader.
 const SURVEY_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Returns the status of `member`, or `None` if it does not answer.

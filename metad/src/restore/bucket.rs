@@ -11,10 +11,11 @@ use seamlog_wire::units::count;
 use seamlog_wire::{backup, codec};
 use std::path::Path;
 
-/// A line names at most this many topics. It names all groups, because the operator must reset
-/// each.
+/// A line of the report names at most this many topics. Groups have no such limit, because the
+/// operator must reset each.
 const MAX_NAMES: usize = 10;
-/// metad dates a seal when it records it, which is after the segment's last append.
+/// The suggested `seam group reset --as-of` goes back this much further than the restore point,
+/// because metad dates a seal when it records it, which is after the segment's last append.
 const REWIND_MARGIN_MS: u64 = 60_000;
 
 /// Returns the lineage and its first snapshot. Fails unless the member's `own` state is blank.
@@ -39,8 +40,8 @@ pub fn new_lineage(own: &Meta, path: &Path) -> Result<(Lineage, Vec<u8>)> {
     Ok((lineage, meta.snapshot()))
 }
 
-/// Bootstraps the state in `fetched` again, in a lineage with this `tag`. Its number is above that
-/// of all lineages in the bucket.
+/// Bootstraps the state in `fetched` again, in a lineage with this `tag`. The new lineage gets a
+/// higher number than all lineages in the bucket.
 pub fn restore_from_bucket(fetched: &FetchedBackup, tag: u64) -> Result<(Lineage, Meta, Restored)> {
     let snapshot = backup::snapshot_of(&fetched.backup);
     let mut meta = Meta::restore(snapshot.context("the backup is corrupt: fetch it again")?)?;

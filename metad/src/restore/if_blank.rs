@@ -1,7 +1,7 @@
-//! `metad --restore-if-blank`: the step that Compose and the chart run before a member starts.
+//! `metad --restore-if-blank`: the step that Compose and the Helm chart run before a member starts.
 //!
 //! It restores only where that start would bootstrap an empty cluster: on the member with the
-//! lowest id, while all members are blank. The others never bootstrap a cluster, so they may run
+//! lowest id, while no member has any state. The others never bootstrap a cluster, so they may run
 //! meanwhile. In every other case it asks nothing of the bucket, and so it may run before each
 //! start.
 

@@ -33,8 +33,8 @@ pub enum Source {
 }
 
 impl Source {
-    /// Deletes the file of a bootstrap. A second bootstrap from it would not know of the first, and
-    /// would use the same offsets.
+    /// Deletes the backup file after a bootstrap. A second bootstrap from it would not know of the
+    /// first, and would use the same offsets.
     fn use_up(&self) {
         let Source::File(path) = self else {
             return;
@@ -55,7 +55,7 @@ impl Source {
 /// Bootstraps the cluster again and prints what it did.
 ///
 /// Fails and leaves the log as it is if a member still runs with a log, a node has a leader, or
-/// etcd has a log. So it does if the named node does not answer, no state is found, or the nodes
+/// etcd has a log. The same holds if the named node does not answer, no state is found, the nodes
 /// know another history than this member, or the state's format level is too low.
 pub async fn run(config: &MetadConfig, source: Source) -> Result<()> {
     let tls = TlsMaterial::load(&config.tls)?;

@@ -31,7 +31,8 @@ struct NodeAnswer {
 /// of `meta` and their backups, and what each node has seen. Prints a line for each node.
 ///
 /// Fails if a node has a leader, if this release cannot read an intact backup, or if `first` does
-/// not answer or belongs to another cluster. Skips other such nodes, and corrupt backups.
+/// not answer or belongs to another cluster. Skips any other node that is silent or foreign, and
+/// corrupt backups.
 pub async fn newest_state(
     mut meta: Meta,
     first: Option<String>,

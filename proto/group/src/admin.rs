@@ -62,7 +62,7 @@ pub enum GroupAnswer {
     Reset,
     /// This request or an earlier one has deleted the group.
     Gone,
-    /// The members with these labels keep the group from a change.
+    /// The group cannot be changed, because the members with these labels use it.
     InUse {
         members: Vec<String>,
     },

@@ -6,7 +6,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// Returns the member that should own each range. `ranges` holds each range's current owner and
-/// pending hand-over, by range index. The members' range counts differ by at most one.
+/// pending hand-over (a move to another member), by range index. The members' range counts differ
+/// by at most one.
 ///
 /// `subscribers` maps each member that consumes the topic to the number of ranges that it has in
 /// other topics; in a tie the member with fewer gets the extra range. Panics if it is empty.

@@ -6,7 +6,8 @@ use seamlog_wire::topic::{AlterTopic, TopicConfig};
 use seamlog_wire::{ErrorCode, WireError};
 
 const DAY_MS: u64 = 24 * 3_600_000;
-/// metad deletes a log that a native member created when nobody has written to it for this long.
+/// metad deletes a log that a native (SDK) member created when nobody has written to it for this
+/// long.
 const NATIVE_EXPIRE_MS: u64 = 30 * DAY_MS;
 /// The same time for a log that a Kafka client created.
 pub const KAFKA_EXPIRE_MS: u64 = 7 * DAY_MS;
@@ -15,7 +16,8 @@ pub const KAFKA_EXPIRE_MS: u64 = 7 * DAY_MS;
 /// `config_of` returns the settings of the topic with a name, if it exists.
 ///
 /// # Errors
-/// `UnknownTopic` if the model is missing, and `InvalidArgument` for needs that no member has.
+/// `UnknownTopic` if the topic whose replication the log should copy does not exist, and
+/// `InvalidArgument` if the session timeout is too long.
 pub fn change_for(
     needs: &GroupNeeds,
     config_of: impl Fn(&str) -> Option<TopicConfig>,

@@ -73,9 +73,10 @@ pub struct RangeOffset {
 /// generation as the member knew it when it wrote the entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
-    /// Joins the group and rebalances `topics`; from a member it is only a heartbeat. `label` is a
-    /// name for operators. Others may evict the member after `session_timeout_ms` of silence. With
-    /// `is_instance`, the member replaces an earlier instance with the same label and topics.
+    /// Joins the group and rebalances `topics`; from an existing member it is only a heartbeat.
+    /// `label` is a name for operators. Others may evict the member after `session_timeout_ms` of
+    /// silence. With `is_instance`, the member is static: it replaces an earlier instance with the
+    /// same label and topics.
     Join {
         label: String,
         is_instance: bool,

@@ -19,9 +19,10 @@ pub const MAX_ROUND_BYTES: usize = 2 << 20;
 /// The protocol type of consumers. Connect workers, for example, have another.
 pub const CONSUMER_PROTOCOL: &str = "consumer";
 
-/// The only member of a deleted group. No client has this id, because theirs end in a number.
+/// The id of the placeholder member that marks a group as deleted. No client has this id, because
+/// clients' ids end in a number.
 pub(crate) const DELETION: &str = "deletion";
-/// A router of 0.2 evicts that member after this time, which is the longest session.
+/// A router of release 0.2 evicts that member after this time, the longest session timeout.
 const DELETION_TIMEOUT_MS: u64 = 30 * 60_000;
 
 /// One change by a coordinator. It applies as a whole or not at all.
@@ -39,12 +40,12 @@ pub enum KafkaChange {
     Pending(PendingCommits),
 }
 
-/// Offsets that count if their producer's next marker commits them.
+/// Offsets that take effect only if their producer's next transaction marker is a commit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingCommits {
     pub by: Instance,
     pub origin: Origin,
-    /// The transaction that the router has found open for a Kafka client. Needs level 5.
+    /// The transaction that the router has found open for a Kafka client. Needs format level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
     pub topics: Vec<TopicCommits>,

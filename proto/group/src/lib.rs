@@ -4,7 +4,7 @@
 //! | module | contents |
 //! | --- | --- |
 //! | [`entry`] | the entries of the log |
-//! | [`kafka`] | the rounds and commits of Kafka clients |
+//! | [`kafka`] | the rebalances and commits of Kafka clients |
 //! | [`log`] | the name and the settings of the log's topic |
 //! | [`ensure`] | the change that gives a log what a member needs |
 //! | [`state`] | the state machine: members, generation, owners, committed offsets |

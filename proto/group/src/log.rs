@@ -6,7 +6,7 @@ use std::ops::Range;
 
 /// The log of a group with a [plain name](is_plain_name) has this prefix before that name.
 pub const TOPIC_PREFIX: &str = seamlog_wire::topic::GROUP_PREFIX;
-/// The longest plain name. Another value would give existing groups another log.
+/// The longest plain name. Changing it would change the names of existing groups' logs.
 const MAX_PLAIN_NAME_BYTES: usize = 117;
 
 /// A snapshot of the group's state is due once the log has grown by this many records.

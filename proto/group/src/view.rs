@@ -15,7 +15,7 @@ pub struct GroupView {
     pub kafka_protocol_type: Option<String>,
     pub members: Vec<MemberView>,
     pub topics: BTreeMap<String, TopicProgress>,
-    /// An open transaction has offsets of the group.
+    /// Whether an open transaction has pending offsets for the group.
     #[serde(default)]
     pub has_pending: bool,
 }
@@ -26,7 +26,7 @@ pub struct MemberView {
     pub label: String,
     pub session_timeout_ms: u64,
     pub topics: Vec<String>,
-    /// The indices of a Kafka member's ranges, by topic. Another client chose them.
+    /// The indices of a Kafka member's ranges, by topic. The group's leader assigned them.
     pub assigned: Vec<(String, Vec<u32>)>,
 }
 

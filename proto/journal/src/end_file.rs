@@ -4,7 +4,7 @@
 //! names only synced entries, so a crash never leaves it ahead. It is one sector, overwritten in
 //! place: the entry's number (`u64`), its CRC32C, and zeroes.
 //!
-//! A journal that release 0.1.0 wrote last lacks the file, or has an outdated one.
+//! If release 0.1.0 was the last to write a journal, the file is missing or outdated.
 
 use crate::format::SECTOR_BYTES;
 use crate::{Disk, DiskFile, Lsn, is_full, is_shortage, whole};

@@ -1,5 +1,6 @@
-//! The journal without threads: the caller decides when to write, sync and maintain spare files.
-//! Simulators and tests use it directly, so that runs repeat. [`crate::Journal`] adds the threads.
+//! The journal without threads: the caller decides when to write, sync and maintain spare (free,
+//! preallocated) files. Simulators and tests use it directly, so that runs repeat.
+//! [`crate::Journal`] adds the threads.
 
 use std::io;
 use std::sync::Arc;

@@ -4,8 +4,8 @@
 //! release that used this level here. Every release must keep this layout. `format.copy` has
 //! the same line, so that one bad sector keeps no service down.
 //!
-//! The cluster's level may be higher than the mark, for example if it rose while the service was
-//! down. A low mark alone is therefore no reason to refuse a folder (ADR 79).
+//! The cluster's level may be higher than the level in this file (the mark), for example if it rose
+//! while the service was down. A low mark alone is therefore no reason to refuse a folder (ADR 79).
 
 use std::io;
 use std::ops::RangeInclusive;

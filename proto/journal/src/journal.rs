@@ -1,5 +1,5 @@
-//! The handle of an open journal. It owns two threads: one writes and syncs, and one maintains
-//! spare files.
+//! The handle of an open journal. It owns two threads: one writes and syncs, and one keeps spare
+//! (free, preallocated) files ready for the writer.
 
 use crate::engine::JournalEngine;
 use crate::ledger::Ledger;

@@ -1,6 +1,6 @@
-//! Tracks which entries each live (not free) file holds and which the owner has released, and hands
-//! files to the pool for recycling. A closed file is due for that when all its entries are released
-//! and synced.
+//! The ledger is the list of live (not free) files. It tracks which entries each holds, and which
+//! ones the journal's owner has released because it no longer needs them. It hands a closed file to
+//! the pool for recycling when all its entries are released and synced.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -2,7 +2,8 @@
 //! thread, and one `fdatasync` for each group of entries.
 //!
 //! It makes segd's data and metad's Raft log durable. Entries are read back only once:
-//! [`Journal::open`] replays them to the owner in order.
+//! [`Journal::open`] replays them in order to the owner, the service that uses the journal. The
+//! owner *releases* entries that it no longer needs, so that their files can be recycled.
 //!
 //! Every open checks four invariants (see [`mod@format`]):
 //!

@@ -1,7 +1,8 @@
-//! Slows the writer down as the journal nears its limit (ADR 29).
+//! Slows the writer down as the journal nears its size limit (ADR 29).
 //!
-//! The owner frees space in large steps. A writer at full speed would hit the limit and complete
-//! nothing until the next step. So it spends what is left ever more slowly, in ever smaller groups.
+//! The journal's owner frees space in large steps. A writer at full speed would hit the limit and
+//! complete nothing until the next step. So it fills the remaining space (the room) ever more
+//! slowly, with ever smaller writes (groups).
 
 use std::time::Duration;
 
@@ -9,10 +10,10 @@ use std::time::Duration;
 const STRETCH: Duration = Duration::from_secs(2);
 /// The longest pause after one group, however large its only entry is.
 const MAX_PAUSE: Duration = Duration::from_millis(200);
-/// A group takes at most one such part of the room. That keeps the pauses near 30 ms.
+/// A group takes at most the room divided by this number. That keeps the pauses near 30 ms.
 const GROUPS_IN_ROOM: u64 = 64;
 
-/// The room in a journal that is more than half full.
+/// Limits the writer's speed in a journal that is more than half full.
 #[derive(Clone, Copy)]
 pub(crate) struct JournalPace {
     /// Above 0, and below `half_bytes`.

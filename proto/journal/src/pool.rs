@@ -1,5 +1,5 @@
-//! The pool of free journal files. It creates zero-filled spares ahead of the writer and turns
-//! released files back into spares.
+//! The pool of free journal files. It creates zero-filled files (spares) before the writer needs
+//! them, and turns released files, whose entries nobody needs any more, back into spares.
 //!
 //! A released file is reused or deleted only after its header is marked free and synced, oldest
 //! file first. The live files on disk therefore always hold consecutive entries.
@@ -23,7 +23,8 @@ use crate::wipe::Wipe;
 use crate::{JournalError, Lsn, OpenError, whole};
 
 pub(crate) const FILL_STEP_BYTES: usize = 1 << 20;
-/// While a spare is ready, the loop rests this many times as long as each step of zeroes took.
+/// While a spare is ready, the background loop pauses after each write of zeroes, for this many
+/// times the duration of that write.
 const PAUSE_PER_STEP: u32 = 9;
 /// How often a journal that lacks a file looks whether the disk has room again.
 pub(crate) const ROOM_POLL: Duration = Duration::from_millis(500);

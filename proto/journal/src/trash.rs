@@ -15,7 +15,7 @@ use seamlog_work::{Bell, Next, Work, Worker};
 use crate::disk::{Disk, DiskFile};
 use crate::whole;
 
-/// The bytes that one step frees while nothing presses. Simulated files are small.
+/// The least that one step frees while the disk has enough space. Simulated files are small.
 const STEP_BYTES: u64 = if cfg!(feature = "simulated") {
     4 << 10
 } else {
@@ -23,12 +23,12 @@ const STEP_BYTES: u64 = if cfg!(feature = "simulated") {
 };
 /// The shortest pause between two steps.
 const PAUSE: Duration = Duration::from_millis(30);
-/// A step frees at least this part of the trash, so the trash holds at most about ten minutes of
-/// what the writers discard, however fast they are.
+/// A step frees at least the trash's size divided by this number, so the trash holds at most about
+/// ten minutes of what the writers discard, however fast they are.
 const STEPS_IN_TRASH: u64 = 16_384;
 /// A file counts as at least this large, because each costs the disk a few writes.
 const MIN_FILE_BYTES: u64 = STEP_BYTES / 64;
-/// While the disk is low, a step frees at least this much, and no pause follows it.
+/// While the disk is low on space, a step frees at least this much, and no pause follows it.
 const URGENT_STEP_BYTES: u64 = 16 * STEP_BYTES;
 /// The trash waits this long for a file's readers, and then only unlinks it. A network file system
 /// may claim a reader for every file.
@@ -232,7 +232,8 @@ enum Outcome {
     Postponed,
 }
 
-/// The loop of the trash's thread. Each turn handles one file, so that a stop waits for no more.
+/// The loop of the trash's thread. Each iteration handles one file, so a stop waits for at most
+/// one.
 struct Emptier {
     disk: Arc<dyn Disk>,
     queue: Arc<Mutex<Queue>>,

@@ -2,7 +2,7 @@
 //! open files (ADR 43). Writes to such a file succeed, so nothing else would show it.
 //!
 //! A file that has only lost its name is still readable, and is copied back. The check reads a few
-//! samples of each file; it is no scrub.
+//! samples of each file; it does not verify the whole file.
 
 use crate::format::HEADER_BYTES;
 use crate::{Disk, DiskFile, whole};
@@ -71,7 +71,7 @@ impl WatchedDir {
         if has_name && watched.is_intact(&*held)? {
             return Ok(None);
         }
-        // The first look kept no write waiting, so a write may have misled it.
+        // The first check did not block writes, so a concurrent write may have misled it.
         let mut file = watched.file.write();
         if !watched.is_intact(&*held)? {
             return Ok(Some("was cut or overwritten".to_owned()));

@@ -1,8 +1,8 @@
 //! Overwrites released entries with zeroes, so that deleted records leave the disk (ADR 100).
 //!
-//! A file is due some time after its first use since its last wipe, and is wiped when it is free.
-//! The writer leaves its file after the same time, so that a quiet journal frees it too. A wipe
-//! never takes the writer's last ready file.
+//! A file becomes due `wipe_after` after its first use since its last wipe, and is wiped once it is
+//! free. The writer moves on to another file after the same time, so that even a quiet journal
+//! frees its file. A wipe never takes the writer's last ready file.
 
 use crate::JournalError;
 use crate::format::BLOCK_BYTES;

@@ -19,7 +19,8 @@ pub(crate) struct WriteLoop {
     unsynced: Vec<(Lsn, Completion)>,
     /// When the oldest unsynced write must be synced at the latest; `None` if all are synced.
     sync_due: Option<Instant>,
-    /// The next turn syncs. It is a separate turn so that a simulation can crash before it.
+    /// The next call of `turn` syncs. That is a separate call so that a simulation can crash
+    /// between the write and the sync.
     syncs_next: bool,
     /// The earliest time for the next group, while the journal is more than half full.
     paused_until: Option<Instant>,

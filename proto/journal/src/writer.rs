@@ -44,7 +44,8 @@ pub(crate) struct GroupWriter {
     pub unsynced_bytes: u64,
     /// True if the last group holds entries, so that no later header records them as synced.
     needs_closing_group: bool,
-    /// True if a file was begun since the last sync, so that no other file proves its entries.
+    /// True if a file was begun since the last sync. The next sync then updates `end.journal`,
+    /// because no other file would reveal the loss of the new one.
     has_new_file: bool,
     /// When the write began that belongs to the next sync; `None` if there is none.
     sync_began: Option<Instant>,

@@ -1,4 +1,5 @@
-//! Logs logins and refusals with the target `audit`, and remembers whom `enforce` would refuse.
+//! Logs logins and refusals with the target `audit`, and remembers the principals that the ACL mode
+//! `warn` has let through and `enforce` would refuse.
 //!
 //! An event gets a line at once. Its repeats are counted for up to a minute, and then get one more
 //! line. Clients choose the names in events, so the number of distinct ones is bounded too.
@@ -16,7 +17,8 @@ use tokio::time::Instant;
 const COUNT_FOR: Duration = Duration::from_secs(60);
 /// The most distinct events of one principal in a minute. All failed logins share one such limit.
 const EVENTS_PER_PRINCIPAL: usize = 64;
-/// Beyond this many distinct events in a minute, a principal has room for [`FEW_EVENTS`] only.
+/// Once all principals together have this many distinct events in a minute, the limit of each drops
+/// to [`FEW_EVENTS`].
 const MANY_EVENTS: usize = 4096;
 const FEW_EVENTS: usize = 4;
 /// The log shows this much of a text whose size a client chooses.

@@ -1,6 +1,6 @@
 //! Compares a service's resident memory with its `limits.memory_bytes`.
 //!
-//! Each service divides the limit among its buffers. This check covers what those shares cannot
+//! Each service divides the limit among its buffers. This check covers what those budgets cannot
 //! count: metadata, connections and the allocator's waste. A simulated service is never over it.
 
 use crate::metrics::Registry;
@@ -29,7 +29,7 @@ crate::metric_struct! {
 #[derive(Clone, Copy, Debug)]
 pub struct Marks {
     pub limit_bytes: usize,
-    /// From here on, only giving up clients keeps a service within its limit.
+    /// From here on, only disconnecting clients keeps a service within its limit.
     pub critical_bytes: usize,
     /// A shortage begins here.
     short_bytes: usize,
@@ -38,7 +38,8 @@ pub struct Marks {
 }
 
 impl Marks {
-    /// What a flood adds while a service reacts. That does not shrink with the limit.
+    /// The memory that a flood of requests adds before the reaction takes effect. It is the same
+    /// under a small limit.
     const REACTION_BYTES: usize = 40 << 20;
 
     /// Returns 15/16, 9/10 and 8/10 of a limit from 640 MiB on, and lower marks for a smaller one.

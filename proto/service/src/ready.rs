@@ -1,5 +1,6 @@
-//! Readiness: a process is ready when it does its share of the work, so that the next one may stop
-//! (ADR 52). This file tells systemd, and asks another process. Each service has its own rule.
+//! Readiness: a process is ready when it does its share of the work, so that a rolling restart may
+//! stop the next one (ADR 52). This module reports readiness to systemd, and asks other processes
+//! for theirs. Each service has its own rule.
 
 use anyhow::{Context, bail};
 use std::ffi::OsStr;

@@ -1,4 +1,5 @@
-//! Makes the tasks of one principal wait for a rate, in the order of their arrival (ADR 73).
+//! Limits the rate of one principal with a token bucket. Its tasks wait in the order of their
+//! arrival, and each gets a turn: the right to proceed and be charged (ADR 73).
 
 use parking_lot::Mutex;
 use seamlog_transport::clock::Clock;
@@ -36,8 +37,8 @@ impl Throttles {
         }
     }
 
-    /// Returns the throttle of `user`, and sets its rate; `None` means no limit. A debt outlives
-    /// its tasks, so a client gains nothing by connecting again.
+    /// Returns the throttle of `user`, and sets its rate; `None` means no limit. A throttle that is
+    /// in debt outlives its tasks, so a client gains nothing by connecting again.
     pub fn of(&self, user: &Arc<str>, per_s: Option<u64>) -> Arc<Throttle> {
         let (mut table, now) = (self.table.lock(), self.clock.now());
         if table.by_user.len() > table.sweep_above {

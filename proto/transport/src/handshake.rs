@@ -58,7 +58,8 @@ impl HandshakeFailures {
     }
 }
 
-/// Logs that this process closes a connection whose lease has ended, once per address and minute.
+/// Logs that this process closes a connection because it no longer trusts the peer's certificate,
+/// once per address and minute.
 pub fn log_distrust(peer: SocketAddr, why: &crate::tls::Distrust) {
     static LOGGED: LazyLock<HandshakeFailures> = LazyLock::new(HandshakeFailures::default);
     if LOGGED.should_log(peer.ip(), Instant::now()) {

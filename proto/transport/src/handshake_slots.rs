@@ -1,7 +1,7 @@
 //! Bounds the peers of a listener that have not yet proved who they are (ADR 68).
 //!
-//! A newcomer always gets a slot. If none is free, the address that has most loses its oldest.
-//! A stranger who opens connections and stays silent therefore displaces only itself.
+//! A newcomer always gets a slot. If none is free, the address with the most slots loses its oldest
+//! one. A stranger who opens connections and stays silent therefore displaces only itself.
 
 use parking_lot::Mutex;
 use std::cmp::Reverse;

@@ -1,10 +1,11 @@
 //! Divides a resource of a server among principals, so that none can use it up (ADR 69).
 //!
-//! A pool has twice its limit, and a principal takes more only while it holds less than is free.
-//! Alone it therefore reaches the limit, and the next one half of it. The last part that a
-//! principal takes may have any size, so small parts cannot starve a large one.
+//! A pool's capacity is twice its limit. A principal may take more only while it holds less than is
+//! still free. A lone principal can thus reach the limit, and a second one then half of it. The
+//! rule ignores the size of the request, so small requests cannot starve a large one.
 //!
-//! Several pools can lie within a total, which bounds their sum by the same rule.
+//! Several pools can count against an outer pool, the *total*, which bounds their sum by the same
+//! rule. A principal's *load* is what it holds plus half of what the others hold.
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -13,11 +14,11 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
 use tokio::sync::{Notify, watch};
 
-/// An amount of bytes or of places that all principals share.
+/// An amount of bytes, or of slots such as connections, that all principals share.
 #[derive(Debug, Default)]
 pub struct Pool {
     limit: usize,
-    /// The pool that counts this one's parts too, and the load there at which this one is full.
+    /// The outer pool, and the load there at which a principal may take no more from this one.
     total: Option<(Arc<Pool>, usize)>,
     used: AtomicUsize,
     shortages: AtomicU64,
@@ -36,9 +37,9 @@ impl Pool {
         })
     }
 
-    /// Creates a pool whose parts also count in this one, the total. A principal has no room in it
-    /// while its load of the total is `ceiling` or more. It still gets a sixteenth of `limit`, so
-    /// that two pools cannot wait for each other.
+    /// Creates an inner pool whose use also counts in this one, the total. A principal may take no
+    /// more from it while its load in the total is `ceiling` or more. It still gets a sixteenth of
+    /// `limit`, so that two pools cannot wait for each other.
     pub fn inner(self: &Arc<Self>, limit: usize, ceiling: usize) -> Arc<Pool> {
         Arc::new(Pool {
             limit,
@@ -97,7 +98,7 @@ impl Pool {
     }
 }
 
-/// One principal's access to a pool.
+/// One principal's account in a pool: it counts what the principal holds.
 #[derive(Debug)]
 pub struct Share {
     pool: Arc<Pool>,

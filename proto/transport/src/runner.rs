@@ -48,7 +48,8 @@ impl<M: Machine + 'static> Runner<M> {
         }
     }
 
-    /// Has the machine take `input` and settle, queues its effects and sets the alarm.
+    /// Gives the machine `input`, lets it do the follow-up work (`settle`), queues its effects and
+    /// sets the alarm.
     pub fn step(&mut self, input: M::Input, shared: &M::Shared) {
         self.step_at(self.alarm.clock.now(), input, shared);
         self.alarm.ring_by(self.machine.next_deadline());

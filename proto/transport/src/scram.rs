@@ -7,7 +7,7 @@ use seamlog_wire::policy::{ScramHash, User, Verifier};
 use std::num::NonZeroU32;
 use subtle::ConstantTimeEq;
 
-/// The fewest that Kafka's clients accept. A drawn password needs no more.
+/// The fewest iterations that Kafka's clients accept. A random password needs no more.
 const ITERATIONS: u32 = 4096;
 const SALT_BYTES: usize = 16;
 

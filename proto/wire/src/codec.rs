@@ -1,4 +1,4 @@
-//! Turns values into bytes that say their version.
+//! Encodes and decodes values. The first byte of each encoding is its version.
 //!
 //! | use | functions | first byte | then |
 //! | --- | --- | --- | --- |

@@ -2,8 +2,9 @@
 //! of it (ADR 98).
 //!
 //! A compaction replaces the sealed segments at the front of a chain, its inputs, with new ones,
-//! its outputs. Each node that will hold the outputs builds them. The order alone decides the
-//! result, so all compactors must report the same.
+//! its outputs. Each node that will hold the outputs builds them, and is called a compactor. The
+//! leader's `CompactionOrder` alone determines the outputs, so all compactors must report the same
+//! result.
 
 use crate::copies::Digest;
 use crate::{Offset, SegmentId};
@@ -19,7 +20,7 @@ pub struct CompactionRules {
     pub clean: Offset,
     /// The tombstones below this offset have expired. It is at most `clean`.
     pub horizon: Offset,
-    /// The most keys in the key map. With 0, the compaction removes only what lies below the floor.
+    /// The most keys in the key map. With 0, the compaction removes only what lies below `floor`.
     pub max_keys: u64,
 }
 

@@ -74,7 +74,8 @@ pub struct Inventory {
     pub lagging: Vec<(SegmentId, NodeId)>,
     /// The processes of other nodes that do not answer this node's packets.
     pub silent_peers: Vec<(NodeId, Incarnation)>,
-    /// The node's ceiling for repairs, or without one the recent peak of its background work.
+    /// The node's rate limit for repairs, or without one the recent peak rate of its background
+    /// work.
     pub repair_bytes_per_s: u64,
     /// The size of the node's data disk; 0 if unknown.
     pub disk_bytes: u64,

@@ -1,5 +1,5 @@
 //! The codes and severities of what `seam status` finds (ADR 89). `docs/reference/findings.md`
-//! explains each code. Scripts and alerts use the words, so a released one never changes.
+//! explains each code. Scripts and alerts match on the names, so a released name never changes.
 
 use serde::Serialize;
 use strum::{Display, EnumString, IntoStaticStr, VariantArray};
@@ -17,7 +17,7 @@ pub enum Severity {
     Critical,
 }
 
-/// A kind of finding. Findings of one severity are shown in this order, so causes stand first.
+/// A kind of finding. Findings of one severity are shown in this order, so causes come first.
 #[derive(
     Clone,
     Copy,

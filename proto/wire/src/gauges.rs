@@ -59,7 +59,7 @@ pub struct AckReport {
     pub seconds: Vec<AckSecond>,
 }
 
-/// The acks of one second. Each takes from its batch's arrival at the router to the answer.
+/// The acks of one second. Each is timed from its batch's arrival at the router to the answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AckSecond {
     pub unix_s: u64,

@@ -84,7 +84,8 @@ pub struct RangeHealth {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HealthState {
-    /// Every segment has all the copies that its topic asks for, and none is crowded.
+    /// Every segment has all the copies that its topic asks for, and none is crowded into too few
+    /// zones or hosts.
     Healthy,
     /// Copies are lacking, and the cluster will make them even if no absent node returns.
     Healing,

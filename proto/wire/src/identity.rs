@@ -62,7 +62,7 @@ impl Message for Hello {
 pub struct Lineage {
     /// Rises each time that the cluster is bootstrapped again, up to [`Lineage::MAX_NUMBER`].
     pub number: u32,
-    /// A random value that tells two foundings with the same number apart.
+    /// A random value that tells two bootstraps with the same number apart.
     pub tag: u64,
 }
 
@@ -130,7 +130,7 @@ pub struct DiskClaim {
     pub journal_end: u64,
 }
 
-/// metad's answer to a [`DiskClaim`]: which replicas the node may vouch for.
+/// metad's answer to a [`DiskClaim`]: for which replicas the node's disk can be trusted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Verdict {
     /// The node may create empty replicas only from this id on. Another disk may have acknowledged

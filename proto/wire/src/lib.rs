@@ -1,5 +1,5 @@
-//! The types that all tiers share: ids, topic settings, metadata views, messages, frames, batches
-//! and errors.
+//! The types that all processes share: ids, topic settings, metadata views, messages, frames,
+//! batches and errors.
 //!
 //! This crate holds plain data and codecs and does no I/O, so the pure cores can depend on it. The
 //! names of fields and variants are part of the formats (see [`codec`] and [`message`]).

@@ -1,4 +1,5 @@
-//! What a node tells metad's leader about its load, so that heads can follow capacity (ADR 91).
+//! What a node tells metad's leader about its load, so that the leader can move heads to nodes with
+//! less load (ADR 91).
 //!
 //! The *work* of an append is its size plus [`BATCH_WORK`], in bytes.
 

@@ -55,7 +55,7 @@ pub struct SegmentSpec {
     pub begin_right: BeginRight,
     /// The topic's settings when the segment was prepared. A spec that metad sent below format
     /// level 4 has the defaults of `max_record_bytes` and `cleanup`; [`TopicView`] always has both.
-    /// Only that view has Kafka's keys.
+    /// A spec omits the raw Kafka settings (`config.kafka`), which only the topic's view carries.
     pub config: TopicConfig,
 }
 
@@ -97,8 +97,8 @@ pub enum SegmentState {
         next: SegmentId,
         log_start: Offset,
     },
-    /// A candidate that no roll chose, a segment of a deleted topic, or one off the chain. The
-    /// nodes delete their replicas and confirm that.
+    /// A candidate that no roll chose, a segment of a deleted topic, or a compaction's replaced
+    /// input or unused output. The nodes delete their replicas and confirm that.
     Reclaiming,
     /// The final view of a reclaimed or trimmed segment: every node has confirmed the deletion or
     /// left the cluster, and metad forgets the segment.
@@ -190,8 +190,8 @@ pub struct SegmentView {
     #[serde(with = "crate::message::watch::SpecWithoutSettings")]
     pub spec: SegmentSpec,
     pub state: SegmentState,
-    /// The primary's incarnation that reported `Ready`; only that process may write. `None` before
-    /// the report.
+    /// The run of the primary's process that reported `Ready`; only that process may write. `None`
+    /// before the report.
     pub primary_incarnation: Option<Incarnation>,
     /// The latest recovery of this segment, if any.
     #[serde(default, skip_serializing_if = "is_default")]

@@ -30,7 +30,7 @@ pub enum TailFrom {
     Offset(Offset),
 }
 
-/// The time by which a search goes.
+/// Which time a search by time compares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TimeKind {
     /// When a batch reached its primary. The result may be about a second early.
@@ -201,8 +201,8 @@ pub enum ToSegd {
         offsets: Range<Offset>,
         target_ms: i64,
     },
-    /// Like `Append`, and vouches that no earlier batch of its producer is still to be written. The
-    /// primary then takes it from a producer that it does not know.
+    /// Like `Append`, and guarantees that no earlier batch of its producer is still to be written.
+    /// The primary then takes it from a producer that it does not know.
     Resume { seq: u64 },
     /// A later frame of a read stream. Lets the node send `bytes` more of records. All records use
     /// up credit, but only uncached ones wait for it.
@@ -276,7 +276,7 @@ pub enum FromSegd {
 pub enum TailMode {
     /// The tail uses QUIC and the threads of the appends, for a low latency.
     Live,
-    /// The tail uses a bulk connection and the background threads, for a low cost.
+    /// The tail uses a bulk (TCP) connection and the background threads, for a low cost.
     CatchUp,
 }
 

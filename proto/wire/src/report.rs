@@ -51,7 +51,7 @@ pub enum Report {
     /// waited too long for it to be decided.
     Stalled { segment: SegmentId },
     /// The recovery agent lacks a recovery quorum, and the `corrupt` replicas cannot help. The
-    /// range is stuck if too few of the others live. The agent keeps asking.
+    /// range cannot be recovered if too few of the others live. The agent keeps asking.
     Undecidable {
         segment: SegmentId,
         epoch: Epoch,

@@ -1,8 +1,8 @@
 //! The routers that serve Kafka clients, which know them as brokers (ADR 58).
 //!
-//! metad stores their ids and addresses. It judges none of them: the routers learn from each
-//! other's heartbeats and check-ins which of them run, and what each reaches (ADR 86).
-//! Routers without a Kafka listener check in too, so that clients learn all loads (ADR 94).
+//! metad stores their ids and addresses. It does not track their health: the routers learn from
+//! each other's heartbeats and check-ins which of them run, and what each reaches (ADR 86). Routers
+//! without a Kafka listener check in too, so that clients learn all loads (ADR 94).
 
 use crate::frame::{Family, Message};
 use crate::{NodeId, RangeId, SegmentId};
@@ -199,7 +199,7 @@ pub struct RangePage {
     pub hears_no_node: bool,
 }
 
-/// A range that lacks a copy or is stuck.
+/// A range that lacks a copy, or whose head cannot be recovered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DegradedRange {
     pub range: RangeId,

@@ -91,7 +91,8 @@ impl SpaceGauge {
         }
     }
 
-    /// Takes a reading. A level ends only a quarter above its mark, so that it does not flap.
+    /// Records a measurement. The disk leaves a level only when its free space is a quarter above
+    /// that level's threshold, so that the level does not flap.
     pub fn read(&mut self, now: Tick, free_bytes: u64, total_bytes: u64) -> DiskSpace {
         let full = self.full_bytes.min(total_bytes / 20);
         let low = self.low_bytes.min(total_bytes / 10);

@@ -1,4 +1,4 @@
-//! The token bucket behind every rate of a quota (ADR 73).
+//! The token bucket that enforces each rate of a quota (ADR 73).
 //!
 //! The bucket may go into debt. An amount of any size therefore passes, and the next one waits.
 

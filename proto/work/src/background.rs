@@ -14,8 +14,8 @@ const NICENESS: i32 = 10;
 pub struct Runtimes {
     /// Serves appends, replication and live tails.
     pub foreground: Handle,
-    /// Its tasks must hold no lock of the foreground during a copy or a system call. The kernel may
-    /// stop them there for many milliseconds.
+    /// Its tasks must hold no lock that the foreground needs while they copy data or make a system
+    /// call. The kernel may stop them there for many milliseconds.
     pub background: Handle,
 }
 

@@ -25,7 +25,7 @@ pub use tasks::{Blocking, Task, blocking, spawn, task};
 
 use std::time::Instant;
 
-/// When a loop needs its next turn.
+/// When a loop needs its next turn (iteration).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     /// At once: there is more to do.

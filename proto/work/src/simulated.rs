@@ -1,5 +1,5 @@
-//! Runs loops as tasks, for simulations. The simulator may delay each turn and blocking call, so
-//! that work piles up as it does behind a busy thread.
+//! Runs loops as tasks, for simulations. The simulator may delay each turn (iteration) and blocking
+//! call, so that work piles up as it does behind a busy thread.
 
 use crate::tasks::Call;
 use crate::{Next, Panicked, Work};

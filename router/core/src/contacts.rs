@@ -1,6 +1,7 @@
-//! Decides which upstreams are silent, and which of them this router has lost (ADR 86).
+//! Decides which upstreams (nodes and metad's leader) are silent, and which of them this router has
+//! *lost*: they do not answer it, although another router reaches them (ADR 86).
 //!
-//! It counts rounds and not time, so a router that is held up itself loses nothing.
+//! It counts periodic checks (rounds) and not time, so a router that stalls blames no upstream.
 
 use seamlog_wire::routers::{Contacts, Upstream};
 use seamlog_wire::traps::{self, Trap};
@@ -55,9 +56,9 @@ struct Silence {
 }
 
 impl Losses {
-    /// Ends a round in which the upstreams in the sorted list `silent` were so, and the other live
-    /// routers said `others`. A router that `is_isolated` cannot ask them, so it presumes that they
-    /// reach the nodes.
+    /// Ends a round. `silent` is the sorted list of silent upstreams, and `others` has the reports
+    /// of the other live routers. A router that `is_isolated` cannot ask them, so it presumes that
+    /// they reach the nodes.
     pub fn end_round(
         &mut self,
         silent: Vec<Upstream>,

@@ -1,13 +1,15 @@
-//! Decides from rounds of pings which nodes this router cannot reach, and which readers avoid.
+//! Decides from rounds of pings which nodes this router cannot reach, and which nodes its readers
+//! avoid.
 //!
 //! It counts rounds and not time, so a router that is held up itself blames no node. A ping to an
-//! overloaded node waits behind the appends, so a node that confirms packets is not silent
+//! overloaded node waits behind the appends, so a node that acks QUIC packets is not silent
 //! (ADR 92).
 
 use seamlog_wire::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A node is silent once a ping has waited this many rounds, plus those that the last one took.
+/// A node is silent once a ping has waited this many rounds, plus as many as the last answered ping
+/// took.
 const SILENT_ROUNDS: u32 = 4;
 
 #[derive(Debug, Default)]
@@ -115,7 +117,7 @@ mod tests {
         }
     }
 
-    /// The heads once left a node that was only busy.
+    /// Regression: heads were moved off a node that was only busy.
     #[test]
     fn a_node_whose_ping_waits_behind_appends_is_silent_only_once_its_acks_stop() {
         let mut reach = Reach::default();

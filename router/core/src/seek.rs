@@ -1,5 +1,5 @@
-//! Finds a time of arrival in a range by binary search (ADR 27). The caller reads single
-//! batches, and each batch's header says by when it had arrived.
+//! Finds the offset at which a range reaches a given arrival time, by binary search (ADR 27). The
+//! caller reads single batches, and each batch's header says by when it had arrived.
 //!
 //! The search skips offsets only up to a batch that arrived before the target, and all earlier ones
 //! arrived before that. So a header that names too late a time can only make the result earlier.

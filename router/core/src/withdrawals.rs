@@ -1,7 +1,9 @@
-//! Decides which routers withdraw from which ranges, because another serves them better (ADR 86).
+//! Decides which routers withdraw from which ranges, because another serves them better (ADR 86). A
+//! router that *withdraws* from a range leaves its Kafka clients to the other routers.
 //!
-//! The result depends only on the metadata and on what each router says it has lost. Routers that
-//! hear of each other therefore agree, and at least one stays for each range.
+//! The result depends only on the metadata and on what each router says it has *lost*: the nodes,
+//! or metad, that it cannot reach although another router does. Routers that hear of each other
+//! therefore agree, and at least one keeps each range.
 
 use crate::Chains;
 use seamlog_wire::meta::SegmentView;
@@ -22,11 +24,11 @@ pub struct Withdrawals {
     pub outdated: Vec<u32>,
     /// These have lost metad and keep no range, so clients should ask them nothing.
     pub hidden: Vec<u32>,
-    /// An isolated router sends its clients to these, although it does not hear them.
+    /// A router that hears neither metad nor these presumes them alive, and sends clients there.
     pub presumed: Vec<u32>,
 }
 
-/// What a router lacks to serve a range. The fields go from the worst to the least.
+/// What a router lacks to serve a range. The fields go from the most to the least severe.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Handicap {
     primary: bool,

@@ -1,4 +1,4 @@
-//! Translates between Kafka's ACL bindings and the ACLs of the policy (ADR 72).
+//! Translates between Kafka's ACL bindings and Seamlog's own ACLs (ADR 72).
 
 use kafka_protocol::messages::DescribeAclsRequest;
 use kafka_protocol::messages::create_acls_request::AclCreation;
@@ -11,7 +11,7 @@ use seamlog_wire::policy::{
 };
 use std::collections::BTreeMap;
 
-/// In each number of a filter, this selects all values.
+/// In each numeric field of a filter, this selects all values.
 const ANY: i8 = 1;
 /// As the pattern of a filter, this selects each ACL that applies to the name.
 const MATCH: i8 = 2;

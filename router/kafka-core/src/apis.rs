@@ -1,8 +1,9 @@
 //! The requests that a router offers, with their versions and the layout of their fields.
 //!
-//! The guard, the decoder and the answer to ApiVersions all come from this one table. Before you
-//! add a version, look at its tagged fields. The guard skips each by its size, but the decoder
-//! ignores the size of one that it knows. So no array may lie in or behind a known tagged field.
+//! The guard (which checks a request's bounds), the decoder and the answer to ApiVersions all come
+//! from this one table. Before you add a version, look at its tagged fields. The guard skips each
+//! by its size, but the decoder ignores the size of one that it knows. So no array may lie in or
+//! after a known tagged field.
 
 use crate::guard::BadRequest;
 use Field::{Array, Blob, Fixed, Since, Structs, Text, Until};

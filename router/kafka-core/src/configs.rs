@@ -19,7 +19,7 @@ pub enum Source {
     Topic = 1,
     /// The value is the cluster's default for new topics.
     Cluster = 3,
-    /// The router has the value from its start.
+    /// The router has had the value since it started, like a static broker setting.
     Broker = 4,
     Default = 5,
 }
@@ -65,7 +65,8 @@ pub fn of_topic(config: &TopicConfig, cluster: TopicOptions) -> Vec<Entry> {
     }))
 }
 
-/// Returns the keys of a broker that describe a `new_topic`, whose creator chooses nothing.
+/// Returns the broker settings that are defaults for topics. `new_topic` has the settings of a
+/// topic whose creator chooses none.
 pub fn of_cluster(new_topic: &TopicConfig, cluster: TopicOptions) -> Vec<Entry> {
     let entry = |(key, value_type, value)| Entry {
         key,

@@ -1,11 +1,11 @@
-//! Remembers the lists of routers that clients may still go by (ADR 93).
+//! Remembers earlier lists of live routers, which clients may still have as their brokers (ADR 93).
 
 use crate::leaders::{Brokers, Partition};
 use seamlog_wire::{RangeId, Tick};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// After this time all routers know of a change, and a new router listens.
+/// A change has *settled* after this time: all routers know of it, and a new router listens.
 const SETTLE_MS: u64 = 3_000;
 /// Kafka's clients ask for the leaders every five minutes by default.
 const MEMORY_MS: u64 = 360_000;
@@ -17,7 +17,7 @@ const MAX_LISTS: usize = 16;
 struct EarlierList {
     brokers: Arc<Brokers>,
     ended: Tick,
-    /// No client knows a later range from this list.
+    /// The highest range id when this list ended. It never named a leader for a newer range.
     newest_range: RangeId,
 }
 

@@ -6,9 +6,10 @@
 
 use crate::apis::Request;
 
-/// As in Kafka by default.
+/// The usual limit, which is Kafka's default.
 const USUAL_MS: u64 = 600_000;
-/// librdkafka looks for a coordinator at most once a second.
+/// The limit for a client that may be waiting. librdkafka looks for a coordinator at most once a
+/// second.
 const WAKING_MS: u64 = 3_000;
 /// librdkafka keeps a coordinator for 15 minutes, and may learn of its departure 5 minutes late.
 const COORDINATOR_MEMORY_MS: u64 = 20 * 60_000;

@@ -1,8 +1,8 @@
 //! Decides at which batch a producer may go on if its partition has forgotten it (ADR 84).
 //!
 //! A primary cannot tell a forgotten producer from one whose first batch is still on its way. A
-//! connection can: it has acknowledged the batch before, or it sees the client start over, which a
-//! client does from its oldest batch.
+//! connection can: it has acknowledged the preceding batch, or it sees the client start over, which
+//! a client does from its oldest batch.
 
 use crate::produce::Failure;
 use kafka_protocol::ResponseError;
@@ -12,7 +12,7 @@ use seamlog_wire::traps::{self, Trap};
 /// A client has one producer on a connection, and a proxy may have a few.
 const MAX_PRODUCERS: usize = 16;
 
-/// What a connection knows about the batches before one that it has received.
+/// What a connection knows about the producer's batches before the one that has just arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EarlierBatches {
     /// The producer will send none of them again, so it may resume here.

@@ -63,7 +63,7 @@ pub fn not_added(error: ResponseError) -> Failure {
 }
 
 /// Returns the error for a request that has got no answer. Unless the client is at fault, that is
-/// one at which it asks again, because the request may have applied (invariant T1).
+/// one after which it retries, because the request may have applied (invariant T1).
 pub fn failure_of(error: &WireError) -> ResponseError {
     if error.code == ErrorCode::NotAuthorized {
         ResponseError::TransactionalIdAuthorizationFailed

@@ -43,8 +43,8 @@ pub fn acceptor(
     Ok(Some(TlsAcceptor::from(tls.tcp_server(wanted)?)))
 }
 
-/// Returns the lease of the certificate that the client has shown, if any, and the two directions
-/// of the connection.
+/// Runs the handshake. Returns the two directions of the connection and, if the client has shown a
+/// certificate, a `Lease`, which tells when that certificate is no longer valid.
 pub async fn open(
     router: &TlsMaterial,
     acceptor: Option<&TlsAcceptor>,

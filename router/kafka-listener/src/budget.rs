@@ -1,7 +1,8 @@
 //! The memory of the large requests and answers of one principal's Kafka connections (ADR 57).
 //!
-//! A request waits for room in the principal's share. Bytes that the router already holds never
-//! wait, because nothing would count them meanwhile. They may overdraw the share.
+//! A request waits until it fits into the principal's *share*, its portion of the router's memory.
+//! Bytes that the router already holds never wait, because nothing would count them meanwhile. They
+//! may exceed the share by an *overdraft*. A *part* is the memory that one request holds.
 
 use super::end::End;
 use seamlog_transport::pool::{Held, Share};
@@ -9,7 +10,7 @@ use std::sync::Arc;
 
 /// A request or an answer up to this size needs no part, so a heartbeat never waits for memory.
 pub const SMALL_BYTES: usize = 64 << 10;
-/// The overdraft is half of the limit, but has room for the largest request in any case.
+/// The overdraft is half of the limit, but at least this, so that the largest request fits.
 const MIN_OVERDRAFT_BYTES: usize = 64 << 20;
 
 pub struct Budget(pub Arc<Share>);

@@ -7,9 +7,10 @@ use router_kafka_core::guard::Guarded;
 use router_service::{Paid, REQUEST_BYTES, Session};
 use tokio::task::JoinSet;
 
-/// A batch covers this much of the request around it, so that a usual Produce costs no more.
+/// The charge for a batch includes this many bytes of the request around it, so that a usual
+/// Produce costs no more than its batches.
 const ENVELOPE_BYTES: usize = REQUEST_BYTES + (2 << 10);
-/// The most items that one request looks up at a time. A search holds a read from a node.
+/// The most items that one request looks up at a time. Each may keep a read from a node open.
 const AT_ONCE: usize = 16;
 
 /// Returns the bytes that `request` counts, without its answer.

@@ -106,7 +106,7 @@ impl Connection<'_> {
 
     async fn serve_next(&mut self) -> Result<(), End> {
         let (session, budget, writer) = (self.session, self.budget, self.writer);
-        // The producers of a stuck range must leave memory for the others.
+        // The producers of a stalled range must leave memory for the others.
         let most = if budget.is_half_used() {
             1
         } else {
@@ -127,7 +127,8 @@ impl Connection<'_> {
             self.unanswered.shrink_to(0).await?;
             self.requests.pass(cost).await;
         }
-        // These wait as long as their client wants, so they hold no part and end when it leaves.
+        // These wait as long as their client wants, so they hold no budgeted memory and end when it
+        // leaves.
         let waits = matches!(key, ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
         if waits {
             part.release();

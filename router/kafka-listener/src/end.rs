@@ -7,8 +7,8 @@ use std::io;
 pub enum End {
     /// The client has left or was idle, or the router stops.
     Quiet,
-    /// The router cuts the client. It counts that under `reason`, and logs `detail` once for each
-    /// address.
+    /// The router disconnects the client. It counts that under `reason`, and logs `detail` once for
+    /// each address.
     Cut {
         reason: &'static str,
         detail: String,
@@ -30,7 +30,8 @@ impl From<BadRequest> for End {
 
 impl From<io::Error> for End {
     fn from(error: io::Error) -> End {
-        // rustls reports a bad record so. Other errors mean that the connection has broken.
+        // rustls reports a bad TLS record as `InvalidData`. Other errors mean that the connection
+        // has broken.
         if error.kind() == io::ErrorKind::InvalidData {
             return End::cut("tls", error);
         }

@@ -22,7 +22,8 @@ const TRANSFER_LIMIT: Duration = Duration::from_secs(30);
 const STALL_LIMIT: Duration = Duration::from_secs(2);
 /// How long the router waits for the client to close its side too.
 const CLOSE_LIMIT: Duration = Duration::from_millis(250);
-/// How long an answer may keep the memory of feeds. The router then copies what is left of it.
+/// How long an answer may hold on to record buffers that it shares with other readers. The router
+/// then copies the unsent rest.
 const SHARING_LIMIT: Duration = Duration::from_millis(100);
 /// The most buffers in one vectored write. Linux takes no more.
 const MAX_BUFFERS: usize = 1024;
@@ -34,7 +35,7 @@ pub trait Response: Send {
     fn size(&self, version: i16) -> anyhow::Result<usize>;
     fn append_to(&self, frame: &mut Pieces, version: i16) -> anyhow::Result<()>;
 
-    /// Returns how much of its size a frame shares and does not copy.
+    /// Returns how many of its bytes the frame only refers to, and does not copy.
     fn shared_bytes(&self) -> usize {
         0
     }

@@ -34,8 +34,8 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 const BACKLOG: u32 = 4096;
 /// The pause after the kernel has refused to listen or to accept.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The listener has one slot for this much of `limits.memory_bytes`, and at most [`BACKLOG`]. A
-/// client keeps its slot until it has logged in.
+/// The listener has one handshake slot for each this many bytes of `limits.memory_bytes`, and at
+/// most [`BACKLOG`]. A client keeps its slot until it has logged in.
 const SLOT_BYTES: usize = 4 * SMALL_BYTES;
 
 /// A port that is bound, and does not listen yet.
@@ -63,7 +63,7 @@ impl Connections {
 /// What all connections share.
 struct Shared {
     service: Service,
-    /// The router's own session.
+    /// The router's own access to the service, as opposed to a client's.
     own: Session,
     config: Arc<KafkaConfig>,
     acceptor: Option<TlsAcceptor>,

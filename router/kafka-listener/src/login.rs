@@ -1,7 +1,7 @@
 //! Logs a client in by its password, with SCRAM or PLAIN (ADR 72).
 //!
-//! Until then the client is a stranger. It gets one attempt, a few small requests and a short time,
-//! and no handler sees what it sends.
+//! Until then the client is not authenticated. It gets one attempt, a few small requests and a
+//! short time, and no handler sees what it sends.
 
 use super::end::End;
 use super::frames::{Reader, Writer};
@@ -37,7 +37,7 @@ const MECHANISMS: [Mechanism; 3] = [
     ("PLAIN", None),
 ];
 
-/// The process hashes one password at a time, so strangers cannot take all its cores.
+/// The process hashes one password at a time, so unauthenticated clients cannot take all its cores.
 static HASHING: Semaphore = Semaphore::const_new(1);
 
 /// Runs the login of a new connection, audits it, and returns the user's session.

@@ -1,4 +1,4 @@
-//! The metrics of the Kafka listener, and its log of the clients that it has cut.
+//! The metrics of the Kafka listener, and its log of the clients that it has cut (disconnected).
 
 use super::end::End;
 use kafka_protocol::messages::ApiKey;

@@ -56,7 +56,7 @@ pub fn require(
     checked.map_err(|error| forbidden(error, resource))
 }
 
-/// Converts the failure of a check on `resource`. A router without a current policy answers with an
+/// Converts the failure of a check on `resource`. A router without current ACLs answers with an
 /// error that clients retry.
 pub fn forbidden(error: WireError, resource: Resource<'_>) -> Refusal {
     use ResponseError as Kafka;

@@ -2,13 +2,14 @@
 //!
 //! A listener trades each client's principal for a [`Session`], and makes all requests through it.
 //! The session checks permissions, batches and limits, so no listener can omit a check. This crate
-//! knows no client's frames, and its calls run in the listener's task. A cursor has its own.
+//! knows no client's frames, and its calls run in the listener's task. Only a cursor, which reads
+//! ahead for a Kafka client, has a task of its own.
 //!
 //! Each folder uses only those before it: `process`, `cluster`, `tenants`, `append` and `read`,
 //! `session`, `state_log`, `groups`, `transactions`. [`Router`] assembles them.
 //!
-//! A large call that no batch passes returns a boxed future. Each crate that awaits an `async fn`
-//! would compile it again.
+//! Large functions outside the path of batches return boxed futures. As an `async fn`, each would
+//! be compiled again in every crate that awaits it.
 
 mod append;
 mod cluster;

@@ -1,4 +1,5 @@
-//! Assembles the parts of the service, runs their tasks, and stops them. No part sees this whole.
+//! Assembles the parts of the service, runs their tasks, and stops them. No part depends on this
+//! module.
 
 use crate::append::ranges::ActiveRanges;
 use crate::cluster::away;
@@ -146,7 +147,8 @@ impl Router {
         tasks.spawn(seamlog_work::task(self.transactions().abort_hanging()));
     }
 
-    /// Adds the tasks that call `metad`, and the one that evicts. `max_age` is `access.max_age_ms`.
+    /// Adds the tasks that call `metad`, and the one that evicts principals when memory runs out.
+    /// `max_age` is `access.max_age_ms`.
     pub fn join_cluster(&self, metad: MetaClient, max_age: Duration, tasks: &mut JoinSet<()>) {
         let (tenants, cluster) = (&self.service.tenants, &self.service.cluster);
         tasks.spawn(seamlog_work::task(pings::run(

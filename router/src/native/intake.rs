@@ -1,4 +1,4 @@
-//! Reads the frames of one connection within its principal's shares of memory (ADR 69).
+//! Reads the frames of one connection within the memory that its principal may hold (ADR 69).
 
 use router_service::Session;
 use seamlog_transport::pool::Held;

@@ -74,7 +74,7 @@ pub async fn accept_loop(
     }
 }
 
-/// Serves a client until its connection ends. Closes it if its principal has no room.
+/// Serves a client until its connection ends. Closes it if its principal is out of memory.
 async fn serve_connection(
     session: &Session,
     transactions: &Arc<TxnCoordinator>,

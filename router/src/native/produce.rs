@@ -15,7 +15,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 const MAX_QUEUED_ACKS: usize = 65_536;
 /// The router reads no more appends while this many bytes of answers wait for the client.
 const UNREAD_BYTES: usize = 4 << 10;
-/// It checks that once for this many appends.
+/// The router checks `UNREAD_BYTES` once in this many appends.
 const UNREAD_CHECK_EVERY: u64 = 32;
 
 /// Writes answers to a produce stream from the task that has them (ADR 39).

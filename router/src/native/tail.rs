@@ -15,10 +15,10 @@ use tokio::time::{sleep, timeout};
 /// A tail ends if its client has no room for a `Throttled` frame for this long, because the
 /// principal's other tails wait behind it meanwhile. The client then opens a new one.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
-/// An estimate of the memory of a notice, until its client acknowledges it.
+/// An estimate of the memory of a `Throttled` or empty frame, until the client acknowledges it.
 const NOTICE_BYTES: usize = 256;
-/// A tail that waits for the bucket sends an empty message this often. Its client then stays, and
-/// so gets the records or the error.
+/// A tail that waits for the bucket sends an empty message this often. Its client then does not
+/// give up on the router, and so gets the records or the error.
 const SIGN_OF_LIFE: Duration = Duration::from_millis(500);
 
 /// Writes `TailOpened` and the records to `client`. Returns the `TailEnd` or the error for the

@@ -1,4 +1,5 @@
-//! Tells a client that its quota holds a stream back, so that it does not leave a silent router.
+//! Tells a client that its quota holds a stream back, so that the client does not take the router's
+//! silence for a failure.
 
 use router_service::{Meter, Notice};
 use seamlog_transport::stream::FrameSender;
@@ -6,12 +7,12 @@ use seamlog_wire::frame::Frame;
 use seamlog_wire::msg::FromRouter;
 use std::convert::Infallible;
 
-/// Sends the notices of a produce stream. Never returns.
+/// Sends `Throttled` frames on a produce stream while it waits for its quota. Never returns.
 pub async fn tell_producer(meter: &Meter, replies: &FrameSender<FromRouter>) -> Infallible {
     let mut notice = Notice::default();
     loop {
         notice = meter.notice_after(notice).await;
-        // The reader of the appends notices a broken stream.
+        // The task that reads the appends detects a broken stream.
         let _ = replies.send(frame(notice)).await;
     }
 }

@@ -13,15 +13,17 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 const ESTIMATE_EVERY: Duration = Duration::from_millis(250);
-/// An eviction may be near then, and it must find the right principal.
+/// The interval while memory is short. The router may soon evict the principals that hold the most,
+/// and needs fresh estimates to choose them.
 const ESTIMATE_WHILE_SHORT_EVERY: Duration = Duration::from_millis(25);
 /// The router closes no connection that has fewer unread bytes.
 const FEW_BYTES: usize = 64 << 10;
-/// Generous sizes of QUIC's own headers. With them, an error of the estimate fades.
+/// Generous sizes of QUIC's own headers. They make an estimate that is too high shrink over time.
 const PACKET_HEADER_BYTES: u64 = 48;
 const STREAM_HEADER_BYTES: u64 = 16;
 
-/// Returns after it has closed a connection that has unread bytes while its principal has no room.
+/// Closes the connection, and returns, once it has unread bytes while its principal is at its
+/// memory limit.
 pub async fn watch(session: &Session, connection: &Connection, intake: &Intake, window_bytes: u64) {
     if IS_SIMULATED {
         return std::future::pending().await;

@@ -1,5 +1,5 @@
 //! What a disk records about itself: whose it is, and what has run on it (ADR 24). The shell keeps
-//! this record in the file `identity`.
+//! this record in the file `identity`. An *incarnation* numbers one run of the node's process.
 
 use seamlog_wire::identity::{HistoryPoint, MAX_EARLIER_INCARNATIONS};
 use seamlog_wire::{Incarnation, NodeId};
@@ -22,21 +22,22 @@ pub struct Identity {
     /// known to have registered, and those that started since, up to `MAX_EARLIER_INCARNATIONS`.
     /// The node empties it when it finds that the disk has lost writes.
     pub vouches_for: Vec<Incarnation>,
-    /// The node has given up its journal and has not begun the new one yet.
+    /// The node has discarded its missing or corrupt journal, and has not begun the new one yet.
     pub journal_given_up: bool,
 }
 
 impl Identity {
-    /// Chooses a higher incarnation and adds it to `vouches_for`. It follows the clock only so that
-    /// a new disk usually needs no second try. If the clock is behind, `random` keeps two images of
-    /// one disk apart.
+    /// Chooses a higher incarnation and adds it to `vouches_for`. The number follows the clock only
+    /// so that metad usually accepts a new disk's first registration. If the clock is behind,
+    /// `random` keeps two images of one disk apart.
     pub fn begin_incarnation(&mut self, unix_us: u64, random: u32) {
         let last = self.incarnation.0;
         let clock = unix_us.min(MAX_CLOCK_US);
         let jumped = last.saturating_add(1 + u64::from(random));
         self.incarnation = Incarnation(if clock > last { clock } else { jumped });
         if self.vouches_for.len() >= MAX_EARLIER_INCARNATIONS {
-            // If that one did register, metad takes the disk for an unknown one, which is safe.
+            // If the dropped incarnation did register, metad takes the disk for an unknown one,
+            // which is safe.
             self.vouches_for.remove(MAX_EARLIER_INCARNATIONS / 2);
         }
         self.vouches_for.push(self.incarnation);

@@ -1,7 +1,7 @@
 //! Lets an idle replica of a topic with `ack = replicated` know its end after a crash (ADR 90).
 //!
 //! Such a replica journals an idle mark: the promise to confirm its next write only after a sync.
-//! If a start finds no records after the mark, the replica has confirmed none (invariant H5).
+//! If a restart finds no records after the mark, the replica has confirmed none (invariant H5).
 
 use crate::io::Durability;
 use crate::traps::{self, Trap};
@@ -15,7 +15,7 @@ pub(crate) struct IdleMark {
 }
 
 impl IdleMark {
-    /// For a replica that an earlier process may have marked.
+    /// The state of a replica after a restart: an earlier process may have marked it.
     pub const RESTORED: IdleMark = IdleMark {
         checks: 0,
         owes_sync: true,

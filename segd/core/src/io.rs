@@ -28,7 +28,7 @@ pub struct Token(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReportId(pub u64);
 
-/// What the footer of a closed copy says.
+/// What the footer of a closed copy (the complete, synced file of a sealed segment) says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClosedCopy {
     pub range: RangeId,
@@ -50,7 +50,8 @@ pub struct StoredCopy {
 pub enum Input {
     /// Changed views, or a full snapshot, from metad's watch.
     Meta(MetaUpdate),
-    /// metad's leader has registered this process and judged its disk. Sent once.
+    /// metad's leader has registered this process and decided which of its disk's replicas it may
+    /// trust. Sent once.
     Admitted(Verdict),
     /// A connection to this peer was established. Messages sent to it earlier may be lost.
     PeerUp(NodeId),

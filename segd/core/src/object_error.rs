@@ -1,7 +1,7 @@
-//! Says which failures of a reading count against an object in the bucket (invariant B5).
+//! Says which read errors prove that an object in the bucket is bad (invariant B5).
 //!
-//! Only wrong bytes count, or a missing object while the bucket has the cluster's backups. A
-//! request that fails or times out says nothing about an object.
+//! Only wrong bytes count, or a missing object if the cluster's backups show that the bucket is the
+//! right one. A request that fails or times out says nothing about an object.
 
 use seamlog_wire::traps::{self, Trap};
 

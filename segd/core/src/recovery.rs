@@ -34,7 +34,7 @@ pub struct Agent {
     answers: BTreeMap<NodeId, ReplicaTail>,
     /// The replicas that answered `CannotAnswer` or `Testified`: they may have lost records.
     unable: BTreeSet<NodeId>,
-    /// The primary, if its replica has all that any other has had.
+    /// The primary, if its process still runs, so that its replica has every entry that it sent.
     whole_primary: Option<NodeId>,
     /// The agent no longer waits for the replicas that have not answered.
     given_up: bool,

@@ -42,7 +42,7 @@ pub struct Replica {
     /// a sync. Such a replica accepts no writes and serves no tails. It makes no promises either,
     /// unless it has a `testimony`.
     tail_known: bool,
-    /// All that the replica can have confirmed, if it knows that although its file is corrupt.
+    /// Where a corrupt replica ends, if it still knows that. It has confirmed nothing beyond.
     testimony: Option<ReplicaTail>,
 }
 

@@ -1,9 +1,9 @@
 //! The rules for a recovery that needs corrupt replicas for its quorum (ADR 46).
 //!
-//! A corrupt replica testifies where it ends, but may be unable to read some of its batches. So the
-//! agent copies first and chooses the end afterwards. It reads each batch that a sound replica
-//! lacks from any replica that can read it. An end is safe once a recovery quorum has confirmed
-//! nothing beyond it (invariants R1 and R5).
+//! A corrupt replica tells where it ends (its *testimony*), but may be unable to read some of its
+//! batches. So the agent copies first and chooses the end afterwards. It reads each batch that a
+//! sound replica lacks from any replica that can read it. An end is safe once a recovery quorum has
+//! confirmed nothing beyond it (invariants R1 and R5).
 
 use crate::recovery::Agent;
 use seamlog_wire::meta::SegmentSpec;

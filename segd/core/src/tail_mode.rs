@@ -5,8 +5,8 @@
 
 use seamlog_wire::msg::TailMode;
 
-/// A live tail falls behind when it has taken this many full messages from the disk or the bucket.
-/// A shorter read is not worth a new stream.
+/// A live tail counts as lagging once it has taken this many full messages from the disk or the
+/// bucket. A shorter read is not worth a new stream.
 const LAG_MESSAGES: u64 = 2;
 
 /// Follows one tail at a node.

@@ -59,7 +59,8 @@ impl Bucket {
         Ok((names, listing))
     }
 
-    /// Like [`Self::own_backups`], and fails if another bootstrap has taken the bucket over.
+    /// Like [`Self::own_backups`], and fails if a cluster of a rival lineage has taken the bucket
+    /// over.
     pub(super) async fn backups_before_deleting(&self) -> Result<Vec<DatedName>, JobError> {
         let (names, listing) = self.own_backups().await?;
         match listing.rival(self.seen()?.lineage) {

@@ -1,7 +1,7 @@
 //! The blocks of objects that the node keeps in memory for all its readers, within one limit.
 //!
 //! A block outlives the tail that asked for it, because a Kafka client's next fetch may open
-//! another. Half of the room is for blocks that were read ahead and that nobody has used yet.
+//! another. Half of the memory is for blocks that were read ahead and that nobody has used yet.
 
 use super::{ObjectError, Remote};
 use bytes::Bytes;
@@ -212,8 +212,9 @@ impl Blocks {
     }
 }
 
-/// Shrinks a streak so that it settles at what its reader takes in a quarter of `idle`. A block
-/// much further ahead would go before its use, and the node would get it again.
+/// Shrinks a reader's read-ahead so that it converges on what the reader takes in a quarter of
+/// `idle`. A block much further ahead would be evicted before its use, and the node would get it
+/// again.
 fn fade(streak_bytes: u64, pause: Duration, idle: Duration) -> u64 {
     let horizon = idle / 4;
     (streak_bytes as f64 * horizon.div_duration_f64(horizon + pause)) as u64

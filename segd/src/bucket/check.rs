@@ -1,4 +1,4 @@
-//! Reads a whole object from the bucket, past all caches, and compares it with its digest.
+//! Reads a whole object from the bucket, bypassing all caches, and compares it with its digest.
 
 use super::envelopes::{Envelopes, Source};
 use super::{Bucket, ObjectError};

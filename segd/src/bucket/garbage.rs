@@ -2,7 +2,7 @@
 //!
 //! The node lists the cluster's objects, and the leader tells which are garbage. The node stores
 //! that list in the bucket. A later garbage collection deletes its objects, once no kept backup is
-//! older than the list (invariant B3). A lineage obeys only its own lists.
+//! older than the list (invariant B3). The node ignores the lists of other lineages.
 
 use super::jobs::JobError;
 use super::{Bucket, ObjectError};
@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 const DELETIONS: usize = 16;
 /// A list has at most this many names. The next garbage collection finds the rest.
 const MAX_LISTED: usize = 1 << 18;
-/// No such list is larger.
+/// The size limit of a stored list.
 const MAX_LIST_BYTES: u64 = 64 << 20;
 
 impl Bucket {
@@ -73,7 +73,7 @@ impl Bucket {
     }
 
     /// Deletes those of `names` that the leader still calls garbage. So even a forged list, or one
-    /// from a history that metad has lost, costs no object of the present state.
+    /// from a history that metad has lost, deletes no object that metad still uses.
     async fn delete_objects(
         &self,
         seen: &HistoryPoint,

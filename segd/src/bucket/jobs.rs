@@ -1,4 +1,5 @@
-//! Runs the leader's jobs side by side, and reports their results with the heartbeats.
+//! Runs the bucket jobs that metad's leader orders side by side, and reports their results with the
+//! heartbeats.
 
 use super::{Bucket, ObjectError};
 use seamlog_wire::bucket::{BucketJob, BucketReport, BucketTask, JobResult};
@@ -14,9 +15,9 @@ const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(super) struct Jobs {
-    /// The jobs of the present session.
+    /// The jobs of the current session.
     running: JoinSet<(u64, JobResult)>,
-    /// The version of the backup that the latest probe has expected.
+    /// The version of the backup that the leader expected in the bucket at its latest `Probe`.
     pub expected: Option<u64>,
     warned_at: Option<Instant>,
 }

@@ -1,10 +1,11 @@
 //! The node's work in the bucket (ADR 103). Only nodes talk to the bucket, and nothing else on a
 //! node waits for it (invariant B4).
 //!
-//! On the leader's orders, `jobs` `upload` copies, `check` objects, put `backups` of metad and
-//! collect the `garbage`. Tails, searches and repairs get a `reader`, which takes its bytes from
-//! shared `blocks`. Checks and readers go through an object's `envelopes`, and trust no byte that
-//! the bucket gives (invariant B5).
+//! An *object* is a sealed segment's copy in the bucket. `jobs` runs the leader's orders: to
+//! `upload` copies, `check` objects, put `backups` of metad and collect the `garbage`. Tails,
+//! searches and repairs get a `reader`, which takes its bytes from shared `blocks`. Checks and
+//! readers go through an object's `envelopes`, and trust no byte that the bucket gives (invariant
+//! B5).
 
 mod backups;
 mod blocks;
@@ -75,7 +76,7 @@ pub struct Bucket {
     blocks: Arc<Blocks>,
     /// Holds a permit for each further read that may run. Each buffers a block or a batch.
     read_turns: Semaphore,
-    /// The segments whose objects the node has lately doubted, and whether the leader knows.
+    /// The segments whose objects recently failed a read, and whether the leader was told.
     suspects: Mutex<BTreeMap<SegmentId, (Instant, bool)>>,
     old_indexes: reader::OldIndexes,
 }

@@ -24,9 +24,9 @@ use tokio::time::Instant;
 
 /// A reader has at most this many blocks on their way.
 const MAX_AHEAD: u64 = 32;
-/// It reads nothing ahead until it has read this much, because a search reads less.
+/// A reader reads nothing ahead until it has read this much, because a search reads less.
 const FIRST_BYTES: u64 = 256 << 10;
-/// The node keeps this many indexes that it has built, each of at most this many stretches.
+/// The node keeps this many time indexes that it has built, each of at most this many entries.
 const OLD_INDEXES: (usize, usize) = (256, 256);
 
 /// The time indexes of objects whose footers have none, because release 0.2.0 wrote them. An index
@@ -65,7 +65,7 @@ pub struct ObjectReader {
     bucket: Arc<Bucket>,
     cluster: ClusterId,
     own: Located,
-    /// The offloaded segments that follow this one.
+    /// The segments after this one that have no holders, and so are read from the bucket.
     later: Vec<Located>,
     /// Where the last read began and where it ended, each as an offset and a byte position.
     marks: [(Offset, u64); 2],
@@ -128,7 +128,7 @@ impl Bucket {
         })
     }
 
-    /// Waits until another read may run. Hold the turn until its result is counted elsewhere.
+    /// Waits until another read may run. Hold the permit until its result is counted elsewhere.
     pub async fn read_turn(&self) -> impl Send + use<'_> {
         self.read_turns.acquire().await
     }

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// A put fails if the store takes no piece for this many timeouts. It sends several at once.
+/// A put fails if the store takes no piece for this many timeouts. The store sends several pieces
+/// at once.
 const PUT_TIMEOUTS: u32 = 3;
 
 /// A handle of the store. Its clones share the connections.

@@ -1,4 +1,5 @@
-//! Uploads the node's closed copy of a segment, byte for byte. Another node then checks it.
+//! Uploads the node's complete file of a sealed segment, byte for byte. Another node then checks
+//! it.
 
 use super::Bucket;
 use super::jobs::JobError;
@@ -18,7 +19,7 @@ const STEP_BYTES: u64 = 512 << 10;
 const BUFFERED_BYTES: u64 = 24 << 20;
 
 impl Bucket {
-    /// Uploads the copy that has `digest`, under `name` with a new tag.
+    /// Uploads the copy that has `digest`, under `name` with a new random tag.
     pub(super) async fn upload(
         &self,
         name: ObjectName,

@@ -1,8 +1,9 @@
 //! Builds the outputs of a compaction: the shell around [`segd_core::compaction`].
 //!
 //! The node reads the inputs as a repair does, from its own disk, other holders or the bucket, and
-//! in the same lane of the pace. It writes each output as a part, installs it, and reads it back.
-//! metad reclaims the outputs of a compaction that fails, so the node need not clean them up.
+//! under the same rate limit. It writes each output to a file `ID.part`, renames it into place, and
+//! reads it back. metad reclaims the outputs of a compaction that fails, so the node need not clean
+//! them up.
 
 use crate::process::background::Background;
 use crate::process::config::SegdLimits;

@@ -1,5 +1,5 @@
 //! Opens the data directory at a start: checks that it and its journal belong to this node and to
-//! each other, and stores the new incarnation.
+//! each other, and stores the new incarnation (the number of this run of the process).
 //!
 //! A missing journal may be intact on a disk that is not mounted, and a read error may pass. The
 //! node therefore replaces the journal with an empty one ("gives it up") only if an operator or,

@@ -18,7 +18,7 @@ impl MetadLink {
             .clamp(1, MAX_INVENTORY_COPIES)
     }
 
-    /// Returns the inventory for the next heartbeat, and counts its content as told. If the
+    /// Returns the inventory for the next heartbeat, and counts its content as reported. If the
     /// heartbeat is not sent, the session must therefore end.
     pub(crate) fn inventory(&self) -> Inventory {
         let patience = Duration::from_millis(self.config.limits.heartbeat_ms) * 3 / 2;
@@ -38,7 +38,7 @@ impl MetadLink {
         // A full page may have left out the corruption that a verification has found.
         let is_full = inventory.copies.len() == self.page_copies();
         inventory.verifying |= is_full;
-        // It may also have left out an output, which the leader would take for lost.
+        // It may also have left out a compaction's output, which the leader would take for lost.
         if let Some((_, state @ CompactorState::Built(_))) = build.as_mut().filter(|_| is_full) {
             *state = CompactorState::Running { percent: 100 };
         }

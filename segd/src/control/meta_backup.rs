@@ -2,7 +2,7 @@
 //! --force-new-cluster`.
 //!
 //! Only a leader whose history contains all that this node has seen can replace the backup. So a
-//! cluster that blank members bootstrapped by accident cannot.
+//! cluster that metad members with empty disks bootstrapped by accident cannot overwrite it.
 
 use crate::store::Store;
 use anyhow::{Result, ensure};
@@ -32,7 +32,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The node's backup of metad.
 pub struct MetaBackup {
     client: MetaClient,
-    /// It has the data folder.
+    /// Gives access to the data folder.
     store: Arc<Store>,
     /// Counts the failed attempts to fetch or store a backup.
     failures: Counter,

@@ -39,7 +39,7 @@ pub struct MetadLink {
     pub backup: Arc<MetaBackup>,
     /// Takes the jobs in the bucket, if the node has one.
     pub bucket: Option<Arc<Bucket>>,
-    /// The highest format level with which this process has marked its folder, or has tried to.
+    /// The highest format level that this process has written to its data folder, or has tried to.
     pub marked: tokio::sync::watch::Sender<u32>,
 }
 

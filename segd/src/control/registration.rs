@@ -1,5 +1,5 @@
-//! Registers this process with metad, passes the verdict on its disk to the core, and stores how
-//! much of metad's history the node has seen.
+//! Registers this process with metad, tells the core which of the disk's replicas metad trusts, and
+//! stores how much of metad's history the node has seen.
 
 use crate::control::identity::IdentityFile;
 use crate::control::metad::MetadLink;

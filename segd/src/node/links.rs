@@ -21,7 +21,7 @@ use tokio::task::JoinHandle;
 const STREAMS: u64 = 16;
 /// The pause before dialing again.
 const RETRY: Duration = Duration::from_millis(100);
-/// The core's windows normally keep the queues far below this.
+/// The limits of the send queues. The core's replication windows normally keep them far below.
 const LIMITS: WriterLimits = WriterLimits {
     frames: 65_536,
     bytes: 64 << 20,

@@ -12,12 +12,12 @@ use std::time::Duration;
 /// The shortest time that a report covers.
 const REPORT_US: u64 = 1_000_000;
 
-/// Keeps the readings from one report to the next.
+/// Keeps the measurements from one report to the next.
 #[derive(Default)]
 pub struct LoadMeter {
     reported_at: Tick,
     processor: ProcessorUse,
-    /// For how long the node has taken no traffic since then, because its disk was behind.
+    /// For how long the node has taken no traffic since `reported_at`, because its disk was behind.
     behind_us: u64,
 }
 

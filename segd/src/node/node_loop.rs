@@ -111,9 +111,9 @@ impl NodeLoop {
         }
     }
 
-    /// Handles `first` and the events that wait behind it. Neighbouring steps of appends settle
-    /// together, so that one message to each follower covers them all. Any other event settles
-    /// alone, because it may depend on the effects before it.
+    /// Handles `first` and the events queued after it. Consecutive steps of appends share one call
+    /// of `settle`, so that one message to each follower covers them all. Any other event gets its
+    /// own, because it may depend on the effects before it.
     fn take_burst(&mut self, first: NodeEvent) {
         let mut next = Some(first);
         let mut taken = 0;

@@ -1,4 +1,5 @@
-//! Watches the room on the node's disk, and tells the core, metad's leader and `/metrics` (ADR 30).
+//! Watches the free space on the node's disk, and tells the core, metad's leader and `/metrics`
+//! (ADR 30).
 
 use crate::process::config::SegdLimits;
 use crate::process::health::NodeHealth;
@@ -16,7 +17,7 @@ use tokio::time::{Instant, timeout};
 /// The forecast of a full disk uses the average rate of this time.
 const TREND_MS: u64 = 15 * 60_000;
 /// The node forgets the leader's list of full disks after this many heartbeat intervals without an
-/// answer. Otherwise appends would wait for metad after room has returned.
+/// answer. Otherwise appends would wait for metad after space was freed.
 const LIST_HEARTBEATS: u32 = 25;
 /// How often the node counts its topics' bytes while its disk needs attention.
 const COUNT_EVERY: Duration = Duration::from_secs(5);
@@ -56,7 +57,7 @@ pub async fn watch(
         let is_out = *out_of_space.borrow_and_update();
         let level_before = report.disk.level;
         let journal = store.journal().usage();
-        // The last reading stands if the disk gives none. A broken disk fails the journal.
+        // Keep the last measurement if the disk gives none. A broken disk fails the journal.
         if let Some(Ok((free, total))) = ask(&store, Store::disk_bytes).await {
             // A quota or a lack of inodes stops writes although bytes are free.
             report.disk = gauge.read(clock.now(), if is_out { 0 } else { free }, total);

@@ -1,5 +1,6 @@
-//! Shares the node's [`Pace`] between the node loop, which times the appends, and the tasks that
-//! do background work. Those tasks have a runtime of their own.
+//! Shares the node's [`Pace`], the rate limiter of background work, between the node loop, which
+//! times the appends, and the tasks that do background work. Those tasks have a runtime of their
+//! own.
 
 use parking_lot::Mutex;
 use seamlog_transport::clock::Clock;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 
-/// A handle of the pace. Its clones share one rate.
+/// A handle of the rate limiter. Its clones share one rate.
 #[derive(Clone)]
 pub struct Background {
     pace: Arc<Mutex<Pace>>,
@@ -55,7 +56,7 @@ impl Background {
         sleep(self.pause(lane, bytes)).await;
     }
 
-    /// Sleeps until the ceiling of `lane` allows another step. Cancel safe.
+    /// Sleeps until the rate limit of `lane`, a kind of work, allows another step. Cancel safe.
     pub async fn wait_for_ceiling(&self, lane: Lane) {
         let wait_us = self.pace.lock().ceiling_wait_us(self.clock.now(), lane);
         sleep(Duration::from_micros(wait_us)).await;

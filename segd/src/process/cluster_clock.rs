@@ -22,8 +22,8 @@ struct Reading {
 }
 
 impl ClusterClock {
-    /// Sets the clock by the answer to a heartbeat that left `round_trip` ago. Keeps a good reading
-    /// until there is another: a new leader has heard few clocks at first.
+    /// Sets the clock by the answer to a heartbeat that left `round_trip` ago. Only a good answer
+    /// replaces a good one, because a new leader has heard few nodes' clocks at first.
     pub fn set(&self, answer: &HeartbeatResponse, round_trip: Duration) {
         let is_good = answer.time_agreed && round_trip < SLOW_ANSWER;
         let mut reading = self.0.lock();

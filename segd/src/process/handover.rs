@@ -1,5 +1,5 @@
-//! Before a node stops, its heartbeats ask metad to roll its heads to other primaries (ADR 52).
-//! metad stores nothing about that, so the request ends with the process.
+//! Before a node stops, its heartbeats ask metad to roll its heads to other primaries: the
+//! *hand-over* (ADR 52). metad does not store the request, so it ends with the process.
 
 use parking_lot::Mutex;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub struct Handover(Mutex<Stage>);
 
 impl Handover {
     /// Asks for the hand-over, and waits for it for at most a quarter of `stop_limit`, and `LIMIT`.
-    /// `keeps_up` says whether metad and the disk have answered within the time that it gets.
+    /// `keeps_up` says whether metad and the disk have answered within the given time.
     pub async fn run(&self, stop_limit: Duration, keeps_up: impl Fn(Duration) -> bool) {
         let deadline = Instant::now() + LIMIT.min(stop_limit / 4);
         self.advance(Stage::Running, Stage::Wanted);

@@ -27,7 +27,7 @@ enum Joining {
     Filling,
     /// Other nodes run, and none has connected to this one.
     Unreached,
-    /// Later repairs do not change this: they replace or relieve other nodes.
+    /// The node is ready. Later repairs do not change this: they replace or relieve other nodes.
     Done,
 }
 

@@ -1,5 +1,5 @@
-//! What belongs to the process as a whole: its settings, its metrics, its health, the pace of its
-//! background work, and the node loop's inbox.
+//! What belongs to the process as a whole: its settings, its metrics, its health, the rate limit of
+//! its background work, and the node loop's inbox.
 
 pub mod background;
 pub mod cluster_clock;

@@ -41,8 +41,8 @@ impl SilentPeers {
         }
     }
 
-    /// Takes one look at each connection, and returns the peers that have owed an answer for
-    /// `patience` and for three looks.
+    /// Checks each connection once, and returns the peers that have owed an answer for `patience`
+    /// and for three checks.
     pub fn look(&mut self, patience: Duration) -> Vec<(NodeId, Incarnation)> {
         let silent = self.0.iter_mut().filter_map(|(node, (run, link))| {
             let is_silent = match link {

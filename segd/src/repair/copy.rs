@@ -1,4 +1,5 @@
-//! Carries out one repair: runs an [`Assembly`] into a partial copy, closes it and installs it.
+//! Carries out one repair: runs an [`Assembly`] into a partial copy, adds the footer, and puts the
+//! file in the place of the node's old one.
 
 use super::Repairs;
 use crate::bucket::ObjectReader;
@@ -195,8 +196,8 @@ impl RunningRepair<'_> {
         bail!("no source has the records that metad committed; bring a good copy back")
     }
 
-    /// Reads one step's worth of batches, at the node's pace, and gives them to `assembly`. Logs
-    /// and returns the reason if `node` fails.
+    /// Reads one step's worth of batches, within the node's rate limit, and gives them to
+    /// `assembly`. Logs and returns the reason if `node` fails.
     pub async fn read(
         &self,
         assembly: &mut Assembly,

@@ -1,6 +1,6 @@
-//! The connections to the sources of repairs. They share no flow control and no congestion window
-//! with replication, and are dialed on first use. A request takes a bulk connection, or QUIC if the
-//! source's TCP port is unreachable (ADR 109).
+//! The connections to the nodes from which repairs read. They share no flow control and no
+//! congestion window with replication, and are dialed on first use. A request takes a bulk (TCP)
+//! connection, or QUIC if the source's TCP port is unreachable (ADR 109).
 
 use crate::process::metrics::NodeMetrics;
 use anyhow::Context;
@@ -44,7 +44,7 @@ struct SourceLink {
 pub struct NodeDialers {
     pub bulk: bulk::Dialer,
     pub quic: quic::Dialer,
-    /// QUIC is used only from here, because its endpoint also carries the appends.
+    /// The only runtime that may use QUIC, because its endpoint also carries the appends.
     pub foreground: Handle,
 }
 

@@ -1,5 +1,6 @@
 //! Reads this node's data of a sealed segment for a repair, its own or another node's. Any data
-//! will do, even a corrupt copy or a lost replica: the receiver proves what it takes.
+//! will do, even a corrupt copy or a replica that has lost records: the receiver verifies what it
+//! gets.
 
 use super::Repairs;
 use crate::store::{ReadError, Store};

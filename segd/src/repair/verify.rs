@@ -1,5 +1,6 @@
-//! Reads copies on the leader's order, before other copies are given up. The reading is as fast as
-//! a repair, or as the scrub if that is faster. Like a repair, it slows down beside appends.
+//! Verifies copies on the leader's order, before other copies are deleted. The node reads as fast
+//! as for a repair, or as for the scrub (its periodic check of all files) if that is faster. It
+//! slows down beside appends.
 
 use super::Repairs;
 use crate::store::CopyCheck;
@@ -35,7 +36,7 @@ impl Repairs {
                 tokio::time::sleep(RETRY).await;
                 continue;
             }
-            // The inventory must have the corruption before it says that the reading is over.
+            // The inventory must have the corruption before it says that the check is over.
             self.inbox.flush().await;
             self.unverified.lock().remove(&segment);
         }

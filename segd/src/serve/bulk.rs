@@ -20,8 +20,8 @@ const BIND_PAUSE: Duration = Duration::from_secs(1);
 
 /// Serves each connection on its own task. Dropping the future cuts all of them.
 ///
-/// A port that is taken stops nothing, because peers then use QUIC. A node of 0.3.0 did not need
-/// the port, so its metrics may have that number.
+/// A port that is taken stops nothing, because peers then use QUIC. Release 0.3.0 did not need the
+/// port, so an upgraded node may serve its metrics on it.
 pub async fn listen(
     addr: SocketAddr,
     tls: TlsMaterial,

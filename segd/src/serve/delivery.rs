@@ -20,16 +20,18 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A cached message up to this size needs no room, so a reader that keeps up does not wait.
+/// A cached message up to this size bypasses the pool, so a reader that keeps up never waits.
 const SMALL_BYTES: usize = 16 << 10;
-/// What a running read of a file counts as. The allocator keeps that much for its thread.
+/// The memory that a file read takes from the pool while it runs. The allocator keeps that much for
+/// the reading thread.
 const READ_BYTES: usize = 4 << 20;
 /// A router that takes nothing of a message for this long counts as paused.
 const STALL: Duration = Duration::from_millis(100);
-/// A router leaves a node that is silent for a second, so a tail that waits says so this often.
+/// A router gives up on a node after a second of silence, so a waiting tail says so this often.
 const WAITING_PERIOD: Duration = Duration::from_millis(250);
 
-/// One router's shares of the pool. Its readers of new records never wait behind those of old ones.
+/// One router's two allowances in the pool, for cached and for old records. So its readers of new
+/// records never wait for those of old ones.
 #[derive(Clone)]
 pub struct TailShares {
     cached: Arc<Share>,

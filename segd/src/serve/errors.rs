@@ -1,4 +1,4 @@
-//! The errors with which a node answers a router that it cannot give records.
+//! The errors with which a node answers a router when it cannot send the records.
 
 use crate::bucket::ObjectError;
 use crate::store::ReadError;

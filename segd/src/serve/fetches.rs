@@ -8,8 +8,8 @@ use seamlog_wire::{ErrorCode, NodeId, WireError};
 use segd_core::pace::Lane;
 use segd_core::repair::step_bytes;
 
-/// Answers the one request on a stream that the node `from` opened. A request for batches waits
-/// for the ceiling, and gets one step's worth at most, or a single batch. A failed read
+/// Answers the one request on a stream that the node `from` opened. A request for batches waits for
+/// the rate limit, and gets at most the bytes of one repair step, or a single batch. A failed read
 /// becomes a retryable [`Fetched::Error`].
 pub async fn serve(
     from: NodeId,

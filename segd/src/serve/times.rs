@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-/// How long a look-up waits for an index. A router leaves a node that is silent much longer.
+/// How long a look-up waits for an index. A router gives up on a node that is silent much longer.
 const BUILD_WAIT: Duration = Duration::from_millis(300);
 
 /// Returns `None` while the node builds or fetches the index. Fails if neither its copy nor the

@@ -38,7 +38,7 @@ impl SegmentLog {
         if state.used_at.replace(Instant::now()).is_none() {
             all.segments.lock().insert(self.id);
         }
-        // The room wraps around below 0, so only one write calls for the trim.
+        // `room_bytes` wraps around below 0, so only one write calls for the trim.
         if all.room_bytes.fetch_sub(new_bytes, Ordering::Relaxed) < new_bytes {
             all.no_room.notify_one();
         }

@@ -1,8 +1,8 @@
-//! The file `segments/checkpoint`, which is synced before the journal lets go of anything.
+//! The file `segments/checkpoint`, which is synced before the journal drops any entry.
 //!
-//! With it a start notices what the folder has lost, and so no replica answers a recovery with less
-//! than it acknowledged (invariant H5). The file has the same sector twice, so that it survives a
-//! bad one. It is overwritten in place, which takes one sync and works on a full disk.
+//! It lets a starting node detect what the folder has lost, so no replica answers a recovery with
+//! less than it acknowledged (invariant H5). The file has the same sector twice, so that it
+//! survives a bad one. It is overwritten in place, which takes one sync and works on a full disk.
 
 use super::footer;
 use crate::store::entry;
@@ -28,7 +28,7 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// That of an empty folder.
+    /// The checkpoint of an empty folder.
     const FIRST: Checkpoint = Checkpoint {
         journal_from: 1,
         opened_below: SegmentId(0),
@@ -47,7 +47,7 @@ impl Checkpoint {
                 return Ok(Checkpoint::FIRST);
             }
         };
-        // If the two differ, the journal has let go of nothing on the word of the newer one.
+        // Either sector will do: if they differ, the journal has not yet acted on the newer one.
         for position in [0, SECOND_AT as u64] {
             match footer::read_piece(NO_SEGMENT, &file, position) {
                 Ok(checkpoint) => return Ok(checkpoint),

@@ -1,5 +1,5 @@
 //! The two ways to a closed copy: a footer for a complete replica, or a repaired file in its place.
-//! Only the file writer takes them, so no write runs at the same time.
+//! Only the file writer's thread does either, so no write runs at the same time.
 //!
 //! A closed copy is the complete, synced file of a sealed segment, with a footer. A part is the
 //! file `ID.part`, in which a repair builds a copy.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The size of a time index that stays in memory: 4 KiB.
+/// The most entries of a time index that stays in memory. They take 4 KiB.
 const KEPT_STRETCHES: usize = 256;
 
 pub struct CopyCheck {
@@ -42,8 +42,9 @@ impl CopyCheck {
         self
     }
 
-    /// Takes all steps as work of `lane`, at no more than `bytes_per_s`. For that rate each counts
-    /// as at least `STEP_BYTES`, because small files cost seeks. Fails like [`Self::step`].
+    /// Runs all steps as background work of the kind `lane`, at no more than `bytes_per_s`. For
+    /// that rate each counts as at least `STEP_BYTES`, because small files cost seeks. Fails like
+    /// [`Self::step`].
     pub async fn run(
         mut self,
         lane: Lane,

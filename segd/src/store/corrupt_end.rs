@@ -1,7 +1,8 @@
 //! Finds out where a replica ends although its file is corrupt (invariant H5).
 //!
 //! A replica writes its batches in order, and none after its seal entry. So corruption before the
-//! last of these hides no end. All bytes after it must be accounted for, or they may hide another.
+//! last of these hides no end. All bytes after it must be accounted for, or they may hide a later
+//! batch.
 
 use super::file_reader::FileReader;
 use crate::store::entry::Content;

@@ -35,11 +35,11 @@ pub enum FileTask {
     Begin,
     /// Store the checkpoint again if its file was deleted or changed.
     RestoreCheckpoint,
-    /// Write no more to this file, in which a write of the start has failed.
+    /// Write no more to this file, in which a write has failed at startup.
     GiveUp(Arc<SegmentLog>, std::io::Error),
     /// Close a complete replica, after `close_delay_ms`.
     Close(Box<Closing>),
-    /// Put the segment's closed part in the place of its file.
+    /// Replace the segment's file with its finished `ID.part`.
     Install {
         log: Arc<SegmentLog>,
         summary: Box<Summary>,

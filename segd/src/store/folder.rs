@@ -14,7 +14,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 
-/// The unit of an eviction. The kernel keeps a folio, of up to 2 MiB, that a range covers in part.
+/// The unit of page cache eviction. The kernel keeps a folio, of up to 2 MiB, that a range covers
+/// in part.
 const EVICTION_BYTES: u64 = 2 << 20;
 
 /// The files that one segment can have.

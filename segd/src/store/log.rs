@@ -73,7 +73,7 @@ pub(super) struct LogState {
     /// The file, while it is open for writing.
     pub file: Option<Arc<dyn DiskFile>>,
     /// [`Folder::name_syncs`] when this process created the file. Its name is durable after the
-    /// next.
+    /// next sync of the folder.
     pub named_at: Option<u64>,
     /// The byte position after the last envelope written to the file.
     pub file_bytes: u64,

@@ -6,7 +6,8 @@
 //! creates or syncs a segment file.
 //!
 //! The file of a sealed segment gets a `footer` and is a closed copy from then on. A repair builds
-//! one in a `part`. Corruption that a `read` or the `scrub` finds costs that one copy.
+//! one in a temporary file (`part`). Corruption that a `read` or the periodic `scrub` finds costs
+//! only that copy.
 
 mod cache;
 mod checkpoint;
@@ -75,7 +76,7 @@ pub struct StoredReplicas {
     pub copies: BTreeMap<SegmentId, io::StoredCopy>,
     /// All replicas that this disk ever had have lower ids.
     pub opened_below: SegmentId,
-    /// The folder `segments` lacks entries that the journal has let go of. Any replica that is not
+    /// The folder `segments` lacks entries that the journal has dropped. Any replica that is not
     /// closed may be too short, and `opened_below` too low.
     pub forgot_writes: bool,
 }

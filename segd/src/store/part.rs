@@ -66,7 +66,7 @@ pub struct ClosedPart {
 }
 
 impl Store {
-    /// Creates the part of a sealed segment, or resumes it behind its last intact batch. Starts
+    /// Creates the part of a sealed segment, or resumes it after its last intact batch. Starts
     /// afresh if the old part has a footer, a gap entry or other bounds. Fails with `Busy` while
     /// another repair has it. Blocks.
     pub fn open_part(

@@ -5,9 +5,9 @@
 //! them means that synced data is corrupt; such a replica tells a recovery its end only if
 //! the corruption cannot hide it (`corrupt_end`).
 //!
-//! Of a closed copy the start reads only the summary. The journal's entries mean nothing to it, not
-//! even a tombstone, which may be that of an earlier copy. If a crash brings a deleted copy back,
-//! metad has it deleted again.
+//! Of a closed copy (a sealed segment's finished file) the node reads only the footer's summary. It
+//! ignores the journal's entries for it, even a tombstone, which may be that of an earlier copy. If
+//! a crash brings a deleted copy back, metad has it deleted again.
 
 use super::clean_stop::LastStop;
 use super::file_reader::ReadError;

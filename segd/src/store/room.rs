@@ -1,4 +1,4 @@
-//! The room on the disk: what the journal needs and may take, and what fills the rest.
+//! Accounts for disk space: how much the journal needs and may take, and how much each topic uses.
 
 use super::Store;
 use seamlog_journal::{Disk, JournalConfig};
@@ -37,7 +37,7 @@ impl Store {
         ))
     }
 
-    /// Returns a receiver that says whether writes to segment files wait for room.
+    /// Returns a receiver that says whether writes to segment files wait for free space.
     pub fn out_of_space(&self) -> watch::Receiver<bool> {
         self.folder.out_of_space.subscribe()
     }
@@ -58,7 +58,7 @@ impl Store {
 }
 
 /// Returns how many files the journal may have: `wanted`, or what fits in an eighth of its disk,
-/// but always the active file and the spares.
+/// but always the active file and the preallocated spare files.
 pub fn max_files(config: &JournalConfig, dir: &dyn Disk, wanted: usize) -> io::Result<usize> {
     let fitting = dir.total_bytes()? / 8 / config.file_bytes.max(1);
     Ok((fitting.min(wanted as u64) as usize).max(config.spare_files + 1))

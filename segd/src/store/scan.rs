@@ -1,4 +1,4 @@
-//! Reads a file from its beginning in small steps, and computes what a footer says about it.
+//! Reads a file from its beginning in small steps, and computes the data for the file's footer.
 
 use super::contents::{Contents, STEP_BYTES};
 use super::file_reader::{FileReader, ReadError};
@@ -14,7 +14,7 @@ pub struct Scan {
     offsets: Range<Offset>,
     /// The index, size and digest of the batches so far.
     pub contents: Contents,
-    /// The producer table after the batches so far; `None` if that at the start is unknown.
+    /// The producer table after the batches so far; `None` if the initial table is unknown.
     pub table: Option<ProducerTable>,
     /// The byte position after the last envelope that was read and accepted.
     pub position: u64,

@@ -29,7 +29,7 @@ const STORE_EVERY: Duration = Duration::from_secs(600);
 /// after retention has deleted it.
 const MIN_FILE_BYTES_PER_S: u64 = 2 << 20;
 
-/// Runs both checks for ever. Reads no copies if `scrub_period_ms` is 0.
+/// Checks the folder and reads the copies, for ever. Reads no copies if `scrub_period_ms` is 0.
 pub async fn scrub(store: Arc<Store>, limits: SegdLimits, background: Background) {
     tokio::join!(
         watch_folder(&store, &limits),
@@ -104,8 +104,9 @@ fn cost(log: &SegmentLog) -> u64 {
     log.state.lock().file_bytes + STEP_BYTES
 }
 
-/// Returns the rate that reads `bytes` in the time that is `left` of the file's `part` of the pass.
-/// The file may have grown since the pass began. A late pass catches up at twice the rate.
+/// Returns the rate that reads `bytes` in the time that is `left` of `part`, the file's time slot
+/// in the pass. The file may have grown since the pass began. A late pass catches up at twice the
+/// rate.
 fn file_rate(bytes: u64, part: Duration, left: Duration) -> u64 {
     let time_ms = left.max(part / 2).as_millis().max(1) as u64;
     MIN_FILE_BYTES_PER_S.max(bytes * 1000 / time_ms)
@@ -120,7 +121,8 @@ async fn store_position(store: &Store, next: SegmentId) {
 }
 
 impl Store {
-    /// Returns the logs from `first` on, in id order, without keeping the node loop out of the map.
+    /// Returns the logs from `first` on, in id order. It locks the map for one log at a time, so
+    /// that the node loop does not wait.
     pub(super) fn logs_from(
         &self,
         first: SegmentId,
@@ -134,12 +136,12 @@ impl Store {
     }
 
     /// Looks for files that another program has deleted or changed: checks the journal, records
-    /// such segment files as corruption, and has the checkpoint restored. Also frees the indexes
-    /// that readers of closed copies have loaded, and removes the parts that no repair has used for
-    /// `keep_parts`. Blocks.
+    /// such segment files as corruption, and has a changed `segments/checkpoint` written again.
+    /// Also frees the indexes that readers of closed copies have loaded, and removes the parts that
+    /// no repair has used for `keep_parts`. Blocks.
     ///
     /// Fails, after it has checked the others, if it cannot open or read a file that exists. That
-    /// is no corruption, because a passing fault would then cost all copies at once.
+    /// does not count as corruption, because a transient fault would then cost all copies at once.
     pub fn check_folder(&self, keep_parts: Duration) -> io::Result<()> {
         self.journal.check_files();
         if !self.folder.disk.is_in_place()? || !self.home.is_in_place()? {

@@ -1,5 +1,5 @@
-//! Measures a start with many closed copies of 1 GiB, which have real footers and sparse bodies.
-//! `--nocapture` shows the figures. The footers are in the page cache.
+//! Measures the store's start with many sealed segments of 1 GiB, whose files have real footers and
+//! sparse bodies. `--nocapture` shows the figures. The footers are in the page cache.
 
 use super::contents::{Contents, write_envelopes};
 use super::footer::{self, SealedSegment};

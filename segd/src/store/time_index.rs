@@ -7,7 +7,7 @@ use std::ops::Range;
 
 /// The least size of a stretch in a small file.
 const STRETCH_BYTES: u64 = 32 << 10;
-/// Beyond this many stretches, each two become one.
+/// Beyond this many stretches, neighbors are merged in pairs.
 const MAX_STRETCHES: usize = 8192;
 
 /// The first offset and the largest timestamp of each stretch, by ascending offset.
@@ -16,7 +16,7 @@ pub type Stretches = Vec<(Offset, i64)>;
 #[derive(Clone, Debug, Default)]
 pub struct TimeIndex {
     pub stretches: Stretches,
-    /// The bytes that the last stretch still takes.
+    /// How many more bytes fit into the last stretch.
     room_bytes: u64,
     /// How often the stretches have doubled their size.
     doublings: u32,

@@ -1,4 +1,5 @@
-//! Makes every error name a next command, and aims that command at the user's cluster.
+//! Makes every error message suggest a command to run next, with the flag that selects the user's
+//! cluster.
 
 use crate::interrupt::Interrupted;
 use clap::{ArgMatches, parser::ValueSource};
@@ -6,7 +7,7 @@ use seam_ops::OpsError;
 use seamlog::{ConsumeError, ErrorCode, GroupAdminError};
 use std::path::PathBuf;
 
-/// Returns `word` as a shell must get it.
+/// Returns `word`, quoted for a shell if necessary.
 fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "-_./=:,".contains(c);
     match !word.is_empty() && word.chars().all(is_plain) {
@@ -72,7 +73,7 @@ fn next_command(error: &anyhow::Error, typed: &ArgMatches) -> String {
 }
 
 /// Adds the flag that makes `command` reach the same cluster as the `typed` one. Returns `None` if
-/// it needs none, or is no command.
+/// it needs none, or is not a command.
 fn aimed(command: &str, typed: &ArgMatches) -> Option<String> {
     let rest = command.strip_prefix("seam ")?;
     // A refused client hands this command to an admin, who has other settings.

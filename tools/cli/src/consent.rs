@@ -1,4 +1,4 @@
-//! Asks before a command destroys something. Where nobody can be asked, it wants `--yes`.
+//! Asks before a command destroys something. Without a terminal, it requires `--yes`.
 
 use crate::advice;
 use anyhow::{Result, ensure};

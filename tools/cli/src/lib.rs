@@ -60,8 +60,8 @@ pub async fn main() -> ExitCode {
     }
 }
 
-/// Runs the command. The relay is a service and always logs; other commands log only if the
-/// environment asks for logs or traces.
+/// Runs the command. `seam dev-relay` is a long-running proxy and always logs; other commands log
+/// only if the environment asks for logs or traces.
 async fn run_with_logs(cli: Cli) -> Result<()> {
     let is_set = |name| std::env::var_os(name).is_some();
     let asked = telemetry::has_collector() || is_set("SEAM_LOG") || is_set("RUST_LOG");

@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 
 /// What a command waits for while no record moves.
 pub enum Awaited {
-    /// Records that nobody has made yet. That is normal, so it is said only before the first.
+    /// Records that do not exist yet. This wait is normal, so it is reported only before the first
+    /// record.
     Source(&'static str),
-    /// The cluster. It is said within a second, and then repeated.
+    /// The cluster. This wait is reported within a second, and then repeatedly.
     Cluster(String),
 }
 

@@ -44,7 +44,8 @@ impl Out {
         self.bytes_line(text.as_ref().as_bytes())
     }
 
-    /// Writes `bytes` unchanged, and a newline. The first line ends the command's wait.
+    /// Writes `bytes` unchanged, and a newline. The first line stops the progress messages about a
+    /// wait.
     pub fn bytes_line(&mut self, bytes: &[u8]) -> Result<()> {
         if self.lines.replace(self.lines.get() + 1) == 0 {
             seam_ops::activity::clear();
@@ -58,7 +59,8 @@ impl Out {
         self.line(serde_json::to_string_pretty(value)?)
     }
 
-    /// Like [`Self::json`], for an answer of metad whose fields have the names of 0.3.0.
+    /// Like [`Self::json`], but prints each count that was renamed after release 0.3.0 under both
+    /// its old and its new key.
     pub fn json_with_new_keys(&mut self, value: &impl Serialize) -> Result<()> {
         self.line(with_new_keys(&serde_json::to_string_pretty(value)?))
     }
@@ -163,8 +165,8 @@ pub fn is_closed_stdout(error: &anyhow::Error) -> bool {
     error.chain().any(|cause| cause.is::<StdoutClosed>())
 }
 
-/// Puts each count that has a key of 0.3.0 into indented JSON again, under its new key. It edits
-/// the text, because a `serde_json::Value` would sort the keys.
+/// Duplicates each count in indented JSON that has its key from release 0.3.0, under its new key.
+/// It edits the text, because a `serde_json::Value` would sort the keys.
 fn with_new_keys(json: &str) -> String {
     const RENAMED: [(&str, &str); 3] = [
         ("\"damaged\": ", "\"corrupt\": "),

@@ -14,7 +14,8 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
-/// `confirm` is the name of the topic or group, as the user has typed it.
+/// A change that a page asks for. `confirm` is the name of the topic or group, as the user has
+/// typed it.
 #[derive(Deserialize)]
 #[serde(tag = "action", rename_all = "kebab-case")]
 pub enum Action {

@@ -12,7 +12,8 @@ use seamlog_wire::topic::{SettingUnit, TopicSetting};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// The most causes, and the most consequences of each. A lost zone can give one for each range.
+/// The most health findings that a page gets, and the most consequences of each. A lost zone can
+/// cause a finding for each range.
 const MAX_FINDINGS: usize = 20;
 
 pub async fn session(console: Shared) -> Json<Value> {

@@ -1,4 +1,4 @@
-//! Answers the pages about consumer groups, of both protocols.
+//! Answers the pages about consumer groups, both the SDK's and Kafka's.
 
 use crate::console::Shared;
 use crate::failure::Failure;
@@ -15,7 +15,7 @@ const PAGE: usize = 12;
 
 #[derive(Debug, Deserialize)]
 pub struct Selection {
-    /// A part of the groups' names.
+    /// Text that a group's name must contain.
     #[serde(default)]
     filter: String,
     /// How many of the matching groups to skip.
@@ -74,7 +74,8 @@ async fn find_group(client: Client, name: String) -> Result<Found, Failure> {
     })
 }
 
-/// Returns the milliseconds of rest for one read of the group's log, and a query for each range.
+/// Returns how many milliseconds this group adds to the pause before the query runs again.
+/// Describing it costs one read of its log, and a query for each range.
 fn rest_for(group: &GroupInfo) -> u64 {
     let ranges: usize = group.topics.iter().map(|topic| topic.ranges.len()).sum();
     300 + 20 * ranges as u64

@@ -2,7 +2,7 @@
 //!
 //! The check of `Host` stops a site that points its own name at this address. The check of `Origin`
 //! stops the scripts of other sites, and the token stops everybody else who reaches the port. The
-//! token is no cookie, because a browser sends a host's cookies to all its ports.
+//! token is not a cookie, because a browser sends a host's cookies to all its ports.
 
 use crate::console::{Options, StartError};
 use crate::failure::Failure;
@@ -20,7 +20,7 @@ pub struct Guard {
 }
 
 impl Guard {
-    /// Reads the token from its file, or draws one.
+    /// Reads the token from its file, or generates one.
     pub fn new(options: &Options) -> Result<Guard, StartError> {
         let mut hosts = Vec::from(["localhost", "127.0.0.1", "[::1]"].map(String::from));
         match options.listen.ip() {

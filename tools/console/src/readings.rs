@@ -1,7 +1,8 @@
 //! Shares the cluster's answers between all open pages, and keeps them when the cluster is silent.
 //!
 //! A reading is the latest answer to one query. The query runs again only when a page asks for it
-//! and its rest is over, so ten pages cost the cluster as much as one, and none costs nothing.
+//! and a pause, its *rest*, is over. So ten pages cost the cluster as much as one, and no query
+//! runs while no page is open.
 
 use crate::failure::Failure;
 use axum::Json;
@@ -19,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// An answer is stale once the next one is overdue by this time.
 const GRACE: Duration = Duration::from_secs(5);
 const REST_AFTER_FAILURE: Duration = Duration::from_secs(1);
-/// A further reading replaces the one that has been due for the longest time.
+/// The most cached readings. A new one then evicts the one that has been due for the longest time.
 const MAX_READINGS: usize = 128;
 
 /// What a query has found.

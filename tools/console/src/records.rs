@@ -1,7 +1,8 @@
 //! Streams a topic's records to the page, as lines of JSON. It joins no group.
 //!
 //! A line holds a `record`, a `note` about missed records, or how the stream ends: `error`, `done`,
-//! or `resume` when it has used up its allowance. Bytes travel as hex, and the page decodes them.
+//! or `resume` when it has used up its allowance of records or bytes. Bytes travel as hex, and the
+//! page decodes them.
 
 use crate::console::Shared;
 use crate::failure::Failure;
@@ -164,7 +165,7 @@ async fn skip_short_ranges(
     Ok((short > 0).then(|| json!({ "note": note })))
 }
 
-/// Returns `None` if the page has left.
+/// Sends the matching records to `lines`. Returns `None` if the page has closed the stream.
 async fn send_lines(
     mut consumer: Consumer,
     search: &Search,

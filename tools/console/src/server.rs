@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-/// A further connection closes the oldest of the address that has most.
+/// The most open connections. One more closes the oldest of the IP address that has the most.
 const MAX_CONNECTIONS: usize = 256;
 /// The most bytes of a request's line and headers.
 const MAX_HEAD_BYTES: usize = 64 << 10;
@@ -41,7 +41,7 @@ const HEADERS: [(&str, &str); 4] = [
     ("cache-control", "no-store"),
 ];
 
-/// A console that has its port.
+/// A console that has bound its port.
 pub struct Server {
     listener: TcpListener,
     routes: Router,

@@ -1,5 +1,5 @@
-//! Packs text files as tar, and reads a host's archive. Root reads it from standard input, so it
-//! is bounded and may hold only the expected paths.
+//! Packs text files as tar, and reads a host's archive. The user root reads the archive from
+//! standard input, so it is limited in size and may hold only the expected paths.
 
 use crate::Slot;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! The three clients that every cluster starts with, and their first ACLs (ADR 74).
+//! The three clients that every cluster starts with, and their initial ACLs (ADR 74).
 
 use crate::error::{Result, require};
 use toml::{Table, Value};
@@ -30,7 +30,7 @@ pub const ALL: [Client; 3] = [
     },
 ];
 
-/// Adds the admin and the first ACLs to metad's `settings`. The operator's own stay in the lists.
+/// Adds the admin and the initial ACLs to metad's `settings`. Keeps the operator's own entries.
 pub fn add_access(settings: &mut Table) -> Result<()> {
     let ours = include_str!("access.toml").parse();
     merge(settings, ours.expect("access.toml is TOML"))

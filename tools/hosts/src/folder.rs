@@ -10,7 +10,7 @@
 //! tls/revoked.crl              the revoked certificates, once there is one
 //! ```
 //!
-//! Compose and the chart depend on these names. A refused call changes no file.
+//! Docker Compose and the Helm chart depend on these names. A refused call changes no file.
 
 use crate::archive::{self, Files};
 use crate::error::{HostsError, Result, require};
@@ -47,7 +47,7 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
         save(dir, wanted)?;
     }
     let mut plan = load(dir)?;
-    // Compose repeats its `init` at each start, and its file of 0.3.0 had one router less.
+    // Docker Compose runs `init` at each start, and the Compose file of 0.3.0 had one router less.
     let added = wanted.hosts.strip_prefix(&plan.hosts[..]);
     let has_only_routers = |host: &crate::host::Host| host.runs.keys().eq(&[Tier::Router]);
     require(
@@ -102,7 +102,7 @@ pub fn init(dir: &Path, wanted: &Plan) -> Result<bool> {
     Ok(is_new)
 }
 
-/// Returns a warning for each first ACL of `wanted` that [`init`] has left out of `dir`.
+/// Returns a warning for each initial ACL of `wanted` that [`init`] has left out of `dir`.
 pub fn left_out_acls(dir: &Path, wanted: &Plan) -> Result<Vec<String>> {
     let warning = |acl| {
         format!(

@@ -1,4 +1,4 @@
-//! One machine of a plan, and the processes that it runs.
+//! One machine of the plan in `hosts.toml`, and the processes that it runs.
 
 use crate::error::{Result, require};
 use crate::{MAX_NODES_PER_HOST, Slot, Tier};

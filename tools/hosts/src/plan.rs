@@ -1,4 +1,4 @@
-//! Says which host runs which process, and refuses lists that cannot work. It looks up no name.
+//! Says which host runs which process, and refuses lists that cannot work. It makes no DNS lookups.
 
 use crate::error::{Result, require};
 use crate::host::MoreNode;
@@ -99,14 +99,14 @@ impl Plan {
         segd.is_some_and(has_journal_volume)
     }
 
-    /// Returns the operator's first ACLs.
+    /// Returns the operator's initial ACLs, which the cluster gets at its bootstrap.
     fn first_rules(&self) -> Option<Vec<&str>> {
         let access = self.settings.get(&Tier::Metad)?.get("access")?;
         let acls = access.get("first_rules")?.as_array()?;
         Some(acls.iter().filter_map(toml::Value::as_str).collect())
     }
 
-    /// Returns whether `wanted` names no first ACLs, or those of this plan. ACLs for
+    /// Returns whether `wanted` names no initial ACLs, or those of this plan. ACLs for
     /// transactional ids do not count if this plan has none, because Compose repeats its `init`
     /// with such an ACL after an upgrade from 0.2.0.
     pub(crate) fn has_first_acls_of(&self, wanted: &Plan) -> bool {
@@ -118,7 +118,7 @@ impl Plan {
         self.first_rules() == Some(acls)
     }
 
-    /// Returns the first ACLs of `wanted` for transactional ids, if this plan has none.
+    /// Returns the initial ACLs of `wanted` for transactional ids, if this plan has none.
     pub(crate) fn too_new_acls<'a>(&self, wanted: &'a Plan) -> Vec<&'a str> {
         let is_new_kind = |acl: &&str| acl.contains(" transactional-id:");
         let has_some = self.first_rules().iter().flatten().any(is_new_kind);

@@ -18,7 +18,7 @@ pub struct Revoked {
     pub crl: PathBuf,
     /// The files of the revoked certificates.
     pub certificates: Vec<PathBuf>,
-    /// These files of the holder are from another CA, and stay valid as long as that does.
+    /// These certificates of the same name are from another CA, and stay valid as long as that CA.
     pub skipped: Vec<PathBuf>,
     /// The server or client of the plan that has got a new key and certificate.
     pub reissued: Option<String>,
@@ -27,7 +27,7 @@ pub struct Revoked {
 }
 
 /// Revokes the certificate in the file `which`. Without a dot or a slash, `which` is a name, and
-/// stands for all that holder's certificates in `dir`. Fails if the CA has issued none of them.
+/// stands for all certificates of that name in `dir`. Fails if the CA has issued none of them.
 pub fn run(dir: &Path, which: &str) -> Result<Revoked> {
     let shown = dir.display();
     require(

@@ -10,7 +10,7 @@ use toml::{Table, Value};
 /// The path of the trusted CAs.
 pub const CA: &str = "tls/ca.crt";
 const KAFKA_PORT: u16 = 9092;
-/// By default each node would start a thread for every core of the host.
+/// The threads of a node that shares its host. By default each node would start one for every core.
 const THREADS_ON_A_SHARED_HOST: i64 = 4;
 const HEADER: &str = "# `seam cluster` writes this file from hosts.toml, and overwrites changes.\n";
 

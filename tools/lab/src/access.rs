@@ -1,4 +1,4 @@
-//! Gives metad the admin and the first ACLs of a local cluster (ADR 74).
+//! Gives metad the admin and the initial ACLs of a local cluster (ADR 74).
 
 use seamlog_wire::{access::Principal, policy::Acl};
 use toml::Table;
@@ -9,8 +9,8 @@ pub const CLIENT: &str = "client";
 /// Returns metad's table `[access]`. Kafka clients need no login, because only this machine
 /// reaches their listeners.
 ///
-/// It keeps the first ACLs of an `earlier` settings file. They count only at the bootstrap, and the
-/// release that bootstrapped the cluster may refuse today's.
+/// It keeps the initial ACLs of an `earlier` settings file. They count only at the bootstrap, and
+/// the release that bootstrapped the cluster may refuse today's.
 pub fn settings(earlier: Option<&Table>) -> Table {
     let trusted = [Principal::client(CLIENT), Principal::anonymous()];
     let acls = trusted.iter().flat_map(|one| Acl::everything(&one.user));

@@ -24,8 +24,8 @@ pub struct CopyAudit {
     pub segments: u64,
     /// Number of their copies that were read.
     pub copies: u64,
-    /// Number of files of sealed segments on nodes that are no longer their holders. metad has
-    /// such a spare deleted after `repair.spare_ms`.
+    /// Number of files of sealed segments on nodes that are no longer their holders. metad orders
+    /// the deletion of such a *spare* copy after `repair.spare_ms`.
     pub spares: u64,
     /// Number of sealed segments that only the bucket has.
     pub offloaded: u64,
@@ -39,8 +39,8 @@ impl Lab {
     /// a spare. After `timeout`, fails with one thing that is wrong. Never passes if a topic has
     /// more segments than metad lists. The cluster should not be under load.
     ///
-    /// An offloaded segment needs no files. If the bucket is a folder, each good object is checked
-    /// like a copy.
+    /// A segment that only the bucket has needs no files. If the bucket is a folder, each good
+    /// object is checked like a copy.
     pub async fn audit(&self, admin: &Admin, timeout: Duration) -> Result<CopyAudit> {
         let began = Instant::now();
         let attempt = async || {
@@ -131,8 +131,8 @@ fn object_file(bucket: &BucketHealth, name: &ObjectName) -> Option<PathBuf> {
     Some(Path::new(url.strip_prefix("file://")?).join(name.path(cluster)))
 }
 
-/// Returns the checksums of the batches in a file. Fails unless the file is closed and has every
-/// offset of `segment` intact.
+/// Returns the checksums of the batches in a file. Fails unless the file ends with a footer and has
+/// every offset of `segment` intact.
 fn checksums(path: &Path, segment: &SegmentInfo) -> Result<Vec<u32>> {
     let file = fs::read(path)?;
     let mut rest = &file[..];

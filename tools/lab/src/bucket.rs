@@ -10,7 +10,7 @@ use std::{fs, process::Command};
 
 /// With a bucket, metad backs itself up this often, so that nobody waits a minute for a flush.
 pub const BACKUP_MS: u64 = 1_000;
-/// With a bucket, the nodes delete a copy this long after its offload.
+/// The nodes delete their copies this long after metad has left a segment to the bucket alone.
 pub const SPARE_MS: u64 = 5_000;
 
 /// Whether a cluster starts from a backup in its bucket, and from which.

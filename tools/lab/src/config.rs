@@ -29,7 +29,7 @@ struct ServiceFile {
     tls: TlsPaths,
     /// For metad: all members, itself included.
     members: Option<Vec<MetadMember>>,
-    /// For metad: the admin and the first ACLs.
+    /// For metad: the admin and the initial ACLs.
     access: Option<toml::Table>,
     /// For metad, if its log is in etcd.
     etcd: Option<EtcdTable>,
@@ -41,7 +41,7 @@ struct ServiceFile {
     limits: Option<toml::Table>,
     /// With a bucket: its URL for segd, and frequent backups for metad.
     bucket: Option<toml::Table>,
-    /// For metad with a bucket: a short life for spare copies.
+    /// For metad with a bucket: nodes soon delete the copies that they need not keep.
     repair: Option<toml::Table>,
     /// For routers.
     kafka: Option<KafkaTable>,
@@ -60,7 +60,7 @@ struct KafkaTable {
 struct MetadMember {
     id: u32,
     name: String,
-    /// The member's relay address.
+    /// The address of the relay, the proxy that delays connections to this member.
     addr: SocketAddr,
 }
 

@@ -1,6 +1,6 @@
-//! Sends commands to the baddisk processes that serve the data directories of a cluster made with
-//! `--disks`. A `pattern` is a process name, a role or `all`. A call fails if its pattern matches
-//! no service with such a disk.
+//! Sends commands to baddisk, a FUSE file system that can be made to fail. It serves the data
+//! directories of a cluster made with `--disks`. A `pattern` is a process name, a role or `all`. A
+//! call fails if its pattern matches no service with such a disk.
 
 use crate::{Lab, Process, Signal, links};
 use anyhow::{Context, Result, bail, ensure};

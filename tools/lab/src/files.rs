@@ -54,7 +54,7 @@ impl Lab {
         self.root.join("data").join(name)
     }
 
-    /// The file from which the relay reads its round-trip time.
+    /// The file with the round-trip time that the relay, a proxy, adds to connections to metad.
     pub(crate) fn rtt_file(&self) -> PathBuf {
         self.root.join("metad_rtt_ms")
     }

@@ -46,12 +46,13 @@ impl Lab {
             topology.bucket = Some(url);
             files::write_toml(&self.topology_file(), &topology)?;
         }
-        // The relay needs its file. An existing value stays.
+        // The relay, which delays connections to metad, needs its RTT file. An old value stays.
         self.set_rtt(self.rtt())?;
         self.create_network(&topology)
     }
 
-    /// Fails if a service is alive. Disks and the relay do not count: they outlive a crash.
+    /// Fails if a service is alive. The baddisk processes and the relay do not count: they outlive
+    /// a crash.
     fn ensure_stopped(&self) -> Result<()> {
         for process in self.processes()? {
             let dir = self.root.display();

@@ -1,5 +1,7 @@
 //! Finds, starts and stops the processes of a cluster. The state of a process comes from its pid
-//! file and `/proc`; the process itself is never asked.
+//! file and `/proc`; the process itself is never asked. Beside the services there are helpers: the
+//! *relay* delays connections to metad, and a *disk* is a baddisk process, which serves a data
+//! directory that can be made to fail.
 
 use crate::files::{self, cannot};
 use crate::{Lab, LabRole, LogReader, Service, identity::UniqueProcess, netns, wait_until};

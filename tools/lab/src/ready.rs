@@ -29,7 +29,8 @@ pub struct Probe {
     members: Vec<Process>,
     /// metad keeps its log in etcd, so one member is enough.
     is_on_etcd: bool,
-    /// A segd node is ready only with a higher incarnation than this; 0 accepts any.
+    /// A segd node is ready only once its incarnation, which rises with each start, is above this.
+    /// 0 accepts any.
     old_incarnation: u64,
 }
 
@@ -86,9 +87,10 @@ impl Probe {
         Ok(())
     }
 
-    /// Waits until each of `processes` has been ready once. A node that is filling, draining or
-    /// leaving counts as ready, and so does a metad member without a leader while no majority runs.
-    /// Fails with the end of the relevant log if a process exits or the time runs out.
+    /// Waits until each of `processes` has been ready once. A node that still lacks copies, is
+    /// draining or is being removed counts as ready, and so does a metad member without a leader
+    /// while no majority runs. Fails with the end of the relevant log if a process exits or the
+    /// time runs out.
     pub async fn await_ready(
         &self,
         processes: &[Process],
@@ -148,7 +150,7 @@ impl Probe {
         if !status.leader.is_empty() && !status.joining {
             return Ok(());
         }
-        // While no leader can be elected until more members are started, any answer must do.
+        // While no leader can be elected until more members are started, any answer is enough.
         let mut running = 0;
         let mut voting = 0;
         let all = self.members.len();

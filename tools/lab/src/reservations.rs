@@ -1,7 +1,7 @@
 //! Keeps the clusters of one user from choosing the same port.
 //!
 //! Nobody listens on a cluster's port before its start or during a restart, so the kernel cannot
-//! tell that the port is taken. A file lists these ports. Nothing must release them: an entry ends
+//! tell that the port is taken. A file lists these ports. Nobody has to release them: an entry ends
 //! once the process that made it has exited and the cluster's topology lacks the port.
 
 use rustix::fs::{Mode, OFlags};

@@ -1,4 +1,5 @@
 //! Kills, pauses, resumes and restarts processes. A `pattern` is a process name, a role or `all`.
+//! The *relay* is the proxy that delays connections to metad, and *disks* are baddisk processes.
 
 use crate::{Lab, LabRole, Process, Progress, Shutdown, ready};
 use anyhow::{Context, Result, ensure};

@@ -38,8 +38,8 @@ pub struct Service {
     /// Unique within the role, from 1.
     pub id: u32,
     pub role: LabRole,
-    /// metad only: the address that peers dial, which the relay forwards to `listen`. Equal to
-    /// `listen` in a cluster without a relay.
+    /// metad only: the address that peers dial, which the relay (a delaying proxy) forwards to
+    /// `listen`. Equal to `listen` in a cluster without a relay.
     pub relay: Option<SocketAddr>,
     /// segd and routers only: the failure domain.
     pub zone: Option<String>,

@@ -1,5 +1,5 @@
 //! Keeps a command from waiting in silence. The command names what it is doing, and a thread prints
-//! that on standard error if it lasts. The thread also speaks while the command blocks.
+//! that on standard error if it lasts. The thread also prints while the command blocks.
 
 use std::io::{IsTerminal, Write, stderr};
 use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -70,7 +70,7 @@ pub fn set(text: impl Into<String>) {
     let text = text.into();
     let since = Instant::now();
     if current.as_ref().is_none_or(|old| old.text != text) {
-        // A row of short waits is one long wait.
+        // Consecutive short waits count as one long wait.
         let due = current
             .iter()
             .fold(since + QUIET, |due, old| due.min(old.due));

@@ -72,7 +72,7 @@ fn work_left(bytes: u64, seconds: Option<u64>) -> String {
 }
 
 /// Returns one line with a remedy for each of these kinds of segments that exists: unreadable, with
-/// differing copies, without a node or room for another copy, or with a failing repair.
+/// differing copies, without a node or disk space for another copy, or with a failing repair.
 pub fn remedies(copies: &CopyHealth) -> impl Iterator<Item = String> {
     let unreadable = (copies.unreadable > 0).then(|| {
         let segments = count(copies.unreadable, "segment");
@@ -121,8 +121,8 @@ pub(crate) fn obstacles(copies: &CopyHealth) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// Describes the first that applies: the node is leaving, is dead, has a failed disk, is filling,
-/// or lacks open segments. `None` if nothing does. A refused node runs, so it is not called dead.
+/// Describes the first that applies: the node is being removed, cannot register with this metad, is
+/// dead, has a failed disk, or lacks copies or open segments. `None` if nothing does.
 pub fn node_activity(node: &NodeInfo) -> Option<String> {
     let (name, copies) = (&node.name, &node.copies);
     let held = count(copies.held, "sealed segment");

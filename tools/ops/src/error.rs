@@ -37,7 +37,8 @@ pub enum OpsError {
         /// The first such topics with their replica counts, in words.
         topics: String,
     },
-    /// A drain needs this node for new segments, but it is reserved. Nothing was changed.
+    /// A drain needs this node for new segments, but an operator has reserved it for a stop or a
+    /// wipe. Nothing was changed.
     #[error(
         "too few nodes take new segments while {0} is reserved: finish its maintenance, or run \
          `seam nodes release {0}`"
@@ -60,7 +61,8 @@ pub enum OpsError {
         range: u32,
         waited: Duration,
     },
-    /// One order of a removal failed, and the earlier order for `node` could not be cancelled.
+    /// The request to remove one node failed, and the removal of `node`, which was requested before
+    /// it, could not be cancelled.
     #[error("{refusal}; cannot take {node} back")]
     RemovalNotUndone {
         refusal: String,
@@ -88,7 +90,7 @@ pub enum OpsError {
     /// The cluster does not write to its bucket. Holds the reason and the remedy.
     #[error("{0}")]
     BucketReadOnly(String),
-    /// A flush or an adoption has not finished in time. The cluster goes on with it.
+    /// `seam bucket flush` or `adopt` has not finished in time. The cluster goes on with it.
     #[error("not finished after {} ({doing}): {cause}", span(*.waited))]
     BucketTimedOut {
         waited: Duration,

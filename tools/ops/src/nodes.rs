@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 /// The pause between two questions.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// A check without `wait` waits this long for a reading of copies that was interrupted.
+/// A check without `wait` keeps asking this long after it last heard that other nodes are verifying
+/// their copies, in case that work was interrupted.
 const READING_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Asks metad for the node `name`. Fails with [`OpsError::UnknownNode`] if metad lists none.

@@ -8,7 +8,7 @@ use seamlog_wire::units::{UnitError, parse_duration};
 use std::time::Duration;
 use tokio::{task::JoinSet, time::sleep};
 
-/// Leaves a command time to end within five seconds.
+/// The wait without `--wait`. It leaves a command time to end within five seconds.
 const DEFAULT_WAIT: Duration = Duration::from_secs(4);
 /// What `--wait forever` means: ten years.
 const FOREVER: Duration = Duration::from_secs(3_650 * 86_400);

@@ -12,8 +12,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// needs an operator.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Orders the removal of the nodes, except for those that are leaving or gone already. If one order
-/// fails, puts the nodes of this call's earlier orders back into use, even drained ones.
+/// Orders the removal of the nodes, except for those that are being removed or gone already. If one
+/// order fails, puts the nodes of this call's earlier orders back into use, even drained ones.
 pub async fn order(admin: &Admin, node_ids: &[u32]) -> Result<()> {
     let mut nodes = admin.list_nodes().await?;
     nodes.retain(|node| node_ids.contains(&node.id) && !node.leaving);

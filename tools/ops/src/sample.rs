@@ -34,10 +34,11 @@ pub struct TopicSample {
     pub ranges: u32,
     /// The sum of the high watermarks of all ranges.
     pub end: Option<u64>,
-    /// Since the sample before.
+    /// The rate since the previous sample.
     pub records_per_s: Option<f64>,
     pub sealed_bytes: u64,
-    /// Since the first sample. Lacks those whose segments were deleted between two samples.
+    /// The rolls since the first sample, except those whose segments were deleted between two
+    /// samples.
     pub rolls: u64,
     /// When the newest retained segment was sealed.
     pub rolled_unix_ms: Option<u64>,

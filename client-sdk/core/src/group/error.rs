@@ -18,7 +18,8 @@ pub enum GroupError {
     /// Kafka clients are members of the group. The two kinds of members do not mix.
     #[error("group {group:?} has Kafka clients as members; stop them first, or use another group")]
     KafkaMembers { group: String },
-    /// A transaction has offsets of the group. A member could otherwise start below them.
+    /// An open transaction has pending offsets for the group. A member that joined now could start
+    /// below them.
     #[error(
         "group {group:?} has offsets in an open transaction; see `seam txn list`, and try again"
     )]

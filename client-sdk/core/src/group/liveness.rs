@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 /// `MAX_STAGGERS` times, so that not all observers write at once.
 const STAGGER: u64 = 256;
 const MAX_STAGGERS: usize = 8;
-/// A member that seems overdue to a newcomer gets `1 / GRACE` of its timeout to answer.
+/// An observer that has just joined gives a member that seems overdue `1 / GRACE` of its timeout to
+/// answer.
 const GRACE: u64 = 16;
 
 #[derive(Clone, Copy, Debug)]

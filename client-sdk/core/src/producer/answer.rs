@@ -76,8 +76,8 @@ impl<T> RangeProducer<T> {
         }
     }
 
-    /// Returns whether disks have been full for too long. After a silence that no backoff explains,
-    /// the wait begins anew.
+    /// Returns whether disks have been full for too long. The wait starts again if the previous
+    /// `DiskFull` is more than `stall_us` old.
     fn note_disk_full(&mut self, now: Tick) -> bool {
         let recent = |(_, last): &(Tick, Tick)| now.since(*last) <= self.settings.stall_us;
         let since = self

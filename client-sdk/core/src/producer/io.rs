@@ -12,7 +12,7 @@ pub struct ProduceStreamId(pub u64);
 /// The window and the timeouts of a range's producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerSettings {
-    /// The most batches from the oldest without an outcome to the newest: 1 to 16.
+    /// The size of the send window, 1 to 16 batches. It starts at the oldest without an outcome.
     pub max_in_flight: usize,
     /// After a failed batch, send no later one. The log then holds the batches without a hole.
     pub stop_on_failure: bool,

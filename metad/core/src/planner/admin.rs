@@ -1,4 +1,5 @@
-//! Turns operators' requests into commands, and a node's request to give up its journal.
+//! Turns operators' requests into commands. Also answers a node that asks to discard its corrupt
+//! journal.
 
 use super::bucket::{group_roll_age_ms, settings_of_group};
 use super::copies::reservation_request;
@@ -37,8 +38,9 @@ impl Planner {
         }
     }
 
-    /// Answers whether `node` may give up its journal. A yes first reserves the node for a wipe, so
-    /// that two nodes cannot each rely on the other.
+    /// Answers whether `node` may give up its journal. A yes first commits a reservation, which
+    /// makes later checks count the node as wiped. So two nodes cannot each rely on the other's
+    /// copies.
     pub(super) fn on_give_up_journal(&mut self, cx: Context<'_>, node: NodeId, reply: ReplyId) {
         let Some(incarnation) = cx.meta.incarnation(node) else {
             let error = invalid(Refusal::UnknownNode(node));
@@ -387,7 +389,7 @@ fn delete_records(
     Ok(Command::DeleteRecords(highest.into_iter().collect()))
 }
 
-/// Returns the command that has passes compact the topic up to its present end.
+/// Returns the command that requests a compaction of the topic up to its current end.
 fn compaction_request(meta: &Meta, name: &str) -> Result<Command, WireError> {
     validate_user_name(name).map_err(invalid)?;
     let config = find_topic(meta, name)?.config;

@@ -10,7 +10,7 @@
 use super::Context;
 use seamlog_wire::Tick;
 
-/// The readings from which the other times follow.
+/// The clock values from which the planner computes the other times.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Clock {
     /// When the latest input arrived. A long gap after it means that this process was paused.

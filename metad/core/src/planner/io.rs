@@ -67,14 +67,14 @@ pub enum Input {
     /// A node lists copies, right after the heartbeat that carried the list. The planner answers
     /// immediately.
     Inventory(InventoryPage, ReplyId),
-    /// This incarnation of a node names its host, before the first heartbeat of a session. The name
-    /// is empty if the node gives none.
+    /// This incarnation of a node (one run of its process) names its host, before the first
+    /// heartbeat of a session. The name is empty if the node gives none.
     Host(NodeId, Incarnation, String),
     /// A node's heartbeat stream ended, and the leader did not close it.
     SessionBroken { session: SessionId },
     /// A router gets no answer from these nodes.
     Unreachable { nodes: Vec<NodeId> },
-    /// Clients of a router wait for these logs of groups.
+    /// Clients of a router wait for these ranges, which are the logs of consumer groups.
     Awaited { ranges: Vec<RangeId> },
     /// This incarnation of `node` reports on one segment.
     Report {
@@ -88,7 +88,7 @@ pub enum Input {
     /// An operator asks for a change.
     Admin {
         request: AdminChange,
-        /// The principal whose quota a new topic counts against. `None` in the mode `off`.
+        /// The principal whose quota a new topic counts against. `None` if access control is `off`.
         tenant: Option<String>,
         reply: ReplyId,
     },

@@ -218,7 +218,8 @@ impl Planner {
     }
 
     /// Tells the planner that the wall clock read `unix_ms` at `now`. The clock may jump: it only
-    /// dates seals for operators to read. Ages count in uptime.
+    /// dates seals for operators to read. Ages count in uptime: the time during which the cluster
+    /// has had a leader.
     pub fn set_wall_clock(&mut self, now: Tick, unix_ms: u64) {
         self.clock.wall_clock = (now, unix_ms);
     }
@@ -319,7 +320,7 @@ impl Planner {
         self.next_step = (left == 0 || self.out.schedule.has_work()).then(|| cx.now.after_ms(1));
     }
 
-    /// Removes and returns a dirty range, or else one whose recovery or roll has its turn.
+    /// Removes and returns a dirty range, or else one whose queued recovery or roll may start now.
     fn next_to_reconcile(&mut self, cx: Context<'_>) -> Option<RangeId> {
         self.out
             .schedule
@@ -356,7 +357,8 @@ impl Planner {
         }
     }
 
-    /// Records a page and answers with the node's orders, or with the reason for its refusal.
+    /// Records a page of a node's inventory. Answers with the node's orders, or says why it refuses
+    /// the page.
     fn on_inventory(&mut self, cx: Context<'_>, page: InventoryPage, reply: ReplyId) {
         if let Err(error) = self.copies.accept_page(cx, &page) {
             return self.out.reply(reply, Answer::Failed(error));
@@ -382,7 +384,7 @@ impl Planner {
         self.nodes
             .note_silent_peers(cx, &mut self.out, node, page.number == 0, silent);
         self.count_copies(cx);
-        // A suspect object must be known before the deletion of its spares is ordered.
+        // The leader must learn of a suspect object before it has the nodes' copies deleted.
         if let Some(report) = bucket_report {
             for (id, event) in self.bucket.on_report(cx, &mut self.out, node, report) {
                 self.copies.note_object(cx, id, event);
@@ -414,7 +416,8 @@ impl Planner {
         orders
     }
 
-    /// Updates the nodes' standings, forgets removed nodes, and assesses segments.
+    /// Updates which nodes' copies the leader can count on, forgets removed nodes, and assesses
+    /// segments.
     fn count_copies(&mut self, cx: Context<'_>) {
         for node in self.copies.update_standings(cx, &self.nodes) {
             self.nodes.forget(node);

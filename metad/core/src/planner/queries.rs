@@ -1,4 +1,5 @@
-//! Passes the shell's questions to the parts that can answer them. No question causes a proposal.
+//! Passes the shell's questions to the parts of the planner that can answer them. No question
+//! causes a proposal.
 
 use super::Planner;
 use super::nodes::NodeReport;
@@ -44,8 +45,9 @@ impl Planner {
         }
     }
 
-    /// Returns the cluster's uptime at `now`. It has a meaning only while this member leads. It may
-    /// be below a value that an earlier leader stored, so subtract with saturation.
+    /// Returns the cluster's uptime at `now`: the total time for which it has had a leader. It has
+    /// a meaning only while this member leads. It may be below a value that an earlier leader
+    /// stored, so subtract with saturation.
     pub fn uptime_ms(&self, now: Tick) -> u64 {
         self.clock.uptime_ms(now)
     }
@@ -220,8 +222,8 @@ impl Planner {
         !self.leads || self.nodes.is_handing_over(cx, &self.out, node)
     }
 
-    /// Returns the names of the nodes that are not present, except those that are dead or have a
-    /// failed disk.
+    /// Returns the names of the nodes that do not work or have not listed their copies, except
+    /// those that are dead or have a failed disk.
     pub fn unknown_nodes(&self, now: Tick, meta: &Meta) -> Vec<String> {
         let cx = self.context(now, meta);
         self.copies.unknown_nodes(cx, &self.nodes)
@@ -255,7 +257,8 @@ impl Planner {
         self.copies.sealed_loss(cx, topic, index)
     }
 
-    /// Describes the orphans and the shortened segments that no operator has acknowledged.
+    /// Describes the losses that no operator has acknowledged: orphans (segments that are in no
+    /// chain), and segments that a recovery ended below acknowledged records.
     pub fn losses(&self, meta: &Meta) -> Vec<String> {
         self.copies.losses(meta)
     }

@@ -25,7 +25,7 @@ enum ReportAction {
 }
 
 impl ReportAction {
-    /// Returns the verdict for a report that asked for a successor or an agent for segment `id`.
+    /// Returns the action for a report that asked for a successor or an agent for segment `id`.
     fn of(provision: Provision, id: SegmentId) -> ReportAction {
         match provision {
             Provision::Exists | Provision::Queued => ReportAction::Done,

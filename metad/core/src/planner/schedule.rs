@@ -40,7 +40,7 @@ impl Schedule {
     }
 
     /// Marks the next ranges of a pass as dirty. They fill only half of a step, so that the rolls
-    /// and recoveries which wait for a turn have the other half.
+    /// and recoveries which wait in a queue have the other half.
     pub fn continue_pass(&mut self, meta: &Meta) {
         if self.pass_from.is_none() && std::mem::take(&mut self.pass_due) {
             self.pass_from = Some(RangeId::default());

@@ -1,7 +1,8 @@
 //! Says why writes or repairs wait, and whether that ends without an operator (ADR 47).
 //!
-//! Each answer comes from the present state of the parts, so no reason outlives its cause. Stuck
-//! ranges and the findings about sealed segments have their own reports.
+//! Each answer comes from the planner's current state, so no reason outlives its cause. Stuck
+//! ranges (those with too few replicas for a recovery) and the findings about sealed segments have
+//! their own reports.
 
 use super::{Context, Planner};
 use crate::Meta;
@@ -16,10 +17,11 @@ use std::time::Duration;
 
 /// After this many failed agents or candidates in a row, another one is unlikely to help.
 const MAX_FAILURES: usize = 3;
-/// Operators hear of this many segments. Every process keeps all of them in memory.
+/// From this many segments on, operators get a warning, because every process keeps all of them in
+/// memory.
 const MANY_SEGMENTS: usize = 500_000;
 
-/// `why` is the cause, and behind its last colon the remedy if there is one.
+/// Returns a wait that ends by itself. `why` gives the cause, and any remedy after its last colon.
 fn passing(code: FindingCode, nodes: Vec<String>, why: String) -> Wait {
     Wait {
         ends_by_itself: true,
@@ -157,7 +159,7 @@ impl Planner {
         let (nodes, recoveries) = (&self.nodes, &self.recoveries);
         let record = cx.meta.ranges.get(&range)?;
         let config = cx.meta.live_config(range).ok()?;
-        // Whether too few nodes are left for good is for `replica_wait` to say.
+        // This wait counts as temporary. `replica_wait` reports a permanent lack of nodes.
         let no_place = || {
             let error = nodes.place_first(cx, &self.out, config, &[]).err()?;
             let why = format!("the next segment has no place: {error}");
@@ -269,7 +271,7 @@ impl Planner {
         })
     }
 
-    /// Returns what the node must read before the leader gives up other copies.
+    /// Returns how many copies the node must read and verify before the leader gives up others.
     fn reading_wait(&self, cx: Context<'_>, node: &NodeView) -> Option<Wait> {
         let left = Some(self.copies.to_read(node.id)).filter(|left| left.count > 0)?;
         let why = format!(
@@ -288,7 +290,7 @@ impl Planner {
         })
     }
 
-    /// Warns if a failure has made a reserved node indispensable since its check said yes.
+    /// Warns if a node is reserved for maintenance, but a later failure has made it indispensable.
     fn maintenance_wait(&self, cx: Context<'_>, node: &NodeView) -> Option<Wait> {
         let id = node.id;
         let name = &node.name;

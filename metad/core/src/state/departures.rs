@@ -10,13 +10,13 @@ use seamlog_wire::{Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// metad's promise that a node may be stopped or wiped. Until it ends, checks and drops count the
-/// node as absent.
+/// metad's promise that a node may be stopped or wiped. Until it ends, the leader counts the node
+/// as absent when it checks whether another node may go, or drops a holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Reservation {
     pub purpose: CheckFor,
-    /// The node's incarnation when it was reserved. The reservation ends when a later one has
-    /// listed its copies.
+    /// The node's incarnation (the run of its process) when it was reserved. The reservation ends
+    /// when a later one has listed its copies.
     pub incarnation: Incarnation,
     /// The cluster's uptime at which the reservation ends at the latest.
     pub until_uptime_ms: u64,

@@ -1,8 +1,9 @@
 //! Judges the disk from which a node registers, so that no replica answers a recovery with less
 //! than it has acknowledged (invariant H5).
 //!
-//! A disk stores each incarnation before that registers, and metad knows the disk by the last one
-//! that did. An older image of the disk cannot name that incarnation, so it counts as another disk.
+//! An incarnation is one run of a node's process. The node stores its number on the disk before it
+//! registers, and metad knows the disk by the last incarnation that registered from it. An older
+//! image of the disk cannot name that incarnation, so it counts as another disk.
 
 use super::{CommandResult, Meta};
 use crate::{Outcome, Registration};
@@ -26,7 +27,7 @@ pub(crate) struct DiskRecord {
 }
 
 impl Meta {
-    /// Returns the verdict on the disk from which `node` registered last.
+    /// Returns which replicas `node` may create and trust on the disk that it registered last.
     pub fn verdict(&self, node: NodeId) -> Option<Verdict> {
         Some(self.nodes.get(&node)?.disks.last()?.verdict)
     }

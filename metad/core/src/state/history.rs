@@ -1,4 +1,5 @@
-//! Which history the state belongs to, and whether it contains what a node or a router has seen.
+//! Tells which history the state belongs to, and whether it contains what a node or a router has
+//! seen.
 //!
 //! A state that was restored from a backup goes on to reuse versions and ids. Each leader therefore
 //! commits a random tag first, and a version counts only together with its tag (invariant H6).
@@ -29,7 +30,7 @@ pub(super) struct History {
     pub skipped_ids: Vec<Range<SegmentId>>,
     /// Other segments that are in no chain, but may hold acknowledged records.
     pub orphans: BTreeSet<SegmentId>,
-    /// An operator has acknowledged the orphans below this id.
+    /// An operator has acknowledged the `orphans` below this id.
     pub acknowledged_below: SegmentId,
     /// The segments that lost acknowledged records, until an operator acknowledges that.
     pub shortened: BTreeMap<SegmentId, super::losses::Shortening>,

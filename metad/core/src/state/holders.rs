@@ -1,8 +1,8 @@
 //! Applies the changes to the digests and holders of sealed segments. A holder is a node that
 //! should have a copy, and a digest is the checksum of a whole copy.
 //!
-//! A holder is dropped only if as many other holders as the topic asks for vouch for their copies
-//! (invariant H3). The leader knows who has a copy. The state checks that nothing has been
+//! A holder is dropped only if as many other holders as the topic asks for have reported good
+//! copies (invariant H3). The leader knows who has a copy. The state checks that nothing has been
 //! committed since then that makes this knowledge worthless.
 
 use super::records::SegmentRecord;
@@ -35,16 +35,16 @@ pub enum CopyStep {
     /// holders.
     AddHolder(NodeId),
     /// Removes `node` from the holders; its copy stays until the leader orders the deletion. Each
-    /// good holder is another node, with the incarnation that reported its copy. Skipped unless the
-    /// digest is fixed, and enough good holders still run as that incarnation and are neither
-    /// leaving nor reserved.
+    /// good holder is another node, with the incarnation (process run) that reported its copy.
+    /// Skipped unless the digest is fixed, and enough good holders still run as that incarnation
+    /// and are neither being removed nor reserved for maintenance.
     DropHolder {
         node: NodeId,
         #[serde(rename = "witnesses")]
         good_holders: Vec<(NodeId, Incarnation)>,
     },
-    /// Gives the segment its first object, or replaces a bad one. Skipped unless the topic uploads,
-    /// and all older segments have objects.
+    /// Gives the segment its first object in the bucket, or replaces a bad one. Skipped unless the
+    /// topic uploads, and all older segments have objects.
     SetObject(Object),
     /// Records whether the segment's object is missing or corrupt.
     MarkObject { is_bad: bool },
@@ -65,7 +65,7 @@ impl Meta {
     }
 
     /// Returns the number of copies that the segment's topic asks for now, or 0 if the segment is
-    /// offloaded.
+    /// kept only in the bucket.
     pub(crate) fn wanted_copies(&self, segment: &SegmentRecord) -> usize {
         if self.is_offloaded(segment) {
             return 0;

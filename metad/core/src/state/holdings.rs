@@ -14,10 +14,10 @@ pub(crate) struct Holdings {
     pub by_topic: Tally<TopicId>,
     pub by_node: Tally<NodeId>,
     pub by_node_and_topic: Tally<(NodeId, TopicId)>,
-    /// The segments with an object.
+    /// The segments with an object in the bucket.
     #[serde(default, skip_serializing_if = "is_default")]
     pub uploaded: Tally<TopicId>,
-    /// The segments without holders.
+    /// The segments without holders, which are kept only in the bucket.
     #[serde(default, skip_serializing_if = "is_default")]
     pub offloaded: Tally<TopicId>,
     #[serde(default, skip_serializing_if = "is_default")]

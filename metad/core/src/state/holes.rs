@@ -11,12 +11,12 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// The holes that an operator has accepted at once.
+/// The holes (ranges of lost offsets) that an operator has accepted in one request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AcceptedHoles {
     pub segments: Vec<SegmentHoles>,
-    /// The incarnation of each node when the leader listed the holes; `None` for a dead one. A node
-    /// that has registered since may have brought the records back.
+    /// The incarnation (process run) of each node when the leader listed the holes; `None` for a
+    /// dead one. A node that has registered since may have brought the records back.
     pub nodes: Vec<(NodeId, Option<Incarnation>)>,
 }
 

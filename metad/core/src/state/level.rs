@@ -40,9 +40,9 @@ impl Meta {
         Ok(Outcome::Done)
     }
 
-    /// Gives each topic that asks for compaction an endless minimal lag, because release 0.2
-    /// promised to compact nothing (ADR 99). Older versions of the settings get it too, so that
-    /// metad rolls a head of that time when the lag ends.
+    /// Makes `min_compaction_lag_ms` infinite in each topic that asks for compaction, because
+    /// release 0.2 promised to compact nothing (ADR 99). Older versions of the settings get it too,
+    /// so that metad rolls a head of that time when the lag ends.
     fn keep_histories(&mut self) {
         for (id, topic) in self.topics.iter_mut().filter(|(_, topic)| !topic.deleted) {
             for config in topic.configs.iter_mut().filter(|it| it.is_compacted()) {

@@ -1,5 +1,6 @@
-//! Remembers the losses that no operator has asked for, until one acknowledges them: orphans, and
-//! segments that a recovery ended below records that were acknowledged.
+//! Remembers the losses that no operator has asked for, until one acknowledges them: orphans
+//! (segments in no chain that may hold records), and segments that a recovery ended below records
+//! that were acknowledged.
 
 use super::{CommandResult, Meta};
 use crate::Outcome;
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// The state lists this many shortened segments. The logs of metad and the nodes have all.
+/// The state lists at most this many shortened segments. metad and the nodes log all of them.
 const MAX_SHORTENED: usize = 256;
 
 /// The acknowledged records beyond the end of one sealed segment.

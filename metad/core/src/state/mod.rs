@@ -76,7 +76,7 @@ pub struct Meta {
     /// The cluster's id, its lineage and its leaders' terms.
     history: history::History,
     format_level: FormatLevel,
-    /// The highest uptime of the cluster that a leader has committed.
+    /// The highest committed uptime: the total time for which the cluster has had a leader.
     uptime_ms: u64,
     /// One above the highest topic id used so far. Starts at 1, as do range and segment ids.
     pub(crate) next_topic: u64,
@@ -154,7 +154,7 @@ struct ChangedViews {
     /// The final view of a node that was removed.
     forgotten_node: Option<NodeView>,
     topics: BTreeSet<TopicId>,
-    /// The ranges whose floors have risen.
+    /// The ranges whose floor has risen: the offset below which a client has deleted the records.
     floors: BTreeSet<RangeId>,
     /// The value is the final view of a segment that was removed, and `None` for all others.
     segments: BTreeMap<SegmentId, Option<Box<SegmentView>>>,

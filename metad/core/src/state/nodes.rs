@@ -1,5 +1,5 @@
 //! Applies the commands that register, drain and mark nodes dead, and answers questions about their
-//! incarnations.
+//! incarnations. An incarnation is one run of a node's process; each start raises its number.
 
 use super::records::{NodeRecord, SegmentRecord};
 use super::{CommandResult, Meta};

@@ -1,4 +1,4 @@
-//! The ACLs, users, quotas and mode in the state (ADR 70).
+//! The access policy in the state: the ACLs, users, quotas and the enforcement mode (ADR 70).
 //!
 //! Snapshots leave the policy out until its first change.
 

@@ -84,8 +84,8 @@ impl Meta {
     /// Appoints an agent and creates its candidate. Reclaims the previous agent's candidate, so
     /// that `CommitRoll` can no longer choose it. Refuses unless the segment is the head and has
     /// the expected epoch. A repetition returns the same appointment. The agent must be alive in
-    /// that incarnation and, unless a loss is accepted, hold a replica. After an accepted loss,
-    /// ordinary appointments are refused.
+    /// the given incarnation (process run) and, unless a loss is accepted, hold a replica. After an
+    /// accepted loss, ordinary appointments are refused.
     pub(super) fn recover(&mut self, new: &Appointment) -> CommandResult {
         let (id, agent) = (new.segment, new.agent);
         let segment = self.try_record(id)?;

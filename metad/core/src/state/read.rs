@@ -85,7 +85,7 @@ impl Meta {
         self.topic(id).map(MetaItem::Topic)
     }
 
-    /// Returns what watchers see of a range's floor, if it has one.
+    /// Returns what watchers see of the offset below which a client has deleted records, if any.
     pub(super) fn floor_item(&self, range: RangeId) -> Option<MetaItem> {
         let floor = self.ranges.get(&range)?.floor?;
         Some(MetaItem::Floor { range, floor })
@@ -132,7 +132,8 @@ impl Meta {
     }
 
     /// Returns whether the segment once existed and was removed after all live replicas had deleted
-    /// it. Only then may a node delete what it still has of it (invariant H6). False for an orphan.
+    /// it. Only then may a node delete what it still has of it (invariant H6). False for an orphan,
+    /// which is in no chain but may hold acknowledged records.
     pub fn was_removed(&self, id: SegmentId) -> bool {
         self.is_gone(id) && !self.is_orphan(id)
     }
@@ -192,7 +193,7 @@ impl Meta {
         };
         let mut ids = Vec::from_iter(std::iter::successors(head, prior).take(count));
         ids.reverse();
-        // The walk back has stopped at the outputs, because no segment names one as its prior.
+        // The walk back has stopped at a compaction's outputs: no segment names one as its prior.
         if let Some(&oldest) = ids.first().filter(|_| ids.len() < count) {
             let outputs = Vec::from_iter(self.chain(range).take_while(|id| *id != oldest));
             let skipped = outputs.len().saturating_sub(count - ids.len());

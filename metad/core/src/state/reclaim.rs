@@ -38,8 +38,8 @@ impl Meta {
     }
 
     /// Reclaims a candidate that the old primary, `node`, has released at metad's request.
-    /// `incarnation` must be the one that opened the old segment. Succeeds without effect for a
-    /// discarded segment.
+    /// `incarnation` must be the run of its process that opened the old segment. Succeeds without
+    /// effect for a discarded segment.
     pub(super) fn released(
         &mut self,
         id: SegmentId,

@@ -68,7 +68,8 @@ impl TopicRecord {
         self.configs.push(config);
     }
 
-    /// The record stays for ever, so only a live topic's current settings keep these keys.
+    /// Drops from the current settings what Kafka's clients have set under Kafka's names. The
+    /// record stays forever, so only a live topic's current settings keep that.
     pub fn forget_kafka_keys(&mut self) {
         if let Some(current) = self.configs.last_mut() {
             current.kafka = Default::default();
@@ -95,7 +96,8 @@ pub(crate) struct RangeRecord {
     /// it, because a new primary may need that table. `None` if there is none, or the topic is
     /// deleted.
     pub last_filled: Option<SegmentId>,
-    /// The newest segment with an object. All older segments of the chain have one too.
+    /// The newest segment with an object in the bucket. All older segments of the chain have one
+    /// too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_uploaded: Option<SegmentId>,
     /// The open segment. `None` until the first segment opens, and after the topic is deleted.
@@ -121,7 +123,7 @@ pub(crate) struct SegmentRecord {
     pub topic: TopicId,
     pub range: RangeId,
     /// The segment that this one follows, or is prepared to follow. `None` for a range's first
-    /// segment and for an output. Compaction may have replaced it since.
+    /// segment and for a compaction's output. Compaction may have replaced it since.
     pub prior: Option<SegmentId>,
     /// The segment's number among the candidates of `prior`, or among those for the range's first
     /// segment, from 1.
@@ -153,7 +155,7 @@ pub(crate) struct SegmentRecord {
     /// A compaction has made the segment. It was never a candidate.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_output: bool,
-    /// The segment is an output before its swap, or an input after it.
+    /// The segment is a compaction's output that is not in the chain yet, or a replaced input.
     #[serde(default, skip_serializing_if = "is_default")]
     pub off_chain: bool,
     /// Total size of the segment's batches. 0 until it is sealed.
@@ -163,8 +165,8 @@ pub(crate) struct SegmentRecord {
     /// The cluster's uptime at the seal: the total time for which metad had had a leader. Retention
     /// counts in it, so that a wrong clock deletes nothing early. 0 until the segment is sealed.
     pub sealed_uptime_ms: u64,
-    /// The incarnation of the primary that opened the segment; no other may write it. `None` until
-    /// the segment is ready.
+    /// The incarnation (process run) of the primary that opened the segment; no other may write it.
+    /// `None` until the segment is ready.
     pub primary_incarnation: Option<Incarnation>,
     /// The latest recovery of this segment, running or finished.
     pub recovery: Option<Box<Recovery>>,

@@ -11,7 +11,8 @@ use seamlog_wire::traps::{self, Trap};
 use seamlog_wire::{Offset, RangeId, SegmentId};
 
 impl Meta {
-    /// Raises the floors of ranges. The planner later trims the segments that lie below them.
+    /// Raises the ranges' floors, the offsets below which clients have deleted the records. The
+    /// planner later trims the segments that lie below them.
     pub(super) fn delete_records(&mut self, starts: &[(RangeId, Offset)]) -> CommandResult {
         for (range, _) in starts {
             self.live_config(*range)?;

@@ -1,7 +1,8 @@
 //! Getting a first leader: in a new cluster, and after all members have restarted.
 //!
 //! The member with the lowest id bootstraps the cluster, but only if every other member in its
-//! settings is blank, and no member of an existing cluster has called it.
+//! settings is blank (its data folder has joined no log), and no member of an existing cluster has
+//! called it.
 
 use super::corruption::ask_all;
 use super::greeting::cofounders;

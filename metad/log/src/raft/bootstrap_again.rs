@@ -57,7 +57,7 @@ impl StoppedMember {
         let entries = store
             .image()
             .read(last.map_or(0, |id| id.index + 1), u64::MAX, u64::MAX);
-        // A crash can leave entries of an older leader behind an installed snapshot.
+        // A crash can leave entries of an older leader after an installed snapshot.
         for entry in entries
             .into_iter()
             .take_while(|entry| Some(entry.log_id) > meta.last_log_id)

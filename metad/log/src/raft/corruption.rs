@@ -1,8 +1,8 @@
-//! A member whose journal or snapshot has lost something may have forgotten a vote or an entry, so
-//! its folder never votes again (invariant H8, ADR 43).
+//! Handles a member whose journal or snapshot has lost something. It may have forgotten a vote or
+//! an entry, so its data folder never votes again (invariant H8, ADR 43).
 //!
 //! Such a member changes nothing until a leader and a majority of its log answer, because its files
-//! may be the best that are left. It then empties the folder, and joins as any blank member does.
+//! may be the best that are left. It then empties the folder, and joins like a new member.
 
 use super::greeter::greet;
 use super::greeting::{Greeting, has_led_majority};

@@ -1,4 +1,5 @@
-//! Greets the other members all the time.
+//! Keeps sending the other members greetings: calls outside of Raft in which both sides describe
+//! themselves.
 //!
 //! The answers show which data folder is behind each address. The calls also keep the connections
 //! open: on a slow link, a new TCP and TLS connection would cost an election three round trips.

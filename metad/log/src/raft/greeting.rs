@@ -44,7 +44,7 @@ impl Greeting {
     }
 }
 
-/// Returns the reason to stop that the member `name` has after its removal.
+/// Returns the message with which the member `name` stops after its removal.
 pub fn removal_notice(name: &str) -> String {
     format!(
         "{name} was removed from the cluster; `seam metad add` or `seam cluster scale` lets it \

@@ -85,7 +85,7 @@ impl LogImage {
         later.map(|stored| stored.bytes).sum()
     }
 
-    /// Returns a record that restates everything but the entries, so older records can be deleted.
+    /// Returns a *base* record, which restates all but the entries, so older records can go.
     pub fn base(&self) -> LogRecord {
         LogRecord::Base {
             vote: self.vote,

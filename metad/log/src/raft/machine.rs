@@ -34,9 +34,9 @@ impl AppliedProgress {
         self.snapshot_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// Holds room for the next snapshot, as far as the disk has any. Blocks.
+    /// Reserves disk space for the next snapshot, as far as the disk has any. Blocks.
     pub fn keep_reserve(&self) {
-        // A snapshot that is being written may need the room right now.
+        // A snapshot that is being written may need the space right now.
         if let Some(_idle) = self.newest.try_lock()
             && let Err(error) = self
                 .file

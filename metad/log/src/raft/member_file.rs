@@ -13,8 +13,9 @@ use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 pub const NAME: &str = "member";
-/// A copy of the file `member` from when its log was found to have gone back. It means nothing once
-/// the folder has another id or log.
+/// The name of a marker file: a copy of the file `member`, made when the log was found to have gone
+/// back, that is, to lack entries that this member had confirmed. It means nothing once the folder
+/// has another id or log.
 pub const WENT_BACK_NAME: &str = "member.went-back";
 
 /// Tells one Raft log from all others, also from the one that it replaced after a disaster.

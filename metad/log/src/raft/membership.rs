@@ -15,7 +15,8 @@ use seamlog_wire::members::{MAX_MEMBERS, MemberAddr, MemberInfo};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A survey waits at most this long, so that an operator's call is answered within one attempt.
+/// A poll of the members waits at most this long, so that an operator's call is answered within one
+/// attempt.
 const LONGEST_SURVEY: Duration = Duration::from_millis(1500);
 
 /// Why the members were not listed or changed.
@@ -243,7 +244,7 @@ impl RaftLog {
         if members.nodes().count() >= MAX_MEMBERS {
             return invalid(format!("metad has {MAX_MEMBERS} members; remove one first"));
         }
-        // No folder has this id. The member's own takes its place when it answers.
+        // The id is a placeholder. The id of the member's folder replaces it when that answers.
         let step = Step::AddLearner(rand::random(), member);
         Ok(commit(&self.raft, &self.peers, &members, step).await?)
     }

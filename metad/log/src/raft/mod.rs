@@ -95,7 +95,7 @@ pub enum StartError {
          their log. Otherwise bootstrap the cluster again (see docs/operating/metad-members.md)"
     )]
     Incomplete(&'static str),
-    /// The journal or the snapshot has lost something. [`give_up_folder`] is the way on.
+    /// The journal or the snapshot has lost something. Call [`give_up_folder`] next.
     #[error(
         "{0}; this folder must not vote again. If the other members can never be a majority, empty \
          it and bootstrap the cluster again (see docs/operating/metad-members.md)"
@@ -131,7 +131,7 @@ pub struct RaftLog {
     /// `shutdown` was called. Proposals are refused, and the status does not show the stop as a
     /// failure.
     stopping: AtomicBool,
-    /// Set once `readiness` has seen all applied that a leader calls committed.
+    /// Set once `readiness` has seen that this member has applied all that a leader has committed.
     was_current: AtomicBool,
     /// The background tasks. They are aborted at shutdown.
     tasks: parking_lot::Mutex<JoinSet<()>>,

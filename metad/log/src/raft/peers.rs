@@ -69,7 +69,7 @@ impl Contact {
     }
 }
 
-/// This member's place among the others.
+/// This member's identity, its connections to the others, and what it has learned from them.
 pub struct Peers {
     pub cluster: KnownCluster,
     pub settings: RaftSettings,
@@ -77,7 +77,8 @@ pub struct Peers {
     pub dial: Dialer,
     /// Set when another member's answer shows that this one must stop.
     pub reason_to_stop: OnceLock<String>,
-    /// This member's log has gone back, so it neither makes nor answers Raft calls.
+    /// This member has lost entries that it had confirmed, so it neither makes nor answers Raft
+    /// calls.
     pub went_back: AtomicBool,
     /// Set as soon as openraft runs.
     pub metrics: OnceLock<WatchReceiverOf<Types, RaftMetrics<Types>>>,

@@ -1,4 +1,4 @@
-//! Decides whether this member is ready, and lets a removed one wait for its return (ADR 52).
+//! Decides whether this member is ready, and lets a removed one wait to be added again (ADR 52).
 
 use super::RaftLog;
 use super::corruption::{ASK_EVERY, ask_all};
@@ -47,7 +47,8 @@ impl RaftLog {
         self.peers.reason_to_stop.get() == Some(&removal_notice(&self.settings.own().name))
     }
 
-    /// Returns whether the log has failed because it went back. The next start gives the folder up.
+    /// Returns whether the log has failed because it lacks entries that this member had confirmed.
+    /// The next start gives the data folder up.
     pub fn has_gone_back(&self) -> bool {
         self.peers
             .reason_to_stop

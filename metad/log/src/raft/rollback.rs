@@ -1,4 +1,4 @@
-//! Notices a member whose folder is whole, but older than what it has confirmed (ADR 90).
+//! Notices a member whose data folder is intact, but older than what it has confirmed (ADR 90).
 //!
 //! With each append, the leader names the last entry that the member has confirmed to it. A member
 //! that lacks this entry may have forgotten a vote too, so its folder counts as corrupt from then
@@ -27,7 +27,8 @@ pub struct Confirmed {
 }
 
 impl Confirmed {
-    /// Returns `None` unless `metrics` are those of a leader to which `member` has confirmed any.
+    /// Returns `None` unless `metrics` are those of a leader to which `member` has confirmed an
+    /// entry.
     pub fn by(member: RaftId, metrics: &RaftMetrics<Types>) -> Option<Confirmed> {
         let matched = (*metrics.replication.as_ref()?.get(&member)?)?;
         Some(Confirmed {
@@ -42,7 +43,7 @@ impl Confirmed {
         request.metadata_mut().insert(KEY, value);
     }
 
-    /// Reads the header.
+    /// Reads the confirmed entry from the request's header.
     pub fn named_in<T>(request: &Request<T>) -> Option<Confirmed> {
         let mut words = request.metadata().get(KEY)?.to_str().ok()?.split(' ');
         let mut next = || words.next()?.parse().ok();

@@ -1,8 +1,9 @@
 //! The leader's decisions about members. This file does no I/O.
 //!
 //! An operator says which names are members. The leader gives each name's vote to a data folder
-//! that answers under that name, after it has caught up as a learner (invariant H8). A member that
-//! was just added is a learner whose folder does not exist, so adding and replacing are the same.
+//! that answers under that name, after it has caught up as a learner (invariant H8). A *seat* is a
+//! folder's place in the membership, as voter or learner. A member that was just added is a learner
+//! whose folder does not exist, so adding and replacing are the same.
 
 use super::types::RaftId;
 use seamlog_wire::members::{MemberAddr, MemberInfo, MemberState};

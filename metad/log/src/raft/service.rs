@@ -39,7 +39,8 @@ pub struct RaftService {
 
 impl RaftService {
     /// Returns the request's body if a metad sent it to this folder. The first such request binds a
-    /// blank folder to the sender's log. Refuses all once the log is known to have gone back.
+    /// folder without a log to the sender's log. Refuses all once this member is known to have lost
+    /// entries that it had confirmed.
     async fn authorize<T>(&self, request: Request<T>) -> Result<T, Status> {
         let caller = authorize(&request, Action::ActAsMember)?;
         let own = &self.peers.identity;

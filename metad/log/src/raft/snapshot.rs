@@ -11,7 +11,7 @@ use std::io;
 use std::sync::Arc;
 
 pub const NAME: &str = "snapshot";
-/// A file of zeroes, which gives way to a snapshot that finds the disk full.
+/// A file of zeroes that reserves disk space. A snapshot that finds the disk full uses that space.
 const RESERVE: &str = "reserve";
 /// The reserve exceeds the last snapshot by a quarter and by this much, because the state grows.
 const RESERVE_EXTRA_BYTES: u64 = 1 << 20;

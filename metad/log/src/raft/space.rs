@@ -1,7 +1,7 @@
 //! Keeps a member going on a full disk (ADR 30).
 //!
-//! The journal then takes turns between the files that it has. To free one, the member takes a
-//! snapshot early and purges all that it covers. The file `reserve` holds room for that snapshot.
+//! The journal then reuses the files that it has. To free one, the member takes a snapshot early
+//! and purges all that it covers. The file `reserve` holds space for that snapshot.
 
 use super::machine::AppliedProgress;
 use super::store::LogStore;
@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 pub const CHECK_EVERY: Duration = Duration::from_millis(500);
 /// The disk counts as full when it has no room for this many journal files.
 const FULL_BELOW_FILES: u64 = 8;
-/// The forecast uses the average rate of this many milliseconds.
+/// The forecast of when the disk will be full averages its growth over this many milliseconds.
 const TREND_MS: u64 = 900_000;
 
 /// The free bytes and the condition of the member's disk; `None` before the first reading.

@@ -257,7 +257,7 @@ impl RaftLogStorage<Types> for LogStore {
         let (done, durable) = oneshot::channel();
         let (lsn, _) = self.queue(&base, |result| _ = done.send(result)).await?;
         self.image.write().apply(base, lsn.0, 0)?;
-        // Older records may be deleted only when the base that replaces them is durable.
+        // Older records may be deleted only when the `Base` record that replaces them is durable.
         let journal = self.journal.clone();
         let below = self.image().release_below();
         seamlog_work::spawn(async move {

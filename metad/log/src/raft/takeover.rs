@@ -2,7 +2,8 @@
 //!
 //! A follower that has lost the leader sends pre-votes with the flag `leadership_transfer`. A voter
 //! grants one if it has lost that leader too. With a majority, the follower starts the election
-//! that a handover would start, in which leases do not count. Until then openraft sees no change.
+//! that a leadership transfer would start, in which leases do not count. Until then openraft sees
+//! no change.
 //!
 //! This is safe because no read relies on a lease. openraft's own timeouts cover all other cases,
 //! such as a leader that answers greetings but sends no heartbeats.

@@ -70,7 +70,8 @@ fn refusal(engine: &Engine, why: String) -> Status {
     Status::permission_denied(why)
 }
 
-/// The one who asks for an admin call: its sender, or the client of a router (ADR 51).
+/// The party that an admin call is for: its sender, or the client whose call a router forwards
+/// (ADR 51).
 #[derive(Clone)]
 pub struct Caller {
     pub principal: Principal,

@@ -1,4 +1,6 @@
-//! Names what the sender of each admin request needs. A request without a row does not compile.
+//! Names the permission that each admin request needs. The `match` is exhaustive, so a new request
+//! without a rule does not compile. Some rules depend on the access mode: `off`, `warn` or
+//! `enforce`.
 
 use seamlog_wire::access::Resource::{self, Cluster, Group, ProcessName, Topic};
 use seamlog_wire::access::{Action, Role};
@@ -13,11 +15,12 @@ use seamlog_wire::txn;
 pub enum Need<'a> {
     /// A service's certificate.
     Role(Action, Resource<'a>),
-    /// ACLs for all of these. Every client passes an empty list.
+    /// ACLs that allow all of these. If the list is empty, every client is allowed.
     Acls(Vec<(Operation, Resource<'a>)>),
-    /// An admin. Before `enforce`, each client that dials metad passes.
+    /// An admin. In `off` and `warn`, each client that dials metad is allowed.
     Operate,
-    /// Alter on the cluster in `enforce`, and an admin before: a tenant could else plant ACLs.
+    /// `Alter` on the cluster in `enforce`. The other modes need an admin, or any client could
+    /// plant ACLs.
     ChangePolicy,
     /// An admin, in every mode.
     SetMode,

@@ -1,4 +1,5 @@
-//! Keeps each router's last check-in, for other routers and for operators (ADR 86, 94).
+//! Keeps each router's last check-in, for other routers and for operators (ADR 86, 94). In a
+//! check-in, a router reports its load and which processes it cannot reach.
 //!
 //! Only the leader gets them, and it keeps them in memory. It decides nothing from them.
 
@@ -13,7 +14,7 @@ use tokio::time::Instant;
 const VALID_FOR: Duration = Duration::from_millis(2_500);
 /// The most ranges that one answer covers. The leader holds its lock while it looks at them.
 const PAGE_RANGES: usize = 1024;
-/// The most ranges that one answer to each router covers together.
+/// The most ranges that the answers to all routers cover together, counting one answer for each.
 const ROUND_RANGES: usize = 8 * PAGE_RANGES;
 
 /// Returns how many ranges one answer covers in a cluster with this many routers.
@@ -25,7 +26,7 @@ pub fn page_ranges(routers: usize) -> usize {
 pub struct CheckIns(Mutex<BTreeMap<String, (Instant, CheckIn)>>);
 
 impl CheckIns {
-    /// Stores `check_in`, and returns those that it asks for.
+    /// Stores `check_in`, and returns the check-ins of the other routers that it asks for.
     pub fn exchange(&self, now: Instant, mut check_in: CheckIn) -> Vec<RelayedRouter> {
         let unheard = BTreeSet::from_iter(std::mem::take(&mut check_in.unheard));
         let mut all = self.0.lock();
@@ -55,8 +56,8 @@ impl CheckIns {
         valid.filter_map(|(_, it)| it.load.clone()).collect()
     }
 
-    /// Returns the reported cuts of one `kind`. A node that the leader does not hear either is no
-    /// router's fault.
+    /// Returns the broken links of one `kind` that routers have reported. Leaves out those to a
+    /// node that the leader does not hear either, because they are no router's fault.
     pub fn cuts(
         &self,
         now: Instant,

@@ -1,4 +1,5 @@
-//! Serves `EnsureGroup`: creates or alters a group's log for a member, which may do neither itself.
+//! Serves `EnsureGroup`: creates or alters a consumer group's log for a member of the group, which
+//! may do neither itself.
 
 use crate::api::access::Caller;
 use crate::api::admin::AdminService;

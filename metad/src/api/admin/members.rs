@@ -24,7 +24,7 @@ impl AdminService {
             if request != MembersRequest::List {
                 return Err(bad_request(&self.engine, ON_ETCD));
             }
-            // Clients take a member that answers for the leader.
+            // Clients assume that a member which answers is the leader.
             self.engine
                 .log()
                 .barrier()

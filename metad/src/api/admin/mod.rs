@@ -53,7 +53,7 @@ pub struct AdminService {
     pub members: Vec<MemberAddr>,
     /// Connects to another member.
     pub dialer: Dialer,
-    /// Spaces the changes of each tenant.
+    /// Limits the rate of changes of each tenant, that is, each client that is not an admin.
     pub changes: Throttles,
     /// Limits for how long the queries of each tenant hold the lock.
     pub queries: Throttles,
@@ -85,7 +85,7 @@ impl AdminService {
             drop(self.lock_current().await?);
         }
         if (self.memory.is_short() || self.log.is_disk_full()) && self.adds_ranges(&change).await? {
-            // The state must not outgrow the room that is reserved for its snapshot.
+            // The state must not outgrow the disk space that is reserved for its snapshot.
             if !self.memory.is_short() {
                 let why = format!("disk full on {}: free space there first", self.name);
                 return Err(Status::failed_precondition(why));

@@ -1,5 +1,5 @@
-//! Serves the admin requests about ACLs, users, quotas and the mode. metad checks the caller's
-//! permission before it calls this code.
+//! Serves the admin requests about ACLs, users, quotas and the enforcement mode. metad checks the
+//! caller's permission before it calls this code.
 
 use crate::api::admin::{AdminService, answer_to};
 use crate::api::status::{bad_request, not_leader, read_failed};
@@ -111,7 +111,7 @@ impl AdminService {
         let (version, registered) = {
             let guard = engine.lock();
             let meta = guard.meta();
-            // The state has refused the command if another one took the room first.
+            // The state has refused the command if another one reached the policy's limits first.
             meta.policy().check_room(&changes).map_err(invalid)?;
             let names = meta.routers().iter().map(|router| router.name.clone());
             (meta.policy_version(), Vec::from_iter(names))

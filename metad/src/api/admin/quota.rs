@@ -1,5 +1,6 @@
-//! Makes a tenant's changes wait for its `changes_per_s` (ADR 73), and its queries for its share
-//! of the leader's time. The planner limits ranges and rolls.
+//! Makes a tenant's changes wait for its `changes_per_s` (ADR 73), and its queries for its share of
+//! the leader's time. A tenant is a client that is not an admin. The planner limits ranges and
+//! rolls.
 
 use crate::api::access::Caller;
 use crate::api::admin::AdminService;
@@ -16,15 +17,15 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// After a pause, the changes of this time pass at once.
+/// The burst size: after a pause, this much time's worth of changes may pass at once.
 pub const BURST_US: u64 = 10_000_000;
 /// A change that opens segments counts once for this many ranges.
 const RANGES_PER_CHANGE: u32 = 10;
-/// A caller would take a leader that is silent for much longer for dead.
+/// The longest wait for a quota. After a much longer silence, a caller would think the leader dead.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 /// For how long in each second a tenant's queries may hold the lock, which rolls need too.
 const QUERY_US_PER_S: u64 = 250_000;
-/// After a pause, a tenant may use its share of this time at once.
+/// The burst size: after a pause, a tenant may use this much time's worth of lock time at once.
 pub const QUERY_BURST_US: u64 = 1_000_000;
 
 /// A lock's guard. `payer` is charged the microseconds for which it lives.

@@ -12,8 +12,9 @@ use tonic::Status;
 
 impl AdminService {
     /// Raises the level to the newest that any process knows, and returns it. Refuses while a
-    /// member or a live node has not told its release, or a process does not know that level.
-    /// Also refuses while a member names no admin, because the mode becomes `warn` if it is `off`.
+    /// member or a live node has not told its release, or a process does not know that level. Also
+    /// refuses while a member names no admin, because the access mode becomes `warn` if it is
+    /// `off`.
     pub async fn finish_upgrade(&self) -> Result<u32, Status> {
         let live_nodes = {
             let guard = self.lock_current().await?;
@@ -43,7 +44,7 @@ impl AdminService {
         let obstacles = obstacles(&processes, required).join("; ");
         if !obstacles.is_empty() {
             let why = format!("{obstacles}; then run `seam cluster finish-upgrade` again");
-            // A process may only be between two watches.
+            // A retry may help: a missing process may just be reopening its watch.
             return Err(marked(Status::failed_precondition(why), RETRY_KEY));
         }
         if !without_admin.is_empty() {

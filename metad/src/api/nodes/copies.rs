@@ -14,8 +14,8 @@ use std::sync::Arc;
 use tonic::Status;
 
 /// Gives the planner the inventory of the session's heartbeat `number`, counted from 0, and returns
-/// the encoded `Vec<CopyOrder>`. Before it returns a `DeleteSpare`, it waits for proof that this
-/// member still leads.
+/// the encoded `Vec<CopyOrder>`. Before it returns a `DeleteSpare`, which deletes a copy on a node
+/// that is not a holder, it waits for proof that this member still leads.
 ///
 /// Fails without that proof, or if the inventory does not parse or the planner refuses it. The
 /// session must then end, so that the node lists all copies again.
@@ -42,7 +42,7 @@ pub async fn exchange(
         Answer::Orders(orders) => orders,
         answer => return Err(rejection(engine, answer)),
     };
-    // A newer leader may need the spare again. A discarded segment is gone under every leader.
+    // A newer leader may need that copy again. A discarded segment is gone under every leader.
     if orders
         .iter()
         .any(|order| matches!(order, CopyOrder::DeleteSpare { .. }))

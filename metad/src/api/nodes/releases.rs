@@ -13,7 +13,7 @@ use tonic::Status;
 const MAX_VERSION_BYTES: usize = 64;
 
 /// Refuses a caller for good if its release does not know the level. Only the leader refuses one
-/// that is too new, because another member may not have applied the last rise yet.
+/// that is too new, because another member may still have an older level.
 pub fn check_caller(engine: &Engine, release: Option<&Release>) -> Result<(), Status> {
     let release = release.filter(|release| release.version.len() <= MAX_VERSION_BYTES);
     let release = release.ok_or_else(|| bad_request(engine, "the caller must name its release"))?;
@@ -29,8 +29,8 @@ pub fn check_caller(engine: &Engine, release: Option<&Release>) -> Result<(), St
     ))
 }
 
-/// Lists a node or router for as long as its stream of `updates` lives. Adds the level to each
-/// update, or ends the stream as [`check_caller`] says.
+/// Keeps a node or router in the list of running releases while its stream of `updates` lives. Adds
+/// the level to each update, or ends the stream as [`check_caller`] says.
 pub fn track<S: Stream<Item = Result<WatchUpdate, Status>>>(
     engine: Arc<Engine>,
     watcher: Principal,

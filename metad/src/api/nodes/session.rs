@@ -18,9 +18,9 @@ use tonic::{Status, Streaming};
 /// Capacity of a session's answer channel. A node sends a heartbeat only after the previous answer.
 pub const ANSWER_CAPACITY: usize = 2;
 
-/// Answers each of `beats` on `answers` until the session ends. If the node disconnects or closes
-/// the stream, tells the planner that the session broke. If this member stops leading or refuses a
-/// heartbeat, it sends an error status instead, which does not count as a break.
+/// Answers each heartbeat from `beats` on `answers` until the session ends. If the node disconnects
+/// or closes the stream, tells the planner that the session broke. If this member stops leading or
+/// refuses a heartbeat, it sends an error status instead, which does not count as a break.
 pub async fn serve(
     engine: Arc<Engine>,
     principal: Principal,

@@ -23,7 +23,7 @@ pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The server's side of one watch stream.
 struct Watcher {
     engine: Arc<Engine>,
-    /// Only a router gets the policy.
+    /// Only a router gets the access policy: the ACLs, users and quotas.
     role: Role,
     /// Counts this stream in the `watchers` gauge.
     _open: GaugeGuard,

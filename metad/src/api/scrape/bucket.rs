@@ -1,4 +1,5 @@
-//! The metrics of the bucket. Only the leader of a cluster with one knows them; others show 0.
+//! The metrics of the bucket. Only the leader knows them, and only if the cluster has a bucket.
+//! Otherwise they show 0.
 
 use crate::process::metrics::set;
 use seamlog_service::metrics::Registry;

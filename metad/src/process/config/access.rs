@@ -52,7 +52,7 @@ impl AccessConfig {
         admins
     }
 
-    /// Returns the changes that take a cluster from the mode `off` to `mode`.
+    /// Returns the changes that take a cluster from the ACL mode `off` to `mode`.
     pub(crate) fn first_changes(&self, mode: Mode) -> Vec<PolicyChange> {
         let key = SaltKey(rand::random::<[u8; 32]>().to_vec());
         let parse = |text: &String| text.parse::<Acl>().expect("the settings are checked");

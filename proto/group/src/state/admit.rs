@@ -1,4 +1,4 @@
-//! Decides which records a native client may append to a group's log (ADR 71).
+//! Decides which records a native (SDK) client may append to a group's log (ADR 71).
 //!
 //! Members stop at an entry that they cannot read, and routers replay these logs too. So a client
 //! may append only what the SDK could have written.
@@ -13,7 +13,7 @@ use seamlog_wire::{ErrorCode, WireError};
 // The SDK's batches stay well below these two limits, which bound the work of decoding.
 const MAX_BATCH_BYTES: usize = 2 << 20;
 const MAX_BATCH_RECORDS: u32 = 16_384;
-/// No log is long enough to make a counter overflow that starts below this value.
+/// A snapshot's counters must be below this value. No log is long enough to overflow them then.
 const MAX_COUNTER: u64 = 1 << 62;
 
 /// Checks each record of a client's batch. Fails with `BadBatch`, or with the error of a malformed

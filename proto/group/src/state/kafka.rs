@@ -2,7 +2,7 @@
 //!
 //! - An entry applies only if its writer wrote, or had read, the last one that applied. So a
 //!   coordinator changes nothing once its successor has written.
-//! - A group never has native and Kafka members at once. Both kinds use the same committed offsets.
+//! - A group never has native (SDK) and Kafka members at once. Both use the same committed offsets.
 
 use super::topics::snapshot_bytes;
 use super::{ApplyOutcome, Group, MAX_RANGES, MAX_TOPIC_BYTES, RangeOwnership, TopicState};
@@ -16,8 +16,9 @@ use seamlog_wire::txn::Origin;
 use seamlog_wire::{Offset, TopicId, codec};
 use serde::{Deserialize, Serialize};
 
-/// The most bytes that the metadata of all commits may take. With the limits on the round, the
-/// topics, the name and the pending offsets, it keeps a snapshot below 6 MiB.
+/// The most bytes that the metadata of all commits may take. With the limits on the round (the
+/// result of the last rebalance), the topics, the name and the pending offsets, it keeps a snapshot
+/// below 6 MiB.
 const MAX_ALL_METADATA_BYTES: usize = 1 << 20;
 
 /// The part of a group's state that exists once a coordinator has written.

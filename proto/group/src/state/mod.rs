@@ -5,9 +5,9 @@
 //! - The subscribers of a topic get equally many of its ranges, to within one.
 //! - A range moves between live members only at its owner's `Release`.
 //! - Committed offsets only rise, unless an operator resets them or their owner seeks.
-//! - Each new owner of a range has a higher term.
+//! - Each new owner of a range has a higher term: the generation in which it got the range.
 //!
-//! These rules are for native members. `kafka` has those for Kafka clients.
+//! These rules are for native members, which use the SDK. `kafka` has those for Kafka clients.
 
 mod admit;
 mod kafka;

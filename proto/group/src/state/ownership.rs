@@ -8,7 +8,7 @@ use seamlog_wire::Offset;
 pub struct RangeOwnership {
     /// The member that reads the range. `None` while the topic has no subscriber.
     pub owner: Option<MemberId>,
-    /// The member that gets the range when the owner releases it. `None` if no hand-over is
+    /// The member that gets the range when the owner releases it. `None` if no such hand-over is
     /// pending.
     pub next_owner: Option<MemberId>,
     /// The generation in which the owner got the range, or a reset or seek moved it. Commits and

@@ -28,7 +28,8 @@ impl Group {
             .unwrap_or(0)
     }
 
-    /// Returns why the group cannot take `topics`: it has no room, or knows a newer one.
+    /// Returns why the group cannot take `topics`: they would exceed its limits, or it knows a
+    /// newer topic of the same name.
     pub(super) fn refusal_of(&self, topics: &[Subscription]) -> Option<ApplyOutcome> {
         let mut added = 0;
         for topic in topics.iter().filter(|it| !self.knows(it)) {

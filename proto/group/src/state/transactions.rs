@@ -1,8 +1,8 @@
 //! Applies the offsets that transactions commit (ADR 101).
 //!
 //! Such offsets are *pending* until their producer's marker commits or drops them. A group keeps a
-//! transaction state for each producer, as a range does. Native members and pending offsets never
-//! meet.
+//! transaction state for each producer, as a range does. A group never has native (SDK) members and
+//! pending offsets at the same time.
 //!
 //! Of two offsets for one range, the one that was written later wins, as in Kafka. So a transaction
 //! that commits late undoes neither another commit nor a reset.
@@ -30,7 +30,8 @@ pub(super) struct GroupTxnState {
     #[serde(rename = "slot")]
     txn: TxnState,
     last_request: Option<LastRequest>,
-    /// Each with the offset of its entry, in that order. Empty unless a transaction is open.
+    /// The pending commits, each with its entry's offset in the log, oldest first. Empty unless a
+    /// transaction is open.
     pending: Vec<(Offset, TopicCommits)>,
 }
 

@@ -19,7 +19,7 @@ pub use server::{MetricsServer, serve_health, serve_metrics};
 /// A gauge for fractions, such as a time in seconds.
 pub type FloatGauge = Gauge<f64, std::sync::atomic::AtomicU64>;
 
-/// The label of all topics or groups beyond the limit, together. No real one can have it.
+/// The one label of all topics or groups that do not get their own. No real one can have it.
 pub const OTHER: &str = "(other)";
 
 /// Raises `counter` to `count`, unless it is that high already.

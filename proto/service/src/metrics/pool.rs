@@ -1,4 +1,4 @@
-//! Shows the pools that principals share as metrics.
+//! Shows the use of each pool as metrics. A pool divides a server's resource among principals.
 
 use super::{Registry, raise_to};
 use seamlog_transport::pool::Pool;

@@ -58,7 +58,7 @@ fn fill_name(given: &mut Table, placeholders: &Table, mistakes: &mut Mistakes) {
         given.insert("name".to_owned(), Value::String(principal.name.to_string()));
         return;
     }
-    // The check of `[tls]` reports the cause. Stand-ins keep its consequences out of the list.
+    // The check of `[tls]` reports the cause. Placeholders prevent follow-up errors.
     for key in ["name", "id"] {
         if !given.contains_key(key)
             && let Some(stand_in) = placeholders.get(key)

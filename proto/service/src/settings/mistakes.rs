@@ -29,9 +29,10 @@ pub struct Mistakes {
     pub(super) found: Vec<(Origin, String)>,
     /// The names before the `=` of the lines that are not TOML.
     pub(super) unparsed: Vec<String>,
-    /// The keys whose values were missing or malformed, and have a stand-in.
+    /// The keys whose values were missing or malformed, and were replaced so that the check goes
+    /// on.
     pub(super) replaced: Vec<String>,
-    /// The retired keys that the user gave. They are no mistakes, and get a warning.
+    /// The given keys that only earlier releases have. They are not mistakes, and get a warning.
     pub(super) retired: Vec<&'static str>,
     /// The old names that the user gave, each with its new one. They get a warning too.
     pub(super) renamed: Vec<(&'static str, &'static str)>,

@@ -1,7 +1,7 @@
-//! Lets the relative paths in a settings file start at the file's folder.
+//! Resolves the relative paths in a settings file against the file's folder.
 //!
-//! In a file with both `name` and `listen` they start at the working directory. That rule must stay
-//! as it is, or an upgraded service would not find its data.
+//! In a file with both `name` and `listen` they are relative to the working directory. That rule
+//! must stay as it is, or an upgraded service would not find its data.
 
 use super::Mistakes;
 use std::path::Path;
@@ -35,7 +35,7 @@ pub(super) fn anchor(given: &mut Table, file: &Path, mistakes: &mut Mistakes) {
         if !is_anchored {
             std::mem::swap(&mut used, &mut other);
         }
-        // The service must not start empty beside its data.
+        // The service must not start on an empty folder while the other one has its data.
         if is_data_folder(&other) && !has_entries(&used) {
             let why = format!("could mean {used:?}, which is empty, or {other:?}, which has data");
             mistakes.add(

@@ -1,5 +1,5 @@
-//! The keys that an earlier release had. A service ignores a retired one, takes a renamed one
-//! under its new name, and warns of both, so that its old settings still start it (ADR 83).
+//! The keys that an earlier release had. A service ignores a retired (removed) one, takes a renamed
+//! one under its new name, and warns of both, so that its old settings still start it (ADR 83).
 
 use super::{Settings, insert};
 use toml::Table;

@@ -58,7 +58,7 @@ impl Connection {
             .initial_window_size(stream_window(&dialer.config))
             .initial_connection_window_size(MAX_WINDOW_BYTES)
             .max_frame_size(FRAME_BYTES)
-            // Records that arrive for a closed tail count as errors, and are none.
+            // Records that arrive for a closed tail would count as errors, but are harmless.
             .max_local_error_reset_streams(None)
             .enable_push(false)
             .handshake(socket);

@@ -1,5 +1,5 @@
 //! Bulk connections carry catch-up reads and repairs: streams of frames over HTTP/2 and mutual TLS
-//! on TCP (ADR 109). A byte costs less there than in QUIC, whose price is the packets.
+//! on TCP (ADR 109). A byte costs less CPU time there than in QUIC, which pays for each packet.
 //!
 //! A node listens on the TCP port with the number of its QUIC port. The first stream carries the
 //! greeting. The `[quic]` settings give the window and the number of streams, and the keep-alive.

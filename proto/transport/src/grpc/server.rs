@@ -47,7 +47,7 @@ impl GrpcServer {
         Ok(GrpcServer { listener, config })
     }
 
-    /// Lets each connection of a client take one place in `clients`, or be closed.
+    /// Counts each client's connections in the pool `clients`, and closes those beyond its limit.
     #[must_use]
     pub fn with_clients_in(mut self, clients: Arc<Pool>) -> GrpcServer {
         self.listener.clients = clients;

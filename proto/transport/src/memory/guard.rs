@@ -1,4 +1,5 @@
-//! Replaces `quic::guard` in the simulator, where no certificate ends.
+//! Replaces `quic::guard`, which closes a connection when its peer's certificate is no longer
+//! valid. In the simulator, certificates never expire.
 
 use super::{Connection, Endpoint};
 use crate::Role;

@@ -17,11 +17,11 @@ pub use stream::{RecvStream, SendStream};
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 
-/// What a `Runner` shows to the probe, beside its machine.
+/// What a `Runner` shows to the probe (the simulator's observer), beside its machine.
 pub enum Seen<'a> {
     /// The machine is about to take this input.
     Input(&'a dyn Any),
-    /// The machine has taken one or more inputs and settled.
+    /// The machine has taken one or more inputs, and has done the work that follows from them.
     Stepped,
     /// The shell is about to carry out this effect. It is dropped if the probe returns false.
     Effect(&'a dyn Any),

@@ -57,7 +57,7 @@ impl TlsMaterial {
     }
 }
 
-/// A simulated peer's right to its connection, which never ends.
+/// Stands for the time in which a peer's certificate is valid. In the simulator it never ends.
 pub struct Lease(pub(crate) Principal);
 
 impl Lease {

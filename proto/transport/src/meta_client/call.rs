@@ -237,7 +237,7 @@ impl MetaClient {
                 if rotation.follow(hint) {
                     continue;
                 }
-                // A leader that still waits for its lease names itself. Ask it again.
+                // A leader that still waits for its leader lease names itself. Ask it again.
                 if hint != Some(rotation.at) {
                     rotation.next(cause().is_some());
                 }

@@ -45,7 +45,7 @@ impl MetaClient {
     /// Returns a clone whose calls end after `limit`.
     ///
     /// The limit is at most this client's own, and at least that of one attempt: a shorter one
-    /// would make all clones take a sound leader for failed.
+    /// would make all clones treat a healthy leader as failed.
     pub fn within(&self, limit: Duration) -> MetaClient {
         let own_limit = Duration::from_millis(self.config.call_timeout_ms);
         let limit = limit.max(self.config.attempt_timeout()).min(own_limit);

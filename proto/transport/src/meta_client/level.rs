@@ -1,4 +1,5 @@
-//! What the watch has learned about the cluster's format level.
+//! Tracks the cluster's format level, as metad's watch reports it, and whether metad refuses this
+//! release because it does not know that level.
 
 use super::MetaClient;
 use tokio::sync::watch;

@@ -1,4 +1,4 @@
-//! The members of the metadata cluster, and which of them this process takes for the leader.
+//! The members of the metadata cluster, and which of them this process treats as the leader.
 
 use super::config::MetaMember;
 use super::level::LevelRefusal;
@@ -64,7 +64,7 @@ pub(super) struct Members {
     failed: Mutex<Option<usize>>,
     /// The term and the name of the newest leader that a watch has named. Empty before the first.
     announced: Mutex<(u64, String)>,
-    /// How much of the members' history this process knows.
+    /// The newest point of metad's history that this process knows.
     pub seen: Seen,
     pub level: LevelRefusal,
     /// Answers [`MetaClient::watch_may_lag`](super::MetaClient::watch_may_lag).

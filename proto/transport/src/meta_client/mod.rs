@@ -48,9 +48,9 @@ use std::sync::atomic::Ordering;
 use tokio::sync::Semaphore;
 use tonic::{Code, Request, Status};
 
-/// The most reports that are under way at once. A connection carries 256 calls, and the session
-/// must never wait for one of those. A busy leader also ends a connection on which hundreds of
-/// calls have timed out before it has read them.
+/// The most reports that a node has in flight to metad. A connection carries 256 calls at once, and
+/// the node's session must always find one free. A busy leader also ends a connection on which
+/// hundreds of calls have timed out before it has read them.
 const MAX_REPORTS: usize = 64;
 
 /// A client of the metadata cluster. Clones share the connections and the known leader.

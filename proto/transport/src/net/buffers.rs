@@ -22,7 +22,7 @@ struct Watched {
     /// Identifies the socket in the kernel's tables.
     inode: u64,
     buffer_bytes: usize,
-    /// The kernel's count at the last reading. It wraps around.
+    /// The kernel's count of drops when this module last read it. It wraps around.
     drops: u32,
 }
 
@@ -48,8 +48,8 @@ pub fn smallest_bytes() -> Option<usize> {
     sockets().open.iter().map(|one| one.buffer_bytes).min()
 }
 
-/// Returns the number of dropped datagrams since the start. A closed socket counts as far as an
-/// earlier call saw it. Fails if `/proc/self/net` is unreadable.
+/// Returns the number of dropped datagrams since the start. For a closed socket, it includes only
+/// the drops that an earlier call saw. Fails if `/proc/self/net` is unreadable.
 pub fn drops() -> io::Result<u64> {
     let mut guard = sockets();
     let Sockets { open, drops } = &mut *guard;

@@ -1,7 +1,7 @@
-//! Congestion control: quinn's CUBIC, with a least window and a tolerance for rare loss (ADR 66).
+//! Congestion control: quinn's CUBIC, with a minimum window and a tolerance for rare loss (ADR 66).
 //!
-//! CUBIC takes each loss for a full queue, and needs seconds to recover on a long path. This module
-//! hides a loss from it if losses are rare and the round trip shows no queue.
+//! CUBIC treats each loss as a sign of a full queue, and needs seconds to recover on a long path.
+//! This module hides a loss from it if losses are rare and the round trip shows no queue.
 
 use super::acks::PACKETS_PER_ACK;
 use quinn::congestion::{Controller, ControllerFactory, CubicConfig};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The congestion window never falls below this many packets. A sender with room for fewer than
-/// [`PACKETS_PER_ACK`] would wait for the peer's timer, 25 ms, after every flight.
+/// [`PACKETS_PER_ACK`] would wait for the peer's ACK timer, 25 ms, after every flight.
 const MIN_WINDOW_PACKETS: u64 = PACKETS_PER_ACK as u64 + 2;
 /// On a shorter round trip every loss counts, because CUBIC soon regains its window there.
 const LONG_PATH: Duration = Duration::from_millis(10);
@@ -24,7 +24,7 @@ const MAX_LOST_BYTES: u64 = 6_500;
 #[derive(Clone, Copy)]
 struct Tolerance {
     is_long_and_empty: bool,
-    /// The delivered bytes that have excused no loss yet.
+    /// The budget for ignoring losses: delivered bytes add to it, and each loss draws on it.
     credit_bytes: u64,
 }
 

@@ -75,7 +75,7 @@ fn refuses_our_cluster(error: &ConnectionError) -> bool {
     matches!(error, ConnectionError::ApplicationClosed(it) if it.error_code == code::OTHER_CLUSTER)
 }
 
-/// Makes the lasting connections to the processes of one role.
+/// Makes the long-lived connections to the processes of one role.
 #[derive(Clone)]
 pub struct Dialer {
     pub cluster: KnownCluster,
@@ -87,7 +87,8 @@ pub struct Dialer {
 
 impl Dialer {
     /// Like [`connect_in`], and also fails unless the peer has the role. While the guard lives, the
-    /// connection follows renewals, and closes when the peer's certificate is no longer valid.
+    /// connection picks up renewed certificates, and closes when the peer's certificate is no
+    /// longer valid.
     pub async fn connect(
         &self,
         addr: &str,
@@ -103,7 +104,7 @@ impl Dialer {
 }
 
 /// Connects to `addr` (`host:port`), whose certificate must carry `server_name` as name or role.
-/// Only the handshake checks the certificate, so a lasting connection needs a [`Dialer`].
+/// Only the handshake checks the certificate, so a long-lived connection needs a [`Dialer`].
 ///
 /// In TLS 1.3 the server checks our certificate after our side of the handshake is complete. If it
 /// rejects us, the returned connection closes one round trip later.

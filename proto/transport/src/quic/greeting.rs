@@ -2,8 +2,9 @@
 //!
 //! The dialer sends a [`Hello`] on its first unidirectional stream. The listener answers in the
 //! same way, or closes the connection. The TLS handshake shows whether both ends greet: only
-//! endpoints from `TlsMaterial::with_greetings` do. Release 0.1.0 has none, and 0.2.0 names no
-//! format levels. Both get past the handshake only to read why they are refused.
+//! endpoints from `TlsMaterial::with_greetings` do. Release 0.1.0 does not greet, and 0.2.0 names
+//! no format levels. A peer of either release gets past the handshake only to read why it is
+//! refused.
 
 use super::{Acceptor, Connection, close, code};
 use crate::cluster::{KnownCluster, OtherCluster};

@@ -27,7 +27,7 @@ const RECEIVED_BYTES: usize = 64 << 10;
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 tokio::task_local! {
-    /// The datagrams that the running task has passed to the socket, and the kernel lacks.
+    /// The datagrams that the running task has passed to the socket, but not yet to the kernel.
     static UNSENT: RefCell<Option<Joined>>;
 }
 

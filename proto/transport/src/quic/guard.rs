@@ -1,4 +1,5 @@
-//! Keeps the [`Lease`] of a QUIC connection, and closes the connection when the lease ends.
+//! Closes a QUIC connection when its peer's certificate is no longer valid. A [`Lease`] tracks that
+//! validity, and a *renewal* is a second handshake that gives the lease a newer certificate.
 
 use super::{Connection, Endpoint, close, code};
 use crate::Role;

@@ -1,7 +1,7 @@
 //! Notices a peer that stops answering, long before QUIC's idle timeout would.
 //!
-//! QUIC confirms packets whether or not the peer's program reads them. A slow disk, a full queue or
-//! a large message therefore never looks like silence.
+//! QUIC acknowledges packets whether or not the peer's program reads them. A slow disk, a full
+//! queue or a large message therefore never looks like silence.
 
 use quinn::ConnectionStats;
 use std::time::Duration;
@@ -11,17 +11,17 @@ use tokio::time::Instant;
 /// idle connection only after the next keep-alive.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SilenceWatch {
-    /// The datagrams that had arrived at the last look.
+    /// The datagrams that had arrived at the last check.
     received: u64,
-    /// The frames that need a confirmation, counted when `received` last rose.
+    /// The sent frames that need an ACK, counted when `received` last rose.
     sent: u64,
-    /// The first look that found later frames unanswered, and the number of looks since.
+    /// When a check first found later frames unanswered, and the number of checks since.
     waiting: Option<(Instant, u32)>,
 }
 
 impl SilenceWatch {
-    /// Takes one look, and returns whether the peer has owed an answer for `patience` plus three
-    /// round trips. That takes three looks at least, so a pause of this process blames no peer.
+    /// Checks once, and returns whether the peer has owed an answer for `patience` plus three
+    /// round trips. That takes at least three checks, so a pause of this process blames no peer.
     pub fn is_silent(&mut self, stats: &ConnectionStats, patience: Duration) -> bool {
         let received = stats.udp_rx.datagrams;
         let sent = stats.frame_tx.stream + stats.frame_tx.ping;

@@ -25,7 +25,7 @@ pub enum StreamError {
          raise quic.max_bidi_streams or quic.max_uni_streams there"
     )]
     OpenTimeout { after_ms: u128 },
-    /// The peer has reset a stream of a bulk connection, or that connection is lost.
+    /// The peer has reset a stream of a bulk (TCP) connection, or that connection is lost.
     #[error("the bulk stream broke: {0}")]
     Bulk(String),
     #[error("the stream is finished; open another")]

@@ -1,4 +1,4 @@
-//! Gives the halves of both kinds of streams one interface.
+//! Gives QUIC streams and bulk (TCP) streams one interface for sending, and one for receiving.
 
 use super::StreamError;
 use crate::{bulk, quic};

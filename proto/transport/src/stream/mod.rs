@@ -1,4 +1,5 @@
-//! Frames over the streams of QUIC and of bulk connections.
+//! Sends and receives frames on QUIC streams, and on the streams of *bulk* connections: HTTP/2 over
+//! TCP, for catch-up reads and repairs.
 //!
 //! `FrameReader` and `FrameWriter` belong to one task each. Where several tasks send, or one must
 //! not wait for the network, `spawn_writer` gives the stream an owner task and hands out

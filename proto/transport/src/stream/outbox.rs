@@ -17,7 +17,8 @@ use std::task::{Context, Poll, Waker};
 use tokio::sync::Notify;
 
 /// After this many direct writes, frames wait for the owner task, which joins them. quinn searches
-/// all unconfirmed writes for each one that it sends, so a long burst of them takes quadratic time.
+/// all unacknowledged writes for each one that it sends, so a long burst of them takes quadratic
+/// time.
 const DIRECT_FRAMES: u32 = 32;
 /// The most frames in one write of the owner task.
 const BATCH_FRAMES: usize = 256;
@@ -61,7 +62,8 @@ struct State {
     payer: Option<Payer>,
 }
 
-/// The share that written bytes count against, until the peer acknowledges them.
+/// The principal's account in a memory pool. Written bytes count against it until the peer
+/// acknowledges them.
 #[derive(Debug)]
 struct Payer(Arc<Share>, Tally);
 

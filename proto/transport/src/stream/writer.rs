@@ -23,7 +23,8 @@ pub struct FrameWriter {
 }
 
 impl FrameWriter {
-    /// The longest time that all pauses of one frame take together. Readers leave a silent peer.
+    /// The limit on the sum of all pauses within one frame, because readers give up on a silent
+    /// peer.
     pub const MAX_PAUSE: Duration = Duration::from_millis(200);
 
     /// Takes over a stream from its current position.

@@ -34,7 +34,7 @@ pub(crate) struct TlsListener {
     pub tls: TlsMaterial,
     /// The deadline of a handshake.
     pub timeout: Duration,
-    /// Has one place for each connection of a client. Those of services do not count.
+    /// Limits the connections of clients. Those of services do not count.
     pub clients: Arc<Pool>,
     pub failures: Arc<HandshakeFailures>,
 }
@@ -97,7 +97,8 @@ async fn accept_loop(
     }
 }
 
-/// Returns the verified connection. Serves a renewal itself, and returns `None` then.
+/// Returns the verified connection. If the peer has dialed only to renew the certificate of an open
+/// connection, it serves that request and returns `None`.
 async fn handshake(
     tcp: TcpStream,
     addr: SocketAddr,

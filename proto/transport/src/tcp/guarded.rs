@@ -1,4 +1,4 @@
-//! A TLS stream that breaks when its lease ends or its server stops.
+//! A TLS stream that breaks when its peer's certificate is no longer valid, or its server stops.
 
 use crate::tls::lease::{LEASE_LABEL, LeaseId};
 use futures::future::BoxFuture;

@@ -1,5 +1,5 @@
-//! Mutual TLS on TCP, for gRPC and for bulk connections. A connection ends when its peer's
-//! certificate is no longer valid.
+//! Mutual TLS on TCP, for gRPC and for bulk connections (catch-up reads and repairs). A connection
+//! ends when its peer's certificate is no longer valid.
 
 #[cfg(feature = "tcp-server")]
 mod accept;

@@ -1,5 +1,5 @@
 //! Escapes control characters in text logs. Many errors quote a peer, such as its reason to close a
-//! QUIC connection, and a line break there would let a stranger forge a line of the audit.
+//! QUIC connection, and a line break there would let a stranger forge a line of the audit log.
 
 use std::fmt;
 use tracing_subscriber::field::RecordFields;

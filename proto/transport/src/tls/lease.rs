@@ -1,7 +1,8 @@
 //! Ties an open connection to its peer's certificate (ADR 68).
 //!
-//! A lease verifies the chain again at each reload and when it expires. A **renewal** gives the
-//! lease a newer chain of the same holder: the dialer makes a second handshake, sends the open
+//! A **lease** lets a connection stay open while the peer's certificate chain is valid. It verifies
+//! the chain again at each reload of the TLS files, and when the chain expires. A **renewal** gives
+//! the lease a newer chain of the same peer: the dialer makes a second handshake, sends the open
 //! connection's [`LeaseId`], and gets one byte that says whether the listener has that connection.
 
 use super::trust::{Side, Verified};

@@ -2,7 +2,7 @@
 //!
 //! The configurations look up the current certificates at every handshake. A reload thus applies to
 //! all new connections, on QUIC and gRPC, as server and as client. A [`Lease`] applies it to an
-//! open connection.
+//! open connection, by verifying the peer's certificate again.
 
 mod current;
 pub(crate) mod lease;

@@ -1,4 +1,4 @@
-//! Verifies a peer's chain against the CAs and the CRLs of one load, and finds its principal.
+//! Verifies a peer's chain against the loaded CAs and CRLs, and finds its principal.
 
 use super::load::{PemFiles, certificates, unusable};
 use super::{Distrust, TlsError, TlsPaths};
@@ -46,7 +46,7 @@ pub(super) struct Trust {
     pub servers: Arc<WebPkiServerVerifier>,
     /// When the first CRL becomes outdated, in seconds since 1970.
     pub crl_due_at: i64,
-    /// The good chains by their digests. After a reload, all connections of one holder thus cost
+    /// The good chains by their digests. After a reload, all connections of one peer thus cost
     /// one verification.
     verified: Mutex<BTreeMap<(Side, Vec<u8>), Verified>>,
 }

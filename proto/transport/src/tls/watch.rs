@@ -12,7 +12,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// A service polls so often that two polls and a last renewal fit into a second.
+/// How often a service polls. Two polls and a last handshake to renew a certificate fit into a
+/// second.
 const SERVICE_INTERVAL: Duration = Duration::from_millis(200);
 const CLIENT_INTERVAL: Duration = Duration::from_secs(1);
 /// Invalid files count as refused after so many polls. Until then an operator may still be copying.

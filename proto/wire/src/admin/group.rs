@@ -1,8 +1,9 @@
-//! What a member asks of its group's log. metad chooses the log's settings from it (ADR 71).
+//! What a consumer requires of the log that stores its group's state. metad chooses the log's
+//! settings from these requirements (ADR 71).
 
 use serde::{Deserialize, Serialize};
 
-/// The longest session timeout of a native member.
+/// The longest session timeout of a group member that uses the SDK.
 pub const MAX_SESSION_MS: u64 = 600_000;
 
 /// The argument of [`EnsureGroup`](super::AdminRequest::EnsureGroup).
@@ -13,8 +14,8 @@ pub struct GroupNeeds {
     pub model: LogModel,
     /// Whether metad creates a missing log. Otherwise it does nothing for one.
     pub may_create: bool,
-    /// The log's expiry, or 0 for none. It needs Delete on the group. `None` keeps the expiry, or
-    /// takes the default.
+    /// The log's expiry, or 0 for none. Setting it needs the permission `Delete` on the group.
+    /// `None` keeps the expiry, or takes the default.
     pub expire_ms: Option<u64>,
     /// The member's session timeout, at most [`MAX_SESSION_MS`]. metad raises a shorter expiry to
     /// it, or it could delete the log under the member.

@@ -33,7 +33,7 @@ pub enum AdminRequest {
     DescribeHeads(String),
     /// Asks for all nodes.
     ListNodes,
-    /// Asks for the orphans of each node.
+    /// Asks for each node's orphans: segments on its disk that belong to no range's chain.
     ListOrphans,
     /// Asks for the state of all copies.
     Health,
@@ -46,7 +46,7 @@ pub enum AdminRequest {
     CheckZone(String),
     /// Asks for the routers that have registered to serve Kafka clients.
     ListRouters,
-    /// Lists or changes ACLs, users, quotas and the mode.
+    /// Lists or changes ACLs, users, quotas and the ACL mode (`off`, `warn` or `enforce`).
     Access(crate::policy::AccessRequest),
     /// Creates a group's log, or raises its settings. A retry is safe.
     EnsureGroup(GroupNeeds),
@@ -56,7 +56,7 @@ pub enum AdminRequest {
     SummarizeTopics,
     /// Asks for the newest segments and rolls of a few ranges. Its cost is bounded.
     DescribeRecent(crate::gauges::RangeSpan),
-    /// A router says what it reaches, and asks about other routers and about copies.
+    /// A router says which services it can reach, and asks about other routers and about copies.
     CheckIn(crate::routers::CheckIn),
     /// Asks whether all nodes of the host with this name may be stopped at once.
     CheckHost(String),
@@ -103,10 +103,10 @@ pub enum AdminChange {
         purpose: CheckFor,
         reserve: bool,
     },
-    /// Ends the node's reservation, if it has one.
+    /// Ends the node's reservation, which `CheckNode` with `reserve` has recorded, if it has one.
     EndReservation { node: NodeId },
     /// Gives up the records of the head `segment` that no reachable replica holds. Refused unless
-    /// the range is stuck.
+    /// the range is stuck, which means that its head cannot be recovered.
     AcceptLoss {
         name: String,
         range_index: u32,
@@ -140,8 +140,8 @@ pub enum AdminChange {
         name: String,
         edits: crate::topic::kafka::KafkaEdits,
     },
-    /// Has passes compact each range up to its present end. metad answers as soon as the request is
-    /// recorded.
+    /// Asks for compactions of each range up to its current end. metad answers as soon as the
+    /// request is recorded.
     CompactTopic { name: String },
     /// Lets a cluster that was bootstrapped again write to its bucket. Without `force` it is
     /// refused if the old cluster has written a backup since, or if the bucket lacks the cluster's
@@ -152,7 +152,8 @@ pub enum AdminChange {
     /// Starts to compare the bucket with the metadata, and with `read` to read all its objects.
     /// metad answers at once, and its health shows the progress. It needs format level 5.
     VerifyBucket { read: bool },
-    /// Lets the garbage collector delete the bucket's orphan objects. It needs format level 5.
+    /// Lets the garbage collector delete the objects that belong to no range's chain. It needs
+    /// format level 5.
     DeleteOrphanObjects,
 }
 
@@ -382,7 +383,7 @@ pub struct NodeInfo {
     pub disk_failed: bool,
     /// An operator has ordered the node's removal. Also set while the node is dead.
     pub leaving: bool,
-    /// What an operator has reserved the node for, if anything.
+    /// The stop or wipe for which an operator has reserved the node with `CheckNode`, if any.
     pub reserved: Option<CheckFor>,
     /// The node runs, but cannot register, because it knows another cluster or history than metad.
     #[serde(default)]

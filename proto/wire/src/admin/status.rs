@@ -19,7 +19,7 @@ pub enum NodeStatus {
     Leaving,
     /// The node gets no new segments, and metad rolls its open segments away.
     Draining,
-    /// The node has not shown all its copies and replicas.
+    /// The node still lacks a copy or a replica, or the leader has not counted its inventory yet.
     Filling,
     /// The node is in full service.
     #[default]

@@ -6,7 +6,7 @@
 
 use super::header::{AT_ATTRIBUTES, AT_PRODUCER_ID, BatchHeader};
 
-/// A pass over a smaller batch costs less than the derivation.
+/// The smallest batch whose checksum is derived. Reading a smaller one costs less.
 const DERIVED_BYTES: u32 = 4 << 10;
 /// The polynomial of CRC-32C. Here and below, the highest bit stands for x⁰.
 const POLYNOMIAL: u32 = 0x82F6_3B78;
@@ -15,7 +15,7 @@ const ONE: u32 = 1 << 31;
 static SHIFTS: [[u32; 256]; 4] = shifts();
 
 /// Returns the CRC-32C of the bytes whose checksum is `crc`, followed by `batches`. It trusts the
-/// checksums of large batches. It reads small ones, and any bytes that are no batch.
+/// checksums of large batches. It reads small ones, and any bytes that are not a batch.
 pub fn append_stated_crc(mut crc: u32, batches: &[u8]) -> u32 {
     let (mut done, mut at) = (0, 0);
     while let Ok(header) = BatchHeader::parse(&batches[at..]) {

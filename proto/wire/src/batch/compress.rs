@@ -1,5 +1,5 @@
-//! The compressions of a batch. Seamlog reads all of Kafka's with bounded memory. Its producers
-//! write LZ4, and compaction gives a batch the compression that it had.
+//! Compresses and decompresses batches. Seamlog reads all of Kafka's codecs with bounded memory.
+//! Its producers write LZ4, and compaction gives a batch the compression that it had.
 
 use super::error::{BatchError, DECOMPRESSED_BYTES, check_limit};
 use super::lz4;

@@ -1,7 +1,7 @@
 //! Turns stored batches into what a Kafka consumer can read.
 //!
-//! Two things in the log are not Kafka's: the arrival in place of the leader epoch, and entries
-//! without records. Records and their checksums stay as they are.
+//! Two things in the log are not Kafka's: the arrival time in place of the leader epoch, and
+//! entries without records. Records and their checksums stay as they are.
 
 use super::error::BatchError;
 use super::header::{AT_ARRIVAL, AT_MAGIC, BATCH_HEADER_LEN, BatchHeader, EntryKind, MARKER_BITS};
@@ -21,8 +21,8 @@ const COMMIT_RECORD: [u8; 17] = [
 ];
 
 /// Returns `runs`, each a run of whole batches, as the buffers of a vectored write. Large batches
-/// share their memory with `runs`. Every leader epoch becomes -1. Any other entry becomes a commit
-/// marker at its last offset, which consumers step over. Fails if a header is invalid.
+/// share their memory with `runs`. Every leader epoch becomes -1. An entry without records becomes
+/// a commit marker at its last offset, which consumers step over. Fails if a header is invalid.
 pub fn for_kafka(runs: &[Bytes]) -> Result<Vec<Bytes>, BatchError> {
     let mut out = Pieces::default();
     let mut left_bytes: usize = runs.iter().map(Bytes::len).sum();

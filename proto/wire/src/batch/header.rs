@@ -48,7 +48,7 @@ pub type ProducerStamp = (ProducerId, i16, i32);
 /// What an entry of the log is. A range's entries cover all its offsets (invariant R2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryKind {
-    /// A batch. It has a record at its last offset, and a sparse one lacks some others.
+    /// A batch. It has a record at its last offset, and lacks others if compaction removed them.
     Records,
     /// A gap entry: an operator has accepted the loss of these offsets.
     Gap,
@@ -78,7 +78,7 @@ pub struct BatchHeader {
     pub has_append_time: bool,
     /// True for a batch that counts only if its producer's next marker commits it.
     pub is_transactional: bool,
-    /// `None` if the producer is not idempotent, and for any entry that is no batch.
+    /// `None` if the producer is not idempotent, and for any entry that is not a batch.
     pub producer: Option<ProducerStamp>,
     /// From 1 to `span` for a batch, and 0 for any other entry.
     pub record_count: u32,
@@ -144,7 +144,7 @@ impl BatchHeader {
         self.base_offset.plus(self.span)
     }
 
-    /// Returns the header unchanged, or an error if the entry is no batch.
+    /// Returns the header unchanged, or an error if the entry is not a batch.
     pub fn with_records(self) -> Result<BatchHeader, BatchError> {
         match self.kind {
             EntryKind::Records => Ok(self),

@@ -1,5 +1,5 @@
 //! Kafka record batches, format v2: the unit that is produced, replicated, stored and read. Servers
-//! parse the header, write the base offset and the arrival, and pass the rest on unchanged.
+//! parse the header, write the base offset and the arrival time, and pass the rest on unchanged.
 //!
 //! The header, 61 bytes, big-endian (source of the format: the Apache Kafka protocol documentation,
 //! "Record Batch"):
@@ -34,8 +34,8 @@
 //! | header count | then for each header: key length, UTF-8 key, value length (-1: empty), value |
 //!
 //! The log has three more [kinds](EntryKind) of entries with this header: a [`gap`] entry has the
-//! attributes `0x20`, an [`empty`] one `0x120`, and a [`marker`] `0x30`. Only compaction makes a
-//! batch sparse.
+//! attributes `0x20`, an [`empty`] one `0x120`, and a [`marker`] `0x30`. A *sparse* batch lacks the
+//! records at some of its offsets; only compaction makes one.
 //!
 //! These Kafka features are rejected: control batches and append times from clients, and LZ4 frames
 //! with linked blocks.

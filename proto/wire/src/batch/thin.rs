@@ -55,7 +55,7 @@ pub fn keys(batch: &[u8], mut each: impl FnMut(RecordKey<'_>)) -> Result<(), Bat
 /// Verifies one stored batch, and removes the records for which `keeps` returns false. Returns the
 /// batch unchanged if all records stay, and no batch if none does.
 ///
-/// A thinned batch has the old one's compression and arrival, and no producer unless it is
+/// A thinned batch has the old one's compression and arrival time, and no producer unless it is
 /// transactional. It becomes several if it would be too large, before or after its compression.
 pub fn thin(
     batch: &Bytes,

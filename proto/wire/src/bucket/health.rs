@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct BucketHealth {
     /// The nodes that have listed their copies to the leader.
     pub nodes: Vec<BucketNode>,
-    /// The cluster's lineage. The kept backups of earlier ones have another.
+    /// The cluster's lineage. Entries of `backups` may belong to earlier lineages.
     pub lineage: Lineage,
     /// Why the cluster only reads the bucket, with the remedy. `None` if it also writes.
     pub read_only: Option<String>,
@@ -90,9 +90,9 @@ pub struct BucketNode {
 pub struct TopicBucket {
     /// The segments that have an object.
     pub uploaded: BucketUse,
-    /// Those of them that have no holders.
+    /// The uploaded segments that have no holders, so readers depend on the bucket.
     pub offloaded: BucketUse,
-    /// Those of them whose object is missing or corrupt.
+    /// The uploaded segments whose object is missing or corrupt.
     pub bad: BucketUse,
     /// The segments that wait for their first upload.
     pub pending: BucketUse,

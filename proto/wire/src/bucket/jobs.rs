@@ -9,7 +9,8 @@ use crate::identity::Lineage;
 use crate::{Offset, SegmentId};
 use serde::{Deserialize, Serialize};
 
-/// The most suspect objects that a node or the leader remembers.
+/// The most suspects that a node or the leader remembers. A suspect is an object that a node has
+/// found missing or corrupt, or that the store has refused to send.
 pub const MAX_SUSPECTS: usize = 1024;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,7 +73,7 @@ pub enum JobResult {
     BackupSound,
     #[serde(rename = "Swept")]
     Collected {
-        /// The listing has lacked objects that metad names. The node reports them as suspects.
+        /// The listing lacked objects that metad names. The node reports them as suspects.
         lacks_objects: bool,
         #[serde(default)]
         orphans: super::OrphanObjects,

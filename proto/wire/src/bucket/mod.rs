@@ -1,8 +1,9 @@
-//! What the tiers say about the bucket: the object store that keeps sealed segments and backups of
-//! metad (ADR 103).
+//! The types that metad, nodes and tools share about the bucket: the object store that keeps sealed
+//! segments and backups of metad (ADR 103).
 //!
-//! An **object** is a closed copy of a segment, byte for byte. A segment is **offloaded** when it
-//! has an object and no holders. Only nodes talk to the bucket, on the leader's orders.
+//! An **object** is a node's complete file of a sealed segment, byte for byte. A segment is
+//! **offloaded** when it has an object and no holders. Only nodes talk to the bucket, on the
+//! leader's orders.
 
 mod health;
 mod jobs;
@@ -44,7 +45,8 @@ pub struct Object {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct KeptBackup {
     pub name: DatedName,
-    /// The cluster's uptime when the leader recorded the backup.
+    /// When the leader recorded the backup, counted in the time for which the cluster has had a
+    /// leader.
     pub uptime_ms: u64,
     /// A restore from it has all records that topics with a bucket acknowledged before this Unix
     /// time. It is 0 if some of these topics may lack records of any age.
@@ -55,7 +57,8 @@ pub struct KeptBackup {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FetchedBackup {
     pub name: DatedName,
-    /// The cluster's newest backup at the fetch. The restore starts a lineage above its own.
+    /// The cluster's newest backup at the time of the fetch, which may be newer than `backup`. The
+    /// restored cluster takes the lineage number after that of this newest backup.
     pub newest: DatedName,
     /// The backup, as [`crate::backup`] encodes it.
     pub backup: Bytes,
@@ -64,7 +67,7 @@ pub struct FetchedBackup {
 /// The most names in one [`GarbageQuestion`].
 pub const MAX_QUESTION_NAMES: usize = 1024;
 
-/// A page of a listing, which a sweeping node shows to metad's leader.
+/// A page of the bucket's listing. A node that collects garbage sends it to metad's leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GarbageQuestion {
     pub names: Vec<ObjectName>,
@@ -83,7 +86,7 @@ pub struct GarbageAnswer {
     pub garbage: Vec<ObjectName>,
     /// At most [`MAX_SUSPECTS`] of the covered segments whose objects the listing lacks.
     pub unlisted: Vec<SegmentId>,
-    /// The objects of the page that are no garbage, and belong to no chain.
+    /// The objects of the page that are not garbage, but belong to no range's chain.
     #[serde(default)]
     pub orphans: OrphanObjects,
 }

@@ -1,4 +1,5 @@
-//! Encodes the messages between processes in their two forms (ADR 81).
+//! Encodes the messages between processes in their two forms: positional, or with named fields
+//! (ADR 81).
 //!
 //! A reader accepts both forms. A writer names the fields of all messages that may grow. The impls
 //! of [`Body`] are not generic, so the compiler builds each codec once, in this crate.
@@ -43,7 +44,7 @@ pub trait Body: Sized {
     /// Decodes what [`Self::write`] appended. Refuses trailing bytes.
     fn read(form: Form, bytes: &[u8]) -> Result<Self, CodecError>;
 
-    /// Encodes the value for gRPC, behind a byte that names its form.
+    /// Encodes the value for gRPC, after a byte that names its form.
     fn encode(&self, form: Form) -> Vec<u8> {
         let mut bytes = vec![MESSAGE_VERSION];
         if self.write(form, &mut bytes) == Form::Named {

@@ -1,6 +1,6 @@
 //! Encodes the updates of metad's watch.
 //!
-//! Names cost bytes, and a snapshot may list a million segments. An update therefore lists
+//! Field names cost bytes, and a snapshot may list a million segments. An update therefore lists
 //! equal settings once, and is compressed. It refers to no earlier message, so metad can send the
 //! same bytes to all watchers.
 
@@ -39,7 +39,7 @@ pub(crate) struct SpecWithoutSettings {
 }
 
 impl MetaUpdate {
-    /// Encodes the update for gRPC, behind the byte of the named form.
+    /// Encodes the update for gRPC, after the byte that marks the named form.
     pub fn encode(&self) -> Vec<u8> {
         let mut settings = Vec::new();
         let mut indices = Vec::new();

@@ -157,7 +157,7 @@ pub struct Acl {
 }
 
 impl Acl {
-    /// Builds an ACL for one name, for `*`, or for a prefix with a `*` behind it. It ignores `name`
+    /// Builds an ACL for one name, for `*`, or for a prefix followed by `*`. It ignores `name`
     /// for the cluster, and does not [check](Self::check) the ACL.
     pub fn allow(
         principal: &str,

@@ -1,4 +1,5 @@
-//! The admin requests about the policy, and their answers.
+//! The admin requests about the access policy, and their answers. The policy is the ACLs, users,
+//! quotas and the mode (`off`, `warn` or `enforce`), which says whether the ACLs are enforced.
 
 use super::{AclFilter, Mode, PolicyChange};
 use serde::{Deserialize, Serialize};

@@ -18,7 +18,8 @@ pub(super) struct AclIndex {
     /// No table is empty, so equal ACLs give equal indexes.
     tables: BTreeMap<(ResourceType, Pattern), Table>,
     pub(super) count: usize,
-    /// The number of ACLs of each principal that no client can have.
+    /// Counts the ACLs of each principal whose name no login can produce, such as a certificate's
+    /// whole subject. These ACLs never match.
     pub(super) unmatchable: BTreeMap<String, usize>,
 }
 

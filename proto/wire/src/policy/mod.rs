@@ -1,4 +1,5 @@
-//! The policy for clients: ACLs, users, quotas and the mode (ADR 70).
+//! The policy for clients: ACLs, users, quotas and the mode (ADR 70). The mode (`off`, `warn` or
+//! `enforce`) decides what happens to a request that no ACL allows.
 //!
 //! metad commits each [`PolicyChange`], and its watch carries them to the routers. Both then ask
 //! [`Policy::decide`]. What the services may do depends on their [roles](crate::access) alone.
@@ -93,8 +94,8 @@ pub enum PolicyChange {
     SetMode(Mode),
     /// metad makes this change itself, with the first mode.
     SetSaltKey(SaltKey),
-    /// Sets or removes the user's verifier for one mechanism. That ends a password from `SetUser`
-    /// for both. A user exists while it has a verifier.
+    /// Sets or removes the user's verifier for one mechanism. That invalidates a password from
+    /// `SetUser` for both mechanisms. A user exists while it has a verifier.
     SetVerifier {
         name: String,
         hash: ScramHash,
@@ -210,8 +211,8 @@ impl Policy {
     }
 
     /// Like [`Self::quota_of`], over the built-in limits. These apply only in the mode `enforce`,
-    /// so that an upgrade takes nothing from anybody. They spare a principal with its own ACL
-    /// `all topic:*`: that is the one client of a small cluster, and no tenant.
+    /// so that an upgrade takes nothing from anybody. They exempt a principal with its own ACL
+    /// `all topic:*`: that is the only client of a small cluster, not one tenant among many.
     pub fn limits_of(&self, user: &str) -> Quota {
         let all_topics = || Acl::allow(user, Operation::All, ResourceType::Topic, ANY_NAME);
         match self.mode() {

@@ -85,7 +85,8 @@ impl User {
     }
 
     /// Returns what the user `name` is after a change of one verifier; `None` if it has none left.
-    /// A password for both mechanisms ends whole, or it would stay valid unnoticed.
+    /// If both verifiers stem from one password, the other goes too, or that password would stay
+    /// valid unnoticed.
     pub(super) fn with_verifier(
         old: Option<&User>,
         name: &str,

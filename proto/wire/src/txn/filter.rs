@@ -5,7 +5,7 @@
 //! them twice. It looks only forward, so it may start at any offset.
 //!
 //! Compaction removes markers and aborted batches, and a reader may get some entries from before a
-//! compaction and some from after it. The filter starts again wherever it has met both.
+//! compaction and some from after it. Where the filter meets such a mix, it scans again.
 
 use super::Outcome;
 use crate::batch::{self, BatchError, BatchHeader, EntryKind};
@@ -29,7 +29,7 @@ pub struct Filter {
     compacted_end: Offset,
 }
 
-/// The front of some entries, as a reader of committed records gets it.
+/// The leading entries whose outcomes are known, as a `read_committed` reader gets them.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Passed {
     /// Whole entries, with an empty one in place of each aborted batch.
@@ -41,8 +41,9 @@ pub struct Passed {
 }
 
 impl Filter {
-    /// Creates a filter for a reader at `from`. With `max_aborted` aborted transactions, it follows
-    /// only the open ones, and starts again when the reader has passed those.
+    /// Creates a filter for a reader at `from`. Once it remembers `max_aborted` aborted
+    /// transactions, it tracks no new ones, and scans again when the reader has passed the known
+    /// ones.
     pub fn new(from: Offset, max_aborted: usize) -> Self {
         Filter {
             scanned: from,

@@ -1,12 +1,13 @@
-//! Tells a producer's present request from a late one, which would join its next transaction.
+//! Tells a producer's current request from a delayed one, which would wrongly join its next
+//! transaction.
 //!
 //! A Kafka request does not say which transaction it means. A client that stops waiting for an
 //! answer also closes that connection, so it never repeats a late request there. A router therefore
 //! applies a request from another connection than the last only if the client sends it again.
 //!
-//! An `Add` counts at once. If it changes the connection inside a transaction, it may be late and
-//! have an abort after it. So it proves its connection only for a commit, which no client sends
-//! behind an unanswered `Add` (ADR 110).
+//! An `Add` (of partitions or a group) applies at once. If it comes on another connection in the
+//! middle of a transaction, it may be late, and a late abort may follow it. So only a commit on
+//! that connection needs no repetition: no client commits after an unanswered `Add` (ADR 110).
 
 use super::Outcome;
 use crate::ProducerId;
@@ -23,15 +24,16 @@ pub struct Instance {
 /// Where a request comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Origin {
-    /// A Kafka connection, for which its router has drawn this number.
+    /// A Kafka connection, which its router identifies by this random number.
     Connection(u64),
     /// A transaction of the SDK. An instance counts its transactions.
     Counted(u64),
 }
 
 impl Origin {
-    /// Returns the origin that the log has for a connection whose abort must ask twice. It is the
-    /// number of another connection, so that routers of 0.3.0 replay the log in the same way.
+    /// Returns the origin to log for a connection on which the client must send an abort twice. It
+    /// is the number of another connection, so that routers of 0.3.0 replay the log in the same
+    /// way.
     fn unproven(self) -> Origin {
         match self {
             Origin::Connection(number) if !traps::active(Trap::LateAddVouches) => {
@@ -42,7 +44,7 @@ impl Origin {
     }
 }
 
-/// Whether a request counts.
+/// Whether a request belongs to the current transaction, and so takes effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timeliness {
     Present,

@@ -14,7 +14,7 @@ const MAX_REQUEST_BYTES: usize = 64 << 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
-    /// The present producer has begun none.
+    /// The current producer has begun no transaction.
     Empty,
     Open,
     /// It is committed, and some of its markers are on their way.

@@ -14,7 +14,7 @@ pub const MAX_OPEN_TXNS: usize = 512;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Marker {
     pub producer: ProducerId,
-    /// What is open in a lower epoch aborts, whatever the outcome is.
+    /// The marker aborts a transaction of a lower epoch, whatever outcome it names.
     pub epoch: i16,
     pub ending: Ending,
 }
@@ -65,7 +65,7 @@ impl TxnState {
         self.open = Some(OpenTxn { first, last: at });
     }
 
-    /// Returns whether `marker` counts, if the log knows its producer in `epoch`. A late or
+    /// Returns whether `marker` takes effect, if the log knows its producer in `epoch`. A late or
     /// repeated marker does not, or it would end the producer's next transaction.
     pub fn takes(&self, epoch: i16, marker: &Marker) -> bool {
         match marker.ending {

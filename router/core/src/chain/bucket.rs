@@ -1,4 +1,5 @@
-//! Tells which offsets of a range are in the bucket. No answer walks a whole chain.
+//! Tells which offsets of a range are in the bucket (the object store). No query here scans all
+//! segments of a range.
 
 use super::Chains;
 use seamlog_wire::{Offset, RangeId, SegmentId};
@@ -17,7 +18,7 @@ impl Chains {
         (self.earliest(range)? < end).then(|| Offset(end.0 - 1))
     }
 
-    /// Returns whether only the bucket can serve `offset`: its segment has an object, and no
+    /// Returns whether only the bucket can serve `offset`: its segment is uploaded, and has no
     /// holder that is alive.
     pub fn is_cold(&self, range: RangeId, offset: Offset) -> bool {
         let uploaded = self.ranges.get(&range).and_then(|it| it.uploaded.last());

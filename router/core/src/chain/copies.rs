@@ -1,4 +1,5 @@
-//! Tells how many good copies a range has, and whether it is dead (ADR 86).
+//! Tells how many good copies a range has, and whether it is *dead*: without a primary until a node
+//! returns or an operator acts (ADR 86).
 //!
 //! Only metad's leader knows of corrupt, missing and lagging copies. The router gets that list in
 //! pages, and adds what the watch says about the head's nodes, because the watch is quicker.

@@ -251,8 +251,8 @@ impl Chains {
 
     /// Returns the nodes that can serve `segment`: its live or draining holders once it is sealed,
     /// and before that only its primary, even a dead one. Empty for an unknown or discarded
-    /// segment. If it has an object, the other live nodes follow, in the same order for the whole
-    /// range, so that one node can read ahead across its segments.
+    /// segment. If it is in the bucket, the other live nodes follow, in the same order for the
+    /// whole range, so that one node can read ahead across its segments.
     pub fn readable_replicas(&self, segment: SegmentId) -> Vec<NodeId> {
         let Some(view) = self.segment(segment).filter(|_| !self.discarded(segment)) else {
             return Vec::new();

@@ -38,13 +38,14 @@ pub struct Chains {
     nodes: BTreeMap<NodeId, NodeView>,
     /// The zone of this router. Tails read sealed segments from the nodes there first.
     pub zone: String,
-    /// The nodes from which tails read sealed segments last. The router's own pings name them.
+    /// The nodes that pings show as silent or slow. Tails try them last for sealed segments.
     pub avoided: BTreeSet<NodeId>,
-    /// The dead nodes that do not answer this router either.
+    /// The nodes that metad calls dead, and that do not answer this router either.
     pub away: BTreeSet<NodeId>,
-    /// The ranges that lack a copy or are stuck, as metad's leader has last told this router.
+    /// The ranges that lack a copy or whose head no recovery can end, as metad's leader has last
+    /// told this router.
     degraded: BTreeMap<RangeId, DegradedRange>,
-    /// Where the next page of them starts. `None` before the first page.
+    /// The range id at which the next page of `degraded` starts. `None` before the first page.
     next_page: Option<RangeId>,
     /// metad's leader heard no node when it wrote the latest page.
     hears_no_node: bool,
@@ -54,7 +55,8 @@ pub struct Chains {
     topics: BTreeMap<TopicId, TopicView>,
     /// The ids of the topics that are not deleted.
     by_name: BTreeMap<String, TopicId>,
-    /// All segments but those that metad reported as reclaimed or off the chain.
+    /// All segments but those that metad reported as reclaimed, or as outside the chain because of
+    /// a compaction.
     segments: BTreeMap<SegmentId, SegmentView>,
     ranges: BTreeMap<RangeId, RangeIndex>,
     /// metad has assigned all ids below this one. Such an id that `segments` lacks is deleted.
@@ -89,7 +91,7 @@ impl Chains {
                 ..Chains::default()
             };
         }
-        // No item tells of an empty registry, and the watch of a new cluster has no snapshot.
+        // No item reports an empty list of routers, and a new cluster's watch has no snapshot.
         if self.version == 0 {
             changes.routers = Some(Vec::new());
         }

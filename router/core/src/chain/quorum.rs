@@ -7,8 +7,9 @@ impl Chains {
     /// Returns true if `head` can neither commit nor be replaced until a node returns. Returns
     /// false for an unknown segment, and while a recovery can move the range to other nodes.
     ///
-    /// A node is away if metad calls it dead and `is_connected` denies it too. metad's word is not
-    /// enough, because a node that has lost only metad still stores records (invariant R12).
+    /// A node counts as down if metad calls it dead and `is_connected` is false for it. metad's
+    /// word is not enough, because a node that has lost only metad still stores records (invariant
+    /// R12).
     pub fn lacks_quorum(&self, head: SegmentId, is_connected: &dyn Fn(NodeId) -> bool) -> bool {
         let Some(view) = self.segment(head) else {
             return false;

@@ -14,9 +14,9 @@ pub(super) struct RangeIndex {
     pub chain: BTreeSet<(Offset, SegmentId)>,
     /// The open segments with their starts. There are two only while a roll's updates arrive.
     pub open: BTreeSet<(Offset, SegmentId)>,
-    /// The sealed segments that have a good object, with their ends.
+    /// The sealed segments that have an intact copy in the bucket, with their ends.
     pub uploaded: BTreeSet<(Offset, SegmentId)>,
-    /// The sealed segments that have an object and no holders, with their ends.
+    /// The sealed segments that are only in the bucket and have no holders, with their ends.
     pub offloaded: BTreeSet<(Offset, SegmentId)>,
     /// Maps each ready candidate to the segment that it would succeed, or to `None` if it would be
     /// the range's first.

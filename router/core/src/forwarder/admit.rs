@@ -22,7 +22,7 @@ impl RangeForwarder {
         self.settings.max_inflight_bytes = bytes;
     }
 
-    /// Returns true if only the lack of room keeps `append` from being admitted.
+    /// Returns true if only the in-flight limits keep `append` from being admitted.
     pub fn needs_room_for(&self, append: &ClientAppend) -> bool {
         !self.has_room(append.payload.len())
             && !self.follows_refused(append)

@@ -19,9 +19,10 @@ pub(super) struct InflightBatch {
     pub may_exist: bool,
     /// True if the client has left, so the batch must not be sent again.
     pub abandoned: bool,
-    /// The router's own stamp. A batch gets it when it is first sent, and keeps it.
+    /// The router's own producer id, epoch and sequence, for a batch that came without them. The
+    /// batch gets them when it is first sent, and keeps them.
     pub stamp: Option<ProducerStamp>,
-    /// True if the batch travels as `Resume`.
+    /// True if the batch travels as `Resume`, which a primary accepts from an unknown producer.
     pub resumes: bool,
 }
 

@@ -27,9 +27,10 @@ pub struct ProducerSeq {
 /// What the forwarder does about a batch's sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sequencing {
-    /// The primary judges the batch as it came.
+    /// The forwarder changes nothing, and the primary checks the sequence.
     Strict,
-    /// The producer owes no earlier batch, so it goes on here if the range has forgotten it.
+    /// The producer has no earlier batch outstanding. If the range has forgotten the producer, its
+    /// sequence may continue at this batch.
     MayResume,
     /// The batch has no producer id, and the forwarder numbers its `records`.
     ByRouter { records: u32 },

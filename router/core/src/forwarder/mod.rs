@@ -36,7 +36,7 @@ type Context<'a> = crate::Context<'a, Effect>;
 pub struct RangeForwarder {
     range: RangeId,
     settings: ForwarderSettings,
-    /// The batches that no answer has been sent for.
+    /// The batches whose clients have no answer yet.
     inflight: Inflight,
     /// The append streams to the head, to its candidates, and to old segments that owe acks.
     streams: BTreeMap<UpstreamId, Upstream>,

@@ -1,8 +1,9 @@
 //! Fails batches at once while the range lacks its quorum, so that no primary stores an attempt
 //! that it cannot commit, and no connection waits for it.
 //!
-//! A client with a numbered batch that may be stored is the exception. It would resend that batch
-//! and double it, so all its batches wait, in order and until their deadlines.
+//! The exception is a client without a producer id, if the router has numbered one of its batches
+//! and a primary may have stored it. The client's resend would be a duplicate, so all its batches
+//! wait, in order and until their deadlines.
 
 use super::{ClientStream, Context, RangeForwarder};
 use seamlog_wire::{ErrorCode, WireError};

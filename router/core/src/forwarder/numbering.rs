@@ -1,7 +1,7 @@
 //! Numbers the batches that come without a producer id, so that they can be resent (ADR 84).
 //!
 //! The forwarder is one idempotent producer for all such batches of its range. A batch keeps its
-//! number, so no resend doubles it. A batch that fails leaves a hole in the sequence. Only the
+//! number, so no resend duplicates it. A batch that fails leaves a hole in the sequence. Only the
 //! oldest unanswered batch may skip a hole, so none overtakes another.
 
 use super::inflight::{BatchId, Inflight, InflightBatch};
@@ -19,14 +19,15 @@ pub(super) struct Numbering {
     next_sequence: i32,
     /// The numbered batches from the oldest unanswered one on. The range remembers them all.
     window: VecDeque<BatchId>,
-    /// A primary has refused a batch, and so refuses those after it. Nothing is sent until all
-    /// are back.
+    /// A primary has refused a batch, and so refuses those after it. The forwarder sends nothing
+    /// until no numbered batch is on an upstream any more, and then resends from the oldest.
     is_rewinding: bool,
-    /// The end of the backoff after a primary had no room.
+    /// The end of the backoff after a primary has refused a batch with a retryable error.
     pub retry_at: Option<Tick>,
     /// Counts those backoffs since the last ack.
     pub backoffs: u32,
-    /// The sequence cannot go on. The next one starts when the window is empty.
+    /// The range has lost track of this sequence. The forwarder takes a new producer id once
+    /// `window` is empty.
     needs_new_id: bool,
 }
 
@@ -38,7 +39,8 @@ impl Numbering {
         }
     }
 
-    /// Returns the stamp for the batch `id`, or `None` if that must wait for earlier answers.
+    /// Returns the producer fields for the batch `id`, or `None` if that must wait for earlier
+    /// answers.
     pub fn next(&mut self, id: BatchId, records: u32) -> Option<ProducerStamp> {
         if self.needs_new_id && self.window.is_empty() {
             *self = Numbering::new(self.random.wrapping_add(1));

@@ -28,8 +28,8 @@ pub(super) struct Upstream {
     pub sent: VecDeque<(u64, BatchId)>,
     /// When the stream counts as broken if answers are still outstanding. `None` sets no limit.
     pub give_up_at: Option<Tick>,
-    /// The `seq` of the last numbered batch that expired here, until the primary answers it. No
-    /// batch gets a number meanwhile, or a stuck primary would store each retry of its client.
+    /// The `seq` of the last router-numbered batch that expired here, until the primary answers it.
+    /// The router numbers no batch meanwhile, or a stalled primary would store each client retry.
     pub overdue: Option<u64>,
 }
 

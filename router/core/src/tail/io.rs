@@ -1,4 +1,5 @@
-//! What a [`TailRelay`](super::TailRelay) exchanges with its shell.
+//! What a [`TailRelay`](super::TailRelay) exchanges with its shell. A relay reads one tail from the
+//! nodes, and passes its records on to the client.
 
 use bytes::Bytes;
 use seamlog_wire::msg::{FromSegd, TailMode};
@@ -64,8 +65,8 @@ pub enum Input {
     },
     /// A stream failed to open, broke, or ended without `End`.
     Broken { stream: TailStream },
-    /// The shell has not opened this stream in catch-up mode, because it has no bulk connection to
-    /// the node. That is no fault of the node.
+    /// The shell has not opened this stream in catch-up mode, because it has no bulk (TCP)
+    /// connection to the node. That is no fault of the node.
     NoBulk { stream: TailStream },
     /// The metadata of this range or of a node changed. This is also a relay's first input.
     ChainChanged,
@@ -111,7 +112,7 @@ pub enum Effect {
 pub struct RelayCounters {
     /// Moves from the end of a segment to its successor.
     pub handovers: u64,
-    /// Handovers at which the stream to the successor already existed.
+    /// Such moves at which the stream to the successor already existed.
     pub warm_handovers: u64,
     /// Replicas of sealed segments that were left because they sent nothing.
     pub stalls: u64,

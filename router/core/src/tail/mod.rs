@@ -1,8 +1,9 @@
 //! Relays one tail across any number of segments, each record once and in order (invariant R6).
 //! The shell turns `Earliest` and `Latest` into offsets beforehand.
 //!
-//! The relay reads from one replica at a time. It also holds a stream open on each ready candidate,
-//! so that it continues in the new segment after a roll without a round trip.
+//! The *relay* is the state machine of one tail. It reads from one replica at a time. It also holds
+//! a stream open on each ready candidate, so that it continues in the new segment after a roll
+//! without a round trip.
 
 mod io;
 mod mode;
@@ -31,7 +32,8 @@ struct SourceReplica {
     segment: SegmentId,
     node: NodeId,
     stream: TailStream,
-    /// The relay chose the node for a sealed segment although it is avoided, and so stays there.
+    /// The relay chose the node for a sealed segment although pings show it as silent or slow, and
+    /// so does not leave it for that reason.
     last_resort: bool,
     /// Decides when silence on `stream` makes the relay ask for the high watermark or leave.
     silence: SilenceTimer,
@@ -78,10 +80,10 @@ pub struct TailRelay {
     next_stream: u64,
     /// Selects a replica, modulo their number. It rises each time the relay leaves a failing one.
     rotation: u64,
-    /// Selects the node that reads objects. It stays across segments, and rises when that node
-    /// fails.
+    /// Selects the node that reads from the bucket. It stays across segments, and rises when that
+    /// node fails.
     object_turn: usize,
-    /// Counts the replicas left since the last delivery or handover.
+    /// Counts the replicas left since the last delivery or move to a successor.
     failures: u32,
     /// Since when no replica has served the tail; it fails `patience_us` later. `None` while one
     /// does, and before the first input.

@@ -1,7 +1,8 @@
-//! Changes a tail between live and catch-up mode (ADR 109).
+//! Changes a tail between live mode (QUIC, for a low latency) and catch-up mode (a bulk TCP
+//! connection and background threads, for a low cost). See ADR 109.
 //!
-//! The relay closes its stream, and opens another at its next offset. So it drops what the old
-//! stream still holds, and delivers each record once (invariant R6).
+//! The tail's state machine, the relay, closes its stream and opens another at its next offset. So
+//! it drops what the old stream still holds, and delivers each record once (invariant R6).
 
 use super::{Context, RelayState, SourceReplica, TailRelay, TailStream};
 use seamlog_wire::Tick;

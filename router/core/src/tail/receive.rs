@@ -1,4 +1,4 @@
-//! Handles the messages of the replica that the relay reads.
+//! Handles the messages of the replica that a tail's relay (its state machine) reads now.
 
 use super::payload::undelivered_batches;
 use super::{Context, Effect, TailRelay, TailStream};
@@ -31,7 +31,8 @@ impl TailRelay {
         let from = self.next_offset;
         let fault = match msg {
             FromSegd::TailOpened { .. } => return,
-            // The wait at the first node counts toward no `NoCopy`: another may reach the bucket.
+            // The first node waits for the bucket. That does not count toward `NoCopy`, because
+            // another node may reach the bucket.
             FromSegd::Waiting if self.failures == 0 => {
                 return (self.no_copy_at, self.unserved_since) = (None, None);
             }

@@ -8,7 +8,7 @@ use seamlog_wire::{Certainty, ErrorCode, NodeId, Offset, SegmentId, WireError};
 /// The relay believes `OffsetOutOfRange` after this many rounds over all replicas.
 const OUT_OF_RANGE_ROUNDS: u32 = 2;
 
-/// Returns the holders that can serve `segment` and are not avoided.
+/// Returns the holders that can serve `segment`, except those that pings show as silent or slow.
 fn preferred(chains: &Chains, segment: SegmentId) -> Vec<NodeId> {
     let mut nodes = chains.readable_replicas(segment);
     nodes.retain(|node| !chains.avoided.contains(node) && chains.is_holder(segment, *node));
@@ -130,14 +130,14 @@ impl TailRelay {
         let (mut holders, mut others): (Vec<_>, Vec<_>) = nodes
             .into_iter()
             .partition(|id| chains.is_holder(segment, *id));
-        // Once the holders have failed, every other try goes to the object.
+        // Once the holders have failed, every second try reads from the bucket.
         let failures = self.failures as usize;
         let is_turn_of_object =
             failures >= holders.len() && (failures - holders.len()).is_multiple_of(2);
         if holders.is_empty() || (is_turn_of_object && !others.is_empty()) {
             others.sort_by_key(|id| (chains.avoided.contains(id), !chains.is_near(*id)));
             self.object_turn += usize::from(failures > holders.len());
-            // The holders keep their turns.
+            // A try at the bucket must not skip a holder in the rotation.
             self.rotation = self.rotation.wrapping_sub(1);
             return others[self.object_turn % others.len()];
         }

@@ -1,7 +1,8 @@
 //! Detects a stream that stays silent although records are due.
 //!
 //! A replica of a sealed segment always has records or `End` to send. On an open segment silence is
-//! normal, so the relay first asks the primary whether more is committed.
+//! normal, so the relay (the tail's state machine) first asks the primary whether more is
+//! committed.
 
 use super::{Context, Effect, RelaySettings, RelayState, TailRelay};
 use seamlog_wire::{ErrorCode, Offset, SegmentId, Tick, WireError};

@@ -86,8 +86,8 @@ impl TailRelay {
         }
     }
 
-    /// Marks a candidate's stream as confirmed, and keeps its `Records` and `End` until the
-    /// handover. An error counts as a broken stream. Ignores unknown streams.
+    /// Marks a candidate's stream as confirmed, and keeps its `Records` and `End` until the old
+    /// segment ends. An error counts as a broken stream. Ignores unknown streams.
     pub(super) fn on_successor_message(
         &mut self,
         cx: &mut Context<'_>,

@@ -1,4 +1,5 @@
-//! Sizes the *window* of a relay: how many bytes a node may send ahead of it (ADR 96).
+//! Sizes the flow-control *window* of a tail: how many bytes a node may send ahead of the relay,
+//! the router's reader of that tail (ADR 96).
 //!
 //! The window follows the relay's speed. One fast reader thus fills a long link, while a thousand
 //! slow ones hold little each.
@@ -18,7 +19,7 @@ const SLOW_US: u64 = 4 * FAST_US;
 pub struct TailWindow {
     bytes: u64,
     max_bytes: u64,
-    /// What the relay has taken since the window was last judged, and when that was.
+    /// What the relay has taken since the window's size was last reviewed, and when that was.
     taken_bytes: u64,
     judged_at: Tick,
 }

@@ -1,9 +1,9 @@
-//! Remembers the last commit of each transactional id that the state machine has no room for (ADR
-//! 113).
+//! Remembers the last commit of each transactional id that the state machine has evicted to stay
+//! within its memory limit (ADR 113).
 //!
 //! Flink repeats its last commit when a job starts again, and takes a new id for each checkpoint.
-//! Such a repetition needs only the instance. These records change no other state of the state
-//! machine, so routers that lack them still agree on every transaction.
+//! Such a repetition needs only the instance (the producer id and the epoch). These records change
+//! no other state of the state machine, so routers that lack them still agree on every transaction.
 
 use bytes::Bytes;
 use seamlog_wire::txn::Instance;
@@ -32,7 +32,7 @@ fn encode(instance: Instance) -> [u8; INSTANCE_BYTES] {
     bytes
 }
 
-/// Rounds up, so that no record goes early.
+/// Rounds up, so that no record expires early.
 fn minute_of(unix_ms: i64) -> [u8; 4] {
     u32::try_from(unix_ms.max(0) / 60_000 + 1)
         .unwrap_or(u32::MAX)
@@ -44,7 +44,7 @@ impl Commits {
         self.records.is_empty()
     }
 
-    /// Returns how much of the room the records take.
+    /// Returns how much of `MAX_BYTES` the records take.
     pub fn used_percent(&self) -> u8 {
         (self.bytes * 100).div_ceil(MAX_BYTES).min(100) as u8
     }

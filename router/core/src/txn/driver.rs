@@ -1,8 +1,8 @@
-//! Decides what one router does for one range of the log: what it appends and when, whose markers
-//! it sends, when it answers, and when it stops following the range.
+//! Decides what one router does for one range of the transaction log: what it appends and when,
+//! whose markers it sends, when it answers, and when it stops following the range.
 //!
-//! Markers leave only for a decision that the router has read back, and an answer that depends on
-//! markers waits for them (invariant T2).
+//! The router sends markers only for a decision that it has read back from the log, and an answer
+//! that depends on markers waits for them (invariant T2).
 
 use super::entry::{Entry, Request};
 use super::schedule::Schedule;
@@ -51,13 +51,13 @@ pub struct MarkerWork {
     pub stop: Vec<u64>,
 }
 
-/// `Reply` is an answer together with the way to its client.
+/// One router's work on one range of the log. `Reply` is an answer with the way to its client.
 #[derive(Debug)]
 pub struct Driver<Reply> {
     schedule: Schedule,
     /// When the schedule has more to do, if the state stays as it is.
     scheduled_at: Option<Tick>,
-    /// The timeouts that the next append fires.
+    /// The `Expire` entries for the next append.
     expiries: Vec<Entry>,
     /// The decided transactions that this router finishes, by number.
     markers: BTreeMap<u64, Markers>,
@@ -73,7 +73,7 @@ pub struct Driver<Reply> {
 }
 
 impl<Reply> Driver<Reply> {
-    /// Starts with a `schedule` of the present state. `next_number` is above the numbers of all
+    /// Starts with a `schedule` of the current state. `next_number` is above the numbers of all
     /// transactions so far.
     pub fn new(now: Tick, schedule: Schedule, next_number: u64) -> Self {
         Driver {

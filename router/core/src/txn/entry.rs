@@ -24,7 +24,8 @@ pub enum Request {
         /// The producer id to use if the transactional id needs a new one.
         drawn: ProducerId,
         timeout_ms: u32,
-        /// The caller, if it goes on after an error. It fences nobody but itself (KIP-360).
+        /// The calling instance, if it only bumps its epoch after an error. It fences nobody but
+        /// itself (KIP-360).
         current: Option<Instance>,
     },
     /// Adds participants to the open transaction, and opens one if there is none.
@@ -44,8 +45,8 @@ pub enum Request {
 /// One record of the log. A transaction's number is the offset of its first `Add`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Entry {
-    /// Counts only if the id's last change is still at `seen`. So an append that lands after its
-    /// router has given it up cannot reach a later transaction.
+    /// Takes effect only if the id's last change is still at the offset `seen`. So an append that
+    /// lands after its router has given it up cannot reach a later transaction.
     Request {
         id: String,
         seen: Option<Offset>,
@@ -55,7 +56,7 @@ pub enum Entry {
     Expire { id: String, number: u64 },
     /// All markers of a decided transaction are committed.
     Done { id: String, number: u64 },
-    /// Proves to its author that it has read all earlier entries.
+    /// Changes nothing. A router that reads its own probe back has read all earlier entries.
     Probe,
     /// The state after all entries below the offset `at`. A reader can start from it.
     Snapshot { at: Offset, state: Transactions },

@@ -1,7 +1,8 @@
-//! Rebuilds the state of one range from a log that retention may have trimmed.
+//! Rebuilds the state of one range of the transaction log, which retention may have trimmed.
 //!
-//! A replay that starts above offset 0 keeps its records until it meets a snapshot that was taken
-//! among them. An accepted loss makes it forget all ids, and their open transactions hang.
+//! A replay that starts above offset 0 buffers its records until it meets a snapshot that was taken
+//! at one of their offsets. If an operator accepts a loss of records in this log, the replay
+//! forgets all transactional ids, and their open transactions hang.
 
 use super::entry::{Entry, Verdict};
 use super::state::Transactions;
@@ -12,7 +13,7 @@ use seamlog_wire::codec::{self, CodecError};
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// A snapshot is due after this many records or bytes, once they also outweigh it.
+/// A snapshot is due after this many records or bytes, once they are also larger than it.
 const SNAPSHOT_RECORDS: u64 = 1_000;
 const SNAPSHOT_BYTES: usize = 256 << 10;
 /// A snapshot is also due once the records since the last one may fill this many bytes of the log.

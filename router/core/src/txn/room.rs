@@ -1,8 +1,9 @@
-//! Bounds the state of one range of the log, so that no principal takes another's room.
+//! Bounds the memory of one range of the transaction log, so that no principal crowds others out.
 //!
-//! An id is *busy* while it has an open or a decided transaction. A principal's busy ids may take
-//! as much as remains free (ADR 69). Idle ids make way: first the oldest of the principal that
-//! holds most. The state machine then keeps only their [last commits](super::commits).
+//! A transactional id is *busy* while it has an open or a decided transaction. A principal's busy
+//! ids may take as many bytes as then remain free (ADR 69). When memory is full, idle ids are
+//! evicted: first the oldest of the principal that holds most. The state machine then keeps only
+//! their [last commits](super::commits).
 
 use super::entry::{Answer, Participants, Request, Verdict};
 use super::state::{IdState, Transactions};
@@ -59,7 +60,8 @@ impl Transactions {
         self.room.bytes + self.commits.bytes
     }
 
-    /// Returns how full the memory for the commits of forgotten ids is. At 100 the oldest go early.
+    /// Returns how full the memory for the commits of forgotten ids is. At 100 it drops the oldest
+    /// commits before they expire.
     pub fn commits_used_percent(&self) -> u8 {
         self.commits.used_percent()
     }
@@ -145,7 +147,7 @@ impl Transactions {
         Some((id, state))
     }
 
-    /// Frees an eighth of the room, so that few entries pay for a visit to all ids.
+    /// Evicts idle ids until an eighth of `MAX_BYTES` is free, so that this full scan is rare.
     fn make_room(&mut self) {
         let mut idle = BTreeMap::<&str, Vec<_>>::new();
         for (id, state) in self.ids.iter().filter(|(_, it)| !is_busy(it)) {

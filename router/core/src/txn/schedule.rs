@@ -1,6 +1,6 @@
 //! Decides when a router ends the transactions that nobody else ends (invariant T4).
 //!
-//! Each time counts from when this router has first seen the transaction in that state. Only a
+//! Each timeout counts from when this router has first seen the transaction in that state. Only a
 //! router that takes a transaction over compares two clocks. If those differ, it aborts early or
 //! late, and the transaction still has one outcome.
 
@@ -9,7 +9,7 @@ use super::state::Transactions;
 use seamlog_wire::Tick;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A router leaves the markers to the router that has written the decision for this long.
+/// How long a router waits before it sends the markers of another router's decision.
 const PATIENCE_MS: u64 = 1_000;
 
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ impl Schedule {
         }
     }
 
-    /// Looks at the present state. This router has just written entries for the ids in `own`.
+    /// Looks at the current state. This router has just written entries for the ids in `own`.
     pub fn follow(&mut self, now: Tick, state: &Transactions, own: &BTreeSet<String>) -> Due {
         let before = std::mem::take(self);
         let mut due = Due::default();

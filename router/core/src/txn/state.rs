@@ -1,8 +1,8 @@
-//! The transactional ids of one range of the log, as a pure function of its entries.
+//! The transactional ids of one range of the transaction log, as a pure function of its entries.
 //!
-//! A transaction has one outcome: that of its first `End` or `Expire` that counts (invariant T1).
-//! An id has at most one decided and one open transaction, so the markers of one travel while its
-//! producer begins the next.
+//! A transaction has one outcome: that of its first `End` or `Expire` that takes effect (invariant
+//! T1). An id has at most one decided and one open transaction, so the markers of one travel while
+//! its producer begins the next.
 
 use super::commits::Commits;
 use super::entry::{Answer, Entry, Participants, Request, Verdict};
@@ -15,7 +15,8 @@ use seamlog_wire::{Offset, ProducerId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The highest epoch of an instance. An abort takes the next one, and routers have the last.
+/// The highest epoch of an instance. An abort takes the next one, and `i16::MAX` marks the batches
+/// that routers number themselves.
 const MAX_EPOCH: i16 = i16::MAX - 2;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -30,7 +31,7 @@ pub struct Transactions {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct IdState {
     pub instance: Instance,
-    /// The instance whose `Init` has made this one. Its repetition gets the same answer.
+    /// The instance whose `Init` has made this one. A retry of that `Init` gets the same answer.
     previous: Option<Instance>,
     /// The principal of the last `Init`.
     pub(super) principal: String,
@@ -199,7 +200,7 @@ impl Transactions {
     }
 }
 
-/// The verdict on a request. It is `Err` if the request has changed nothing.
+/// The answer to a request. It is `Err` if the request has changed nothing.
 type Change = Result<Verdict, Verdict>;
 
 impl IdState {

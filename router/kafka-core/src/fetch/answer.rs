@@ -1,7 +1,8 @@
 //! Builds the answer to a fetch from what its cursors hold.
 //!
 //! Some clients skip an offset if an answer is empty below its watermark, and others stop reading
-//! at a watermark that is too low. So a partition whose records are missing names none (ADR 85).
+//! at a watermark that is too low. So the answer names no watermark for a partition whose records
+//! have not reached the router yet (ADR 85).
 
 use super::wait::READING_US;
 use super::{Cursor, Fetch, Fetcher, Partition};
@@ -15,7 +16,7 @@ use seamlog_wire::traps::{self, Trap};
 /// Stands for an offset that the router does not know.
 const UNKNOWN: i64 = -1;
 
-/// What explains it if a fetch has waited in vain for committed records.
+/// The cause to report if a fetch has waited in vain for committed records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delay {
     /// The client is over its quota, and the answer tells it to pause.
@@ -24,10 +25,11 @@ pub enum Delay {
     Node(ResponseError),
 }
 
-/// The answer to a fetch. Its records stand apart, so that nobody copies them into one buffer.
+/// The answer to a fetch. Its records are kept outside `response`, so that nobody copies them into
+/// one buffer.
 #[derive(Debug, Default)]
 pub struct Answer {
-    /// The records of all its partitions are empty.
+    /// The response, with the `records` field of each partition left empty.
     pub response: FetchResponse,
     /// The records of each partition of `response`, in the same order.
     pub records: Vec<Vec<Bytes>>,

@@ -7,7 +7,8 @@ use super::{Cursor, Fetch, Fetcher, Partition};
 use kafka_protocol::ResponseError;
 use seamlog_wire::Tick;
 
-/// How long a fetch with records waits for its other partitions, if it is full or opens cursors.
+/// How long a fetch with records waits for its other partitions, if it is not incremental or opens
+/// cursors.
 const OTHERS_US: u64 = 100_000;
 /// The least time for which a fetch without any records waits for those that are committed.
 pub(super) const READING_US: u64 = 500_000;

@@ -39,7 +39,7 @@ pub enum JoinAnswer {
 pub struct Joined {
     /// The id of the member that gets this answer.
     pub member: String,
-    /// It lists the members only for the leader.
+    /// The result of the rebalance. It lists the members only for the leader.
     pub round: Round,
     /// Tells a static leader that has restarted that the assignments stand (KIP-814).
     pub skip_assignment: bool,
@@ -63,8 +63,8 @@ pub struct Synced {
     pub assignment: Bytes,
 }
 
-/// What the caller must do: store `round`, and only then send the answers. If it cannot store the
-/// round, it must drop the coordinator.
+/// What the caller must do: store `round` (the members and assignments of one generation), and only
+/// then send the answers. If it cannot store the round, it must drop the coordinator.
 pub struct Output<J, S> {
     pub round: Option<Round>,
     pub joins: Vec<(J, Outcome<JoinAnswer>)>,

@@ -50,11 +50,12 @@ pub struct Coordinator<J, S> {
     /// The leader's id. While members join, it may name one that has left.
     leader: Option<String>,
     members: BTreeMap<String, Member<J, S>>,
-    /// The present member id of each static member, by instance id.
+    /// The current member id of each static member, by instance id.
     instances: BTreeMap<String, String>,
     /// The ids that clients were given and have not joined with yet, and when each expires.
     promised: BTreeMap<String, Tick>,
-    /// The round that a successor would start from.
+    /// The last stored generation with its members and assignments. The next coordinator would
+    /// start from it.
     last_stored: Round,
     output: Output<J, S>,
 }
@@ -246,7 +247,7 @@ impl<J, S> Coordinator<J, S> {
         self.members.get_mut(&who.member).ok_or(unknown)
     }
 
-    /// Renews the session of `who`, if that is a member and names the present generation.
+    /// Renews the session of `who`, if that is a member and names the current generation.
     fn renew(&mut self, now: Tick, who: &Identity, generation: i32) -> Outcome<()> {
         let is_current = generation == self.generation;
         let member = self.find(who)?;

@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 const GATHER_MS: u64 = 500;
 
 impl<J, S> Coordinator<J, S> {
-    /// Returns when to call [`Self::tick`]. `None` means that nobody is in the group or on the way.
+    /// Returns when to call [`Self::tick`]. `None` means that nobody is in the group or about to
+    /// join.
     pub fn deadline(&self) -> Option<Tick> {
         let members = self.members.values().filter_map(Member::expires_at);
         let promised = self.promised.values().copied();

@@ -1,14 +1,16 @@
 //! Evens out the leaders of a topic with few partitions (ADR 112).
 //!
-//! The hash alone gives one of two routers both partitions in half of all such topics. So the
-//! busiest router passes partitions to the idlest, until they differ by at most one. Few partitions
-//! move for that, so a change of the routers moves little more than with the hash alone.
+//! With two routers and two partitions, rendezvous hashing alone gives both partitions to one
+//! router in half of all topics. So the busiest router passes partitions to the idlest, until they
+//! differ by at most one. Few partitions move for that, so a change of the routers moves little
+//! more than with the hash alone.
 
 use super::weight;
 use seamlog_wire::RangeId;
 use seamlog_wire::meta::TopicView;
 
-/// The hash alone spreads more partitions than this well enough, and each costs a visit to all.
+/// Larger topics are not balanced: the hash spreads them well enough, and finding one leader here
+/// means computing those of all partitions.
 const MAX_PARTITIONS: usize = 32;
 
 /// A range, and its place in its topic.

@@ -1,11 +1,11 @@
 //! Chooses the router that Kafka clients use for each range and each group (ADR 58).
 //!
-//! Each choice goes to the live router with the highest hash (rendezvous hashing). Routers that
-//! see the same live routers therefore agree, and one that leaves moves only its own share. Two
-//! releases run together during an upgrade, so the hash must not change. A router that has
-//! withdrawn from a range or a group comes after all others there (ADR 86). A client that names
-//! a zone gets its leaders from the routers there (ADR 93). From format level 5 on, the leaders of
-//! a small topic are evened out (ADR 112).
+//! Each choice goes to the live router with the highest hash (rendezvous hashing). Routers that see
+//! the same live routers therefore agree, and one that leaves moves only what it led. Two releases
+//! run together during an upgrade, so the hash must not change. A router that has withdrawn from a
+//! range or a group, because it is cut off from nodes or metad, ranks last there (ADR 86). A client
+//! that names a zone gets its leaders from the routers there (ADR 93). From format level 5 on, the
+//! leaders of a small topic are evened out (ADR 112).
 
 mod balance;
 #[cfg(test)]
@@ -27,10 +27,11 @@ use std::sync::Arc;
 /// The ids from here on fill a list of replicas for which too few routers run. They name no broker.
 const FIRST_PLACEHOLDER: u32 = 1_000_001;
 
-/// A partition as Metadata shows it. The counts are those of the real copies.
+/// A partition as Metadata shows it. The ids name routers, but the lists' lengths count the real
+/// copies on the nodes.
 #[derive(Debug, PartialEq, Eq)]
 pub struct PartitionView {
-    /// `None` if the partition is dead.
+    /// `None` if the range has no primary, and gets none until a node returns or an operator acts.
     pub leader: Option<u32>,
     pub replicas: Vec<u32>,
     pub in_sync: Vec<u32>,

@@ -13,10 +13,12 @@ use seamlog_wire::{RangeId, Tick, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// How long the batches at a partition's earlier leader get to reach the log first. It is the
-/// default of `retry.backoff.ms`, which gives them as much time when Kafka changes a leader.
+/// How long a new leader holds a batch back, so that those at the earlier leader reach the log
+/// first. It is the default of `retry.backoff.ms`, which gives them as much time when Kafka changes
+/// a leader.
 pub const HOLD_MS: u64 = 100;
-/// A consumer that comes back from its preferred replica is served for this long.
+/// For this long after a redirect, the router serves a consumer that comes back from its preferred
+/// replica.
 const REDIRECT_PAUSE_MS: u64 = 10_000;
 /// The router repeats the preferred replica for this long, because librdkafka may send one more
 /// fetch before it leaves.
@@ -53,8 +55,8 @@ pub struct Steering {
     now: Tick,
     history: Arc<BrokerHistory>,
     zone: Option<String>,
-    /// The topics with a refusal since the last change. librdkafka asks only for the leaders of
-    /// the topic that was refused.
+    /// The topics that got `NotLeaderOrFollower` since the routers last changed. librdkafka asks
+    /// only for the leaders of the topic that was refused.
     refused: BTreeSet<TopicId>,
     /// When each partition was sent to its preferred replica.
     redirected: BTreeMap<RangeId, Tick>,

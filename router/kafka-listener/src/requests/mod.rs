@@ -61,7 +61,8 @@ impl Handlers {
         self.fetches.is_some()
     }
 
-    /// Sets the context for the next request. Copies the client id, which would keep its frame.
+    /// Sets the context for the next request. Copies the client id, because a slice would keep the
+    /// whole frame in memory.
     pub fn begin(&mut self, version: i16, header: RequestHeader) {
         self.cx.version = version;
         self.cx.client_id.clear();
@@ -70,7 +71,8 @@ impl Handlers {
             .push_str(header.client_id.as_deref().unwrap_or_default());
     }
 
-    /// Carries out `request`. The future is boxed, or each connection would hold the largest.
+    /// Carries out `request`. The future is boxed, or each connection would need memory for the
+    /// largest handler's future.
     pub fn serve<'a>(
         &'a mut self,
         request: Request,

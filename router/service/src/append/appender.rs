@@ -197,8 +197,9 @@ impl Appender {
 
     /// Waits for room in the range, and forwards `batch`. The sink gets the answer under `seq`,
     /// which must rise with each call. `timeout_ms` may shorten `limits.append_deadline_ms`. A
-    /// cancelled call appends nothing. `may_resume` vouches that the batch's producer owes no
-    /// earlier one. Returns the segment that is the head as far as this router knows.
+    /// cancelled call appends nothing. `may_resume` promises that the producer has no earlier batch
+    /// outstanding, so it may go on even if the range has forgotten it. Returns the segment that is
+    /// the head as far as this router knows.
     pub async fn forward(
         &self,
         seq: u64,

@@ -1,4 +1,5 @@
-//! The shell around one range's [`RangeForwarder`], with its clients and its upstreams.
+//! The shell around one range's [`RangeForwarder`], with its clients and its upstreams (the append
+//! streams to primaries).
 //!
 //! Any task may step the core. It carries out the effects under the same lock and without waiting,
 //! so that they keep the core's order.
@@ -63,7 +64,7 @@ struct RangeState {
     acks: RecentAcks,
     times: AppendTimes,
     is_group_log: bool,
-    /// Set while a group's log has unanswered appends.
+    /// Set while a group's log has unanswered appends, so that metad learns of a long wait.
     wait: Option<Wait>,
 }
 
@@ -79,7 +80,7 @@ pub struct Answer {
     pub trace: Option<TraceContext>,
 }
 
-/// A listener's way to one producing client. The range drops it after the last answer.
+/// Carries answers to one producing client. The range drops it after the last answer.
 pub trait AnswerSink: Send {
     /// Writes or queues `answer`. The range calls this under its lock, so it must neither wait nor
     /// call the range. After an error the client gets no more answers, and the listener must end

@@ -1,4 +1,4 @@
-//! Keeps how long one range's acks took, for the last seconds that had any (ADR 75).
+//! Keeps one range's ack latencies by second, for the latest seconds that had acks (ADR 75).
 
 use seamlog_wire::gauges::{ACK_SECONDS, AckSecond};
 use std::collections::VecDeque;
@@ -24,7 +24,7 @@ impl RecentAcks {
         self.0.push_back(ack);
     }
 
-    /// Returns the entries of the [`ACK_SECONDS`] up to `unix_ms`.
+    /// Returns the entries of the last [`ACK_SECONDS`] seconds up to `unix_ms`.
     pub fn until(&self, unix_ms: u64) -> Vec<AckSecond> {
         let is_recent = |second: &AckSecond| {
             let age_s = (unix_ms / 1000).checked_sub(second.unix_s);

@@ -1,11 +1,12 @@
-//! Writes the router's own producer stamp into a copy of a client's batch.
+//! Writes the router's own producer id, epoch and sequence into a copy of a client's batch.
 
 use bytes::Bytes;
 use seamlog_wire::batch::{ProducerStamp, stamp_producer};
 
 struct Stamped {
     copy: Vec<u8>,
-    /// Keeps the batch counted against its writer for as long as the copy waits in a stream.
+    /// Keeps the batch counted against its client's memory limit for as long as the copy waits in a
+    /// stream.
     _original: Bytes,
 }
 

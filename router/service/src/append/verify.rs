@@ -18,10 +18,10 @@ use tokio::time::Instant;
 
 /// The largest compressed batch that a network thread verifies.
 const INLINE_BYTES: usize = 64 << 10;
-/// A network thread passes a batch on if it expands more often than this. So a client pays for that
-/// thread's time with the bytes that it sends.
+/// A network thread hands a batch to a blocking thread if it expands by more than this factor. So a
+/// client can use a network thread only in proportion to the bytes that it sends.
 const INLINE_EXPANSION: usize = 16;
-/// The bounds of the size at which it does so.
+/// The bounds of the decompressed size at which a network thread hands a batch over.
 const MIN_INLINE_RECORD_BYTES: usize = 16 << 10;
 const MAX_INLINE_RECORD_BYTES: usize = 256 << 10;
 
@@ -33,7 +33,7 @@ pub struct VerifiedBatch {
     pub(crate) timestamps: Timestamps,
 }
 
-/// Returns the present settings of `range`. The forwarder refuses the batches of a deleted topic.
+/// Returns the current settings of `range`. The forwarder refuses the batches of a deleted topic.
 fn settings_of(range: &ActiveRange) -> (BatchLimits, Timestamps) {
     let mut limits = range.cluster.process.limits.batch();
     let mut timestamps = Timestamps::default();
@@ -107,7 +107,7 @@ pub async fn verify_kafka(
 
 type Check<T> = fn(&Bytes, &BatchLimits, &mut usize) -> Result<T, BatchError>;
 
-/// Runs `check` on this thread if that is quick, and otherwise in a turn of the batch's principal.
+/// Runs `check` on this thread if that is quick, and otherwise on one of the principal's `threads`.
 /// Charges `throttle` for the bytes that decompression adds, even if the caller leaves meanwhile.
 async fn run<T: Send + 'static>(
     check: Check<T>,

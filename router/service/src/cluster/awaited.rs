@@ -1,4 +1,4 @@
-//! Tells metad for which groups' logs clients wait, so that it recovers those first (ADR 87).
+//! Tells metad which groups' logs keep clients waiting, so that it recovers them first (ADR 87).
 
 use parking_lot::Mutex;
 use seamlog_transport::meta_client::MetaClient;

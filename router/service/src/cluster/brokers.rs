@@ -1,8 +1,8 @@
 //! Registers this router with metad, and keeps the list of live routers that Kafka clients get as
 //! their brokers (ADR 58).
 //!
-//! A registered router is live while the native listener has a link to it, or metad relays its
-//! check-ins.
+//! A registered router is live while the native listener has a link to it, or metad passes on its
+//! check-ins (the reports that each router sends to metad twice a second).
 
 use super::peers::Peer;
 use parking_lot::{Mutex, RwLock};
@@ -39,9 +39,9 @@ pub struct BrokerList {
     /// metad's registry, or `None` before the first update.
     registry: watch::Sender<Option<Vec<RouterView>>>,
     known: Mutex<Known>,
-    /// This router has the id 0 in it until it is registered.
+    /// The live routers. This router has the id 0 among them until it is registered.
     live: watch::Sender<Arc<Brokers>>,
-    /// Ends with the list in `live`.
+    /// The recent lists of live routers. The last is the one in `live`.
     history: RwLock<Arc<BrokerHistory>>,
     stop: CancellationToken,
     /// Set once this router's Kafka listener accepts clients.
@@ -52,7 +52,7 @@ pub struct BrokerList {
 struct Known {
     /// By name.
     peers: BTreeMap<String, Peer>,
-    /// This router's own. `None` before its first round.
+    /// What this router does not reach. `None` before its first round of check-ins.
     contacts: Option<Contacts>,
     withdrawals: Arc<Withdrawals>,
     /// The highest id of a range so far.

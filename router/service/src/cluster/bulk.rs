@@ -1,5 +1,5 @@
-//! Keeps a bulk connection to one node, for the tails that catch up (ADR 109). While it has none,
-//! those tails use QUIC.
+//! Keeps a bulk (TCP) connection to one node, for the tails that catch up (ADR 109). While it has
+//! none, those tails use QUIC.
 
 use crate::process::error::unavailable;
 use crate::process::state::Process;
@@ -26,7 +26,7 @@ enum State {
     Unreachable,
 }
 
-/// The bulk connection to one incarnation of a node. Dropping the link closes it.
+/// The bulk connection to one run of a node's process. Dropping the link closes it.
 pub struct BulkLink {
     state: watch::Receiver<State>,
     _dialer: AbortOnDropHandle<()>,

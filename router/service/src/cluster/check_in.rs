@@ -1,7 +1,8 @@
-//! Finds out twice a second what this router reaches, tells metad's leader, and has the router
-//! withdraw from what another serves better (ADR 86).
+//! Twice a second, finds out which processes this router reaches, and tells metad's leader in a
+//! *check-in*. A router that has lost a node or metad *withdraws* from the ranges that another
+//! router serves better: it sends their clients there (ADR 86).
 //!
-//! A check-in also carries the router's load, and its answer those of the others (ADR 94).
+//! A check-in also carries the router's load, and the answer has the other routers' loads (ADR 94).
 
 use super::brokers::BrokerList;
 use super::nodes::NodeConnections;
@@ -20,9 +21,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 const ROUND: Duration = Duration::from_millis(ROUND_MS);
-/// Operators learn of a cut after this many rounds. A restart takes fewer.
+/// The router reports a process as unreachable after this many rounds. A restart takes fewer.
 const CUT_ROUNDS: u32 = 10;
-/// While the routers' losses stay the same, the withdrawals follow the metadata at this interval.
+/// The router recomputes the withdrawals after this many rounds, even if no router's losses have
+/// changed. A *loss* is a node, or metad, that one router cannot reach while another can.
 const REVIEW_ROUNDS: u32 = 4;
 
 /// What the task keeps between its rounds.
@@ -160,7 +162,7 @@ impl Rounds {
         self.without_metad >= SILENT_ROUNDS
     }
 
-    /// Returns the cuts from those of the `unreached` processes that have been so for long.
+    /// Returns a report for each `unreached` process that has been silent for `CUT_ROUNDS` rounds.
     fn count_cuts(&mut self, cluster: &Cluster, unreached: Vec<CutFrom>) -> Vec<RouterCut> {
         let earlier = std::mem::take(&mut self.cuts);
         let mut lasting = Vec::new();
@@ -178,7 +180,8 @@ impl Rounds {
         lasting
     }
 
-    /// Compares this router with its `peers`, gives `list` the outcome, and returns what to tell.
+    /// Compares what this router and its `peers` reach, and gives `list` the withdrawals. Returns
+    /// what this router does not reach.
     fn compare(
         &mut self,
         cluster: &Cluster,

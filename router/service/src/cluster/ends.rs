@@ -1,7 +1,8 @@
 //! Keeps the highest high watermark that the router has seen of each range in use (ADR 85).
 //!
 //! Each ack, each answer of a head and each record of a cursor raises it, before a client hears of
-//! them. All cursors of a range share their questions to the head, and an idle range costs none.
+//! them. All cursors (the reads of Kafka clients) of a range share their queries to the head, and
+//! an idle range causes no query.
 //!
 //! The last stable offset is the high watermark, until the router has seen a transaction in the
 //! range. From then on it is what the head has last told, and may lag.
@@ -20,7 +21,7 @@ type ByRange = Mutex<BTreeMap<RangeId, Weak<KnownEnd>>>;
 pub struct KnownEnds(Arc<ByRange>);
 
 impl KnownEnds {
-    /// Returns the end of `range`. The router forgets it when its last holder drops it.
+    /// Returns the end of `range`. The router forgets it when its last user drops it.
     pub fn of(&self, range: RangeId) -> Arc<KnownEnd> {
         let mut all = self.0.lock();
         if let Some(end) = all.get(&range).and_then(Weak::upgrade) {

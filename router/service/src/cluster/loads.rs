@@ -1,4 +1,4 @@
-//! Measures this router's load, and keeps the loads of the others that metad has told (ADR 94).
+//! Measures this router's load, and keeps the other routers' loads as metad reports them (ADR 94).
 
 use crate::process::busy::SWEEP_INTERVAL;
 use crate::process::state::Process;
@@ -19,7 +19,7 @@ pub struct Loads {
     /// The address at which clients may reach this router.
     addr: Option<String>,
     measured: Mutex<Measured>,
-    /// The other routers, and when metad has told them.
+    /// When metad last reported the other routers' loads, and those loads.
     others: Mutex<Option<(Instant, Vec<RouterLoad>)>>,
 }
 

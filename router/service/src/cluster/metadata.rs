@@ -66,7 +66,7 @@ impl MetadataCache {
         }
     }
 
-    /// Names the nodes that are away, and wakes all subscribers if that is a change.
+    /// Names the dead nodes that do not answer pings either. Wakes all subscribers after a change.
     pub fn note_away(&self, nodes: BTreeSet<NodeId>) {
         if self.read().away != nodes {
             self.chains.write().away = nodes;
@@ -77,7 +77,8 @@ impl MetadataCache {
         }
     }
 
-    /// Takes what metad's leader says about copies, and wakes the subscribers of stuck ranges.
+    /// Takes a page of metad's list of degraded ranges. Wakes the subscribers of those that wait,
+    /// or have waited, for an operator.
     pub fn take_page(&self, page: RangePage) {
         let changes = self.chains.write().take_page(page);
         self.notify(&changes);

@@ -2,7 +2,7 @@
 //!
 //! The router has two such sets: one for appends and queries, and one for tails. Records that a
 //! paused client leaves unread thus use no flow-control window that acks need. The set for tails
-//! also has a bulk connection to each node.
+//! also has a bulk (TCP) connection to each node, for tails that catch up.
 
 use super::bulk::BulkLink;
 use super::metadata::MetadataCache;
@@ -40,7 +40,7 @@ pub struct NodeConnections {
     open_timeout: Duration,
 }
 
-/// The connection to one incarnation of a node. Dropping the link closes it.
+/// The connection to one run of a node's process. Dropping the link closes it.
 struct NodeLink {
     /// The node as metad described it when the link was made.
     node: NodeView,
@@ -178,7 +178,7 @@ impl NodeConnections {
         let connection = links
             .get(&node)
             .and_then(|it| it.connection.borrow().clone());
-        // The fast simulator sends no packets, and makes acks up even across a cut.
+        // The fast simulator sends no packets, and invents acks even across a network split.
         let stats = connection.map(|it| it.stats());
         let real = stats.filter(|it| it.udp_tx.datagrams > 0);
         real.map_or(0, |it| it.frame_rx.acks)

@@ -130,8 +130,8 @@ async fn ask_current_head(
     }
 }
 
-/// Asks metad's head, then each successor that metad has not recorded yet. Returns `None` if the
-/// metadata lacks one of these segments.
+/// Asks the head that the metadata names, then each successor that metad has not recorded yet.
+/// Returns `None` if the metadata lacks one of these segments.
 async fn ask_head(cluster: &Cluster, range: RangeId) -> Result<Option<HeadEnds>, WireError> {
     let (mut head, mut floor, mut owes_gap) = {
         let chains = cluster.metadata.read();

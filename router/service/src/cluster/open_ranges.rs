@@ -14,7 +14,7 @@ pub struct OpenRanges {
 }
 
 impl OpenRanges {
-    /// Notes that a range has open transactions. Those at or below `offset` are open already.
+    /// Notes that a range has open transactions. The search checks those that began up to `offset`.
     pub fn note(&self, range: RangeId, offset: Offset) {
         let mut noted = self.noted.lock();
         let highest = noted.entry(range).or_default();
@@ -22,7 +22,7 @@ impl OpenRanges {
         self.is_noted.notify_one();
     }
 
-    /// Waits for a note, and takes all.
+    /// Waits until a range is noted, and takes all noted ranges.
     pub async fn take(&self) -> BTreeMap<RangeId, Offset> {
         self.is_noted.notified().await;
         std::mem::take(&mut self.noted.lock())

@@ -1,11 +1,12 @@
-//! What a router has heard of another: heartbeats, or else check-ins that metad relays (ADR 86).
+//! Tracks whether another router is live: by its heartbeats, or else by its check-ins (its periodic
+//! reports to metad), which metad relays to this router (ADR 86).
 
 use seamlog_wire::routers::Contacts;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// After this time without a heartbeat, the router asks metad. Only a check-in from after that
-/// proves anything, because the last one of a router that stops may follow its last heartbeat.
+/// After this time without a heartbeat, the router asks metad. Only a later check-in proves that
+/// the peer lives, because a stopping router may check in once more after its last heartbeat.
 const OVERDUE: Duration = Duration::from_millis(500);
 /// A relayed check-in counts for this long, which bridges an election in metad.
 const RELAY_VALID_FOR: Duration = Duration::from_secs(4);

@@ -27,7 +27,8 @@ pub struct Versions {
 #[derive(Default)]
 struct Peer {
     version: u64,
-    /// A change has waited for this version in vain. No other waits until the peer has it.
+    /// A change has timed out waiting for the peer to reach this version. Later changes do not wait
+    /// for the peer until it has caught up to here.
     missed: u64,
 }
 
@@ -44,7 +45,7 @@ pub struct PeerVersion<'v> {
 }
 
 impl PeerVersion<'_> {
-    /// Takes the version from a heartbeat. A router that sends 0 does not tell it.
+    /// Takes the version from a heartbeat. 0 means that the sender does not report versions.
     pub fn note(&self, version: u64) {
         if version > 0 {
             let peers = &self.versions.peers;
@@ -81,8 +82,9 @@ impl Versions {
         }
     }
 
-    /// Has `apply` put `update` into the metadata. Whoever sees a change there then waits for its
-    /// version, and no heartbeat names that version earlier.
+    /// Has `apply` put `update` into the metadata. The version of a topic's change is stored first,
+    /// so a task that sees the change waits for the right version. Heartbeats name the version only
+    /// afterwards.
     pub(super) fn follow<T>(&self, update: MetaUpdate, apply: impl FnOnce(MetaUpdate) -> T) -> T {
         let version = update.version;
         let is_news = version > self.own() && update.items.iter().any(changes_topic);
@@ -111,7 +113,7 @@ impl Versions {
     }
 }
 
-/// A new range counts again when its first segment opens.
+/// Returns whether `item` changes a topic. The opening of a range's first segment counts too.
 fn changes_topic(item: &MetaItem) -> bool {
     if let MetaItem::Segment(view) = item {
         return view.spec.prior.is_none() && matches!(view.state, SegmentState::Open { .. });

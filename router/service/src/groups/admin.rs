@@ -108,7 +108,8 @@ impl Session {
     }
 }
 
-/// Evicts the members that have timed out. Returns the answer if others use `topic`, or any topic.
+/// Evicts the members that have timed out. Returns the answer for the client if other members still
+/// use `topic`, or any topic if that is `None`.
 async fn evict_silent(
     log: &mut GroupLog,
     topic: Option<&str>,

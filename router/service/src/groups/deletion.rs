@@ -1,6 +1,7 @@
 //! Deletes a group: first in its log, and then in metad (ADR 87).
 //!
-//! The entry in the log decides. Whoever finds it there has metad delete that very log.
+//! The group is deleted once its log has the deletion entry. Any router that finds this entry asks
+//! metad to delete the log by its id, so a new group of the same name is safe.
 
 use super::failure::GroupLogError;
 use super::log::GroupLog;
@@ -21,9 +22,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 impl GroupLog {
     /// Deletes a group that has no members. Fails as `Superseded` if somebody has used it since the
-    /// caller looked. The caller has checked that `client` may.
+    /// caller looked. The caller has checked the permission of `client`.
     pub async fn delete(mut self, client: &Session) -> Result<(), GroupLogError> {
-        // Nobody can use the name from the entry until metad has acted, so metad must be up.
+        // The entry blocks the group's name until metad has deleted the log, so metad must be up.
         if self
             .session
             .describe_log(&self.id, STEP_LIMIT)
@@ -46,7 +47,8 @@ impl GroupLog {
             return Err(GroupLogError::Superseded);
         }
         let GroupLog { session, id, .. } = self;
-        // metad cannot tell which group a hashed log belongs to, and could refuse the client.
+        // metad cannot tell the group of a log that is named by a hash, and could refuse the
+        // client.
         let author = if is_hashed(&id.topic) {
             &session
         } else {

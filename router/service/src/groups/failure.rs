@@ -8,7 +8,7 @@ use seamlog_wire::{ErrorCode, WireError};
 pub enum GroupLogError {
     #[error("another router or an operator has changed or deleted the group")]
     Superseded,
-    /// A write that fails so may still apply.
+    /// A write that fails with this error may still apply.
     #[error("the group's log is unavailable: {0}")]
     Unavailable(WireError),
 }

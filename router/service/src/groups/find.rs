@@ -52,8 +52,8 @@ impl Session {
         })
     }
 
-    /// Like [`Self::open_group`], but first creates a missing log, as safe as a topic with the
-    /// settings `model`. metad permits and counts the log as that of `client`.
+    /// Like [`Self::open_group`], but first creates a missing log, with the replicas and ack quorum
+    /// of `model`. metad checks and counts the creation as a request of `client`.
     pub(super) fn create_group<'a>(
         &'a self,
         client: &'a Session,
@@ -100,8 +100,8 @@ impl Session {
         })
     }
 
-    /// Returns the names of all groups, native ones too. If a name stands only in a log that cannot
-    /// be read, the router warns and leaves it out.
+    /// Returns the names of all groups, the SDK's too. If a name is stored only in a log that
+    /// cannot be read, the router warns and leaves it out.
     ///
     /// Every client may ask for a list, so the router reads only the logs that `known` lacks.
     pub(super) fn group_names<'a>(

@@ -1,4 +1,4 @@
-//! Reads a group's log to its true end, although a replaced primary may name an older one.
+//! Reads a group's log to its true end, although a replaced primary may report an older end.
 //!
 //! An acknowledged append proves the end, but it keeps an idle group from expiring. So the router
 //! appends only if metad does not confirm the log's head.

@@ -11,8 +11,8 @@ use seamlog_group::state::Group;
 use seamlog_wire::topic::MAX_RANGES;
 use std::collections::BTreeMap;
 
-/// Notes the members' topics in each round of `changes`. Returns the commits in added ranges, which
-/// the log needs before these changes.
+/// Notes the members' topics in each round (the result of a rebalance) of `changes`. Returns the
+/// commits in added ranges, which the log needs before these changes.
 pub fn prepare(chains: &Chains, group: &Group, changes: &mut [KafkaChange]) -> Option<KafkaChange> {
     let mut added = BTreeMap::new();
     let mut note = |topic: &Subscription| {
@@ -56,7 +56,8 @@ fn look_up(chains: &Chains, name: &str) -> Option<Subscription> {
     })
 }
 
-/// Returns the members' topics. The leader may have heard of more ranges than this router has.
+/// Returns the members' topics. The group's leader may have heard of more ranges than this router
+/// has.
 fn topics_of(chains: &Chains, round: &Round) -> Vec<Subscription> {
     let mut topics = BTreeMap::new();
     for member in &round.members {
@@ -80,7 +81,8 @@ fn topics_of(chains: &Chains, round: &Round) -> Vec<Subscription> {
     topics.into_values().flatten().collect()
 }
 
-/// Commits the log start, because a client resets an offset that retention has passed.
+/// Returns a commit for each added range of `topic`. It names the log start and not 0, because a
+/// client resets an offset that retention has passed.
 fn first_commits(chains: &Chains, group: &Group, topic: &Subscription) -> Option<TopicCommits> {
     let start = |index| chains.earliest(*chains.topic_by_id(topic.id)?.ranges.get(index as usize)?);
     // A later commit would replace a transaction's offset.

@@ -1,4 +1,4 @@
-//! A router's hold on a group's log.
+//! Reads and writes one group's log for a router.
 //!
 //! A change counts only once the coordinator has read it back and the state machine has applied it.
 //! So a coordinator that is cut off or superseded confirms nothing.
@@ -92,12 +92,13 @@ impl GroupLog {
         self.log.range()
     }
 
-    /// Returns the ticket by which this writer recognizes its reset.
+    /// Returns this writer's random id, by which it recognizes its own reset of offsets in the log.
     pub fn ticket(&self) -> u64 {
         self.writer.id
     }
 
-    /// Charges `payer` for the entries since the last call. A tiny join can rewrite a large round.
+    /// Charges `payer` for the entries since the last call. A tiny join request can rewrite all
+    /// members and their assignments.
     pub fn charge(&mut self, payer: &Session) {
         self.log.charge(payer);
     }
@@ -193,7 +194,7 @@ impl GroupLog {
         })
     }
 
-    /// Evicts the native members whose session has timed out, and returns whether others are left.
+    /// Evicts the SDK's members whose session has timed out, and returns whether others are left.
     pub fn has_native_members(&mut self) -> BoxFuture<'_, Result<bool, GroupLogError>> {
         Box::pin(async move {
             if !self.state().members().is_empty() {

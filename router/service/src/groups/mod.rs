@@ -1,8 +1,9 @@
 //! Keeps the logs of consumer groups, and serves Kafka's members and the SDK's operators (ADR 87).
 //!
-//! `find` opens a log, `machine` reads it into the group's state, `log` writes to it, `upkeep` adds
-//! what the log itself needs, `shortening` bounds its segments, and `deletion` ends it. `kafka` and
-//! `admin` serve the clients, and `transactions` the coordinator of transactions.
+//! `find` opens a log, `machine` reads it into the group's state, `log` writes to it, `upkeep`
+//! keeps it replicated and from expiring, `shortening` bounds its segments, and `deletion` ends it.
+//! `kafka` and `admin` serve the clients, and `transactions` serves the coordinator of
+//! transactions.
 
 mod admin;
 mod deletion;

@@ -1,9 +1,9 @@
 //! Keeps the logs of slow groups from growing to thousands of segments.
 //!
-//! With a bucket a group's log rolls by age, so its retention may never apply. A router then writes
-//! a snapshot. Once the bucket has the snapshot's segment, the router deletes all older ones. The
-//! log then starts with a segment that has a snapshot, so each prefix that a restore keeps can be
-//! replayed.
+//! In a cluster with a bucket (tiered storage), a group's log rolls by age, so it can gain many
+//! small segments before its retention applies. A router then writes a snapshot. Once the bucket
+//! has the snapshot's segment, the router deletes all older ones. The log then starts with a
+//! segment that has a snapshot, so each prefix that a restore keeps can be replayed.
 
 use super::log::GroupLog;
 use crate::session::handle::Session;

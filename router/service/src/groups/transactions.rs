@@ -1,7 +1,8 @@
 //! What the coordinator of transactions needs of a group's log.
 //!
-//! Kafka's pending offsets pass the group's task. Those of the SDK come to any router, which writes
-//! them itself, so they apply only to a group without members.
+//! The offsets that a Kafka client commits in a transaction go through the group's task. The SDK
+//! sends such offsets to any router, which writes them itself, so they apply only to a group
+//! without members.
 
 use super::freshness::Freshness;
 use super::log::GroupLog;
@@ -20,7 +21,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The router keeps a group's state for this long after a transaction's offsets.
+/// The router keeps a group's state for this long after it has written a transaction's offsets.
 const KEPT_FOR: Duration = Duration::from_secs(5);
 
 /// The groups to which the SDK has just committed, so that its next commit replays no log. Each has
@@ -101,7 +102,7 @@ fn check(group: &str, outcome: Option<ApplyOutcome>) -> Result<(), WireError> {
 
 /// Only the router's own session calls these, after it has checked the client's permissions.
 impl Session {
-    /// Returns the range of a group's log. Creates a missing log as safe as a topic like `model`.
+    /// Returns the range of a group's log. Creates a missing log, replicated like `model`.
     pub(crate) async fn log_of_group(
         &self,
         client: &Session,

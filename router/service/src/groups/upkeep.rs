@@ -1,5 +1,5 @@
-//! Keeps a group's log as safe as the topics that it has commits in, free of deleted topics, and
-//! from expiring. Nothing here makes a commit wait for metad.
+//! Maintains a group's log: gives it as many replicas as the topics that it has commits in, removes
+//! deleted topics from it, and keeps it from expiring. Nothing here makes a commit wait for metad.
 
 use crate::session::handle::Session;
 use crate::state_log::STEP_LIMIT;
@@ -98,7 +98,7 @@ impl Upkeep {
         })
     }
 
-    /// Returns a day, or less if an operator or a native member has shortened the log's expiry.
+    /// Returns a day, or less if an operator or a member of the SDK has shortened the log's expiry.
     pub fn alive_interval(&self) -> Duration {
         let chains = self.session.cluster.metadata.read();
         let set_ms = chains.topic_of(self.log).map(|log| log.config.expire_ms);

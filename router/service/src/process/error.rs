@@ -1,4 +1,4 @@
-//! The error for a failure that may pass.
+//! The error for a temporary failure.
 
 use seamlog_wire::{ErrorCode, WireError};
 

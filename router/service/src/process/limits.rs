@@ -112,9 +112,9 @@ impl RouterLimits {
         }
     }
 
-    /// Returns how many bytes of unanswered appends one range may have while `used` count
-    /// against its writer: as many as are still free, so that stuck ranges always leave room for
-    /// the others.
+    /// Returns how many bytes of unanswered appends one range may have while the writing principal
+    /// holds `used` bytes: as many as are still free, so that stalled ranges always leave memory
+    /// for the others.
     pub(crate) fn range_bytes(&self, used: usize) -> usize {
         let free = self.append_bytes().saturating_sub(used);
         free.min(self.forwarder().max_inflight_bytes)

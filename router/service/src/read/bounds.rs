@@ -26,7 +26,7 @@ pub struct TailBounds {
 
 impl TailBounds {
     /// Finds the bounds in the metadata if possible, else asks the head. A tail that does not
-    /// `follow` ends at the present high watermark, or at the last stable offset.
+    /// `follow` ends at the current high watermark, or at the last stable offset.
     ///
     /// # Errors
     /// `Trimmed` below the log start, `OffsetOutOfRange` above the high watermark, or the failure

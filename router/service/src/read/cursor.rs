@@ -30,9 +30,9 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
-/// The shortest pause between two questions for the end of a range that delivers.
+/// The shortest pause between two queries for the high watermark while records arrive.
 const END_PAUSE: Duration = Duration::from_millis(100);
-/// The pause between these questions while a cursor waits for its client.
+/// The pause between these queries while a cursor waits for its client.
 const WAITING_END_PAUSE: Duration = Duration::from_secs(1);
 /// An estimate of the memory of a cursor without records.
 const CURSOR_BYTES: usize = 8 << 10;

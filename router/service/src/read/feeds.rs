@@ -1,14 +1,15 @@
 //! Lets all tails that wait for the same record share one read from segd.
 //!
-//! A *feed* is one relay with its readers. A new tail joins the feed that stands at its offset, or
-//! else starts one. A feed that reaches another's offset hands its readers over and ends, so all
-//! tails at the end of a range come to share one feed.
+//! A *feed* is one such read (its *relay*) with its readers. A new tail joins the feed that stands
+//! at its offset, or else starts one. A feed that reaches another's offset hands its readers over
+//! and ends, so all tails at the end of a range come to share one feed.
 //!
 //! A feed goes as fast as its fastest reader. It drops a reader that falls more than
 //! `limits.tail_window_bytes` behind, and that reader joins or starts a feed at its own offset.
 //!
-//! A large message needs room in one reader's share of the pool `feeds` while it arrives. Without
-//! room the feed closes its streams, because the node would fill their windows, and waits.
+//! While a large message arrives, it counts against one reader's *share*: the part of the memory
+//! pool `feeds` that its principal may hold. If no share has room, the feed waits. It closes its
+//! streams meanwhile, because the node would fill their flow-control windows.
 
 use crate::cluster::state::Cluster;
 use bytes::Bytes;
@@ -39,7 +40,7 @@ pub struct Records {
     /// The offset after the last record.
     pub next: Offset,
     pub payload: Bytes,
-    /// True if one of them belongs to a transaction.
+    /// True if one of the batches belongs to a transaction.
     pub has_transactions: bool,
     /// The trace of a roll, if these are the first records of its new segment.
     pub roll_trace: Option<TraceContext>,
@@ -154,7 +155,7 @@ pub struct Feed {
 }
 
 impl Feed {
-    /// Returns the first part that `take` gets of a reader's share.
+    /// Calls `take` on each reader's share, and returns the first memory that it gets.
     pub fn take_room(&self, take: impl Fn(&Arc<Share>) -> Option<Held>) -> Option<Held> {
         let feeds = self.feeds.audiences.lock();
         let readers = &feeds.get(&self.position)?.readers;

@@ -1,8 +1,9 @@
-//! Gives a tail only committed records: the shell around a [`Filter`] (ADR 102).
+//! Hides aborted and still open transactions from a tail (`read_committed`): the shell around a
+//! [`Filter`] (ADR 102).
 //!
-//! It reads ahead to the markers, and holds nothing that it cannot drop. Otherwise readers that had
-//! filled the router's memory would never see their markers. What it could not keep, it reads again
-//! from a second feed.
+//! It reads ahead to the transactions' commit or abort markers, and can drop all that it buffers.
+//! Otherwise readers that had filled the router's memory would never see their markers. What it
+//! could not keep, it reads again from a second feed.
 
 use super::feeds::{FeedItem, FeedReader, Feeds, Position, Records};
 use super::relay::join_feed;
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The most bytes that a tail keeps behind an undecided batch.
+/// The most bytes that a tail buffers after a batch whose transaction has no marker yet.
 const MAX_KEPT_BYTES: usize = 4 << 20;
 const MAX_ABORTED: usize = 1024;
 /// While it reads ahead, a tail yields an empty message this often. Its client then knows that the
@@ -35,13 +36,13 @@ pub struct Lookahead {
     kept_held: Held,
     /// Covers the filter's outcomes in the pool `connections`.
     outcomes_held: Held,
-    /// The feed that was read last, and another. They are at the tail and ahead of it.
+    /// The feed that was read last, and another. One is at the tail's offset, and one ahead of it.
     places: [Place; 2],
     end: Arc<KnownEnd>,
     /// The offset at which the tail has last waited.
     blocked_at: Option<Offset>,
     yielded_at: Option<Instant>,
-    /// The bytes that were read since the tail last took this number.
+    /// The bytes that were read and that the tail has not yet charged to its quota.
     pub unpaid_bytes: usize,
 }
 
@@ -205,7 +206,7 @@ impl Lookahead {
         }
     }
 
-    /// Passes the decided front of the oldest message, and keeps the rest.
+    /// Filters the oldest message as far as the outcomes are known, and keeps the rest.
     fn pass(&mut self, records: &Records, position: Position) -> Option<Records> {
         let passed = self
             .filter

@@ -1,6 +1,6 @@
-//! Brings records from the nodes. They pass `relay` and `feeds`, and then a `tail` or a search in
-//! `times`. A `cursor` keeps a tail open for a client that pulls, and `lookahead` hides aborted
-//! transactions from a tail.
+//! Brings records from the nodes. A `relay` reads them from segd, and `feeds` shares them among
+//! readers: a client's `tail`, or a search by time in `times`. A `cursor` keeps a tail open for a
+//! client that pulls, and `lookahead` hides aborted transactions from a tail.
 
 pub mod bounds;
 pub mod cursor;

@@ -1,5 +1,6 @@
-//! The shell around one [`TailRelay`]: it reads from segd only as fast as its feed takes records. A
-//! slow feed thus stops only its own streams, each with its [`TailWindow`] buffered.
+//! A *relay* reads a range from segd for one feed, and follows it across rolls. This is the shell
+//! around its core, [`TailRelay`]. It reads only as fast as the feed takes records. A slow feed
+//! thus stops only its own streams, each with its [`TailWindow`] buffered.
 //!
 //! A relay in catch-up mode runs in the background runtime. Its task moves when the mode changes.
 
@@ -35,7 +36,7 @@ enum RelayEnd {
     Ended(Result<Offset, WireError>),
     /// Nobody reads from it any more.
     Deserted,
-    /// No reader has room for the next message.
+    /// No reader's principal has free memory for the next message.
     NoRoom { bytes: usize },
     /// The relay must go on in the runtime of its new mode.
     ModeChanged,
@@ -53,8 +54,8 @@ struct Source {
 /// A new stream from segd and its first frame, or `None` if it ended without one.
 type OpenResult = Result<(Source, Option<Frame<FromSegd>>), WireError>;
 
-/// Joins the feed at `position`, and starts one if there is none. `share` is the reader's share
-/// of the pool `feeds`.
+/// Joins the feed at `position`, and starts one if there is none. `share` is the part of the memory
+/// pool `feeds` that the reader's principal may hold.
 pub fn join_feed(feeds: &Arc<Feeds>, position: Position, share: &Arc<Share>) -> FeedReader {
     let (reader, new) = FeedReader::new(feeds, position, share);
     if let Some(feed) = new {
@@ -150,7 +151,8 @@ impl RelayLoop {
     /// `held` covers the message that is arriving.
     async fn run(&mut self, mut held: Option<Held>) -> RelayEnd {
         let mode = self.runner.machine.mode();
-        // A relay that has had room passes those that wait, or each message would cost a stream.
+        // A relay that has got memory once skips the queue for it. Otherwise it would have to close
+        // and reopen its stream for each message.
         let mut had_room = held.is_some();
         let mut metadata = self.cluster.metadata.subscribe(self.range);
         self.step(Input::ChainChanged);

@@ -33,7 +33,7 @@ pub struct Tail<'a> {
     /// `None` while the tail belongs to no feed. It joins one when the client wants more.
     feed: Option<FeedReader>,
     isolation: Isolation,
-    /// Replaces `feed` once a tail of committed records has met a transaction.
+    /// Replaces `feed` once a `read_committed` tail has met a transaction.
     lookahead: Option<Box<Lookahead>>,
     /// The query for the high watermark, while `position` ends with the sealed segments.
     real_end: Option<AbortOnDropHandle<Result<Offset, WireError>>>,
@@ -43,9 +43,9 @@ pub struct Tail<'a> {
     reserved: Option<Held>,
     /// The meter that pays for the node's read, if the client leaves before its first records.
     payer: Option<&'a Meter>,
-    /// True until a tail that starts in the bucket has paid for that.
+    /// True until a tail that starts in the bucket has charged `COLD_READ_BYTES` to its quota.
     owes_cold_read: bool,
-    /// What the tail may still read for that payment.
+    /// The bytes that the tail may still read on that charge.
     prepaid_bytes: usize,
     tally: Tally,
     _place: Held,
@@ -129,7 +129,7 @@ impl<'a> Tail<'a> {
     /// if the tail still reads ahead for a transaction's outcome. Cancel safe.
     pub async fn next(&mut self) -> FeedItem {
         if self.owes_cold_read {
-            // The tail pays first, or a client that leaves at once would cause gets for free.
+            // The tail pays first, or a client that leaves at once would read the bucket for free.
             Box::pin(self.meter.pass(COLD_READ_BYTES)).await;
             (self.owes_cold_read, self.prepaid_bytes) = (false, COLD_READ_BYTES);
         }
@@ -200,8 +200,9 @@ impl<'a> Tail<'a> {
             && self.lookahead.is_none()
     }
 
-    /// Counts `records` against the principal until its client has taken them. Without room it
-    /// drops them and the feed, waits for room, and returns `None`. Cancel safe.
+    /// Counts `records` against the principal until its client has taken them. If the principal is
+    /// out of memory, it drops them and the feed, waits for memory, and returns `None`. Cancel
+    /// safe.
     async fn hold(&mut self, records: Arc<Records>) -> Option<Arc<Records>> {
         let bytes = records.payload.len();
         let reserved = self.reserved.take();

@@ -26,8 +26,8 @@ impl Session {
     /// Has metad's leader carry out `request` for this client, and tries for about `limit`. The
     /// answer unpacks to the type that `seamlog_wire::admin::request` pairs with the request.
     ///
-    /// Fails with metad's refusal, with `Overloaded` if the call got no turn, or with
-    /// `DeadlineExceeded`. The error says whether metad may have carried out the request.
+    /// Fails with metad's refusal, with `Overloaded` if too many other calls kept it waiting, or
+    /// with `DeadlineExceeded`. The error says whether metad may have carried out the request.
     pub fn admin(
         &self,
         request: AdminRequest,

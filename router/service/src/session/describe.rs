@@ -56,7 +56,7 @@ impl Session {
         broker_list(&self.cluster).live()
     }
 
-    /// Returns the live routers with the lists before them.
+    /// Returns the current list of live routers, and the earlier lists.
     pub fn broker_history(&self) -> Arc<BrokerHistory> {
         broker_list(&self.cluster).history()
     }

@@ -14,7 +14,7 @@ use seamlog_wire::{RangeId, WireError};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How long each primary may take. All of a span together stay within the SDK's attempt.
+/// How long each primary may take. All ranges of one request together fit into the SDK's timeout.
 const GAUGE_TIMEOUT: Duration = Duration::from_millis(300);
 
 impl Session {

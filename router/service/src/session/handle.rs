@@ -1,4 +1,4 @@
-//! A session joins one client with the parts of the router, and passes each what it needs.
+//! Defines the session, through which one client's requests reach the parts of the router.
 
 use crate::append::ranges::ActiveRanges;
 use crate::cluster::range_name::RangeName;

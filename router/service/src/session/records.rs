@@ -39,7 +39,7 @@ impl Session {
         Box::pin(is_still_head(&self.reads, &self.client, range, head))
     }
 
-    /// Opens a tail. With `follow` it goes on past the present high watermark.
+    /// Opens a tail. With `follow` it goes on past the current high watermark.
     ///
     /// # Errors
     /// Fails if the client may not read the topic or the range is unknown, with `Overloaded` if
@@ -68,8 +68,8 @@ impl Session {
     /// records, has learnt the end or a new log start, or has failed.
     ///
     /// # Errors
-    /// Fails if the client may not read the topic, the range is unknown, or the principal has no
-    /// room. [`Cursor::progress`] reports the other errors of [`Session::read`].
+    /// Fails if the client may not read the topic, the range is unknown, or the principal has used
+    /// up its memory. [`Cursor::progress`] reports the other errors of [`Session::read`].
     pub fn cursor(
         &self,
         name: RangeName,

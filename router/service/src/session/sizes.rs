@@ -1,4 +1,5 @@
-//! Finds the size of one copy of a range. metad knows its sealed segments, and a primary its head.
+//! Finds the size of one copy of a range. metad knows its sealed segments, and the primary its
+//! head.
 
 use super::handle::Session;
 use crate::cluster::replica::ReplicaAddress;
@@ -17,7 +18,8 @@ const ATTEMPTS: usize = 3;
 
 impl Session {
     /// Returns the bytes of the `wanted` ranges, by index. Leaves out a range whose primary does
-    /// not tell. Each range counts as a call. Fails as [`Session::admin`] does.
+    /// not answer. Each range counts as one call against the quota. Fails as [`Session::admin`]
+    /// does.
     pub fn range_sizes<'a>(
         &'a self,
         topic: &'a str,

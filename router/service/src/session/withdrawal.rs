@@ -1,5 +1,6 @@
-//! Tells a listener when a client must leave, because the router has withdrawn from a range that
-//! the client writes or reads (ADR 86). Other clients keep their connections.
+//! Tells a listener when a client must leave, because the router has *withdrawn* from a range that
+//! the client writes or reads: it is cut off from the range's nodes or from metad, and leaves the
+//! range to another router (ADR 86). Other clients keep their connections.
 
 use super::handle::Session;
 use crate::cluster::range_name::RangeName;

@@ -23,7 +23,7 @@ use tokio::time::timeout;
 
 /// The time limit of each step: a call to metad, an append, or the wait for the next records.
 pub const STEP_LIMIT: Duration = Duration::from_secs(5);
-/// An entry goes to three nodes, and the router reads it back.
+/// How often an entry crosses the network: it goes to three nodes, and the router reads it back.
 pub const TRANSFERS: usize = 4;
 
 /// Rebuilds a state from a log that retention may have trimmed.
@@ -39,7 +39,7 @@ pub trait StateMachine: Default + Send {
     fn push(&mut self, record: LogRecord) -> Result<(), WireError>;
     /// Applies the next entry. Also returns whether that may have taken long.
     fn apply_one(&mut self) -> Result<Option<(Self::Outcome, bool)>, WireError>;
-    /// Takes a gap entry. Returns false if some of the lost records are applied.
+    /// Takes a gap entry. Returns false if the state already includes some of the lost records.
     fn skip(&mut self, lost: Range<Offset>) -> bool;
     /// Declares that the whole log has been read. An empty log then has an empty state.
     fn at_end(&mut self);
@@ -61,8 +61,8 @@ pub struct StateLog<F> {
 }
 
 impl<F: StateMachine> StateLog<F> {
-    /// Replays the log in `range` at least up to its present high watermark. Fails with
-    /// `Overloaded` if `payer` has no room for the replay.
+    /// Replays the log in `range` at least up to its current high watermark. Fails with
+    /// `Overloaded` if `payer` has no free memory for the replay.
     pub async fn read(payer: &Session, range: RangeId) -> Result<Self, WireError> {
         let ranges = &payer.ranges;
         let feeds = &payer.reads.feeds;

@@ -24,12 +24,12 @@ use tokio::sync::mpsc;
 pub struct OwnLog {
     ranges: Arc<ActiveRanges>,
     feeds: Arc<Feeds>,
-    /// The share of the pool `feeds` that the reader uses.
+    /// The reader counts against this principal's part of the memory pool `feeds`.
     share: Arc<Share>,
     position: Position,
     /// `None` while the reader belongs to no feed.
     feed: Option<FeedReader>,
-    /// The stamp of the next batch. With it, the range can resend a batch after a recovery.
+    /// The next batch's producer id and sequence. They make a resend after a recovery safe.
     producer: ProducerSeq,
 }
 

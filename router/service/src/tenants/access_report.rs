@@ -1,4 +1,5 @@
-//! Tells metad's leader which version of the policy this router has, and whom it would refuse.
+//! Tells metad's leader which version of the policy (ACLs, users and quotas) this router has, and
+//! whom it would refuse if the ACLs were enforced.
 //!
 //! A change of the policy waits for these reports (ADR 70). The leader keeps them in memory only,
 //! so the router repeats them.

@@ -6,8 +6,8 @@ use super::quotas::{REQUEST_BYTES, Traffic};
 use seamlog_transport::pool::Share;
 use std::sync::Arc;
 
-/// Shows that a client has paid for one call. A session's reads and look-ups at nodes take one, so
-/// no listener can offer them for free.
+/// Proves that one call was counted against a client's quota. A session's reads and look-ups at
+/// nodes require it as an argument, so no listener can skip the quota.
 pub struct Paid(());
 
 impl Client {

@@ -1,6 +1,6 @@
 //! A client that has logged in: who it is, what it may do, and when it must leave.
 //!
-//! Each look-up asks the policy first, so a refusal does not reveal whether a topic exists.
+//! Each look-up checks the ACLs first, so a refusal does not reveal whether a topic exists.
 
 use super::meter::Meter;
 use super::pools::Pools;
@@ -18,7 +18,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// The most calls and unsent answers of one session, so that it cannot keep the others waiting.
+/// The most admin calls and unsent answers of one session, so that it cannot keep others waiting.
 const ADMIN_CALLS_PER_SESSION: usize = 16;
 
 /// How a client got its session.
@@ -28,7 +28,8 @@ pub(crate) struct Login {
     pub user: Option<User>,
 }
 
-/// One client's rights, and the accounts that its work counts against. Cheap to clone.
+/// One client's rights, and the quotas and memory limits that its work counts against. Cheap to
+/// clone.
 #[derive(Clone)]
 pub struct Client {
     pub(super) tenants: Arc<Tenants>,
@@ -36,7 +37,7 @@ pub struct Client {
     pub(super) shares: Arc<Pools<Share>>,
     pub(super) requests: Arc<Meter>,
     pub(super) activity: Arc<Activity>,
-    /// Tells when the router evicts the principal.
+    /// Signals when the router evicts the principal (disconnects it to free memory).
     eviction: BarWatch,
     /// `None` in the router's own session.
     login: Option<Arc<Login>>,

@@ -1,9 +1,9 @@
 //! Frees memory when the router comes close to `limits.memory_bytes` despite its pools (ADR 77).
 //!
-//! The pools hold estimates, and several principals together may fill more than the limit. When the
-//! resident memory comes close to it, the router *evicts* the principals that hold most: it bars
-//! them from the pools, closes their connections, ends their Kafka groups' tasks, and keeps them
-//! out for a moment.
+//! The pools limit each principal's memory, but they count only estimates, and several principals
+//! together may fill more than the limit. When the resident memory comes close to it, the router
+//! *evicts* the principals that hold most: it bars them from the pools, closes their connections,
+//! ends their Kafka groups' tasks, and keeps them out for a moment.
 
 use super::pools::Pools;
 use crate::process::state::Process;
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 /// How long an evicted principal stays out. Its memory goes back to the system meanwhile.
 const STAY_OUT: Duration = Duration::from_secs(2);
 
-/// Returns the text that an evicted principal's clients get, and the log.
+/// Returns the reason for an eviction, for the principal's clients and for the router's log.
 pub fn reason(process: &Process, user: &str) -> String {
     format!(
         "{} is close to its memory limit, and {user} holds much of it; run fewer of its clients, \
@@ -28,7 +28,7 @@ pub fn reason(process: &Process, user: &str) -> String {
     )
 }
 
-/// Looks at each check of the resident memory. Never returns.
+/// Decides whom to evict after each measurement of the resident memory. Never returns.
 pub async fn run(process: &Process, pools: &Pools) {
     let mut memory = process.memory.clone();
     // Each evicted principal has the time at which it may return.

@@ -1,6 +1,6 @@
 //! A *grant* is the permission of one open stream (ADR 71).
 //!
-//! It asks the policy again only after a change, so a batch costs no look-up.
+//! It checks the policy (the ACLs) again only after that has changed, so a batch costs no look-up.
 
 use super::client::Client;
 use super::meter::Meter;
@@ -46,7 +46,7 @@ pub struct Grant {
     checked_in: AtomicU64,
     /// One of the producer ids of the client's principal.
     own_id: ProducerId,
-    /// The revision in which the mode last allowed the ids of others, or 0.
+    /// The revision in which the ACL mode last tolerated other principals' producer ids, or 0.
     tolerates_ids_in: AtomicU64,
 }
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-/// A stream that waits gets a notice this often.
+/// A stream that waits tells its client so this often.
 const NOTICE_MS: u32 = 250;
 /// The longest pause that a client is asked to make. It then notices a raised quota.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
@@ -29,7 +29,7 @@ pub struct Meter {
     pub(crate) throttle: Arc<Throttle>,
     /// The memory that the principal's waiting batches hold. Its other streams may wait for that.
     memory: Arc<Share>,
-    /// True while the stream waits for its turn.
+    /// True while the stream waits for its quota.
     waits: AtomicBool,
 }
 
@@ -49,7 +49,7 @@ impl Meter {
         }
     }
 
-    /// Counts `bytes` for work that is done already. The principal's next turn waits for them.
+    /// Counts `bytes` for work that is done already. They delay the principal's next bytes.
     pub fn charge(&self, bytes: usize) {
         self.throttle.charge(bytes as u64);
     }
@@ -85,7 +85,7 @@ impl Meter {
     }
 
     /// Returns the notice after `last`, once the stream has waited or the rate has changed. It has
-    /// no timer while the principal keeps its quota.
+    /// no timer while the principal stays within its quota.
     pub async fn notice_after(&self, last: Notice) -> Notice {
         loop {
             let news = self.throttle.news();

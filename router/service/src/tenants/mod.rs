@@ -1,5 +1,6 @@
-//! Decides what each principal may do, and counts what it uses: the policy, quotas, pools and
-//! evictions. The other parts get a `Client`, or a `Grant` and a `Meter` for one stream.
+//! Decides what each principal may do, and counts what it uses: the policy (ACLs, users and
+//! quotas), byte rates, pools of memory and threads, and evictions when memory runs out. The other
+//! parts get a `Client`, or a `Grant` and a `Meter` for one stream.
 
 pub mod access_report;
 pub mod charges;

@@ -1,7 +1,8 @@
-//! Stops serving clients while the router's policy may be older than `access.max_age_ms` (ADR 71).
+//! Stops serving clients while the router's policy (ACLs, users and quotas) may be older than
+//! `access.max_age_ms` (ADR 71).
 //!
-//! Only metad's leader can confirm the policy. A member that is cut off together with the router
-//! would keep the watch alive.
+//! Only metad's leader can confirm the policy. A working watch proves nothing, because it may come
+//! from a metad member that is cut off together with the router.
 
 use super::policy_cache::PolicyCache;
 use super::state::Tenants;

@@ -1,4 +1,5 @@
-//! Holds the router's copy of the policy, and tells open streams when it changes (ADR 71).
+//! Holds the router's copy of the policy (ACLs, users and quotas), and tells open streams when it
+//! changes (ADR 71).
 //!
 //! It decides nothing. `client` asks the policy, and records the outcome in the audit.
 
@@ -71,7 +72,7 @@ impl PolicyCache {
         self.changes.subscribe()
     }
 
-    /// Applies an update that is newer than the last one. Nobody sees a part of it.
+    /// Applies an update that is newer than the last one. Readers see all of it or none.
     pub fn follow(&self, update: &MetaUpdate) {
         let has_changed = self.policy.write().follow(update);
         if has_changed || self.revision() == 0 {

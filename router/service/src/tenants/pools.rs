@@ -1,4 +1,5 @@
-//! Lists what the clients of a router share, and how much of it one principal may hold (ADR 69).
+//! Lists a router's *pools*: the resources that its clients use together, such as memory and
+//! threads. A *share* is the part of a pool that one principal may hold (ADR 69).
 
 use crate::process::limits::RouterLimits;
 use seamlog_service::metrics::Registry;
@@ -24,7 +25,7 @@ pub struct Pools<T = Pool> {
     pub reads: Arc<T>,
     /// The bytes of large messages that arrive from nodes, and of those that searches hold.
     pub(crate) feeds: Arc<T>,
-    /// The bytes that clients may have hidden in QUIC's buffers. They count while memory is short.
+    /// The unread bytes that QUIC may be buffering for clients. They count while memory is short.
     pub hidden: Arc<T>,
     pub(crate) tails: Arc<T>,
     pub(crate) admin_calls: Arc<T>,

@@ -5,20 +5,22 @@ use seamlog_wire::policy::Policy;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// After a pause, the bytes of this time may pass at once. Other clients wait behind such a burst.
+/// After a pause, a principal may use this much time's worth of its rate at once. Such a burst
+/// delays other clients.
 const BURST_US: u64 = 100_000;
 /// What a principal with a `producer_byte_rate` may write to the logs of groups.
 const GROUP_WRITE_BYTES_PER_S: u64 = 1 << 20;
 /// The same for reads. Each member reads what all members write.
 const GROUP_READ_BYTES_PER_S: u64 = 8 << 20;
-/// What a request counts beside its own size. Each call to a node or to metad counts as much.
+/// The quota charge for a request, on top of its size. Each call to a node or to metad costs this.
 pub const REQUEST_BYTES: usize = 8 << 10;
-/// What a tail counts as a request if its client leaves before the first records. A node has read
-/// a message for it, which the rate for reads never sees.
+/// The charge to the request quota for a tail whose client leaves before the first records. A node
+/// has read a message for that tail, which the read quota never counts.
 pub const WASTED_READ_BYTES: usize = 8 * REQUEST_BYTES;
-/// The least that a read from the bucket counts. A node gets a whole block for it.
+/// The least charge for a read from the bucket, because a node fetches a whole block for it.
 pub const COLD_READ_BYTES: usize = 256 << 10;
-/// A client that starts opens a stream for each of its ranges at once.
+/// The burst for requests. It is long, because a starting client opens a stream for each of its
+/// ranges at once.
 const REQUEST_BURST_US: u64 = 10_000_000;
 
 /// Returns the bytes that a slow decompression yields in the time since `began`. A client pays at
@@ -36,7 +38,7 @@ pub enum Traffic {
     Read,
     GroupWrite,
     GroupRead,
-    /// Each native stream, and each Kafka request but for the batches that count as writes.
+    /// Each native stream, and each Kafka request, except for the batches that count as writes.
     Request,
 }
 

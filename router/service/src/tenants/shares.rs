@@ -1,4 +1,5 @@
-//! Gives listeners the shares of a client's principal (ADR 69).
+//! Lets listeners count what a client holds against its principal's *shares*: the parts of the
+//! router's memory, tails and threads that one principal may use (ADR 69).
 
 use super::client::Client;
 use super::eviction;
@@ -13,7 +14,7 @@ impl Client {
     }
 
     /// Counts `bytes` for something that the client keeps open. Fails as [`Self::overloaded`] if
-    /// its principal has no room.
+    /// its principal's share is used up.
     pub fn keep_open(&self, bytes: usize) -> Result<Held, WireError> {
         let held = self.shares.connections.try_take(bytes);
         held.ok_or_else(|| self.overloaded())
@@ -77,8 +78,8 @@ impl Client {
     }
 }
 
-/// Waits for a turn in `threads`, and runs `work` off the network threads. Returns `None` if the
-/// router stops. The turn lasts until `work` ends, even if the caller has left.
+/// Waits for a free slot in `threads`, and runs `work` off the network threads. Returns `None` if
+/// the router stops. The slot stays taken until `work` ends, even if the caller has left.
 pub async fn off_thread<T: Send + 'static>(
     threads: &Arc<Share>,
     work: impl FnOnce() -> T + Send + 'static,

@@ -26,8 +26,9 @@ impl Tenants {
         }
     }
 
-    /// Evicts principals whenever memory runs out, until the caller drops the future. A thread does
-    /// the work, because a task would wait for its turn behind thousands of clients' streams.
+    /// Disconnects the principals that hold most memory whenever it runs out, until the caller
+    /// drops the future. A thread does the work, because a task would wait for its turn behind
+    /// thousands of clients' streams.
     pub async fn evict(self: Arc<Self>) {
         let (_running, dropped) = oneshot::channel::<()>();
         if !IS_SIMULATED {

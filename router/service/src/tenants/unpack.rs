@@ -1,6 +1,7 @@
 //! Decompresses a batch off the network threads, within the memory that is free (ADR 77).
 //!
-//! A few kilobytes can expand to many megabytes sooner than the router could evict their sender.
+//! A few kilobytes can expand to many megabytes sooner than the router could disconnect their
+//! sender.
 
 use super::shares::off_thread;
 use crate::process::error::unavailable;
@@ -29,7 +30,7 @@ impl From<BatchError> for UnpackError {
     }
 }
 
-/// Runs `work` in a turn of `threads`. It gets `limits`, or lower ones if little memory is free.
+/// Runs `work` on one of the `threads`. It gets `limits`, or lower ones if little memory is free.
 pub async fn unpack<T: Send + 'static>(
     memory: &MemoryLimit,
     threads: &Arc<Share>,
@@ -50,7 +51,7 @@ pub async fn unpack<T: Send + 'static>(
 }
 
 /// Returns the size to which a batch may expand while `running` batches are unpacked, itself
-/// included. Each takes less than twice its room, so all together fit into `free_bytes`.
+/// included. Each takes less than twice that size, so all together fit into `free_bytes`.
 fn room_bytes(free_bytes: usize, running: usize) -> usize {
     let room = free_bytes.checked_shr(running as u32 + 1);
     room.unwrap_or(0).max(MIN_ROOM_BYTES)

@@ -1,8 +1,9 @@
-//! Passes each entry to the task of its range, and starts that task if needed.
+//! Passes each entry for the transaction log (the topic `seam.txn`) to the task of its range in
+//! that log, and starts the task if needed.
 //!
-//! Any router may coordinate any range. Kafka clients are sent to one router for each, which also
-//! keeps the range's task running, so that timeouts fire without a request. A router without a
-//! Kafka listener knows no other routers, and does that for all ranges.
+//! Any router may coordinate any range. Kafka clients are sent to one router for each range, which
+//! also keeps the range's task running, so that timeouts fire without a request. A router without a
+//! Kafka listener knows no other routers, and keeps the tasks of all ranges running.
 
 use super::log;
 use super::task::{Ask, Gauges, Inspect, Job, Task};
@@ -95,7 +96,8 @@ impl TxnCoordinator {
         Vec::from_iter((0..LOG_RANGES).filter(|it| log::find(&self.own, *it).is_ok_and(leads)))
     }
 
-    /// Keeps the tasks of those ranges running, and closes idle logs of groups. Never returns.
+    /// Keeps the tasks of the ranges in `led_indices` running, and closes idle logs of groups.
+    /// Never returns.
     pub(crate) async fn adopt(self: Arc<Self>) {
         if let Some(list) = &self.own.cluster.brokers {
             list.until_settled().await;
@@ -106,7 +108,7 @@ impl TxnCoordinator {
                 let _ = log::find(&self.own, index).and_then(|range| self.send(range, Job::Stay));
             }
             self.groups.close_idle();
-            // The router's check-ins carry one of them.
+            // The router's reports to metad carry the gauge `commit_memory_percent`.
             self.refresh_gauges();
             sleep(ADOPT_EVERY).await;
         }

@@ -2,11 +2,12 @@
 //! (invariant T4).
 //!
 //! A batch that its client has given up can land after the abort. So where a transaction has been
-//! open for some seconds, the router notes its last write, and then reads the coordinator's log.
-//! Its abort counts only if that write is still the last one.
+//! open for some seconds, the router notes its last write, and then reads the coordinator's log. If
+//! the coordinator does not know the transaction, the router sends an abort, which applies only if
+//! that write is still the last one.
 //!
-//! That reading also starts the task of the log's range, which ends transactions that have lost
-//! their router.
+//! Reading the coordinator's log also starts the task of that range of the log, which ends the
+//! transactions that have lost their router.
 
 use super::coordinator::TxnCoordinator;
 use super::markers;

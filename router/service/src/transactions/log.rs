@@ -13,7 +13,8 @@ use seamlog_wire::{ErrorCode, Offset, RangeId, WireError};
 use std::ops::Range;
 use tokio::time::Instant;
 
-/// No participant makes the log larger than this, so that none makes all commits slow.
+/// The log gets as many replicas as the topics in its transactions, but at most this many, so that
+/// one topic cannot slow down all commits.
 const MAX_REPLICAS: u8 = 5;
 
 /// Returns the range with this index, if the router knows the log.

@@ -1,7 +1,8 @@
-//! Sends markers to ranges and to the logs of groups.
+//! Sends a transaction's commit or abort markers to ranges and to the logs of groups.
 //!
-//! Only metad's word that a topic is gone excuses a marker, because the router's metadata may lag.
-//! A marker follows a topic that was created anew, since its producer goes by the name too.
+//! The router drops a marker only if metad confirms that the topic is gone, because its own
+//! metadata may lag. If a topic of the same name was created since, the marker goes there, because
+//! the producer also addresses topics by name.
 
 use crate::session::handle::Session;
 use crate::state_log::{STEP_LIMIT, append_once, batch_of};

@@ -50,7 +50,7 @@ impl Additions {
         Ok(())
     }
 
-    /// Adds a group that the client may join. Creates its log, as safe as a topic like `model`.
+    /// Adds a group that the client may join. Creates its log, replicated like `model`.
     pub fn add_group<'a>(
         &'a mut self,
         client: &'a Session,
@@ -175,7 +175,7 @@ impl TxnCoordinator {
         self.change(client, id, entry, connected)
     }
 
-    /// Appends an entry for `id`, and repeats it while the transaction before is in its way.
+    /// Appends an entry for `id`, and repeats it while the previous transaction is still ending.
     pub(super) fn change<'a>(
         self: &'a Arc<Self>,
         client: &'a Session,
@@ -217,7 +217,7 @@ impl TxnCoordinator {
         Box::pin(self.collect(client, Vec::from_iter(indices), select))
     }
 
-    /// Describes the ids of the ranges to whose router Kafka clients are sent here.
+    /// Describes the transactional ids that this router coordinates for Kafka clients.
     pub fn list_led<'a>(
         self: &'a Arc<Self>,
         client: &'a Session,

@@ -39,9 +39,9 @@ pub enum Job {
 }
 
 pub struct Ask {
-    /// The task fills in what a request has seen.
+    /// For a request, the task fills in `seen`: the last change of the id that it knows.
     pub entry: Entry,
-    /// When the Kafka connection of an `End` began.
+    /// For an `End` request of a Kafka client: when its connection began.
     pub connected: Option<Tick>,
     /// Gets the state once the task has read the entry back.
     pub inspect: Option<Inspect>,

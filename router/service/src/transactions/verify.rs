@@ -16,7 +16,7 @@ use std::sync::Arc;
 /// A transactional write: its producer, its topic, and the index of its range.
 pub type TxnWrite<'a> = (Instance, &'a str, u32);
 
-/// A transactional id as the log has shown it for the writes of one request.
+/// The state of a transactional id, against which the router checks the writes of one request.
 pub struct VerifiedId(Option<IdState>);
 
 impl VerifiedId {
@@ -48,7 +48,8 @@ impl TxnCoordinator {
     }
 
     /// Checks that the open transaction has added `group`, and returns its number for the group's
-    /// log. Returns `None` below level 5, because a router of 0.3.0 does not know that field.
+    /// log. Returns `None` below format level 5, because a router of release 0.3.0 does not know
+    /// that field.
     pub async fn verify_offsets(
         self: &Arc<Self>,
         client: &Session,

@@ -1,5 +1,5 @@
-//! The part of a cloud store that works on its runtime. The first call builds the client, so that
-//! bad settings fail calls and not the node's start.
+//! The part of a cloud store that runs on the store's own async runtime. The first call builds the
+//! client, so that bad settings fail calls and not the node's start.
 
 use super::explain;
 use super::provider::{Location, Variables};
@@ -11,7 +11,8 @@ use object_store::{GetOptions, ObjectStore};
 use std::ops::Range;
 use tokio::sync::OnceCell;
 
-/// No object is as large. Servers refuse a range that does not fit into a signed number.
+/// A byte position beyond the end of any object. Servers refuse a range that does not fit into a
+/// signed number.
 const BEYOND_ALL: u64 = 1 << 62;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,7 +63,7 @@ impl Client {
                 "_ENDPOINT_URL_S3",
                 "_BASE_URL",
             ];
-            // A variable such as AWS_USE_DUALSTACK_ENDPOINT is a switch.
+            // A variable such as AWS_USE_DUALSTACK_ENDPOINT is a flag, not an address.
             let is_address = ends.iter().any(|end| name.ends_with(end)) && !name.contains("_USE_");
             let has_scheme = value.starts_with("https://") || value.starts_with("http://");
             if is_address && (!has_scheme || value.contains(['@', '?', '#', ' '])) {

@@ -1,4 +1,4 @@
-//! Turns the library's errors into one line with a cause and a remedy, and without secrets.
+//! Turns the errors of `object_store` into one line with a cause and a remedy, and without secrets.
 //!
 //! The library's own texts contain whole URLs, and answers in which servers repeat key ids and
 //! signatures. So a line takes only the host from a request, and only the status and the code from
@@ -9,11 +9,12 @@ use super::provider::{Provider, Variables};
 use object_store::client::{HttpError, HttpErrorKind};
 use object_store::{Error, RetryError};
 
-/// The most characters of a cause, which leaves room for a remedy within 300.
+/// The longest cause, in characters. It leaves room for a remedy in a line of 300.
 const CAUSE_CHARS: usize = 170;
-/// A longer word may be a token. Codes of errors are shorter.
+/// A longer word is scrubbed, because it may be a token. Error codes are shorter.
 const LONGEST_WORD: usize = 39;
-/// A shorter value of a variable would match ordinary words.
+/// The shortest value of an environment variable that is scrubbed. A shorter one would match
+/// ordinary words.
 const SHORTEST_SECRET: usize = 6;
 
 type Cause = dyn std::error::Error + 'static;

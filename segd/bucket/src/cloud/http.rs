@@ -13,9 +13,10 @@ use std::time::Duration;
 
 /// The limit of one HTTP request. Two parts of 8 MiB fit into it even at 30 KB/s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
-/// The most that is read of an error. Its code stands near its start.
+/// The most bytes that are read of an error response. The error code is near its start.
 const ERROR_BYTES: usize = 4 << 10;
-/// The limit of all other answers but an object's bytes. Azure lists 5,000 objects on a page.
+/// The size limit of any other response, except an object's content. Azure lists 5,000 objects on a
+/// page.
 const PAGE_BYTES: usize = 16 << 20;
 
 #[derive(Debug)]

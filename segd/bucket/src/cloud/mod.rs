@@ -23,7 +23,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
 
-/// The most objects of a listing that cross from the client's runtime at once.
+/// The most objects of a listing that the client's runtime passes to the caller at once.
 const BATCH: usize = 1000;
 
 type Batches = BoxStream<'static, Vec<object_store::Result<ObjectMeta>>>;

@@ -1,4 +1,5 @@
-//! What differs between the clouds: their URLs, their variables, and how their clients are built.
+//! What differs between the clouds: their URLs, their environment variables, and how their clients
+//! are built.
 
 use super::client::Signing;
 use super::http::Connector;
@@ -10,7 +11,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// The caller repeats its calls, and must soon learn why one fails.
+/// The client retries only briefly: the caller retries too, and must soon learn why a call fails.
 const RETRY: RetryConfig = RetryConfig {
     max_retries: 2,
     retry_timeout: Duration::from_secs(5),
@@ -20,7 +21,7 @@ const RETRY: RetryConfig = RetryConfig {
         base: 3.0,
     },
 };
-/// Azure's services name the source of a managed identity here.
+/// The variable in which Azure's services name the source of a managed identity.
 const AZURE_IDENTITY: &str = "IDENTITY_ENDPOINT";
 
 /// Variables of the environment, by name.

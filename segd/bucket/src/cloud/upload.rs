@@ -12,7 +12,7 @@ use object_store::{MultipartUpload, ObjectStoreExt, PutPayload};
 use tokio::runtime::Handle;
 
 const PART_BYTES: usize = 8 << 20;
-/// So many parts are on their way while the next one fills.
+/// The number of parts that are being uploaded while the next one fills.
 const IN_FLIGHT: usize = 2;
 /// The limit of S3 and of Google Cloud Storage.
 const MOST_PARTS: usize = 10_000;

@@ -23,7 +23,7 @@ const THREADS: usize = 8;
 
 #[derive(Clone)]
 pub(crate) struct Folder {
-    /// Nothing here creates it, because it may be a share that is not mounted.
+    /// The bucket's folder. Nothing here creates it, because it may be an unmounted network share.
     root: Arc<Path>,
     threads: Arc<Semaphore>,
     trashes: Arc<remove::Trashes>,

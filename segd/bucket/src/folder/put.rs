@@ -41,7 +41,7 @@ struct Partial {
     folder: Folder,
     /// The object's name.
     name: String,
-    /// The file's present name below the root.
+    /// The file's current name below the root.
     own_name: String,
     /// It is `None` once the file has the object's name.
     file: Option<File>,

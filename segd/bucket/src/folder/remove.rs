@@ -1,4 +1,5 @@
-//! Removes files through a trash, which frees them in steps, because a journal may share the disk.
+//! Removes files through a *trash*, which frees their space in small steps in the background, so
+//! that a journal on the same disk is not held up.
 
 use super::{Folder, if_present};
 use parking_lot::Mutex;
@@ -8,7 +9,8 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{fs, io};
 
-/// An empty trash ends within this time. Its open folder would keep the share from being unmounted.
+/// An empty trash stops within this time, because its open folder would keep a network share from
+/// being unmounted.
 const IDLE: Duration = Duration::from_secs(1);
 
 /// The running trash of each subfolder.

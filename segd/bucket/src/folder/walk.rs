@@ -1,5 +1,5 @@
-//! Lists a tree of folders in steps, and removes the files that ended processes have left: partial
-//! ones, and those of their trash.
+//! Lists a tree of folders in steps, and removes the files that dead processes have left:
+//! unfinished puts, and deleted files whose space was not freed yet.
 
 use super::put::PARTIAL;
 use super::{Folder, if_present};

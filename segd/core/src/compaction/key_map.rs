@@ -1,10 +1,11 @@
-//! Maps each key in the dirty part of a range to the offset of its last record.
+//! Maps each key in the dirty (not yet compacted) part of a range to the offset of its last record.
 //!
 //! The map holds only a hash of each key. When it is full, it ends at the first record with another
 //! key, and the next compaction goes on from there.
 //!
 //! Aborted records must not enter the map. So it pauses at the first transactional batch, and only
-//! looks for outcomes in the rest of the inputs. A second reading then maps what is decided.
+//! looks for commits and aborts in the rest of the compaction's input segments. A second pass then
+//! maps the records whose outcome is known.
 
 use bytes::Bytes;
 use seamlog_wire::Offset;
@@ -83,7 +84,7 @@ impl KeyMap {
         self.full_at.is_none() && is_wanted
     }
 
-    /// Ends a reading of the inputs. Returns true if the map needs another.
+    /// Ends a pass over the inputs. Returns true if the map needs another.
     pub fn rewind(&mut self) -> bool {
         let Reading::Outcomes { paused_at: from } = self.reading else {
             return false;

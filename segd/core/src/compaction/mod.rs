@@ -1,4 +1,5 @@
-//! The decisions of a node that builds the outputs of a compaction (ADR 98).
+//! The decisions of a node that compacts: it reads sealed segments, the *inputs*, and builds the
+//! segments that replace them, the *outputs* (ADR 98).
 //!
 //! First a [`KeyMap`] notes the last offset of each new key. Then a [`Rewriter`] turns the entries
 //! of the inputs into those of the outputs. The result depends only on the entries and on the

@@ -1,8 +1,9 @@
 //! Turns the entries of a compaction's inputs into those of its outputs.
 //!
-//! The outputs cover exactly the inputs' offsets (invariant C1). Below the new clean offset they
-//! keep each key's last record, records without a key, and gap entries. From there on they keep
-//! everything, also tombstones, whose keys may still have older records (invariant C2).
+//! The outputs cover exactly the inputs' offsets (invariant C1). Below the new *clean offset*, up
+//! to which the range is compacted, they keep each key's last record, records without a key, and
+//! gap entries. From there on they keep everything, also tombstones, whose keys may still have
+//! older records (invariant C2).
 //!
 //! The record just below the clean offset stays even if it is an expired tombstone. So a log
 //! without transactions never ends in an empty entry.

@@ -1,5 +1,5 @@
-//! Describes a segment's marks for operators: its gauge, and why a roll was announced or due.
-//! Nothing here decides a roll.
+//! Describes a segment's roll thresholds for operators: how full it is, and why a roll was
+//! announced or due. Nothing here decides a roll.
 
 use super::{FLOOR_DIVISOR, Marks, SAFETY, Size};
 use seamlog_wire::gauges::{GaugeUnit, HeadGauge};

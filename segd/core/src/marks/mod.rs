@@ -4,7 +4,8 @@
 //! `soft mark = hard cap - max(hard cap / 10, rate × roll latency × 3)`. The roll latency is the
 //! time from an announcement to a ready candidate. Each primary passes it on to its successor.
 //!
-//! On a node with many rolls, each segment's `spread` moves its switch and its soft mark ahead.
+//! On a node with many rolls, each segment's `spread` makes its switch and its soft mark come
+//! earlier, so that the rolls do not coincide.
 
 mod explain;
 mod spread;
@@ -20,7 +21,7 @@ use seamlog_wire::topic::{Anticipation, TopicConfig};
 use seamlog_wire::{SegmentId, Tick};
 use spread::Spread;
 
-/// A segment that fills in less time than this rolls without beats.
+/// A younger segment does not batch the steps of its roll with those of other rolls.
 const UNHURRIED_AGE_US: u64 = 2_000_000;
 /// A roll is announced this many roll latencies before the hard cap is expected.
 const SAFETY: u64 = 3;
@@ -62,7 +63,7 @@ pub enum RollUrgency {
     NotDue,
     /// The segment has reached a soft mark: ask metad for a candidate.
     Announce,
-    /// The segment is too old, its turn among many rolls has come, or a roll was requested: switch,
+    /// The segment is too old, `spread` has it switch early, or a roll was requested: switch,
     /// preferably to a candidate that is open on all its replicas.
     Switch,
     /// The segment has reached a hard cap: switch to any ready candidate.
@@ -109,8 +110,8 @@ impl Marks {
         }
     }
 
-    /// Resets the age, and takes over the old segment's `pace`. Keeps the size and any request.
-    /// Called when the segment begins.
+    /// Resets the age, and takes over the old segment's rates and roll latency. Keeps the size and
+    /// any request. Called when the segment begins.
     pub fn restart(&mut self, now: Tick, pace: RollPace) {
         self.opened = now;
         self.bytes.rate = Rate::seeded(now, pace.rate_bytes_per_s);
@@ -221,7 +222,8 @@ impl Marks {
             && now.since(self.opened) >= UNHURRIED_AGE_US
     }
 
-    /// Returns whether an unhurried segment is a beat or one record before a soft mark of its size.
+    /// Returns whether an unhurried segment will reach its soft mark of bytes or records within
+    /// `SLOW_BEAT_US`, or with one more record.
     pub fn nears_soft_mark(&self, now: Tick) -> bool {
         self.is_unhurried(now) && (self.nears(&self.bytes) || self.nears(&self.records))
     }
@@ -297,7 +299,7 @@ impl Marks {
         }
     }
 
-    /// Returns the pace for the successor, after a switch that has waited for `switch_wait_us`.
+    /// Returns the successor's rates and roll latency, after a switch that waited `switch_wait_us`.
     /// A requested or late switch may be one of many, so the successor then takes a new place.
     pub fn pace_for_successor(&self, now: Tick, switch_wait_us: u64) -> RollPace {
         let mut pace = self.pace(now);

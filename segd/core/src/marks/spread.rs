@@ -1,12 +1,13 @@
 //! Keeps the rolls of many ranges out of step (ADRs 32, 65 and 97).
 //!
-//! Segments that fill together would also roll together. On a node with many of them, each moves
-//! its switch ahead by another amount. Their successors are then out of step, and fill up.
+//! Segments that fill together would also roll together. On a node with many of them, each switches
+//! early, by a different amount. Their successors are then out of step, and can grow to the hard
+//! cap.
 
 use seamlog_wire::SegmentId;
 use seamlog_wire::mix::SplitMix64;
 
-/// A node with many rolls does their unhurried steps together, on a *beat* with this period. The
+/// A node with many rolls does their non-urgent steps together, on a periodic tick: the *beat*. The
 /// steps then share packets, syncs and metad's commits.
 pub const BEAT_US: u64 = 200_000;
 /// Announcements and timings use each third beat, because no failover waits for them.
@@ -15,14 +16,14 @@ pub const SLOW_BEAT_US: u64 = 3 * BEAT_US;
 /// happen together, as when metad returns, and that puts their ranges back in step.
 pub(super) const LATE_SWITCH_US: u64 = 2_000_000;
 
-/// How far one segment moves its switch ahead of its limits.
+/// How long before its size and age limits one segment switches.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Spread {
     /// The time over which the node spreads its rolls; 0 while it has few.
     window_us: u64,
     /// This segment's place in that time, from 0 for its end to `u16::MAX` for its start.
     place: u16,
-    /// The period for which an earlier segment has moved the range out of step, or 0.
+    /// The range's time between rolls when an earlier segment moved it out of step, or 0.
     pub period_us: u64,
 }
 

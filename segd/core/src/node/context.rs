@@ -54,12 +54,13 @@ pub(crate) struct Context<'a> {
     pub now: Tick,
     /// The id of this node.
     pub me: NodeId,
-    /// The incarnation of this process.
+    /// The number of this run of the node's process.
     pub incarnation: Incarnation,
     pub settings: &'a NodeSettings,
     /// The node's copy of metad's views.
     pub metadata: &'a Metadata,
-    /// metad's verdict on this node's disk. Until it arrives, the node only serves sealed segments.
+    /// metad's decision on which replicas on this disk the node may trust. Until it arrives, the
+    /// node only serves sealed segments.
     pub verdict: Option<Verdict>,
     /// The node's closed and corrupt copies.
     pub copies: &'a mut super::copies::Copies,

@@ -107,8 +107,9 @@ impl Node {
     }
 
     /// Deletes a copy if the order agrees with the node's view and the segment is not disputed. For
-    /// a spare, `age_us` must also be below `delete_order_us`. Lists the copy again even if it
-    /// stays, because the leader counts it as gone until it hears otherwise. Ignores other orders.
+    /// a spare (a copy on a node that is no holder), `age_us` must also be below `delete_order_us`.
+    /// Lists the copy again even if it stays, because the leader counts it as gone until it hears
+    /// otherwise. Ignores other orders.
     pub(super) fn on_delete_order(&mut self, order: &CopyOrder, age_us: u64, out: &mut Outbox) {
         let view = |segment| self.metadata.views.get(&segment);
         let (segment, obey) = match *order {

@@ -16,7 +16,7 @@ pub(crate) enum PendingWrite {
     Promise(Epoch),
     /// The segment's decided end and successor. Nothing waits for this write.
     Decision,
-    /// Nothing waits for this write either.
+    /// An idle replica's promise to sync its next write before confirming it. Nothing waits for it.
     IdleMark,
 }
 
@@ -92,7 +92,8 @@ impl Node {
 impl Context<'_> {
     /// Returns whether no other disk of this node can have had a replica of this segment. Otherwise
     /// a new replica would tell a recovery "empty", and acknowledged records could be cut off.
-    /// False before metad's verdict, and once a later process of this node has registered.
+    /// False before metad has accepted this disk, and once a later process of this node has
+    /// registered.
     pub fn no_other_disk_had_it(&self) -> bool {
         let replaced = self.metadata.incarnations.get(&self.me) > Some(&self.incarnation);
         self.verdict

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct Metadata {
     /// The latest view of each segment, including segments with no replica on this node.
     pub views: BTreeMap<SegmentId, SegmentView>,
-    /// The latest incarnation that metad has registered for each node.
+    /// The latest incarnation (run of the process) that metad has registered for each node.
     pub incarnations: BTreeMap<NodeId, Incarnation>,
     /// The nodes that metad has marked dead.
     pub dead: BTreeSet<NodeId>,

@@ -60,11 +60,13 @@ pub struct Node {
     segments: BTreeMap<SegmentId, Segment>,
     /// The keys of `segments` whose primary is this node, each after the segment that it follows.
     primaries: BTreeSet<(Option<SegmentId>, SegmentId)>,
-    /// The closed and corrupt copies. A closed one has no entry in `segments`.
+    /// The closed and corrupt copies. A closed one (a sealed segment's finished file) has no entry
+    /// in `segments`.
     copies: copies::Copies,
     /// The node's copy of metad's views.
     metadata: Metadata,
-    /// metad's verdict on this node's disk. Until it arrives, the node only serves sealed segments.
+    /// metad's decision on which replicas on this disk the node may trust. Until it arrives, the
+    /// node only serves sealed segments.
     verdict: Option<Verdict>,
     /// The timers, reports, streams, disk operations and loopback messages of all segments.
     queues: SharedQueues,

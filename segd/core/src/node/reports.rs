@@ -1,8 +1,9 @@
 //! Reports to metad's leader. The node repeats each report until the leader answers that it is
 //! done. A newer report of the same kind about the same segment replaces an older one.
 //!
-//! Only a few reports travel at once. Thousands would break the connection that the heartbeats
-//! need. The shell retries a call until its deadline, so a report travels until the shell answers.
+//! Only a few reports are in flight at once. Thousands would break the connection that the
+//! heartbeats need. The shell retries a call until its deadline, so a report is in flight until the
+//! shell answers.
 
 use super::context::Context;
 use super::timers::Timer;
@@ -64,7 +65,8 @@ pub(super) struct Reports {
     /// The ids of the unanswered reports, by their segment and kind.
     ids: BTreeMap<(SegmentId, ReportKind), ReportId>,
     /// The reports to send, in order, each with the time since which it waits. The flag is set if
-    /// no roll or recovery needs the report. Withdrawn reports stay for a while.
+    /// no roll or recovery needs the report. Reports that the node has withdrawn (cancelled) stay
+    /// for a while.
     due: BTreeSet<(bool, Tick, ReportId)>,
     /// The reports whose call has not ended, even if they are withdrawn, and their segments.
     pub traveling: BTreeMap<ReportId, SegmentId>,

@@ -21,7 +21,7 @@ pub struct DiskRoom {
 }
 
 impl Node {
-    /// Stores `room`, and sends followers that have room again what they dropped.
+    /// Stores `room`, and resends the dropped records to followers whose disks have space again.
     pub(super) fn on_disk_room(&mut self, room: DiskRoom, out: &mut Outbox) {
         let before = std::mem::replace(&mut self.metadata.room, room);
         for peer in before.full_nodes {

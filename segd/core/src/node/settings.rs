@@ -36,7 +36,7 @@ pub struct NodeSettings {
     /// How long the primary goes on sending to its followers after metad has sealed the segment.
     /// Repairs bring them the rest.
     pub catch_up_us: u64,
-    /// The node refuses to delete a spare copy if the order answers a heartbeat of this age.
+    /// An order to delete a surplus copy expires this long after the heartbeat that it answers.
     pub delete_order_us: u64,
     /// The time that a node with many filling segments tries to leave between two of its rolls.
     pub roll_spacing_us: u64,

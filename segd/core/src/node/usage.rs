@@ -2,8 +2,8 @@
 //! segment, so idle segments cost nothing.
 //!
 //! The segments share each kind of buffer by one rule: a segment may hold as much as is still free.
-//! One alone gets half, and many that are stuck always leave room for the next (Choudhury and
-//! Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998).
+//! So a single segment gets half, and many stalled ones always leave some for the next (Choudhury
+//! and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998).
 
 use super::context::Context;
 use seamlog_wire::RangeId;
@@ -16,7 +16,7 @@ const FEW: usize = 32;
 pub(crate) struct Usage {
     /// Replicas whose end is not decided.
     pub undecided: usize,
-    /// Heads that this node writes, and that are a quarter full or age.
+    /// Heads that this node writes, and that are a quarter full or will roll by age.
     pub filling: usize,
     /// Heads that have announced a roll, and candidates, that this node writes.
     pub rolling: usize,
@@ -76,8 +76,8 @@ impl Context<'_> {
         self.settings.roll_spacing_us.saturating_mul(crowd as u64)
     }
 
-    /// Returns the time until the node's next beat after `delay_us`. Only a node that spreads its
-    /// rolls has beats; any other returns `delay_us`.
+    /// Lengthens `delay_us` to end on a *beat*, a multiple of `period_us`, so that many rolls do
+    /// their steps together. A node that does not spread its rolls returns `delay_us`.
     pub fn on_beat_us(&self, period_us: u64, delay_us: u64) -> u64 {
         if self.roll_spread_us() == 0 {
             return delay_us;

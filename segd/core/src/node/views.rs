@@ -18,8 +18,8 @@ impl Node {
     }
 
     /// Stores the update's views, then lets the segments act on them in id order. A full snapshot
-    /// also drops the views that it omits. When metad replaces an older incarnation of this
-    /// node with this one, all segments act again.
+    /// also drops the views that it omits. When metad replaces an earlier process of this node with
+    /// this one, all segments act again.
     pub(super) fn on_meta(&mut self, update: MetaUpdate, out: &mut Outbox) {
         let metadata = &mut self.metadata;
         let mut changed = BTreeSet::new();
@@ -60,7 +60,8 @@ impl Node {
         }
     }
 
-    /// Takes the lost replicas out of service, and then acts on the views that arrived earlier.
+    /// Takes the replicas that may have lost data out of service, and then acts on the views that
+    /// arrived earlier.
     pub(super) fn on_admitted(&mut self, verdict: Verdict, out: &mut Outbox) {
         self.verdict = Some(verdict);
         let lost = self.segments.range(..verdict.lost_below).map(|(id, _)| *id);

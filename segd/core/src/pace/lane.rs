@@ -1,4 +1,4 @@
-//! The kinds of background work, and the table of their rates. A new kind adds a row.
+//! The *lanes*, or kinds of background work, and the table of their rates. A new kind adds a row.
 
 /// A kind of background work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,12 +21,13 @@ pub enum Lane {
 #[derive(Clone, Copy, Debug)]
 pub struct Ceilings {
     pub reads: u64,
-    /// Repairs and serves each get this much.
+    /// The lanes `Repairs` and `Serves` each get this much.
     pub repairs: u64,
     pub verifications: u64,
 }
 
-/// While both classes wait, each gets half of the limit, however many lanes and tasks it has.
+/// While both classes wait, each gets half of the node's rate limit for background work, however
+/// many lanes and tasks it has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Class {
     /// A client waits for the work, so the node keeps each pause short, even if that exceeds the
@@ -39,21 +40,21 @@ pub(super) enum Class {
 /// The rates of one lane, in bytes a second.
 pub(super) struct Row {
     pub class: Class,
-    /// The lane keeps to this rate even without appends.
+    /// The lane's highest rate, even without appends.
     pub ceiling: u64,
-    /// The limit leaves the lane this rate even while appends suffer.
+    /// The rate that the lane may keep even while it slows appends down.
     pub least: u64,
 }
 
 impl Lane {
     pub(super) fn row(self, ceilings: Ceilings, appended_bytes_per_s: u64) -> Row {
         let (class, ceiling, least) = match self {
-            // Readers must gain on the writers.
+            // Readers must be faster than the writers, or they never catch up.
             Lane::Reads => (Class::Clients, ceilings.reads, 2 * appended_bytes_per_s),
             Lane::Repairs | Lane::Serves => (Class::Upkeep, ceilings.repairs, 0),
             Lane::Verifications => (Class::Upkeep, ceilings.verifications, 0),
             Lane::Scans => (Class::Upkeep, u64::MAX, 0),
-            // Each byte goes up once and comes down twice, and uploads must gain on the writers.
+            // Each byte goes up once and comes down twice, and uploads must outrun the writers.
             Lane::Transfers => (Class::Upkeep, u64::MAX, 3 * appended_bytes_per_s),
         };
         Row {

@@ -16,10 +16,12 @@ const REST_US: u64 = MAX_PAUSE_US;
 
 /// Appends are slow if their mean wait exceeds this percentage of the calm wait.
 const SLOW_PERCENT: u64 = 150;
-/// Slow appends lower the share to this percentage. It exceeds half: appends lower the peak.
+/// Slow appends lower the share to this percentage. It exceeds half, because appends have already
+/// lowered the measured peak.
 const FLOOR_PERCENT: u64 = 60;
-/// Appends suffer if their mean wait exceeds this percentage of the calm wait. An ack rises by
-/// much less, because the wait is only a part of it, and the calm wait is that of the best window.
+/// Appends suffer if their mean wait exceeds this percentage of the calm wait. The ack latency
+/// rises by much less, because the wait is only a part of it, and the calm wait is that of the best
+/// window.
 const SUFFERING_PERCENT: u64 = 1_000;
 /// Appends that suffer lower the share to this percentage.
 const LEAST_PERCENT: u64 = 12;
@@ -43,7 +45,7 @@ struct Window {
     waited_us: u64,
 }
 
-/// The best windows of one cycle, and its work on copies.
+/// The highest background rate and the shortest wait of one cycle, and its work on copies.
 #[derive(Clone, Copy, Debug, Default)]
 struct Cycle {
     began: Tick,
@@ -55,7 +57,7 @@ struct Cycle {
 /// The parts of a cycle, in their order.
 #[derive(Clone, Copy, Debug)]
 enum Phase {
-    /// Work is unlimited until it has shown its peak beside appends. Light work never ends this.
+    /// Work is unlimited until it has shown its peak beside appends. Light work stays here.
     Probe,
     /// Work stops, so that appends show their calm wait.
     Rest { until: Tick },

@@ -1,8 +1,8 @@
-//! Gives a node's background work what its appends leave (ADR 64). Background work is the reading
-//! of uncached records, and the repair, serving and checking of copies.
+//! Throttles a node's background work, so that it does not slow appends down (ADR 64). Background
+//! work is the reading of uncached records, and the repair, serving and checking of copies.
 //!
-//! `limit` sets one rate for it all, and `lane` lists the rates of each kind. This file times the
-//! appends, and turns the rates into pauses.
+//! `limit` sets one rate for it all, and `lane` lists the rates of each kind of work (a *lane*).
+//! This file times the appends, and turns the rates into pauses.
 
 mod lane;
 mod limit;
@@ -15,11 +15,11 @@ use limit::Limit;
 use seamlog_wire::Tick;
 use std::collections::{BTreeMap, VecDeque};
 
-/// The longest pause, however many tasks wait. Routers and repairs leave a silent node.
+/// The longest pause, however many tasks wait. Routers and repairs give up on a silent node.
 pub const MAX_PAUSE_US: u64 = 200_000;
 /// How far work may run ahead of its rate. Timers fire late, and a disk takes uneven times.
 const SLACK_US: u64 = 8_000;
-/// The journal holds an append up once it has waited this long. A sound disk syncs sooner.
+/// An append counts as held up by the journal after this wait. A sound disk syncs sooner.
 const LATE_US: u64 = 50_000;
 
 /// What the journal has done for appends.
@@ -31,7 +31,7 @@ pub struct JournalUse {
     pub late_us: u64,
 }
 
-/// The pace of all background work on one node.
+/// The rate limiter of all background work on one node.
 #[derive(Debug)]
 pub struct Pace {
     limit: Limit,

@@ -4,9 +4,9 @@
 //! hole the assembly writes nothing more. It reads on, to find all holes and the digest that the
 //! copy would have with a gap entry for each.
 //!
-//! A gap entry is a batch without records that stands for a hole. The order lists the accepted
-//! holes, which an operator has given up; the assembly writes their gap entries and goes on. A
-//! digest is a hash of all batches, and a batch is sound if its checksum is right.
+//! A gap entry is a batch without records that stands for a hole. The leader's repair order lists
+//! the accepted holes, which an operator has given up; the assembly writes their gap entries and
+//! goes on. A digest is a hash of all batches, and a batch is sound if its checksum is right.
 
 use crate::traps::{self, Trap};
 use bytes::Bytes;

@@ -7,8 +7,9 @@ use std::collections::{BTreeSet, VecDeque};
 /// The most repairs that wait or have an unreported failure. The leader repeats a dropped order.
 const MAX_REPAIRS: usize = 4096;
 
-/// Hands out repairs in the order of their arrival, and never two of one segment at once.
-/// Downloads leave one place free, so that a bucket that hangs delays no repair (invariant B4).
+/// Hands out repairs in the order of their arrival, and never two of one segment at once. Downloads
+/// from the bucket leave one slot free, so that a bucket that hangs delays no repair (invariant
+/// B4).
 #[derive(Debug, Default)]
 pub struct RepairQueue {
     /// The orders that have not begun, each with the time of its arrival.

@@ -39,9 +39,10 @@ pub(super) struct RecoveryRun {
     order: Recovery,
     /// The nodes that metad placed the segment on.
     replicas: Vec<NodeId>,
-    /// The promises that wait for those of the other live replicas, at most for the first round.
-    /// `None` after that, and unless the primary has restarted. Disks may then have gone back
-    /// unseen, and a replica outside the quorum may be the only one with all acknowledged records.
+    /// If the primary has restarted, the agent collects promises here until all live replicas have
+    /// answered, at most for the first retry round; otherwise `None`. After a restart, disks may
+    /// have been rolled back unnoticed, and a replica outside the quorum may be the only one with
+    /// all acknowledged records.
     gathered: Option<BTreeMap<NodeId, ReplicaTail>>,
     /// A `RecoveryFetch` of this retry round has not brought new records yet.
     fetching: bool,

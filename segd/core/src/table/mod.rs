@@ -24,8 +24,8 @@ use std::collections::BTreeMap;
 /// The most producers that a range remembers. The one whose last write is oldest is dropped first,
 /// unless it has an open transaction. This also limits the size of `Begin`.
 pub const MAX_PRODUCERS: usize = 1024;
-/// The most routers of which a range remembers more batches than of a client. A router takes a new
-/// id at each start, so old ids would otherwise fill the table.
+/// A range remembers more batches for a router's producer id than for a client's, but only for this
+/// many ids. A router takes a new id at each start, so old ids would otherwise fill the table.
 const MAX_LONG_ENTRIES: usize = 8;
 
 /// A batch's producer, and its position in that producer's sequence of records.

@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 /// from the log, so a successor starts without them.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct ReuseGuard {
-    /// Each with its epoch, oldest first.
+    /// The producers, each with its epoch, oldest first.
     reusers: VecDeque<(ProducerId, i16)>,
 }
 
@@ -29,7 +29,7 @@ impl ReuseGuard {
         let Some(known) = known.filter(|it| it.epoch == claim.epoch) else {
             return true;
         };
-        // A late batch can bring others behind it, which are in sequence.
+        // Other batches can follow a late one, and their sequences then look right.
         let is_reuser = self.reusers.contains(&(claim.id, claim.epoch));
         let covers = |it: &&RememberedBatch| {
             !is_sequence_after(claim.base_sequence, it.last_sequence)

@@ -13,8 +13,9 @@ use seamlog_wire::{ErrorCode, Offset, ProducerId, WireError};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MarkerCheck {
     Write,
-    /// The marker does not count. Its ack must wait until the offsets below `end` are committed,
-    /// because a recovery could drop the entries that stand in its way (invariant R14).
+    /// The primary acknowledges the marker without writing it. The ack must wait until the offsets
+    /// below `end` are committed, because a recovery could drop the entries that rule the marker
+    /// out (invariant R14).
     Acknowledge {
         end: Offset,
     },

@@ -1,4 +1,4 @@
-//! Segment files that refuse a write or a sync. Each costs its copy, and the node goes on.
+//! Segment files that refuse a write or a sync. The node loses only that copy, and goes on.
 //!
 //! The copy counts as corrupt, so metad has the segment rolled and the file replaced. Until then
 //! the journal keeps the entries that the file may lack, and a restart tries them again. Only if

@@ -2,8 +2,8 @@
 //!
 //! An entry goes into a file only once it is durable in the journal, so a restart can tell
 //! corruption from a torn write (`restore`). To keep the journal's latency steady, the loop writes
-//! in small steps, and syncs (`syncing`) and closes files with pauses. A write that finds no room
-//! waits (`postponed`), and one that fails marks its copy as corrupt (`broken`).
+//! in small steps, and syncs (`syncing`) and closes files with pauses. A write that finds the disk
+//! full waits (`postponed`), and one that fails marks its copy as corrupt (`broken`).
 //!
 //! To close a replica is to append the footer to its complete file. To release entries is to let
 //! the journal drop them.
@@ -36,7 +36,7 @@ pub struct FileLoop {
     queue: Receiver<FileTask>,
     /// The bytes of envelopes that wait to be written; shared with the handle.
     queued: Arc<AtomicUsize>,
-    /// Tasks taken from the queue. The first has to wait for the journal or for the next turn.
+    /// Tasks taken from the queue. The first has to wait for the journal or for the next iteration.
     taken: VecDeque<FileTask>,
     folder: Arc<Folder>,
     limits: SegdLimits,

@@ -33,7 +33,7 @@ pub struct Unsynced {
     large: BTreeSet<Lsn>,
     /// The keys of the files that stay open, at most `open_files`.
     open: BTreeSet<Lsn>,
-    /// The last entry of the running round, and until when writes go before its next step.
+    /// The last entry of the running round, and the time until which writes delay its next step.
     round: Option<(Lsn, Instant)>,
 }
 
@@ -128,7 +128,8 @@ impl FileLoop {
         goes_on
     }
 
-    /// Returns whether the journal has a file to recycle, and is a quarter full or has no spare.
+    /// Returns whether the journal has a file to recycle, and is a quarter full or has no spare
+    /// file.
     fn journal_needs_room(&self) -> bool {
         let usage = self.journal.usage();
         let is_tight = usage.pinned_bytes >= usage.limit_bytes / 4 || !usage.has_spare;

@@ -18,7 +18,7 @@ impl FinishUpgrade {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         self.consent.ask("finish the upgrade, with no way back")?;
         let admin = session::admin(global).await?;
-        // After this call the client knows the leader, whose level is the newest.
+        // After this call the client knows the leader, whose format level is the newest.
         admin.list_members().await?;
         let before = admin.status().await?.format_level;
         let level = admin.finish_upgrade().await?;

@@ -43,9 +43,10 @@ Examples:
 /// What the user gives up.
 #[derive(Clone, Copy, Debug)]
 pub enum Confirmation {
-    /// The unreachable records of the stuck segment with this id.
+    /// The unreachable records of the head with this id. It is stuck: it has lost too many replicas
+    /// for a recovery.
     Head(u64),
-    /// The sealed records of the list with this code.
+    /// The unreadable records of sealed segments. The number identifies the list that the user saw.
     Sealed(u64),
 }
 

@@ -1,4 +1,5 @@
-//! `seam routers`: lists the routers with their loads, and removes former brokers.
+//! `seam routers`: lists the routers with their loads, and removes a stopped router's registration
+//! as a Kafka broker.
 
 use crate::global::Global;
 use crate::output::{Out, or_dash};
@@ -59,14 +60,14 @@ impl Routers {
     }
 }
 
-/// What metad knows of one router. At least one of the two parts is there.
+/// What metad knows of one router. At least one of `broker` and `load` is set.
 struct Row<'a> {
     name: &'a str,
     broker: Option<&'a RouterView>,
     load: Option<&'a RouterLoad>,
 }
 
-/// Returns the brokers in their order, and then the other running routers.
+/// Returns the routers that are Kafka brokers, in their order, and then the other running routers.
 fn join<'a>(brokers: &'a [RouterView], loads: &'a [RouterLoad]) -> Vec<Row<'a>> {
     let broker_of = |name: &str| brokers.iter().find(|it| it.name == name);
     let others = loads

@@ -5,7 +5,7 @@ use anyhow::Result;
 use seamlog::{Admin, LossConsent, SealedLoss};
 use std::time::{Duration, Instant};
 
-/// How long the command waits for the nodes to finish their search, and how often it asks.
+/// How long the command waits for the nodes to search their disks, and how often it asks.
 const SEARCH_WAIT: Duration = Duration::from_secs(10);
 const SEARCH_POLL: Duration = Duration::from_millis(250);
 

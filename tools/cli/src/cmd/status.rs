@@ -93,7 +93,8 @@ fn print(survey: &Survey, out: &mut Out) -> Result<()> {
     out.line(lines.join("\n"))
 }
 
-/// Only a critical consequence shows a remedy of its own: the way on if the cause stays.
+/// Returns the lines for a finding and its consequences. Only a critical consequence shows its own
+/// remedy, which the operator needs if the cause cannot be fixed.
 fn finding_lines(cause: &Finding) -> Vec<String> {
     let mut lines = vec![
         format!("{:8} {}: {}", cause.severity, cause.code, cause.summary),

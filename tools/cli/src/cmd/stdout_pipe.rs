@@ -9,7 +9,7 @@ use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 use tokio::{io::Interest, net::unix::pipe};
 
-/// No system call waits until a pipe is empty, so the command looks. For this long it only yields
+/// No system call waits until a pipe is empty, so the command polls. For this long it only yields
 /// the processor in between, because a waiting reader needs microseconds.
 const QUICK: Duration = Duration::from_micros(300);
 const MAX_PAUSE: Duration = Duration::from_millis(200);
@@ -18,7 +18,7 @@ pub fn is_pipe() -> bool {
     fstat(stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo)
 }
 
-/// Returns when the reader of the pipe has ended, and never if the output is no pipe.
+/// Returns when the reader of the pipe has ended, and never if the output is not a pipe.
 pub async fn reader_gone() -> anyhow::Error {
     if is_pipe()
         && let Ok(fd) = stdout().as_fd().try_clone_to_owned()

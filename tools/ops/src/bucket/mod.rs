@@ -36,8 +36,8 @@ pub async fn status(admin: &Admin) -> Result<BucketHealth> {
     }
 }
 
-/// Lets the cluster write to the bucket, and waits until that keeps a backup of the cluster's own
-/// lineage. See [`Admin::adopt_bucket`] for `force`. Fails with the cause after `timeout`.
+/// Lets the cluster write to the bucket, and waits until the bucket has a backup of the cluster's
+/// own lineage. See [`Admin::adopt_bucket`] for `force`. Fails with the cause after `timeout`.
 pub async fn adopt(
     admin: &Admin,
     force: bool,
@@ -130,7 +130,8 @@ async fn roll_others(admin: &Admin, rolled: &mut BTreeSet<String>) -> Result<boo
         listed => listed?,
     };
     let (on, off): (Vec<_>, Vec<_>) = topics.into_iter().partition(|it| it.config.uploads());
-    // metad soon gives a new group's log the bucket. Until then the restore point ignores it.
+    // metad soon turns uploads on for a new group's log. Until then `complete_until_ms` ignores
+    // that log.
     if !on.is_empty() && off.iter().any(|topic| is_group_log(&topic.name)) {
         return Ok(false);
     }

@@ -32,7 +32,7 @@ impl<'a> Watch<'a> {
         self.began.elapsed() >= self.timeout
     }
 
-    /// Repeats a request while metad asks for that, and shows why it does.
+    /// Repeats a request while its error is retryable and time is left, and shows the error.
     pub async fn retry<F>(&mut self, request: impl Fn() -> F) -> Result<()>
     where
         F: Future<Output = std::result::Result<(), seamlog::Error>>,

@@ -27,7 +27,7 @@ pub fn findings<'a>(members: impl Iterator<Item = &'a Status>) -> Vec<Finding> {
         let remedy = "see `seam access status`, and then run `seam access enforce`";
         add(AclsNotEnforced, "the ACLs refuse nobody", remedy);
     } else if modes == BTreeSet::from([Mode::Off]) {
-        // The leader has failed between the two commits of that command.
+        // The leader has failed between the two commits of `seam cluster finish-upgrade`.
         let remedy = "run `seam cluster finish-upgrade` again";
         add(AclsNotEnforced, "the cluster has no ACLs yet", remedy);
     }

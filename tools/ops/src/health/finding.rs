@@ -1,4 +1,4 @@
-//! A finding, and the rules that put each one under its cause (ADR 89).
+//! A health finding, and the rules that nest each finding under the one that causes it (ADR 89).
 
 use seamlog::HealthState;
 use seamlog_wire::finding::FindingCode::{self, *};
@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 #[derive(Clone, Debug, Serialize)]
 pub struct Finding {
     pub code: FindingCode,
-    /// That of the code, or of the worst finding that this one explains.
+    /// The severity of `code`, or of the worst finding that this one explains.
     pub severity: Severity,
     /// The names of the processes or topics that the finding is about.
     pub subjects: Vec<String>,
@@ -21,7 +21,7 @@ pub struct Finding {
     /// The processes whose failure would explain this finding.
     #[serde(skip)]
     pub(super) needs: Vec<String>,
-    /// The best state that the cluster can have, and a few words for the verdict.
+    /// The best state that the cluster can have with this finding, and the reason in a few words.
     #[serde(skip)]
     pub(super) trouble: Option<(HealthState, String)>,
 }
@@ -48,8 +48,8 @@ impl Finding {
         Finding { needs, ..self }
     }
 
-    /// Lets the finding make the cluster's state `state` or worse. The verdict then names the
-    /// subjects with `words`, so call [`Finding::about`] first.
+    /// Lets the finding make the cluster's state `state` or worse. The reason for that state names
+    /// the subjects with `words`, so call [`Finding::about`] first.
     pub(super) fn making(mut self, state: HealthState, words: &str) -> Finding {
         let words = match self.subjects.is_empty() {
             true => words.to_owned(),
@@ -74,7 +74,8 @@ impl Finding {
             self.code,
             MemberDown | NodeRefused | NodeDead | DiskFailed | NodeSilent | NodeUnreachable
         );
-        // Such a node still answers, so it makes no range stuck and no segment unreadable.
+        // A node with one of these causes still answers, so it stops no range and makes no segment
+        // unreadable.
         let is_shortage = matches!(
             (self.code, other.code),
             (
@@ -95,7 +96,8 @@ pub(super) fn arrange(mut found: Vec<Finding>) -> Vec<Finding> {
         for cause in &mut causes {
             cause.severity = cause.severity.max(finding.severity);
         }
-        // The last of equal causes takes it, so that all of them stand above it.
+        // Among causes with the same code the last gets the finding, so that all are listed above
+        // it.
         match causes.into_iter().rev().min_by_key(|cause| cause.code) {
             Some(cause) => cause.consequences.push(finding),
             None => roots.push(finding),

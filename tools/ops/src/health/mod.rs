@@ -1,5 +1,5 @@
 //! Judges the health of a whole cluster. metad's leader knows the state of the copies; a [`Survey`]
-//! adds what each member and router answers, and gives the verdict.
+//! adds what each member and router answers, and derives the cluster's overall state.
 
 mod access;
 mod clocks;

@@ -3,7 +3,7 @@
 use super::members::{PeerState, PeerStatus};
 use seamlog::{Client, ClientConfig, Error, MemberInfo, Peer, Status};
 
-/// What one process has told a client that knew no cluster before.
+/// The answer of one member or router to a new client, which accepts any cluster id.
 pub struct Probe {
     pub row: PeerStatus,
     /// A member's answer. `None` for a router.

@@ -106,7 +106,8 @@ fn of_peer(peer: &PeerStatus, down: FindingCode) -> Option<Finding> {
     Some(finding.making(state, &peer.state.to_string()))
 }
 
-/// Describes the cuts of one router. A node that nobody reaches explains them.
+/// Names the processes that one router does not reach. The failure of such a node counts as the
+/// cause.
 fn of_cuts(cuts: &[RouterCut]) -> Finding {
     let unreached = Vec::from_iter(cuts.iter().map(|cut| match &cut.from {
         CutFrom::Metad => "metad".to_owned(),
@@ -146,7 +147,8 @@ fn of_dead_nodes(nodes: &[NodeInfo]) -> Option<Finding> {
     Some(finding.making(Healthy, "dead"))
 }
 
-/// Skips a refused node, because metad's waits name it with the reason.
+/// Returns the finding about one node. Skips a node that cannot register (`refused`), because metad
+/// reports that itself, with the reason.
 fn of_node(node: &NodeInfo) -> Option<Finding> {
     let name = &node.name;
     let new =

@@ -27,7 +27,7 @@ impl Survey {
                 "wait for the repair",
             ),
         ));
-        // The copies of a refused node only look lost.
+        // A refused node runs but cannot register with metad, so its copies only look lost.
         if let Some(copies) = self.copies.filter(|_| !nodes().any(|node| node.refused)) {
             found.extend(self.of_lacking_copies(
                 |range| range.unreadable,
@@ -129,7 +129,7 @@ fn of_wait(wait: &Wait, all_nodes: &[String]) -> Finding {
     } else if code == NoPlacement {
         finding.needing(all_nodes.to_vec())
     } else if code == BucketFailing {
-        // These nodes run, so the finding must not stand under the failure of a node.
+        // These nodes run, so the finding must not count as a consequence of a node's failure.
         finding
     } else {
         finding.needing(wait.nodes.clone())

@@ -12,7 +12,7 @@ pub struct Releases {
     format_level: u32,
     /// The version of each member that answered and of each node and router that watches one.
     releases: BTreeMap<String, String>,
-    /// The newest level of each of these processes.
+    /// The newest format level that each of these processes supports.
     #[serde(skip)]
     newest_levels: BTreeSet<u32>,
 }

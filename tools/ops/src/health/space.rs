@@ -56,7 +56,7 @@ pub fn disk_warnings<'a>(
         .collect()
 }
 
-/// Returns a finding for each low or full disk. Disks that still have room share one.
+/// Returns a finding for each low or full disk. All other `disks` share one finding.
 pub fn disk_findings(disks: &[DiskWarning]) -> Vec<Finding> {
     let (mut filling, short): (Vec<_>, Vec<_>) =
         disks.iter().partition(|disk| disk.level == SpaceLevel::Ok);

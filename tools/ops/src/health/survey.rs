@@ -26,8 +26,8 @@ pub struct Survey {
     /// True if `state` is healthy.
     pub healthy: bool,
     /// The worst of the state of the copies and of [`Survey::troubles`], but always `Unknown` if
-    /// `unknown` is set. A wrong clock, an unprotected topic and a dead node that holds nothing do
-    /// not count.
+    /// `unknown` is set. A wrong clock, a topic with a single copy and a dead node that holds
+    /// nothing do not count.
     pub state: HealthState,
     /// The causes, the worst first, each with its consequences.
     pub findings: Vec<Finding>,
@@ -38,13 +38,13 @@ pub struct Survey {
     pub routers: Vec<PeerStatus>,
     /// The loads of all running routers, by name. Empty if `unknown` is set.
     pub router_loads: Vec<RouterLoad>,
-    /// What routers do not reach although it runs, sorted. Empty if `unknown` is set.
+    /// The running processes that a router does not reach, sorted. Empty if `unknown` is set.
     pub router_cuts: Vec<RouterCut>,
     /// The nodes whose TCP port a router does not reach, sorted. It leaves `state` alone.
     pub bulk_cuts: Vec<RouterCut>,
     /// `None` if `unknown` is set.
     pub nodes: Option<Vec<NodeInfo>>,
-    /// Only the ranges that are stuck or under-replicated. Empty if `unknown` is set.
+    /// Only under-replicated ranges, and those that cannot recover. Empty if `unknown` is set.
     pub ranges: Vec<RangeHealth>,
     /// Number of ranges of all topics, healthy or not; 0 if `unknown` is set.
     pub range_count: u64,
@@ -54,7 +54,8 @@ pub struct Survey {
     pub zone_dependent: Vec<String>,
     /// The losses of records that no operator has acknowledged, a sentence for each.
     pub losses: Vec<String>,
-    /// What the cluster waits for. The state of `copies` accounts for all but the bucket's waits.
+    /// The reasons why writes or repairs do not go on. The state of `copies` accounts for all but
+    /// those about the bucket.
     pub waits: Vec<Wait>,
     /// `None` if the cluster has no bucket, or if `unknown` is set. It leaves `state` alone.
     pub bucket: Option<BucketHealth>,
@@ -66,7 +67,7 @@ pub struct Survey {
     pub disks: Vec<DiskWarning>,
     /// The nodes to whose advertised address no other node can connect.
     pub unreached_nodes: Vec<String>,
-    /// What is unsafe about the mode or the admins, a sentence for each. It leaves `state` alone.
+    /// Warnings about the ACL mode or the admins, a sentence for each. They leave `state` alone.
     pub access_warnings: Vec<String>,
     #[serde(flatten)]
     pub releases: Releases,
@@ -102,7 +103,7 @@ impl Survey {
             join3(processes, admin.health(), admin.list_members()).await;
         let ours = refuse_strangers(&mut members, &mut routers);
         if ours.is_some() && whole.cluster_id().is_some() && whole.cluster_id() != ours {
-            // A stranger answered first, and the client has stayed with its cluster.
+            // Another cluster answered first, and the client has kept that cluster's id.
             let mut own = bounded.clone();
             own.metad.retain(|peer| {
                 members

@@ -1,4 +1,5 @@
-//! Warns before the routers forget commits that a stopped job may want to repeat.
+//! Warns before the routers run out of memory for committed transactions and forget some early. A
+//! stopped job, such as Flink's, may need to repeat its last commit when it resumes.
 
 use super::Finding;
 use seamlog::RouterLoad;

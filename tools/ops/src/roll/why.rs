@@ -16,7 +16,8 @@ pub fn started(roll: &RollRecord) -> String {
     let is_move = roll.stats.switched_by == Some(Asked(Load));
     match (&roll.recovery, &roll.stats.announced) {
         (Some(recovery), _) => recovered(recovery),
-        // The successor of a move may stand by already, or be ready before the primary asks.
+        // When metad moves a head for load, the successor may be ready before the primary asks for
+        // one.
         (None, asked) if is_move && asked.is_none_or(|it| it.cause != Asked(Load)) => {
             MOVED.to_owned()
         }

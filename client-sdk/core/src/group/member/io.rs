@@ -24,8 +24,9 @@ pub struct MemberSettings {
     pub session_timeout_us: u64,
     /// The interval at which processed records are committed. With `None` the application commits.
     pub auto_commit_us: Option<u64>,
-    /// How long a hand-over waits for the application to finish the range's delivered records or,
-    /// without auto commit, to commit them. Then the range moves anyway.
+    /// How long the hand-over of a range to another member waits for the application to finish the
+    /// range's delivered records or, without auto commit, to commit them. Then the range moves
+    /// anyway.
     pub release_patience_us: u64,
     /// A commit that is not read back within this time fails with [`CommitError::Unknown`].
     pub commit_deadline_us: u64,

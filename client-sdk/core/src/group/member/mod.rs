@@ -3,9 +3,10 @@
 //! A join, commit or release takes effect only when the member has read it back and applied it. The
 //! member delivers records only while it holds a lease. The lease starts when the member sent its
 //! latest confirmed entry, and is shorter than the session timeout. Nobody can evict the member
-//! before the lease ends, so two members never deliver the same range at the same time. A
-//! newcomer judges earlier silence by timestamps, so there this needs clocks that agree to an
-//! eighth of the timeout. A new instance does not wait for the lease of the one that it replaces.
+//! before the lease ends, so two members never deliver the same range at the same time. A member
+//! that has just joined judges earlier silence by the log's timestamps, so its evictions are safe
+//! only if clocks agree to an eighth of the timeout. A member that replaces one with the same
+//! instance name does not wait for that one's lease.
 
 mod commit;
 mod io;
@@ -307,7 +308,7 @@ impl Member {
             // By the newcomer's clock this member seems to have missed a heartbeat.
             return self.replay.silence_us(self.id, other) > timeout_us / 2;
         }
-        // Heartbeats that travel together wake each member a few times, not once for each other.
+        // If members send their heartbeats together, each wakes a few times, not once per member.
         *act == Action::Heartbeat && now.since(self.last_sent) >= timeout_us / 6
     }
 

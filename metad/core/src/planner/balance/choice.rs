@@ -1,7 +1,8 @@
 //! Finds the heads whose move evens out the load by more than a margin.
 //!
-//! The leader lifts a range off its nodes, and places it as it would at a roll. The *gain* is how
-//! much busier the nodes that lose load are than those that get it, halfway through the move.
+//! The leader subtracts a range's load from its nodes, and places the range as it would at a roll.
+//! The *gain* is how much busier the nodes that lose load are than those that get it, halfway
+//! through the move.
 
 use crate::placement::{
     Fitness, NodeLoad, PlacementRequest, add_load, crowding, find, place, remove_load, shares,
@@ -15,7 +16,7 @@ use seamlog_wire::{NodeId, RangeId, SegmentId};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A move must gain this much work a second, so that a calm cluster moves nothing.
+/// The least gain of a move, in bytes per second, so that a calm cluster moves nothing.
 const LEAST_MARGIN: u64 = 256 << 10;
 /// A node gives up at most this many heads in a round.
 const MOVES_PER_PRIMARY: usize = 4;
@@ -25,9 +26,10 @@ const PAIRS_PER_ROUND: usize = 32_768;
 /// A step that moves a head.
 #[derive(Debug)]
 pub(in crate::planner) enum Move {
-    /// Roll the head to a new candidate on these nodes, or with `None` to the one that stands by.
+    /// Roll the head to a new candidate on these nodes, or with `None` to its ready candidate.
     Roll(SegmentId, Option<Vec<NodeId>>),
-    /// Release this candidate, which stands by on the wrong nodes. Its replacement goes by load.
+    /// Release this candidate, which is ready on the wrong nodes. Its replacement is placed by
+    /// load.
     Release(SegmentId),
 }
 
@@ -72,8 +74,8 @@ impl<'a> Chooser<'a> {
         }
     }
 
-    /// Returns at most `limit` moves among the `movable` ranges. It tries the most promising ones
-    /// after the first `tried`, and updates that number, so that all have their turn.
+    /// Returns at most `limit` moves among the `movable` ranges. It sorts them by possible gain,
+    /// skips the first `tried`, and updates that number, so that later rounds reach the others.
     pub fn choose(mut self, movable: &[RangeId], limit: usize, tried: &mut usize) -> Vec<Move> {
         let takers = self.takers.iter().filter_map(|id| find(&self.loads, *id));
         let Some(calmest) = takers.map(|it| it.load_with(0)).min() else {
@@ -113,7 +115,7 @@ impl<'a> Chooser<'a> {
     }
 
     /// Returns the range's head, unless its topic, another roll or a fault forbids a move, or its
-    /// primary has no turn left.
+    /// primary may start no more rolls in this round.
     fn free_head(&mut self, range: RangeId) -> Option<SegmentId> {
         let cx = self.cx;
         let id = self.cx.meta.ranges.get(&range)?.head?;
@@ -152,7 +154,8 @@ impl<'a> Chooser<'a> {
         Some(step)
     }
 
-    /// Returns the step that moves the lifted head `id`, and the nodes on which it should end.
+    /// Returns the step that moves head `id`, and the nodes on which it should end. The caller has
+    /// subtracted the head's load from `loads`.
     fn best_move(&self, id: SegmentId, rate: u64) -> Option<(Move, Vec<NodeId>)> {
         let meta = self.cx.meta;
         let head = self.cx.meta.record(id);
@@ -180,7 +183,7 @@ impl<'a> Chooser<'a> {
             .then_some((step, replicas))
     }
 
-    /// Returns whether a move of the lifted `head` to the nodes `to` is safe, and gains the margin.
+    /// Returns whether a move of `head` to the nodes `to` is safe, and gains the margin.
     fn is_worth_it(&self, head: &SegmentRecord, to: &[NodeId], rate: u64) -> bool {
         let from = &head.replicas;
         let config = self.cx.meta.config_of(head);

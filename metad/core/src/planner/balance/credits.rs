@@ -1,4 +1,5 @@
-//! Bounds the number of moves, whatever the writers do. Each move costs a credit.
+//! Limits how many heads move to balance the load, whatever the writers do. Each move costs a
+//! credit.
 //!
 //! Only nodes earn credits: with time, and by joining or returning. So neither writes nor new
 //! topics buy moves.
@@ -24,7 +25,7 @@ const GATHER_MAX_MS: u64 = 5000;
 #[derive(Debug, Default)]
 pub(super) struct Credits {
     saved: usize,
-    /// Up to when the nodes have been paid. `None` before the first update.
+    /// The time up to which earned credits are in `saved`. `None` before the first update.
     earned_at: Option<Tick>,
     /// The credits from joins, and when they expire.
     granted: (usize, Tick),

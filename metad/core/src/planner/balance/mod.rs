@@ -1,4 +1,5 @@
-//! This part moves heads from busy nodes to calm ones (ADR 91). It reads the nodes and the rolls.
+//! This part of the planner moves heads from busy nodes to calm ones (ADR 91). It reads the nodes
+//! and the rolls.
 //!
 //! A move is an ordinary roll whose candidate this part has placed, so it copies nothing. `choice`
 //! finds the moves that are worth it, and `credits` bounds their number.
@@ -17,13 +18,14 @@ use seamlog_wire::{RangeId, Tick};
 const ROUND_MS: u64 = 900;
 /// The first move must gain this share of the mean load, so that noise moves nothing.
 const MARGIN_PERCENT: u64 = 20;
-/// Those that follow within `FOLLOW_MS` must gain this share. A series thus ends well within the
-/// first margin, and a small change of the load starts no other.
+/// A move within `FOLLOW_MS` of the previous one must gain only this share. A series of moves thus
+/// leaves the imbalance well below `MARGIN_PERCENT`, and a small change of the load starts no new
+/// one.
 const FOLLOW_MARGIN_PERCENT: u64 = 10;
 const FOLLOW_MS: u64 = 7000;
-/// Sealed copies stay where they are for this long after a move.
+/// The rebalancing of sealed segments pauses for this long after a head has moved.
 const COPIES_WAIT_MS: u64 = 60_000;
-/// They never wait longer than this.
+/// A series of moves pauses that rebalancing for at most this long.
 const COPIES_WAIT_MAX_MS: u64 = 600_000;
 
 /// What this leader remembers of its moves.
@@ -31,7 +33,7 @@ const COPIES_WAIT_MAX_MS: u64 = 600_000;
 pub(super) struct Balance {
     next_round: Tick,
     credits: Credits,
-    /// The next round passes over this many heads, which the rounds before could not move.
+    /// The next round skips this many heads, which the rounds before could not move.
     tried: usize,
     /// The first and the latest move of the newest series.
     moved: Option<(Tick, Tick)>,

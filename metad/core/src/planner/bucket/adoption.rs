@@ -1,8 +1,8 @@
-//! Decides which history of the cluster may write to the bucket, and which topics may use it.
+//! Decides which lineage of the cluster may write to the bucket, and which topics may use it.
 //!
-//! A cluster that was bootstrapped again only reads the bucket, so a drill disturbs nobody. It
-//! writes once an operator adopts the bucket. The old cluster stops writing when it lists the first
-//! backup of the new lineage.
+//! A cluster that was bootstrapped again only reads the bucket, so a drill (a trial restore beside
+//! the running cluster) disturbs nobody. It writes once an operator adopts the bucket. The old
+//! cluster stops writing when it lists the first backup of the new lineage.
 
 use super::Bucket;
 use super::backups::recorded_period_ms;
@@ -16,7 +16,7 @@ use seamlog_wire::topic::TopicConfig;
 use seamlog_wire::units::{bytes_rough, count};
 use seamlog_wire::{TopicId, WireError};
 
-/// An adoption goes by listings that are at most this old.
+/// An adoption relies only on listings of the bucket that are at most this old.
 const FRESH_MS: u64 = 2_000;
 /// An upper estimate of what a segment or a range takes in a backup.
 const BACKUP_BYTES_PER_SEGMENT: usize = 128;
@@ -29,12 +29,12 @@ pub(super) fn rival(cx: Context<'_>, backups: &BackupListing) -> Option<DatedNam
     backups.rival(now.lineage).or(ahead)
 }
 
-/// Returns how long an old cluster whose `newest` backup this is may still take for its next one.
-/// Its leader hands a large backup out for longer.
+/// Returns how much longer the old cluster, if it still runs, may take to write the backup after
+/// `newest`. A large state adds time, because a leader reuses a large backup for longer.
 fn patience_ms(cx: Context<'_>, newest: &DatedName) -> u64 {
     let is_unadopted = matches!(cx.meta.bucket.read_only, Some(ReadOnly::Unadopted { .. }));
     let bytes = (cx.meta.segments.len() + cx.meta.ranges.len()) * BACKUP_BYTES_PER_SEGMENT;
-    // Below level 5 a backup does not have its cluster's setting.
+    // Below format level 5, a backup does not record its cluster's `backup_ms`.
     let period_ms = recorded_period_ms(cx).max(cx.timing.bucket.backup_ms);
     let period_ms = period_ms.saturating_mul(2);
     let period_ms = period_ms.saturating_add(backup_reuse_ms(bytes) + FRESH_MS);
@@ -127,7 +127,8 @@ impl Bucket {
         Ok(())
     }
 
-    /// Returns the command that gives the orphans' objects up. A drill must not.
+    /// Returns the command that gives up the objects that belong to no range. Fails while the
+    /// cluster only reads the bucket.
     pub fn delete_orphan_objects(
         &mut self,
         cx: Context<'_>,

@@ -1,8 +1,9 @@
-//! Has nodes read committed objects: before the last copies go (invariant B2), when a reader or a
-//! garbage collection suspects one, and now and then while one is marked as bad.
+//! Schedules audits. In an audit, a node reads a segment's committed object from the bucket to
+//! check it. That happens before the last copies on nodes are deleted (invariant B2), when a reader
+//! or a garbage collection suspects the object, and periodically while it is marked as bad.
 //!
-//! Such a reading is an audit. metad marks an object as bad only if two nodes find it so, and
-//! clears the mark if one finds it sound. A job that fails says nothing about the object.
+//! metad marks an object as bad only if two nodes find it so, and clears the mark if one finds it
+//! sound. A job that fails says nothing about the object.
 
 use super::workers::{Failures, JobKind};
 use super::{Bucket, JobId, Work};
@@ -19,15 +20,16 @@ pub(super) struct Audit {
     job: Option<JobId>,
     /// The node that has found the object bad.
     accuser: Option<NodeId>,
-    /// The nodes contradict the object's mark, so metad must change it.
+    /// The result contradicts the object's mark as good or bad, so metad must change it.
     is_overturned: bool,
-    /// Only an offload or a repair has asked for it, so no verification waits for it.
+    /// Only a deletion of copies or a repair needs the audit, so no operator's verification waits.
     pub is_routine: bool,
     pub failures: Failures,
 }
 
 impl Bucket {
-    /// Starts an audit of the segment's good object. Its spares stay until the audit has passed.
+    /// Starts an audit of the segment's good object. Its leftover copies on nodes stay until the
+    /// audit has passed.
     pub(super) fn note_suspect(
         &mut self,
         cx: Context<'_>,
@@ -38,7 +40,7 @@ impl Bucket {
         Some((id, ObjectEvent::Suspected))
     }
 
-    /// Drops the audits of objects that have changed, and starts those that the ledger asks for.
+    /// Drops the audits of objects that have changed, and starts those that `copies` asks for.
     pub(super) fn refresh_audits(&mut self, cx: Context<'_>, copies: &Copies) {
         let object_of = |id: SegmentId| cx.meta.sealed(id)?.object();
         self.audits

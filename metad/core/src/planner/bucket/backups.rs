@@ -1,5 +1,5 @@
-//! Has one node put a backup of metad into the bucket and another read it back, and has one collect
-//! its garbage now and then.
+//! Schedules metad's backups: one node puts a backup into the bucket, and another reads it back.
+//! Also has a node collect the bucket's garbage periodically.
 
 use super::workers::{Failures, JobKind};
 use super::{Bucket, JobId, Work};
@@ -15,8 +15,9 @@ use seamlog_wire::{NodeId, SegmentId, Tick};
 use serde::Deserialize;
 use std::collections::VecDeque;
 
-/// The leader notes a restore point every `tick_ms`, and keeps this many. They must reach back to
-/// the state in the next backup.
+/// A restore point is the time up to which a restore from one state has all records. The leader
+/// notes one every `tick_ms`, and keeps this many. They must reach back to the state in the next
+/// backup.
 const MAX_POINTS: usize = 4096;
 
 /// The table `[bucket]` of metad's settings. It is not replicated, so members may differ.
@@ -132,7 +133,8 @@ impl Bucket {
         let may_gc = !self.is_running(self.backups.gc_job)
             && self.workers[&node].may_try(cx.now, JobKind::Gc);
         if let Some(why) = cx.meta.bucket.read_only {
-            // A drill must notice missing objects too. A replaced cluster's objects may rightly go.
+            // A trial restore must notice missing objects too. A cluster that another has replaced
+            // does not look, because its objects may rightly be deleted.
             if matches!(why, ReadOnly::Unadopted { .. })
                 && may_gc
                 && self.backups.gc_at.is_none_or(|at| cx.now >= at)

@@ -1,5 +1,6 @@
 //! Has the logs of all consumer groups use the bucket while any topic does, so that a restore
-//! brings their commits back. They keep their holders, so no group ever waits for the bucket.
+//! brings their commits back. The logs also keep their copies on nodes, so no group ever waits for
+//! the bucket.
 
 use crate::planner::{Context, Outbox};
 use crate::{Command, Meta};
@@ -10,7 +11,7 @@ use seamlog_wire::units::FOREVER_MS;
 /// No log of a group rolls by age sooner than this, because a cluster may have thousands.
 const MIN_ROLL_AGE_MS: u64 = 300_000;
 
-/// Returns the age at which the groups' logs roll: about that of the quickest topic with a bucket.
+/// Returns the age at which the groups' logs roll: about the lowest of any topic with a bucket.
 /// `None` if no topic has a bucket.
 pub fn group_roll_age_ms(meta: &Meta) -> Option<u64> {
     let topics = meta.live_topics().map(|(_, topic)| topic);

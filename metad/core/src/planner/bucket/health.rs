@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 /// An upload or a backup is overdue after this many failures in a row.
 pub(super) const OVERDUE_FAILURES: u32 = 3;
 
-/// A finding's code, the names of the nodes that it concerns, and its cause with the remedy after
-/// the last colon.
+/// A problem to report: its code, the names of the nodes that it concerns, and a text with the
+/// cause and, after the last colon, the remedy.
 pub type Trouble = (FindingCode, Vec<String>, String);
 
 fn is_superseded(cx: Context<'_>) -> bool {
@@ -51,7 +51,7 @@ fn explain_failure(worker: &Worker) -> Option<String> {
     })
 }
 
-/// Returns the nodes that are present, and have said whether they have a bucket.
+/// Returns the working nodes that have listed their copies and said whether they have a bucket.
 fn present_nodes(cx: Context<'_>, copies: &Copies) -> impl Iterator<Item = (NodeId, String)> {
     let present = cx
         .meta

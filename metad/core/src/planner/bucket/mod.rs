@@ -1,11 +1,13 @@
-//! This part decides all work in the bucket (ADR 103). It reads the nodes, the rolls and the
-//! copies. None of it holds up an append, a roll or a repair from another node (invariant B4).
+//! This part of the planner decides all work in the bucket (ADR 103). It reads the nodes, the rolls
+//! and the copies. None of it holds up an append, a roll or a repair from another node (invariant
+//! B4).
 //!
 //! The `workers` are the nodes that have a bucket. They take jobs with their heartbeats: `uploads`
 //! and their read-backs, `audits` of committed objects, `backups` of metad, and garbage collection.
-//! `groups` has the groups' logs follow the topics into the bucket. `pressure` drains low disks,
-//! `adoption` lets a new lineage write, `verify` compares the bucket with the metadata, and
-//! `health` explains it all. The copies' assessment says when a segment is offloaded.
+//! `groups` has the groups' logs follow the topics into the bucket. `pressure` frees disks that are
+//! low on space, `adoption` lets a new lineage write, `verify` compares the bucket with the
+//! metadata, and `health` explains it all. The `copies` part decides when a segment is offloaded,
+//! which leaves it only in the bucket.
 
 mod adoption;
 mod audits;
@@ -31,13 +33,14 @@ use seamlog_wire::{NodeId, SegmentId};
 use std::collections::BTreeMap;
 use workers::{JobKind, Worker};
 
-/// The leader has the objects of at most this many ranges forgotten in each `tick_ms`.
+/// When topics stop using the bucket, metad forgets the objects of at most this many of their
+/// ranges in each `tick_ms`.
 const MAX_FORGOTTEN_RANGES: usize = 64;
 
 /// What this leader knows about the work in the bucket.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Bucket {
-    /// The present nodes that have a bucket.
+    /// The nodes that have a bucket and are present: they work and have listed their copies.
     workers: BTreeMap<NodeId, Worker>,
     /// The id of the newest job.
     last_job: u64,
@@ -185,7 +188,7 @@ impl Bucket {
 
     /// Does the periodic work: finds the uploads and audits that are due, records backups, and
     /// forgets the objects of topics that have left the bucket. `outputs` are the segments that
-    /// passes have built and not yet swapped in.
+    /// compactions have built and not yet swapped in.
     pub fn tick(
         &mut self,
         cx: Context<'_>,

@@ -1,4 +1,4 @@
-//! Drains low disks into the bucket.
+//! Rolls heads so that disks that are low on space can move their records to the bucket.
 //!
 //! Nodes upload only sealed segments, and keep the newest one with records for its producer table.
 //! So heads roll when a disk runs low, and once more when the sealed segment has its object.

@@ -25,7 +25,7 @@ const MAX_UPLOADS_OF_RANGE: usize = 128;
 /// What an upload must store. The upload starts again if this changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Target {
-    /// Its tag is 0.
+    /// The object's name, with 0 for the random tag that the uploader chooses.
     name: ObjectName,
     end: Offset,
     digest: Digest,

@@ -1,7 +1,8 @@
 //! Compares the bucket with the metadata on an operator's request.
 //!
-//! A node lists the bucket, and reports each missing object as a suspect. On request all objects
-//! then get an audit. Only the leader's memory has the progress, so a new leader starts again.
+//! A node lists the bucket, and reports each missing object as a suspect. On request, nodes then
+//! audit all objects: they read and check each one. Only the leader's memory has the progress, so a
+//! new leader starts again.
 
 use super::health::OVERDUE_FAILURES;
 use super::workers::JobKind;
@@ -25,13 +26,13 @@ pub(super) struct Verifying {
 }
 
 impl Bucket {
-    /// Starts a verification. It joins a reading of all objects that is under way.
+    /// Starts a verification. Does nothing while one that reads all objects is running.
     pub(super) fn begin_verification(&mut self, cx: Context<'_>, reads: bool) {
         let running = self.verification().filter(|it| !it.is_finished);
         if running.is_some_and(|it| it.reads) {
             return;
         }
-        // An earlier refusal says nothing about the present.
+        // Reads that failed before this request must not count in its result.
         self.audits
             .values_mut()
             .for_each(|it| it.failures = Default::default());
@@ -101,7 +102,7 @@ impl Bucket {
                 self.begin_audit(cx, id, MAX_SUSPECTS);
             }
         }
-        // The leader remembers only so many refused objects, which are enough for a verdict.
+        // Stop at `MAX_SUSPECTS` objects whose reads keep failing: the leader tracks no more.
         let is_through = own.unread.is_empty() || failing >= MAX_SUSPECTS;
         let is_settled = self
             .audits

@@ -1,8 +1,9 @@
-//! Keeps each node's jobs and failures, and has it show that its bucket is the cluster's.
+//! Tracks the bucket jobs and failures of each node. Also orders probes, in which a node lists the
+//! backups to show that its bucket is the cluster's.
 //!
-//! A node gets other jobs than probes only while its last listing had the newest backup that metad
-//! has recorded. So a wrong address, an unmounted folder and an emptied bucket all stop the work,
-//! and make no object count as bad.
+//! A node gets any other job only while its last probe found the newest backup that metad has
+//! recorded. So a wrong address, an unmounted folder and an emptied bucket all stop the work, and
+//! make no object count as bad.
 
 use super::{Bucket, Work};
 use crate::planner::{Context, Outbox};
@@ -17,7 +18,7 @@ use std::collections::BTreeMap;
 const MAX_JOBS: usize = 32;
 /// A count and a size in bytes. A node gets no further job of a kind once its jobs reach both.
 const FULL_LOAD: (usize, u64) = (2, 64 << 20);
-/// The wait after a failure doubles at most this often.
+/// The wait after a failure doubles at most this many times.
 const MAX_DOUBLINGS: u32 = 4;
 /// If an attempt leaves garbage, the longest wait grows by a millisecond for this many bytes. That
 /// is about an hour for each GiB.

@@ -1,8 +1,9 @@
 //! Decides whether a range needs a compaction, with which inputs, and how the outputs divide them.
 //!
-//! A segment is dirty if it has records at or above the range's clean offset. The newest sealed
-//! segment with records is no input, because it keeps the producer table. If a compaction needs it,
-//! a roll seals another segment in its place. Ages count in uptime (invariant H14).
+//! A segment is dirty if it has records at or above the range's clean offset, below which each key
+//! has at most one record. The newest sealed segment with records is never an input, because it
+//! keeps the producer table. If a compaction needs it, a roll seals another segment in its place.
+//! Ages count in the cluster's uptime, the time for which it has had a leader (invariant H14).
 
 use super::erasure::due_erasure;
 use crate::planner::Context;
@@ -16,7 +17,7 @@ const DUE_SEGMENTS: usize = 64;
 /// A compaction takes at most this many new segments.
 const MAX_NEW_INPUTS: usize = 1024;
 /// A compaction takes new segments until they have the size of the compacted ones, or this size if
-/// that is more. This bounds the room that its outputs need.
+/// that is more. This bounds the disk space that its outputs need.
 const NEW_BYTES: u64 = 4 << 30;
 
 /// What a range needs next.
@@ -42,13 +43,13 @@ pub(super) struct Due {
 }
 
 impl Due {
-    /// Returns whether each wait would only prolong a request or a backlog.
+    /// Returns whether the compaction is urgent: an operator waits for it, or it has a backlog.
     pub fn hurries(&self) -> bool {
         self.is_requested || self.is_behind
     }
 
-    /// Returns whether the range must rest first. The rest keeps a busy range from rewriting its
-    /// compacted part all the time.
+    /// Returns whether the range must still pause after its last compaction. The pause keeps a busy
+    /// range from rewriting its compacted part all the time.
     pub fn rests(&self, cx: Context<'_>, range: RangeId) -> bool {
         let state = cx.meta.compaction.of(range);
         let may_hurry = state.failures == 0 && self.hurries();
@@ -77,7 +78,7 @@ impl Front {
         let end = segment.state.decision().map(|it| it.end);
         self.new_segments += usize::from(!segment.is_output);
         self.has_offsets |= segment.has_sealed_records();
-        // Another compaction over the same entries would not find the marker either.
+        // The outputs lack a transaction's marker, and compacting them again would not find it.
         let waits = segment.is_output && state.awaits_marker;
         if !segment.has_sealed_records() || end <= Some(state.clean) || waits {
             self.clean_bytes += segment.bytes;
@@ -102,8 +103,8 @@ impl Front {
         self.has_offsets && (self.is_urgent || self.is_requested || has_enough)
     }
 
-    /// Returns whether a compaction should take no further segment. Behind a dirty output it would
-    /// mostly copy it, because the key map is likely to fill again.
+    /// Returns whether a compaction should take no further segment. After a dirty output it would
+    /// mostly copy that segment, because the key map is likely to fill again.
     fn is_full(&self) -> bool {
         let has_enough = self.dirty_bytes >= self.clean_bytes.max(NEW_BYTES)
             || self.new_segments >= MAX_NEW_INPUTS;

@@ -1,8 +1,9 @@
 //! Decides when a compaction erases the records that `DeleteRecords` has removed, in any topic.
 //!
 //! A trim frees only whole segments, and never the newest sealed one. So the records just below a
-//! floor would stay on the disks. Some applications raise their floors twice a minute, so a range
-//! gets at most one such compaction and two rolls within its topic's maximal lag.
+//! range's floor, the offset that `DeleteRecords` has set, would stay on the disks. Some
+//! applications raise their floors twice a minute, so a range gets at most one such compaction and
+//! two rolls within its topic's `max_compaction_lag_ms`.
 
 use super::due::{Need, config};
 use crate::planner::Context;

@@ -1,8 +1,9 @@
-//! Ends compactions, by a swap or by a failure.
+//! Ends compactions: swaps their outputs into the chain in place of the inputs, or records a
+//! failure.
 //!
-//! A compaction is swapped in only if all its compactors report the same result, and each lists a
-//! sound copy of each output. One node's bad memory therefore costs a compaction, and no record. In
-//! a range with objects, the outputs must be uploaded too.
+//! A compaction is swapped in only if all its compactors (the nodes that run it) report the same
+//! result, and each lists a sound copy of each output. Faulty RAM on one node therefore fails a
+//! compaction, but loses no record. In a range with objects, the outputs must be uploaded too.
 
 use super::Compaction;
 use crate::planner::{Bucket, Context, Copies, Nodes, Outbox};
@@ -116,7 +117,8 @@ impl Compaction {
         }
     }
 
-    /// Returns what `node` has built and still has. An error continues "the compactor NODE".
+    /// Returns what `node` has built and still has. An error's text completes a sentence that
+    /// starts with "the compactor NODE".
     fn result_of(
         &self,
         cx: Context<'_>,

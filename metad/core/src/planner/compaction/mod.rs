@@ -1,10 +1,10 @@
-//! This part runs the compactions (ADR 98). It reads the nodes, the copies and the
+//! This part of the planner runs the compactions (ADR 98). It reads the nodes, the copies and the
 //! bucket.
 //!
 //! A tick finds the ranges that are `due`, for compaction or for the `erasure` of deleted records.
-//! They wait for their `turns`, and `start` plans a compaction when its compactors are free. The
-//! compactors get their order and report with their heartbeats. `finish` swaps the outputs in, and
-//! `replaced` later has the inputs deleted.
+//! They queue in `turns`, and `start` plans a compaction when the nodes to run it, its compactors,
+//! are free. The compactors get their order and report with their heartbeats. `finish` swaps the
+//! outputs in, and `replaced` later has the inputs deleted.
 //!
 //! The state holds each compaction, and the compactors repeat their reports, so a new leader goes
 //! on with it.

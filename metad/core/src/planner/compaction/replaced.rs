@@ -1,4 +1,5 @@
-//! Keeps the inputs of a swap while a backup of metad may name them, and bounds their size.
+//! Keeps the segments that a compaction has replaced (the inputs of its swap) while a backup of
+//! metad may name them, and bounds their size.
 //!
 //! A cluster that is bootstrapped again from a state before the swap needs them (invariant C3).
 //! That state may be a node's backup, or an operator's snapshot of metad. The operator may take the
@@ -11,13 +12,15 @@ use crate::{Command, CompactionStep};
 use seamlog_wire::traps::{self, Trap};
 use seamlog_wire::{NodeId, RangeId};
 
-/// The inputs of at least the first of these numbers of swaps may wait, and of at most the second.
+/// How many swaps of a range may have undeleted inputs: always the first number, and up to the
+/// second if the inputs are small enough.
 const SWAPS: (usize, usize) = (3, 128);
-/// Replaced outputs of this size may always wait. The second size is for a range in a hurry.
+/// Replaced outputs of earlier compactions count as small enough up to the first size. The second
+/// size applies if an operator has requested the compaction, or the range has a backlog.
 const OUTPUT_BYTES: (u64, u64) = (64 << 20, 4 << 30);
 
 impl Compaction {
-    /// Has the inputs deleted of each swap that is old enough, and in the backups of most nodes.
+    /// Proposes to delete the inputs of each swap that is old enough and in most nodes' backups.
     pub(super) fn delete_inputs(&self, cx: Context<'_>, out: &mut Outbox) {
         if cx.meta.compaction.replaced.is_empty() {
             return;
@@ -59,8 +62,8 @@ pub(super) fn has_room(cx: Context<'_>, range: RangeId, hurries: bool) -> bool {
     allows(swaps, old_bytes, new_bytes, hurries)
 }
 
-/// The new inputs would be on the disks without any compaction. Only the old outputs are the
-/// compactions' own cost, so they may take as much again.
+/// Replaced segments that producers wrote (`new_bytes`) would use the disks without compaction too.
+/// Only replaced outputs (`old_bytes`) are an extra cost, and may be as large as the former.
 fn allows(swaps: usize, old_bytes: u64, new_bytes: u64, hurries: bool) -> bool {
     let free_bytes = if hurries {
         OUTPUT_BYTES.1

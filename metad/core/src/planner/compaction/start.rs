@@ -1,4 +1,4 @@
-//! Starts compactions for the ranges whose turn it is, while enough nodes are free.
+//! Starts compactions for the ranges at the front of the queue, while enough nodes are free.
 
 use super::Compaction;
 use super::due::{Need, divide, horizon, ready};
@@ -15,7 +15,8 @@ const MAX_TURNS: usize = 64;
 
 /// Why a compaction that is due cannot start.
 enum Obstacle {
-    /// Its compactors have other compactions. It keeps its turn, or smaller ones could starve it.
+    /// The nodes that it needs run other compactions. It stays at the front of the queue, or
+    /// smaller compactions could starve it.
     Busy,
     Other(String),
 }

@@ -1,5 +1,5 @@
-//! The ranges that wait for a compaction. The owners of topics take turns, and so do each owner's
-//! ranges.
+//! The queue of ranges that wait for a compaction. It serves the principals that own topics
+//! round-robin, and likewise each owner's ranges.
 
 use seamlog_wire::{RangeId, Tick};
 use std::collections::{BTreeMap, VecDeque};

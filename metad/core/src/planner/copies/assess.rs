@@ -1,4 +1,5 @@
-//! Concludes from the survey of a sealed segment what is wrong with it, and what to do next.
+//! Decides what is wrong with a sealed segment, and what to do next. The input is a `Survey`: the
+//! state of each of the segment's copies.
 //!
 //! A holder is a node that should have a copy, and a spare is a copy on another node. A holder
 //! repairs its copy by fetching the records. A node is present if it works and has listed its
@@ -11,8 +12,8 @@ use seamlog_wire::copies::CopyState;
 use seamlog_wire::health::CopyCondition::*;
 use seamlog_wire::traps::{self, Trap};
 
-/// A disk that lacks room keeps the copy of an offloaded segment only this long, so that the tails
-/// on it can move to the bucket.
+/// A disk that is low on space keeps its copy of an offloaded segment (one that the bucket has
+/// taken over) only this long. The wait lets the tails on the copy move to the bucket.
 const PRESSED_SPARE_MS: u64 = 5_000;
 
 impl Assessment {
@@ -32,19 +33,20 @@ impl Assessment {
 
 impl Survey<'_> {
     /// Returns whether the digest is committed, the holders are as many as the topic asks for, and
-    /// each has a confirmed copy and is neither leaving nor reserved.
+    /// each has a confirmed copy and is neither being removed nor reserved for a stop or a wipe.
     pub(super) fn is_settled(&self) -> bool {
         self.is_vouched_for() && self.holders.len() == self.wanted
     }
 
-    /// Returns whether `task` is due now, whatever the ledger says.
+    /// Returns whether `task` is due by a fresh assessment, not by the one in the ledger.
     pub(super) fn is_due(&self, task: Task) -> bool {
         self.assess().findings.contains(&Finding::Due(task))
     }
 
     /// Returns the segment's findings and due tasks, their urgency, and when to assess it again.
     pub(super) fn assess(&self) -> Assessment {
-        // The fewest copies go first. Moves and hopeless repairs must not delay the others.
+        // Segments with the fewest good copies are repaired first. Moves and unreadable segments
+        // come last, so that they delay no repair.
         let is_urgent = self.good() < self.wanted && !self.is_unreadable();
         let mut found = Assessment {
             range: self.segment.range,

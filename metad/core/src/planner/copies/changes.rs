@@ -4,9 +4,9 @@
 //! holder has its copy, the least useful holder is dropped. So a new leader needs no record of the
 //! moves that are under way.
 //!
-//! A holder is a node that should have a copy. A
-//! spare is a copy on another node. A good holder has a confirmed copy, and is neither
-//! leaving nor reserved.
+//! A spare is a copy on a node that is not a holder. A good holder has reported a copy with the
+//! right digest, and is neither leaving the cluster nor reserved for a stop or a wipe. A segment is
+//! crowded if its copies lie in too few zones or on too few hosts.
 
 use super::Copies;
 use super::ledger::Task;
@@ -37,7 +37,7 @@ pub(super) enum Change {
     AddToSpread,
     /// Drop this holder, which is not among the good ones.
     Drop(NodeId),
-    /// Drop the fullest of the good holders that have the most neighbours among them.
+    /// Drop the fullest of the good holders that share a zone or host with the most others.
     DropLeastUseful,
 }
 

@@ -1,5 +1,6 @@
-//! Answers whether a node may be stopped or wiped, or a whole zone or host stopped. Reserved nodes
-//! count as absent, so a reserved yes stays true whatever other operators ask (invariant H10).
+//! Answers whether a node may be stopped or wiped, or a whole zone or host stopped. An operator can
+//! have a yes recorded, which reserves the node. Later checks count a reserved node as absent, so
+//! that yes stays true whatever other operators ask (invariant H10).
 
 use super::Copies;
 use super::ledger::Finding;
@@ -15,8 +16,8 @@ use seamlog_wire::{NodeId, SegmentId};
 use std::collections::BTreeSet;
 
 impl Survey<'_> {
-    /// Counts the good copies on the holders that stay and are not reserved. Also returns whether
-    /// they have all records.
+    /// Counts the good copies on the unreserved holders for which `stays` is true. Also returns
+    /// whether they have all records.
     fn left_on(&self, stays: impl Fn(&NodeCopy<'_>) -> bool) -> (usize, bool) {
         let count = |condition: CopyCondition| {
             let found = self
@@ -34,7 +35,7 @@ impl Survey<'_> {
     }
 
     /// Returns whether the segment would lack at most one copy if `node` were wiped. A replica that
-    /// was behind at the seal counts only once it is closed: the seal gave it no records.
+    /// was behind at the seal counts only once its copy is complete: the seal gave it no records.
     fn bears_wipe_of(&self, node: NodeId) -> bool {
         let is_behind = |copy: &NodeCopy<'_>| {
             copy.condition != Confirmed && self.known.behind_at_seal.contains(&(self.id, copy.node))

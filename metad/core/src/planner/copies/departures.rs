@@ -10,7 +10,8 @@ use crate::{Command, Departure, Reservation};
 use seamlog_wire::health::{CheckAnswer, CheckFor, NodeCheck};
 use seamlog_wire::{Incarnation, NodeId};
 
-/// Returns the command that reserves this incarnation of `node` for at most `reservation_ms`.
+/// Returns the command that reserves `node` for at most `reservation_ms`. The reservation names one
+/// `incarnation`, a run of the node's process.
 pub(in crate::planner) fn reservation_request(
     cx: Context<'_>,
     node: NodeId,
@@ -71,7 +72,7 @@ impl Copies {
         }
     }
 
-    /// Returns whether a running node that is no holder may have a copy that a repair needs.
+    /// Returns whether a running node that is not a holder may have a copy that a repair needs.
     fn may_have_needed_spare(&self, node: NodeId) -> bool {
         let standing = self.standing(node);
         let is_needed = self.ledger.total(Finding::ForbidsWipe(node)).count > 0;

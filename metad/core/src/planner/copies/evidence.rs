@@ -1,11 +1,13 @@
-//! Has the good holders read their copies before a holder is dropped or a spare is deleted
-//! (invariant H15). An inventory shows only the corruption that its node has noticed.
+//! Has the good holders verify their copies, by reading them in full, before a holder is dropped or
+//! a spare is deleted (invariant H15). An inventory shows only the corruption that its node has
+//! noticed.
 //!
-//! A reading counts only for the drops and deletions that wait for it. The leader forgets it when
-//! none waits any more, when a replica count or the copy changes, and when the session ends.
+//! Such a check, a *reading*, counts only for the drops and deletions that wait for it. The leader
+//! forgets it when none waits any more, when a replica count or the copy changes, and when the
+//! session ends.
 //!
-//! A holder is a node that should have a copy, and a spare is a copy on another node. A good holder
-//! is a holder with a confirmed copy that is neither leaving nor reserved.
+//! A spare is a copy on a node that is not a holder. A good holder has reported a copy with the
+//! right digest, and is neither leaving the cluster nor reserved for a stop or a wipe.
 
 use super::ledger::{Assessment, Finding, Task};
 use super::survey::Survey;
@@ -17,7 +19,7 @@ use seamlog_wire::copies::CopyOrder;
 use seamlog_wire::traps::{self, Trap};
 use seamlog_wire::{NodeId, SegmentId, Tick};
 
-/// A good holder reads its copy again if the others need this much longer for theirs.
+/// A passed reading is valid for this long. The holder repeats it if the others take longer.
 pub(super) const VALID_MS: u64 = 3_600_000;
 
 /// How far one good holder is with reading its copy of one segment.
@@ -71,7 +73,7 @@ impl Copies {
         self.ledger.total(Finding::ToRead(node))
     }
 
-    /// Returns whether the node's present order has taken so long that other readings expire.
+    /// Returns whether the node has been reading for so long that other nodes' readings expire.
     pub fn is_reading_overdue(&self, cx: Context<'_>, node: NodeId) -> bool {
         let since = self
             .present_inventory(node)
@@ -108,7 +110,8 @@ impl Copies {
         Some(CopyOrder::Verify(ids))
     }
 
-    /// Records that the node has finished its readings. Note the corruption that it found first.
+    /// Records that the node has finished its readings. The caller must first record any corruption
+    /// that the node has found.
     pub(super) fn finish_readings(&mut self, cx: Context<'_>, node: NodeId) {
         let expires_at = cx.now.after_ms(VALID_MS);
         for id in std::mem::take(&mut self.inventory_mut(node).reading_for_evidence) {

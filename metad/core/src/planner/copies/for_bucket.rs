@@ -1,4 +1,5 @@
-//! Tells the bucket's part which nodes are present, and what the assessments have made due.
+//! Answers the planner's `bucket` part: which nodes are present (they work and have listed their
+//! copies), and which segments need work in the bucket.
 
 use super::Copies;
 use super::changes::MAX_CHANGES;
@@ -51,14 +52,15 @@ impl Copies {
         self.ledger.queue(Task::Replace)
     }
 
-    /// Iterates over at most `limit` segments whose object a node must read. The ledger still asks
-    /// for a reading that has just passed, so this omits the segments that await an assessment.
+    /// Iterates over at most `limit` segments whose object a node must read. Omits the segments
+    /// that await a new assessment, because their queued task may be a read that has just
+    /// succeeded.
     pub fn objects_to_read(&self, limit: usize) -> impl Iterator<Item = SegmentId> {
         let due = self.ledger.queue(Task::ReadObject).take(limit);
         due.filter(|id| !self.dirty.contains(id))
     }
 
-    /// Returns the offloads that are due.
+    /// Returns the offloads that are due. Each drops all holders of a segment that has an object.
     pub fn due_offloads(&self, cx: Context<'_>) -> Vec<CopyChange> {
         let due = self.ledger.queue(Task::Offload).take(MAX_CHANGES);
         due.filter_map(|id| self.survey(cx, id))

@@ -9,7 +9,8 @@ use seamlog_wire::space::SpaceLevel;
 use seamlog_wire::{NodeId, SegmentId};
 
 impl Copies {
-    /// Returns whether the node is present, is neither leaving nor reserved, and has room.
+    /// Returns whether the node works, has listed its copies, is neither being removed nor reserved
+    /// for a stop or a wipe, and its disk is not full.
     pub fn can_compact(&self, cx: Context<'_>, nodes: &Nodes, node: NodeId) -> bool {
         self.standing(node).is_dependable() && nodes.space_level(cx, node) != SpaceLevel::Full
     }

@@ -28,7 +28,7 @@ pub struct InventoryPage {
     pub inventory: Inventory,
 }
 
-/// The sum of the pages of one session.
+/// What a node has reported in all pages of one session.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeInventory {
     pub incarnation: Incarnation,
@@ -44,7 +44,7 @@ pub(super) struct NodeInventory {
     pub has_reported_bucket: bool,
     /// The node has listed all its copies.
     pub complete: bool,
-    /// The ledger has taken the complete list into account.
+    /// The segments' assessments have taken the complete list into account.
     pub counted: bool,
     /// What the node has listed, without the copies that it was since ordered to delete.
     pub copies: CopyMap,
@@ -52,9 +52,10 @@ pub(super) struct NodeInventory {
     pub discarded: BTreeSet<SegmentId>,
     /// The copies of segments that are in no chain, and that nobody may delete.
     pub orphans: BTreeSet<SegmentId>,
-    /// The node is reading copies on the leader's order.
+    /// The node is reading copies to check them for corruption, on the leader's order.
     pub verifying: bool,
-    /// The segments of that order if drops or deletions wait for it. Empty if a wipe does.
+    /// The segments of that order, if dropping a holder or deleting a spare waits for it. Empty if
+    /// the order serves the check whether a node may be wiped.
     pub reading_for_evidence: Vec<SegmentId>,
     /// Since when the node has said without a break that it is reading.
     pub verifying_since: Option<Tick>,

@@ -1,7 +1,8 @@
-//! Keeps the findings of all sealed segments, with their sums, task queues and timers.
+//! The ledger stores the latest assessment of each sealed segment: its findings, such as a missing
+//! copy. It sums them for health reports, and queues the due tasks and timers.
 //!
-//! A holder is a node that should have a copy. A
-//! node is present if it works and has listed its copies.
+//! A node is present if it works and has listed its copies. An object is a segment's copy in the
+//! bucket.
 
 use crate::location::{HostId, ZoneId};
 use crate::tally::{Amount, Tally};
@@ -35,7 +36,7 @@ pub(super) enum Finding {
     CrowdedWithoutRoom,
     /// The segment has all its copies, is not crowded, and one holder is to be dropped.
     Moving,
-    /// A drop or a deletion waits until this holder has read its copy.
+    /// Dropping another holder or deleting a copy waits until this holder has verified its own.
     ToRead(NodeId),
     /// A copy has no present node yet. The finding appears once for each such copy.
     Unplaced,
@@ -70,7 +71,7 @@ pub(super) enum Task {
     Download(NodeId),
     /// Order this holder to read its copy, because a drop or a deletion relies on it.
     Read(NodeId),
-    /// Order this node, which is no holder, to delete its copy.
+    /// Order this node, which is not a holder, to delete its copy.
     DeleteSpare(NodeId),
     /// Commit the digest or a change of holders.
     Change,

@@ -1,16 +1,16 @@
-//! This part closes the difference between where copies should be and where they are. It reads
-//! the nodes, the rolls and the recoveries.
+//! This part of the planner repairs, moves and deletes the copies of sealed segments. It reads the
+//! nodes, the rolls and the recoveries.
 //!
 //! [`Meta`](crate::Meta) names each sealed segment's holders, and each node's `inventory` says what
 //! it has. A `survey` compares the two for one segment, and `assess` turns it into findings. The
 //! `ledger` sums the findings for `health` and `check`, and queues them for `orders` and `changes`.
-//! Drops and deletions also wait for `evidence`: a reading of the copies that stay. The
-//! `objects` in the bucket take the place of the holders of old segments.
+//! Before a holder is dropped or a copy is deleted, `evidence` has nodes verify the copies that
+//! stay. The `objects` in the bucket take the place of the holders of old segments.
 //!
 //! A segment is assessed again when its record or one of its copies changes, or when a wait ends.
-//! Only a change of a node's `standing` or of a replica count starts a scan of all segments, which
-//! runs in small steps. A segment with all its copies, in enough `zones` and on enough hosts, has
-//! no findings.
+//! Only a change of a node's `standing` (such as working, absent or being removed) or of a replica
+//! count starts a scan of all segments, which runs in small steps. A segment with all its copies,
+//! in enough `zones` and on enough hosts, has no findings.
 //!
 //! A holder is a node that should have a copy.
 
@@ -76,7 +76,8 @@ pub(super) struct Copies {
     heard: BTreeSet<NodeId>,
     /// The zones in which one of `standings` is in service.
     zones_in_service: BTreeSet<ZoneId>,
-    /// The copies on nodes that are no holders, and when this leader first saw each as a spare.
+    /// The copies on nodes that are not holders (*spares*), and when this leader first saw each as
+    /// one.
     spares: BTreeMap<(SegmentId, NodeId), Tick>,
     /// When each segment was sealed. An entry goes after `catch_up_ms`, or once a copy is gone.
     sealed_at: BTreeMap<SegmentId, Tick>,

@@ -1,8 +1,10 @@
-//! Assesses a segment that has an object: when its holders are dropped, when their copies go, and
-//! when the object is read again or replaced. The bucket's part carries out what becomes due.
+//! Assesses a segment that has an object in the bucket: when its holders are dropped (the
+//! *offload*), when their copies are deleted, and when the object is read again or replaced. The
+//! planner's `bucket` part carries out what becomes due.
 //!
-//! An offload deletes nothing: the copies become spares. They go only after a new reading of the
-//! object, and once the newest backup in the bucket names it (invariant B2).
+//! An offload deletes nothing: the copies become spares, copies on nodes that are not holders. They
+//! are deleted only after a node has read and checked the object again, and once the newest backup
+//! in the bucket names it (invariant B2).
 
 use super::Copies;
 use super::evidence::VALID_MS;
@@ -15,7 +17,7 @@ use seamlog_wire::health::CopyCondition::Confirmed;
 use seamlog_wire::traps::{self, Trap};
 use seamlog_wire::{SegmentId, Tick};
 
-/// Nodes read a bad object again no faster than this, because somebody may have put it back.
+/// Nodes read a bad object again no faster than this, to notice if somebody has restored it.
 const RECHECK_BYTES_PER_MS: u64 = 1 << 10;
 /// After a roll, the leader assesses at most this many older segments. A scan finds any others.
 const MAX_FREED_BY_ROLL: usize = 64;
@@ -29,7 +31,7 @@ pub enum ObjectEvent {
     Suspected,
 }
 
-/// A reading that has agreed with the object's mark.
+/// A full read of an object that has confirmed its mark as good or bad.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ObjectReading {
     object: Object,
@@ -64,7 +66,7 @@ impl Survey<'_> {
         }
     }
 
-    /// Returns when the topic's local age ends. A holder with a low disk does not wait for that.
+    /// Returns when to offload: `local_age_ms` after the seal, or now if a holder lacks disk space.
     fn offload_at(&self) -> Tick {
         if self.holders.iter().any(|copy| copy.standing.lacks_room) {
             return self.cx.now;

@@ -1,6 +1,7 @@
 //! Tells a node which copies to repair, read and delete, and follows up on its repairs.
 //!
-//! The ledger only suggests segments. Each order rests on a fresh survey.
+//! The task queues in `ledger` may be stale, so the leader checks a segment's copies again before
+//! each order.
 //!
 //! A holder is a node that should have a copy.
 //! A closed copy is a finished one, with a digest.
@@ -22,9 +23,10 @@ const MIN_QUEUED_REPAIRS: usize = 4;
 /// A node gets only this many repairs from the bucket at once, so that a slow bucket leaves it room
 /// for repairs from other nodes.
 const DOWNLOADS: usize = 2;
-/// A count and a size in bytes. A node gets more such repairs while they stay below both.
+/// A count and a size in bytes. A node gets more than `DOWNLOADS` repairs from the bucket while
+/// they stay below both.
 const SMALL_DOWNLOADS: (usize, u64) = (8, 4 << 20);
-/// One answer orders at most this many deletions of each kind.
+/// One answer to a heartbeat orders at most this many deletions of each kind.
 const MAX_DELETIONS: usize = 256;
 /// So many failures in a row need an operator. With the default backoff they take 15 seconds.
 const PERSISTENT_FAILURES: u32 = 6;
@@ -34,8 +36,8 @@ const PERSISTENT_FAILURES: u32 = 6;
 pub(super) struct RepairOrder {
     /// The version of the segment's holders at the time of the order.
     holders_version: u32,
-    /// A node has arrived since the order, or a closed copy since its failure. The failure then
-    /// proves no loss.
+    /// A new source may exist: a node has arrived since the order, or a closed copy has appeared
+    /// since the repair failed. The failure then does not prove that records are lost.
     outdated: bool,
     /// Only the segment's object has the records.
     is_download: bool,

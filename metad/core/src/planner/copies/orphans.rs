@@ -12,7 +12,8 @@ use std::collections::BTreeSet;
 const MAX_LISTED: usize = 10_000;
 
 impl Copies {
-    /// Describes the orphans and the shortened segments that no operator has acknowledged.
+    /// Describes the orphans and the segments that have lost acknowledged records at their end,
+    /// unless an operator has acknowledged these losses.
     pub fn losses(&self, meta: &Meta) -> Vec<String> {
         let (shortened, new_from) = meta.unacknowledged_losses();
         let mut losses = Vec::from_iter(shortened.iter().map(|(id, lost)| {

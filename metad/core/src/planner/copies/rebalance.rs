@@ -1,7 +1,7 @@
 //! Moves copies to emptier nodes and evenly over their zones, while no segment needs a repair.
 //!
-//! A search walks over the sealed segments, a part at each tick, and waits until the moves of that
-//! part are done. It starts with the newest segments, which retention keeps longest.
+//! A search walks over the sealed segments, a slice at each tick, and waits until the moves of that
+//! slice are done. It starts with the newest segments, which retention keeps longest.
 
 use super::Copies;
 use super::ledger::Finding;
@@ -47,8 +47,8 @@ impl Search {
 impl Copies {
     /// Starts or continues a search that is due. Returns at most `limit` changes that each add a
     /// holder, and books the moves in `spread`; a later tick drops the old holders. Returns none
-    /// while copies are being counted, lacking or moving, a node is reserved, or `rebalance_ms` is
-    /// 0.
+    /// while assessments are pending, copies are missing or moving, a node is reserved for a stop
+    /// or a wipe, or `rebalance_ms` is 0.
     pub(super) fn rebalance(
         &mut self,
         cx: Context<'_>,

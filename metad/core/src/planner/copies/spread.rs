@@ -17,7 +17,8 @@ const MARGIN_PERCENT: u128 = 5;
 const SHUN_MS: u64 = 24 * 3_600_000;
 
 /// Returns whether sealed segments of `held_bytes` leave a disk room for copies that only add a
-/// zone or host. The last fifth is for appends and lacking copies. `disk_bytes` is 0 if unknown.
+/// zone or host. The last fifth is for appends and for missing copies. `disk_bytes` is 0 if
+/// unknown.
 pub(super) fn has_room_to_spread(held_bytes: u64, disk_bytes: u64) -> bool {
     disk_bytes == 0 || held_bytes < disk_bytes - disk_bytes / 5
 }
@@ -58,14 +59,14 @@ impl Copies {
 }
 
 impl Spread {
-    /// Books a planned copy of size `bytes` on the node. Ignores an unknown node.
+    /// Counts a planned copy of size `bytes` on the node. Ignores an unknown node.
     pub fn add(&mut self, node: NodeId, bytes: u64) {
         if let Some(disk) = self.0.get_mut(&node) {
             disk.held_bytes = disk.held_bytes.saturating_add(bytes);
         }
     }
 
-    /// Books the planned removal of a copy of size `bytes`. Ignores an unknown node.
+    /// Counts the planned removal of a copy of size `bytes`. Ignores an unknown node.
     pub fn remove(&mut self, node: NodeId, bytes: u64) {
         if let Some(disk) = self.0.get_mut(&node) {
             disk.held_bytes = disk.held_bytes.saturating_sub(bytes);
@@ -92,8 +93,8 @@ impl Spread {
         location(&node).neighbours(others.map(location))
     }
 
-    /// Returns the emptiest of the `nodes` with the fewest neighbours among `holders`. A
-    /// `last_choice` node comes after all others, wherever it is.
+    /// Returns the one of `nodes` that shares its zone and host with the fewest `holders`; among
+    /// equals, the emptiest. A `last_choice` node comes after all others, wherever it is.
     pub fn best_addition(
         &self,
         holders: &[NodeId],
@@ -133,7 +134,8 @@ impl Spread {
         fits.into_iter().zip(chosen).collect()
     }
 
-    /// Returns the fullest of the `holders` with the most neighbours among them.
+    /// Returns the holder that shares its zone and host with the most other `holders`; among
+    /// equals, the fullest.
     pub fn least_useful(&self, holders: &[NodeId]) -> Option<NodeId> {
         let nodes = holders.iter().copied();
         nodes.max_by_key(|&id| (self.neighbours(id, holders), self.fill(id, 0)))

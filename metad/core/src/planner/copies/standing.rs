@@ -1,5 +1,5 @@
-//! Condenses all that the assessment of a segment needs to know about a node. While no standing
-//! changes, the findings of an unchanged segment stay true.
+//! Computes each node's *standing*: a summary of all that the leader must know about the node to
+//! judge its copies. While no standing changes, the findings about an unchanged segment stay true.
 
 use super::Copies;
 use super::inventory::NodeInventory;
@@ -11,8 +11,9 @@ use seamlog_wire::NodeId;
 use seamlog_wire::space::SpaceLevel;
 use std::collections::BTreeMap;
 
-/// While only heartbeats arrive and change nothing, all standings are computed again after this
-/// time for each node. Otherwise the leader's work would grow with the square of their number.
+/// While only heartbeats arrive and change nothing, the leader reuses the standings for this time
+/// multiplied by the number of nodes. Otherwise the leader's work would grow with the square of
+/// that number.
 const RECOMPUTE_US_PER_NODE: u64 = 50;
 
 /// Whether the leader can count on a node's copies.
@@ -20,7 +21,7 @@ const RECOMPUTE_US_PER_NODE: u64 = 50;
 pub(super) enum Presence {
     /// The node works, and has listed all its copies on this session.
     Present(SessionId),
-    /// The node is not known to have failed, and the leader waits for its list.
+    /// The node is not known to have failed, and the leader waits for its list of copies.
     #[default]
     Unknown,
     /// The node is dead or silent, its disk failed, or its list is overdue. It may return soon.
@@ -36,7 +37,7 @@ pub(super) enum Presence {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Standing {
     pub presence: Presence,
-    /// The cluster's uptime when a leader first found the node not present. `None` while it is.
+    /// The cluster's uptime when a leader first found the node not `Present`. `None` while it is.
     pub absent_since_ms: Option<u64>,
     /// An operator has ordered the node's removal.
     pub leaving: bool,

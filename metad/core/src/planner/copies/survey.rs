@@ -3,8 +3,9 @@
 //! A copy is confirmed only by the current session of a present node (invariant H1). Until a digest
 //! is committed, the right one is the one that more holders report than any other.
 //!
-//! A node is present if it works and has listed its copies. A holder is a node that should have a
-//! copy.
+//! A node is present if it works and has listed its copies. A *spare* is a copy on a node that is
+//! not a holder. A node is *leaving* if an operator has ordered its removal, and *reserved* if
+//! metad has promised that it may be stopped or wiped.
 
 use super::orders::RepairFailure;
 use super::standing::Standing;
@@ -55,13 +56,13 @@ pub(super) struct Survey<'a> {
     pub(super) cx: Context<'a>,
     pub id: SegmentId,
     pub segment: &'a SegmentRecord,
-    /// The topic's replica count, or 0 if the segment is offloaded.
+    /// The topic's replica count, or 0 if the segment is offloaded: kept only in the bucket.
     pub wanted: usize,
     /// The right digest. `None` if none is committed, and the holders report none or are tied.
     pub digest: Option<Digest>,
     /// One entry for each holder, whether or not it has a copy.
     pub holders: Vec<NodeCopy<'a>>,
-    /// The copies on nodes that are no holders.
+    /// The copies on nodes that are not holders.
     pub spares: Vec<NodeCopy<'a>>,
 }
 
@@ -179,7 +180,8 @@ impl<'a> Survey<'a> {
         state.start().map(|start| start.plus(lost)) < state.decision().map(|decision| decision.end)
     }
 
-    /// Returns whether a present node or an object may have some of the records.
+    /// Returns whether a present node or the segment's object in the bucket may have some of the
+    /// records.
     pub(super) fn has_source(&self) -> bool {
         self.copies().any(NodeCopy::is_source) || self.segment.object.is_some()
     }

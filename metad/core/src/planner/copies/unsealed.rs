@@ -1,5 +1,5 @@
-//! Judges the replicas of heads and candidates. Repairs copy only sealed segments, so the rolls
-//! replace an unsealed one that lacks a replica.
+//! Judges the replicas of heads and candidates. Repairs copy only sealed segments, so the planner's
+//! `rolls` part replaces an unsealed segment that lacks a replica.
 
 use super::Copies;
 use crate::Meta;
@@ -63,7 +63,7 @@ impl Copies {
     }
 
     /// Returns whether all lost replicas of an unsealed segment were created during the current
-    /// sessions of their nodes. `None` if no present node has lost its replica.
+    /// sessions of their nodes. `None` if no working node's inventory shows a lost replica.
     pub fn lost_in_session(&self, cx: Context<'_>, rolls: &Rolls, id: SegmentId) -> Option<bool> {
         // A node that has just returned may still open the replicas that it missed.
         let lost = self

@@ -1,8 +1,9 @@
 //! Has the other holders read their copies before the leader lets a node be wiped. An inventory
 //! shows only the corruption that its node has noticed.
 //!
-//! The reading starts with the first question, and serves one yes. It ends early if nobody asks any
-//! more. A new session or leader starts it again.
+//! An operator polls the leader with a check: may this node be wiped? The verification starts when
+//! the check would first say yes, and is good for one such answer. It ends early if the polling
+//! stops. A new session or leader starts it again.
 
 use super::Copies;
 use crate::planner::{Context, Nodes, Rolls, SessionId};
@@ -11,30 +12,30 @@ use seamlog_wire::health::{CheckAnswer, CheckFor, NodeCheck};
 use seamlog_wire::{NodeId, SegmentId, Tick};
 use std::collections::BTreeMap;
 
-/// A verification outlives the last question by this time, plus the time that it had run by then.
-/// So a long one survives the repair of what it found, and a short one does not go stale.
+/// A verification outlives the last check by this time, plus the time that it had run by then. So a
+/// long one survives the repair of what it found, and a short one does not go stale.
 const LINGER_MS: u64 = 5_000;
 /// The leader looks at no more than this many segments for one order.
 pub(super) const ORDER_SEGMENTS: usize = 4096;
 /// An order takes no further segment once it has this size.
 pub(super) const ORDER_BYTES: u64 = 256 << 20;
 
-/// The reading for the wipe of one node.
+/// The progress of the verification that precedes the wipe of one node.
 #[derive(Clone, Debug)]
 pub(super) struct Verification {
     began_at: Tick,
     expires_at: Tick,
-    /// The segments from this id on are younger than the first question, and need no reading.
+    /// The segments from this id on were created after the verification began, and are not read.
     end: SegmentId,
-    /// For each session, the id below which it has got all its orders.
+    /// For each session, the segment id below which the node has received all its orders to read.
     ordered_below: BTreeMap<SessionId, SegmentId>,
     /// The size of the sealed copies in all orders so far.
     ordered_bytes: u64,
 }
 
 impl Copies {
-    /// Starts or continues the reading for a wipe of `node`, and describes its progress. Returns
-    /// `None` once when all is read; the inventories then show what was found.
+    /// Starts or continues the verification for a wipe of `node`, and describes its progress.
+    /// Returns `None` once when all is read; the inventories then show what was found.
     fn verify_for(&mut self, cx: Context<'_>, node: NodeId) -> Option<String> {
         let known = self.verifications.remove(&node);
         let mut run = known

@@ -1,10 +1,11 @@
 //! Finds the crowded segments: those that have all their copies, but in too few zones or on too few
 //! hosts.
 //!
-//! A segment should use one zone for each copy, or else every zone that has a node in service
-//! (invariant H9). The same holds for hosts, as far as the zones stay even. The leader repairs a
-//! crowded segment: it moves a copy of a sealed one, and it rolls a head. A zone or host without a
-//! node in service does not count, because no repair could use it.
+//! A segment should use one zone for each copy, or else every zone that has a node in service, that
+//! is, one that works and is not being drained, removed or maintained (invariant H9). The same
+//! holds for hosts, as far as the zones stay even. The leader repairs a crowded segment: it moves a
+//! copy of a sealed one, and it rolls a head. A zone or host without a node in service does not
+//! count, because no repair could use it.
 
 use super::Copies;
 use super::changes::Change;
@@ -100,7 +101,7 @@ impl Survey<'_> {
         !self.spreading_nodes().is_empty()
     }
 
-    /// Returns the spreading nodes that can become holders now, and have room.
+    /// Returns those of `spreading_nodes` that can become holders now, and have disk space.
     pub(super) fn spreading_receivers(&self) -> Vec<NodeId> {
         let mut nodes = self.spreading_nodes();
         nodes.retain(|id| {
@@ -110,7 +111,8 @@ impl Survey<'_> {
         nodes
     }
 
-    /// Returns a spreading node that has a good spare. A zone that returns usually has one.
+    /// Returns one of `spreading_nodes` that is not a holder, but still has a good copy. A zone
+    /// that returns after an outage usually has such a node.
     pub(super) fn spreading_spare(&self) -> Option<NodeId> {
         let good = self.spares.iter().filter(|spare| spare.is_good_and_stays());
         good.map(|spare| spare.node)

@@ -1,4 +1,5 @@
-//! Books each range once on its nodes, and remembers how fast it is written (ADR 91).
+//! Tracks the load that ranges put on nodes (ADR 91). A range's *booking* says on which one set of
+//! nodes it counts, and how fast it is written.
 //!
 //! A range counts on its next nodes from the moment that its roll is planned. So a move shows at
 //! once, and the next choice does not overshoot. Nothing here is replicated: a new leader reads the
@@ -15,20 +16,21 @@ const AVERAGE_US: u64 = 3_000_000;
 const FADE_US: u64 = 200_000_000;
 /// A range stays on new nodes for this long before it may move for load.
 const STAY_MS: u64 = 5000;
-/// A range must be written for this long, and without such a pause, before it may move for load.
+/// A range must be written for this long, with no pause of this length, before it may move for
+/// load.
 const STEADY_MS: u64 = 3000;
 /// No range is written faster. It bounds an absurd report.
 const MAX_RATE: u64 = 16 << 30;
 /// One refresh covers this many ranges.
 const RANGES_PER_REFRESH: usize = 4096;
 
-/// How fast a range is written, in work per second.
+/// How fast a range is written, in work per second: bytes plus a fixed cost for each batch.
 #[derive(Clone, Copy, Debug, Default)]
 struct RangeRate {
     average: u64,
     /// The highest average, faded.
     peak: u64,
-    /// When both were computed.
+    /// When `average` and `peak` were computed.
     at: Tick,
     /// The first and the latest report since the last pause.
     written: Option<(Tick, Tick)>,

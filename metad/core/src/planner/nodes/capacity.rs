@@ -2,7 +2,8 @@
 //!
 //! A saturated node slows its writers, so its ranges look lighter than they are, and it would get
 //! even more of them. The leader therefore remembers what the node carried while it was saturated:
-//! its *capacity*. The node's *weight* falls once other nodes prove that they can carry more.
+//! its *capacity*. The node's *weight*, its relative share of the load, falls once other nodes
+//! prove that they can carry more.
 
 use super::Nodes;
 use crate::planner::Context;
@@ -18,15 +19,15 @@ const LASTING_LAG_MS: u64 = 10_000;
 /// A node counts as overloaded for this long after a busy report, which outlasts a stall.
 const OVERLOADED_MS: u64 = 5000;
 /// A node is weak if its capacity is below this share of what the busiest node carries, or below
-/// what a calm one does.
+/// what a node under `CALM_PERCENT` carries.
 const WEAK_PERCENT: u64 = 60;
-/// A weak node is meant to carry this share of its capacity, while others have room.
+/// A weak node is meant to carry this share of its capacity, while others can take the rest.
 const HEADROOM_PERCENT: u64 = 75;
 /// A node that is less busy than this is *calm*: it could carry more.
 const CALM_PERCENT: u8 = 70;
 /// No weight falls below this.
 const LEAST_WEIGHT_PERCENT: u64 = 5;
-/// A node that is saturated by less than this has another trouble than its load.
+/// If fewer bytes a second than this saturate a node, its problem is not its load.
 const LEAST_CAPACITY: u64 = 256 << 10;
 /// The leader forgets a capacity after this time without saturation.
 const CAPACITY_MS: u64 = 3_600_000;
@@ -38,7 +39,7 @@ const MAX_PER_S: u64 = 1 << 40;
 pub(super) struct LoadHistory {
     reported_at: Option<Tick>,
     stored_per_s: u64,
-    /// The stored bytes, and the work of the node's primaries once more.
+    /// The node's load: the bytes that it stores, plus the work of its appends as a primary.
     carried_per_s: u64,
     busy_percent: u8,
     saturated_until: Tick,
@@ -46,7 +47,8 @@ pub(super) struct LoadHistory {
     lags_since: Option<Tick>,
     /// Until when the node counts as overloaded, because a single report said that it was busy.
     overloaded_until: Tick,
-    /// What the node carried when it was last saturated, or has carried since without that.
+    /// What the node carried when it was last saturated, or any higher load that it has carried
+    /// since.
     capacity: Option<u64>,
 }
 
@@ -142,7 +144,8 @@ impl Nodes {
     }
 
     /// Raises the capacities of the calm nodes by a hundredth if another node is saturated, because
-    /// a passing trouble may have set them. Forgets old capacities. Call this once a second.
+    /// a temporary problem may have set them too low. Forgets old capacities. Call this once a
+    /// second.
     pub(super) fn age_capacities(&mut self, cx: Context<'_>) {
         let mut all = self.observed.values();
         let is_needed = all.any(|it| it.load.is_saturated(cx.now));

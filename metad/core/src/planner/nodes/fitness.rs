@@ -25,7 +25,7 @@ pub struct NodeReport {
     pub replicas: u32,
     /// Free disk space. `None` if this member has received no heartbeat from the node.
     pub free_bytes: Option<u64>,
-    /// What the latest heartbeat said about the room on the disk.
+    /// What the latest heartbeat said about the space on the disk.
     pub space: seamlog_wire::space::SpaceReport,
     /// The node's write rate, or 0 without a recent heartbeat.
     pub write_bytes_per_s: u64,
@@ -93,7 +93,7 @@ impl Nodes {
         self.is_responsive(cx, id) && !self.is_lost(cx, id)
     }
 
-    /// Returns whether the node works, and is neither drained, reserved nor about to stop.
+    /// Returns whether the node works, and is not drained, reserved for maintenance or stopping.
     pub fn is_usable(&self, cx: Context<'_>, id: NodeId) -> bool {
         self.fitness(cx, id) == Fitness::Usable
     }
@@ -157,7 +157,8 @@ impl Nodes {
         if config.quorum() == segment.quorum() && working >= config.quorum().open() {
             request.min_usable = request.min_usable.min(working + 1);
         }
-        // A whole segment would roll forever if each successor needed a draining node again.
+        // A segment with all its replicas would roll forever if each successor needed a draining
+        // node again.
         let is_whole = config.quorum() == segment.quorum() && working == segment.replicas.len();
         let needs_no_stand_in = || {
             let is_usable = |id: &NodeId| self.fitness(cx, *id) == Fitness::Usable;

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// The journal ends that heartbeats have reported and that the log has not committed yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Journals {
-    /// The number of the last journal entry that each incarnation has synced.
+    /// The number of the last journal entry that each incarnation (run of a node) has synced.
     ends: BTreeMap<(NodeId, Incarnation), u64>,
     /// When the leader next commits them, unless a node falls silent first.
     next_commit: Tick,

@@ -55,8 +55,8 @@ pub(in crate::planner) struct NodeLiveness {
     pub unreachable_until: Tick,
     /// The first and the latest of the newest series of such reports.
     pub(super) unreachable_reports: Option<(Tick, Tick)>,
-    /// The incarnation of another process that tries to register with this node's id, and the time
-    /// of its first try.
+    /// The incarnation (run number) of another process that tries to register with this node's id,
+    /// and the time of its first try.
     pub rival: Option<(Incarnation, Tick)>,
 }
 
@@ -99,8 +99,8 @@ impl Nodes {
         self.refusals.remove(&id);
     }
 
-    /// Restarts all timeouts, forgets broken sessions, and stops counting a break of the others as
-    /// a failure.
+    /// Restarts all timeouts, forgets broken sessions, and stops counting a later break of the
+    /// remaining sessions as a failure.
     pub fn resume_after_pause(&mut self, now: Tick) {
         self.restart_timeouts(now);
         self.observing_since = now;
@@ -158,7 +158,7 @@ impl Nodes {
                 .now
                 .since(health.last_seen)
                 .saturating_sub(beat.round_trip_us);
-            // A wait beyond the limit is a hang, which must not count on after it has ended.
+            // A disk wait beyond the limit is a hang, which must stop counting once it has ended.
             let limit_ms = cx.timing.node_disk_wait_ms;
             let disk_stalls = beat.disk_wait_ms > limit_ms / 5 && beat.disk_wait_ms <= limit_ms;
             health

@@ -1,5 +1,5 @@
-//! This part knows the nodes: which are registered, alive, suspect or full, what they carry,
-//! and where a new segment should go. It reads no other part.
+//! The planner's `nodes` part tracks which nodes are registered, alive, suspect or full, what they
+//! carry, and where a new segment should go. It reads no other part.
 
 mod bookings;
 mod capacity;
@@ -46,7 +46,7 @@ pub(super) struct Nodes {
     removed_callers: BTreeMap<NodeId, (String, Tick)>,
     /// How far the nodes' journals reach, where the log has not committed that yet.
     journals: journals::Journals,
-    /// Where each range counts, and how fast it is written.
+    /// On which nodes each range's load counts, and how fast the range is written.
     bookings: bookings::Bookings,
 }
 
@@ -85,7 +85,7 @@ impl Nodes {
         is_due
     }
 
-    /// Books the range where the metadata has it now.
+    /// Counts the range's load on the nodes where the metadata has the range now.
     pub fn rebook(&mut self, cx: Context<'_>, range: RangeId) {
         self.bookings.update(cx, range, 0);
     }
@@ -97,7 +97,7 @@ impl Nodes {
         self.bookings.refresh(cx)
     }
 
-    /// Returns the nodes on which the range counts, and its peak work a second.
+    /// Returns the nodes on which the range counts, and its peak write load per second.
     pub fn booking(&self, range: RangeId) -> (&[NodeId], u64) {
         self.bookings.of_range(range)
     }

@@ -16,8 +16,9 @@ use seamlog_wire::identity::Admission;
 
 impl Nodes {
     /// Proposes the registration, and answers `reply` when it is applied. Refuses immediately if id
-    /// and name conflict, the incarnation is outdated, or another process may be running with this
-    /// id. The last refusal is retryable until that process proves to be alive.
+    /// and name conflict, the incarnation (the number of the process's run) is outdated, or another
+    /// process may be running with this id. The last refusal is retryable until that process proves
+    /// to be alive.
     pub fn on_register(
         &mut self,
         cx: Context<'_>,

@@ -17,7 +17,8 @@ impl Nodes {
         beat.map_or(SpaceLevel::Ok, |beat| beat.space.disk.level)
     }
 
-    /// Returns whether the node has so much room that placement does not avoid it for this topic.
+    /// Returns whether the node has so much free space that placement does not avoid it for this
+    /// topic.
     pub fn has_room_for(&self, cx: Context<'_>, id: NodeId, config: &TopicConfig) -> bool {
         let free_bytes = self.health(cx, id).heartbeat.map(|beat| beat.free_bytes);
         self.space_level(cx, id) == SpaceLevel::Ok && !is_tight(free_bytes, config)
@@ -47,7 +48,7 @@ impl Nodes {
         cx.meta.nodes.keys().filter(is_full).copied().collect()
     }
 
-    /// Like [`Self::space_level`], but a node that does not work has no room to offer.
+    /// Like [`Self::space_level`], but a node that does not work has no space to offer.
     fn offered_space(&self, cx: Context<'_>, id: NodeId) -> SpaceLevel {
         if self.is_reachable(cx, id) {
             self.space_level(cx, id)

@@ -15,8 +15,8 @@ const LIMIT: u64 = 20 * INTERVAL;
 pub(super) struct StutterScore(u64);
 
 impl StutterScore {
-    /// Counts the time between two heartbeats, without the round trip, that should be
-    /// `interval_ms`. `disk_stalls` says that the later one found the disk in a stall.
+    /// Scores `gap_us`, the time between two heartbeats minus the round trip. It should be
+    /// `interval_ms`. `disk_stalls` says that the later heartbeat found the disk in a stall.
     pub fn note_gap(&mut self, gap_us: u64, interval_ms: u64, disk_stalls: bool) {
         let gap = gap_us / 1000 * INTERVAL / interval_ms.max(1);
         self.0 = if gap > STALL || disk_stalls {

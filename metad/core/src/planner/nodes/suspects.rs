@@ -1,9 +1,9 @@
 //! Moves the primaries away from a node that is not dead, but holds its ranges up.
 //!
 //! A node is *suspect* if its heartbeats are late, its disk hangs, a router cannot reach it, it is
-//! cut off from other nodes, or it stutters. The leader recovers its heads and places segments
-//! there last. Nothing is committed about the node, so a wrong suspicion costs one roll for each of
-//! its heads.
+//! cut off from other nodes, or it stutters (stalls briefly again and again). The leader recovers
+//! its heads and places segments there last. Nothing is committed about the node, so a wrong
+//! suspicion costs one roll for each of its heads.
 //!
 //! Suspicion is relative. Unless most live nodes are clearly well, the cause is likely this leader,
 //! the network or an overload, where recoveries would only add work. No node is suspect then.
@@ -158,7 +158,8 @@ impl Nodes {
         live
     }
 
-    /// Judges a node that has not called this leader yet. Its time runs once another has called.
+    /// Judges a node that has not called this leader yet. It can be late only once another node has
+    /// called.
     fn awaited_condition(&self, cx: Context<'_>, health: &NodeLiveness) -> Condition {
         let beats = self.observed.values().filter_map(|other| other.heartbeat);
         let longest_us = beats.map(|beat| beat.round_trip_us).max();
@@ -257,7 +258,8 @@ impl Nodes {
     }
 
     /// Returns whether the node's heartbeats are on time and it is not suspect. That changes too
-    /// quickly to be a reason for repairs, but it postpones deletions and the answers to checks.
+    /// quickly to be a reason for repairs, but it postpones deletions, and the answer to whether a
+    /// node may be stopped or wiped.
     pub fn is_prompt(&self, cx: Context<'_>, node: NodeId) -> bool {
         self.is_responsive(cx, node) && !self.suspects().contains(&node)
     }

@@ -1,5 +1,6 @@
-//! All that a part can do outside itself: propose commands, answer callers, report traced steps,
-//! and have ranges reconciled. Effects leave in the order in which the parts produced them.
+//! The outbox is how a part of the planner acts outside itself. It lets the part propose commands,
+//! answer callers, report traced steps, and have ranges reconciled. Effects leave in the order in
+//! which the parts produced them.
 
 mod proposals;
 
@@ -18,7 +19,7 @@ pub(super) enum Provision {
     Exists,
     /// The command that creates one is in flight.
     Proposed,
-    /// The leader will create one when the roll has its turn.
+    /// The leader will create one when the limits on rolls let this roll start.
     Queued,
     /// None can be created now, for the given reason.
     Blocked(String),

@@ -38,7 +38,8 @@ pub(in crate::planner) enum Subject {
     Compact(RangeId),
     /// Requests only rise, so different commands for one range do not conflict.
     RequestCompaction(Vec<(RangeId, SegmentId)>),
-    /// Floors only rise, so different commands for one range do not conflict.
+    /// The offset below which records are deleted only rises, so different commands for one range
+    /// do not conflict.
     DeleteRecords(Vec<(RangeId, Offset)>),
     ChangeCopies,
     /// The kept backups, or the right to write to the bucket.

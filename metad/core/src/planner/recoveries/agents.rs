@@ -153,7 +153,8 @@ impl Recoveries {
     }
 
     /// Returns whether only the primary of head `id` can end its recovery, and has not given up.
-    /// With `ack = replicated`, it needs no recovery quorum unless it has restarted (ADR 90).
+    /// With `ack = replicated`, the primary needs no recovery quorum unless it has restarted
+    /// (ADR 90).
     pub(super) fn is_primarys_turn(&self, cx: Context<'_>, nodes: &Nodes, id: SegmentId) -> bool {
         let (head, Some(corrupt)) = (cx.meta.record(id), self.corrupt_replicas.get(&id)) else {
             return false;

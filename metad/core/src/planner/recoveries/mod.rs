@@ -1,5 +1,5 @@
-//! This part recovers heads whose primary has failed, and tells which ranges are stuck. It
-//! reads the nodes.
+//! The planner's `recoveries` part recovers heads whose primary has failed. It also tells which
+//! ranges are *stuck*: too few of their replicas can answer a recovery. It reads the `nodes` part.
 
 mod agents;
 mod loss;
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A head on an overloaded node is recovered only once it has been reported stalled for this long.
 const OVERLOADED_STALL_MS: u64 = 3500;
-/// A primary repeats that report every two seconds, so a longer pause means that it has committed.
+/// A primary repeats that report every two seconds, so a longer pause means that the stall is over.
 const STALL_REPEAT_MS: u64 = 3000;
 
 /// What this leader knows about the recoveries that are needed or under way.
@@ -35,7 +35,7 @@ pub(super) struct Recoveries {
     deferred_commits: BTreeMap<SegmentId, Command>,
     /// Ranges whose recovery waits because too many other recoveries are running.
     paced: BTreeSet<RangeId>,
-    /// Like `paced`, for the logs of groups that no client waits for.
+    /// Like `paced`, for the logs of consumer groups that no client waits for.
     paced_idle: BTreeSet<RangeId>,
     /// The heads of groups' logs whose recovery a client waits for.
     awaited: BTreeSet<SegmentId>,

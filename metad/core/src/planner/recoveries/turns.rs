@@ -1,7 +1,8 @@
 //! Limits the number of concurrent recoveries, because after a power loss every range needs one.
 //!
-//! The log of a group counts as idle until a router reports a client that waits for it. Idle logs
-//! come last, and leave half of the turns free (ADR 87).
+//! A *turn* is one of the slots for a running recovery. The log of a consumer group counts as idle
+//! until a router reports a client that waits for it. Idle logs come last, and leave half of the
+//! turns free (ADR 87).
 
 use super::Recoveries;
 use crate::Command;
@@ -27,7 +28,7 @@ impl Recoveries {
             .or_else(|| self.paced_idle.pop_first())
     }
 
-    /// Moves those of `ranges` forward whose recovery waits among the idle ones.
+    /// Moves `ranges`, for which clients now wait, from the queue of idle logs to the main queue.
     pub fn on_awaited(&mut self, cx: Context<'_>, ranges: &[RangeId]) {
         for range in ranges {
             if self.paced_idle.remove(range) {
@@ -55,8 +56,8 @@ impl Recoveries {
         false
     }
 
-    /// Returns whether few enough recoveries are proposed or within their deadline. That of
-    /// `except` does not count.
+    /// Returns whether few enough recoveries are proposed or within their deadline. The recovery of
+    /// segment `except` does not count.
     fn has_turn(
         &self,
         cx: Context<'_>,

@@ -10,7 +10,7 @@ use crate::planner::rolls::roll_request;
 use seamlog_wire::RangeId;
 use seamlog_wire::meta::RollReason;
 
-/// With this many rolls in each period, a topic expires at most half a period late.
+/// With this many rolls in each period of `expire_ms`, a topic expires at most half a period late.
 const ROLLS_PER_PERIOD: u64 = 4;
 
 /// Returns the roll or the deletion that is due for `range`, if its topic can expire.

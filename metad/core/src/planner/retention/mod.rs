@@ -1,5 +1,5 @@
-//! This part deletes old segments and expired topics. It has no state and reads no other part:
-//! its decisions follow from the replicated state and the time.
+//! The planner's `retention` part deletes old segments and expired topics. It has no state and
+//! reads no other part: its decisions follow from the replicated state and the time.
 
 mod expiry;
 mod trim;

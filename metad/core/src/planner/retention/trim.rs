@@ -16,8 +16,8 @@ use seamlog_wire::{RangeId, backoff};
 /// Limits the work of one log entry. The next tick trims the rest.
 const MAX_SEGMENTS_PER_TRIM: usize = 64;
 
-/// A trim waits this long for a compaction, or a tenth of the retention age if that is
-/// less. The wait doubles with each failed compaction, up to the second time.
+/// A trim waits for a running compaction: for the first of these times, or a tenth of the retention
+/// age if that is less. The wait doubles with each failed compaction, up to the second time.
 const COMPACTION_PATIENCE_MS: (u64, u64) = (600_000, 24 * 3_600_000);
 
 /// Returns the request to roll the head of `range`, if its primary goes by an outdated age
@@ -47,8 +47,8 @@ pub(super) fn due_retention_roll(cx: Context<'_>, range: RangeId) -> Option<Comm
 }
 
 /// Returns the `Trim` command for the segments of `range` that exceed the retention limits or lie
-/// below its floor, if any do. It covers at most `MAX_SEGMENTS_PER_TRIM` segments. A retention
-/// limit of 0 means no limit.
+/// below its floor (the offset up to which a client has deleted records). It covers at most
+/// `MAX_SEGMENTS_PER_TRIM` segments. A retention limit of 0 means no limit.
 pub(super) fn due_trim(cx: Context<'_>, range: RangeId) -> Option<Command> {
     let config = cx.meta.live_config(range).ok()?;
     let record = &cx.meta.ranges[&range];

@@ -9,7 +9,8 @@ use seamlog_wire::meta::BeginRight;
 use seamlog_wire::topic::TopicConfig;
 use seamlog_wire::{RangeId, SegmentId, Tick, TraceContext};
 
-/// While the log works on this many openings, a first segment that is only late gets no rival.
+/// While this many `PrepareRoot` and `MarkReady` commands are in flight, the leader prepares no
+/// further candidate for a first segment that is only late.
 const OPENINGS_AT_ONCE: usize = 16;
 
 /// A primary's request for a successor, from its `SoftMark` report.
@@ -91,7 +92,7 @@ impl Rolls {
             Ok(replicas) => replicas,
             Err(error) => return Provision::Blocked(error.to_string()),
         };
-        // Only a first attempt needs one of the node's `rolls_per_node` turns. Retries have their
+        // Only a first attempt counts against the node's limit `rolls_per_node`. Retries have their
         // own backoff, and would delay the first attempts of other segments.
         if attempt == 1 && !self.take_turn(cx, id) {
             return Provision::Queued;

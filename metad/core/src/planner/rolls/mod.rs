@@ -1,5 +1,5 @@
-//! This part rolls ranges. It asks heads to roll, and provides their successors and the first
-//! segment of each range. It reads the nodes and the copies.
+//! The planner's `rolls` part rolls ranges. It asks heads to roll, and provides their successors
+//! and the first segment of each range. It reads the parts `nodes` and `copies`.
 
 mod candidates;
 mod progress;
@@ -27,7 +27,7 @@ pub(super) struct Rolls {
     /// Times of each candidate, kept until it is sealed or reclaimed.
     candidate_times: BTreeMap<SegmentId, CandidateTimes>,
     timings: timings::Timings,
-    /// The rolls that are being prepared, and those that wait for that.
+    /// The rolls that are being prepared, and those that wait because their node is at its limit.
     turns: turns::Turns,
     /// The rolls that count against a quota, by the principal that created their topic.
     by_owner: BTreeMap<String, quota::OwnerRolls>,
@@ -84,8 +84,8 @@ impl Rolls {
         }
     }
 
-    /// Proposes a step that moves a head for load. Its primary must have a free turn. From here
-    /// on, the move is a roll like any other.
+    /// Proposes a step that moves a head for load. Its primary must be below `rolls_per_node`. From
+    /// here on, the move is a roll like any other.
     pub fn start_move(&mut self, cx: Context<'_>, out: &mut Outbox, step: Move) {
         let (id, replicas) = match step {
             Move::Release(segment) => return out.propose(cx, Command::AskRelease { segment }),

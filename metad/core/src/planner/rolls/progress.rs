@@ -67,7 +67,7 @@ impl Rolls {
         out.trace_step(cx, prior, "metad.commit", in_log);
     }
 
-    /// Measures the commit of a candidate's `MarkReady`, and ends the turn of its roll.
+    /// Measures the commit of a candidate's `MarkReady`, and frees its roll's slot on the node.
     pub fn on_ready(
         &mut self,
         cx: Context<'_>,

@@ -1,7 +1,7 @@
-//! Spaces the rolls of each principal's topics by its quota (ADR 73).
+//! Limits the rate of rolls in each principal's topics to its quota (ADR 73).
 //!
-//! A roll waits here before it asks for its turn on a node, so one principal's backlog never stands
-//! in front of another's roll. The old segment goes on taking appends.
+//! A roll waits here before it queues for one of its node's slots for rolls, so one principal's
+//! backlog never stands in front of another's roll. The old segment goes on taking appends.
 
 use super::Rolls;
 use crate::planner::Context;
@@ -10,7 +10,7 @@ use seamlog_wire::token_bucket::TokenBucket;
 use seamlog_wire::{SegmentId, Tick};
 use std::collections::BTreeMap;
 
-/// After a pause, the rolls of this time may start at once.
+/// The burst size: after a pause, this much time's worth of the quota may be used at once.
 const BURST_US: u64 = 10_000_000;
 
 /// The rolls of the topics that one principal has created.
@@ -18,7 +18,7 @@ const BURST_US: u64 = 10_000_000;
 pub(super) struct OwnerRolls {
     per_s: u64,
     bucket: TokenBucket,
-    /// When the roll of each old segment may start. The bucket has paid for these.
+    /// When the roll of each old segment may start. These rolls have taken their tokens.
     starts: BTreeMap<SegmentId, Tick>,
 }
 

@@ -10,7 +10,8 @@ use seamlog_wire::{SegmentId, Tick};
 
 impl Rolls {
     /// Proposes to roll head `id` and to release its candidates, each if it has lost a replica, has
-    /// an outdated quorum, uses a leaving or reserved node, or could use more zones or hosts.
+    /// an outdated quorum, uses a node that is being removed or is reserved for maintenance, or
+    /// could use more zones or hosts.
     ///
     /// Does nothing unless usable nodes can take all new replicas, or more than work now. Losses on
     /// a running node renew a range only once in `reroll_ms`.
@@ -60,8 +61,8 @@ impl Rolls {
     ) -> Option<RollReason> {
         let may_spread = cx.now >= self.spreads_at(cx, id);
         let segment = cx.meta.record(id);
-        // What a node lost before its session, one roll mends. What it lost since may recur
-        // forever.
+        // One roll mends the loss of a replica from before the node's current session. A loss
+        // during the session may recur forever.
         let (reason, may_recur) = if segment.quorum() != cx.meta.config_of(segment).quorum() {
             (RollReason::ReplicaCount, false)
         } else if segment
@@ -112,7 +113,8 @@ impl Rolls {
     }
 }
 
-/// Returns whether the segment is crowded, and a successor would be spread better.
+/// Returns whether the segment is crowded (in too few zones or on too few hosts), and a successor
+/// would be spread better.
 pub(in crate::planner) fn could_spread(
     cx: Context<'_>,
     nodes: &Nodes,

@@ -1,8 +1,9 @@
 //! Bounds how many rolls the leader prepares at once for the primaries of one node.
 //!
-//! A segment has its turn from the first command of its roll until a candidate is ready. The others
-//! wait, and go on taking appends. Segments whose primary has asked go first, oldest first, so
-//! neither a drain nor a topic that rolls very often delays the rest.
+//! Each node has `rolls_per_node` slots, called *turns*. A segment holds one from the first command
+//! of its roll until a candidate is ready. The other segments wait, and go on taking appends.
+//! Segments whose primary has asked go first, oldest first, so neither a drain nor a topic that
+//! rolls very often delays the rest.
 
 use super::Rolls;
 use crate::planner::Context;

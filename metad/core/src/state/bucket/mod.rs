@@ -32,7 +32,8 @@ pub enum BucketStep {
     /// Forgets all objects of a range whose topic has `bucket = off`. It changes nothing while one
     /// of the range's segments has no holders.
     ForgetObjects(RangeId),
-    /// Makes garbage of the objects of all present orphans. It needs format level 5.
+    /// Makes garbage of the objects of all current orphans, the segments that no chain has. It
+    /// needs format level 5.
     DeleteOrphans,
     /// Records the leader's `bucket.backup_ms`, so that each backup says when the next one is due.
     /// It needs format level 5.
@@ -42,8 +43,8 @@ pub enum BucketStep {
 /// Why the cluster neither writes nor deletes anything in the bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum ReadOnly {
-    /// The cluster was bootstrapped again, and the old one may still run. A backup of the old one
-    /// above `known_version` shows that it has run since.
+    /// The cluster was bootstrapped again and has had no `Adopt`, so the old one may still run. A
+    /// backup of the old one above `known_version` shows that it has run since.
     Unadopted { known_version: u64 },
     /// Another history of this cluster has written this backup.
     Superseded(DatedName),

@@ -1,9 +1,10 @@
-//! Records the objects of sealed segments, and tells which other objects are garbage.
+//! Records the objects of sealed segments, which are their copies in the bucket, and tells which
+//! other objects are garbage.
 //!
 //! The segments with objects are always the front of their chain, so a restore has no holes. An
 //! object's name contains a `holders_version`, and metad commits the object only while the segment
-//! has that version. Each change of a segment's object raises it. So what is garbage once stays
-//! garbage (invariant B3).
+//! has that version. Each change of a segment's object raises the version. So an object that is
+//! garbage once stays garbage (invariant B3).
 
 use crate::Outcome;
 use crate::state::records::SegmentRecord;
@@ -51,7 +52,7 @@ impl Meta {
         }
     }
 
-    /// Returns whether the segment has no holders, and needs none.
+    /// Returns whether the segment is kept only in the bucket: it has no holders, and needs none.
     pub(crate) fn is_offloaded(&self, segment: &SegmentRecord) -> bool {
         segment.holders().is_empty()
             && segment.has_good_object()
@@ -123,8 +124,8 @@ impl Meta {
         self.holdings.add(&self.segments[&id]);
     }
 
-    /// Gives the outputs of a swap their `objects`, or none if the range has none. Call it when the
-    /// outputs have taken the place of the inputs.
+    /// Gives the outputs of a compaction their `objects`, or none if the range has none. Call it
+    /// when the outputs have taken the place of the inputs.
     pub(in crate::state) fn swap_objects(
         &mut self,
         range: RangeId,
@@ -175,8 +176,8 @@ impl Meta {
     }
 
     /// Returns whether neither this state nor any later one names the object. The objects of
-    /// segments that this state does not know yet stay. So do those of orphans, until an operator
-    /// deletes their topic or gives them up.
+    /// segments that this state does not know yet stay. So do those of orphans (segments in no
+    /// chain), until an operator deletes their topic or gives them up.
     pub fn is_garbage(&self, name: &ObjectName) -> bool {
         if self.is_orphan_object(name) {
             let range = self.ranges.get(&name.range);

@@ -2,8 +2,8 @@
 //! 104).
 //!
 //! The bootstrap cuts each range after its last object: the next segment becomes the head again,
-//! and its recovery ends it with a gap, like that of any inherited head. So a restored range is a
-//! prefix of the old one, and no offset is used twice (invariant B5).
+//! and its recovery ends it with a gap, like that of any head from an earlier lineage. So a
+//! restored range is a prefix of the old one, and no offset is used twice (invariant B5).
 
 use super::ReadOnly;
 use crate::Refusal;
@@ -18,7 +18,8 @@ use seamlog_wire::{RangeId, SegmentId, TopicId};
 /// The search for a range's oldest records without an object skips at most this many empty
 /// segments.
 const MAX_EMPTY_SEGMENTS: usize = 16;
-/// More than the changes of one segment's holders in an old cluster that goes on running.
+/// A restore raises each head's `holders_version` by this much. An old cluster that goes on running
+/// changes one segment's holders less often than that.
 const RESERVED_VERSIONS: u32 = 1 << 20;
 
 /// Returns for how many milliseconds the leader hands out one backup of this size: as long as it
@@ -182,7 +183,7 @@ impl Meta {
             let record = &self.ranges[range];
             let start = self.ranges[range].log_start();
             let end = record.head.and_then(|id| self.record(id).state.start());
-            // A router raises the floor only to a segment with a snapshot. Otherwise snapshots
+            // A router deletes records only up to a segment with a snapshot. Otherwise snapshots
             // follow each other within a tenth of the retention.
             start.0 == 0
                 || (record.floor == Some(start) && end > Some(start))
@@ -191,7 +192,8 @@ impl Meta {
     }
 
     /// Leaves the range with its uploaded segments, which lose their holders, and one head. The
-    /// later segments become orphans, because a disk or the bucket may still have them.
+    /// later segments become orphans (in no chain, but not deleted), because a disk or the bucket
+    /// may still have them.
     fn cut(&mut self, range: RangeId) {
         let Some(head) = self.first_without_object(range) else {
             return;
@@ -235,7 +237,7 @@ impl Meta {
         }
     }
 
-    /// Takes the seal of a segment back.
+    /// Undoes the seal of a segment.
     fn reopen(&mut self, id: SegmentId) {
         let old = self.record(id).clone();
         self.holdings.remove(&old);

@@ -2,8 +2,9 @@
 //! compactions, and the segments that compactions have replaced.
 //!
 //! A compaction replaces the sealed segments at the front of a chain, its inputs, with new ones,
-//! its outputs. An output is off the chain until the swap, and an input after it. No new read
-//! goes to a segment that is off the chain, and nobody repairs it.
+//! its outputs. The *swap* is the command that exchanges them. An output is off the chain until the
+//! swap, and an input after it. No new read goes to a segment that is off the chain, and nobody
+//! repairs it.
 
 mod plan;
 mod swap;
@@ -52,7 +53,8 @@ pub enum CompactionStep {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct CompactionFailure {
     pub why: String,
-    /// The compactor at fault, if one is. The next compaction avoids it.
+    /// The compactor (a node that builds the outputs) at fault, if one is. The next compaction
+    /// avoids it.
     pub node: Option<NodeId>,
 }
 
@@ -98,7 +100,7 @@ pub(crate) struct CompactedRange {
     pub rests_until_ms: u64,
     /// Number of compactions that have failed since the last swap.
     pub failures: u32,
-    /// Why the latest of them has.
+    /// Why the latest of them failed.
     pub failure: Option<CompactionFailure>,
 }
 
@@ -223,7 +225,7 @@ impl Meta {
         }
     }
 
-    /// Reclaims all that compaction has of a range whose topic is deleted.
+    /// Reclaims the off-chain segments of a range whose topic is deleted, and forgets its state.
     pub(super) fn forget_compaction(&mut self, range: RangeId) {
         self.drop_compaction(range);
         self.delete_inputs(range, u64::MAX);

@@ -1,4 +1,5 @@
-//! Applies the two commands that end a compaction: its swap, or its failure.
+//! Applies the two commands that end a compaction: its failure, or its *swap*, which puts the new
+//! segments (outputs) into the chain in place of the old ones (inputs).
 //!
 //! A swap leaves the log start where it is, and deletes nothing (invariant C3).
 
@@ -12,7 +13,7 @@ use seamlog_wire::{RangeId, SegmentId, backoff};
 
 /// A range remembers this many swaps that kept new tombstones.
 const MAX_TOMBSTONE_MARKS: usize = 16;
-/// The rest after a failed compaction doubles from the first of these times to the second.
+/// The pause after a failed compaction doubles from the first of these times to the second.
 const RETRY_MS: (u64, u64) = (1_000, 600_000);
 
 impl Meta {

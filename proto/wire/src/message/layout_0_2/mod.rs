@@ -3,12 +3,12 @@
 //! A row lists the fields that a type had in that release, and numbers its variants. Nothing here
 //! depends on how the type is declared today:
 //!
-//! - A new field does not compile until its row names it behind a semicolon: `{ old, old; new }`.
+//! - A new field does not compile until its row names it after a semicolon: `{ old, old; new }`.
 //!   It is read as its default, and any other value has no layout.
 //! - A new variant needs no row, and has no layout.
 //!
-//! Release 0.3 sends all of these until metad has told it the format level. When it retires, only
-//! the rows of the frames that go with each batch remain.
+//! Release 0.3 sends all of these until metad has told it the format level. Once that release is no
+//! longer supported, only the rows of the frames that go with each batch need to remain.
 
 mod frames;
 mod metadata;

@@ -25,7 +25,8 @@ pub fn mode(value: &str) -> Result<BucketMode, String> {
     })
 }
 
-/// Parses the local age. Kafka's -1 means no limit, and its -2 as long as the topic's retention.
+/// Parses `local-age`: how long the nodes keep a sealed segment of a topic with a bucket. Kafka's
+/// -1 means no limit, and its -2 as long as the topic's retention.
 pub fn local_age(value: &str) -> Result<u64, String> {
     match value.parse::<i64>() {
         Ok(-2 | -1) => Ok(FOREVER_MS),

@@ -1,7 +1,8 @@
 //! Translates between a topic's settings and Kafka's keys for them (ADR 88).
 //!
 //! A topic stores each key as its client wrote it, so that the client reads the same back. Only
-//! the topic's own settings have an effect, and a stored value goes once they contradict it.
+//! the topic's own settings have an effect, and the topic drops a stored value once they contradict
+//! it.
 
 mod bucket;
 mod defaults;
@@ -99,8 +100,9 @@ pub fn keys() -> std::collections::BTreeMap<&'static str, ValueType> {
     unused.chain(shown).collect()
 }
 
-/// Returns whether the topic has an endless minimal lag that no Kafka client has set. That lag is
-/// then the key's default, because Kafka's tools reset each key that they do not manage (ADR 99).
+/// Returns whether the topic has an infinite minimum compaction lag that no Kafka client has set.
+/// That lag is then the key's default, because Kafka's tools reset each key that they do not manage
+/// (ADR 99).
 fn keeps_history(config: &TopicConfig) -> bool {
     config.min_compaction_lag_ms == FOREVER_MS && config.kafka.get(MIN_LAG).is_none()
 }

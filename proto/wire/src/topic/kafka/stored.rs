@@ -1,4 +1,4 @@
-//! The types in which Kafka's keys are stored and sent. Their decoders take only a few keys.
+//! The types in which Kafka's keys are stored and sent. Their decoders limit the number of keys.
 
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// More than Kafka has for a topic.
+/// The most keys that a decoder accepts. Kafka has fewer for a topic.
 const MAX_KEYS: usize = 128;
 
 /// Kafka's keys with the values that its clients have given them. Cheap to clone, and as small as

@@ -38,7 +38,7 @@ pub struct Fetches {
     fetcher: Arc<Mutex<Fetcher<KafkaCursor>>>,
     /// All cursors of the connection notify it.
     news: Arc<News>,
-    /// Covers the partitions of the last fetch.
+    /// Counts the memory of the last fetch's partitions against the principal.
     held: Held,
     meter: Meter,
     /// Tells the task in `_closer` that an answer had records, so the cursors may hold more.

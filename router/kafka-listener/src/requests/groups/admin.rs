@@ -1,4 +1,5 @@
-//! Answers ListGroups, DescribeGroups and DeleteGroups, for the groups that fall to this router.
+//! Answers ListGroups, DescribeGroups and DeleteGroups, for the groups that this router
+//! coordinates.
 
 use super::convert::{code, hold, text};
 use crate::requests::context::Context;

@@ -9,7 +9,7 @@ pub fn code<T>(outcome: &Outcome<T>) -> i16 {
     outcome.as_ref().err().map_or(0, |error| error.code())
 }
 
-/// Returns the copy, and adds its memory to `held`.
+/// Returns the copy of a group's state, and keeps its memory reservation in `held`.
 pub fn hold<T>(copied: Outcome<Copied<T>>, held: &mut Vec<Held>) -> Outcome<T> {
     let (copy, memory) = copied?;
     held.push(memory);

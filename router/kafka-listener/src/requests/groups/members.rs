@@ -1,7 +1,8 @@
 //! Answers JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
 //!
-//! It copies the bytes that a group keeps, because a slice would keep its whole frame in memory.
-//! A join and a sync drop their request before they wait, because the budget does not count it.
+//! It copies the bytes that a group keeps, because a slice would keep its whole frame in memory. A
+//! join and a sync drop their request before they wait, because the memory budget does not count it
+//! meanwhile.
 
 use super::convert::{code, identity, text};
 use crate::requests::context::Context;

@@ -1,6 +1,6 @@
-//! The requests about ACLs, users and quotas, and how they change the policy (ADR 72, ADR 88).
+//! The requests about ACLs, users and quotas, which together are the *policy* (ADR 72, ADR 88).
 //!
-//! metad decides each change again. The check here keeps a refused client's work away from it.
+//! metad authorizes each change again. The check here only keeps forbidden requests away from it.
 
 pub mod acls;
 pub mod quotas;

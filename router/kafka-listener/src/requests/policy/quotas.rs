@@ -1,4 +1,5 @@
-//! Answers DescribeClientQuotas from the router's policy, and passes AlterClientQuotas to metad.
+//! Answers DescribeClientQuotas from the router's copy of the quotas, and passes AlterClientQuotas
+//! to metad.
 
 use super::{LIMIT, admit_changes, commit};
 use crate::refusal::{Refusal, forbidden, status};

@@ -1,4 +1,4 @@
-//! Answers DescribeUserScramCredentials from the router's policy, and passes
+//! Answers DescribeUserScramCredentials from the router's copy of the users, and passes
 //! AlterUserScramCredentials to metad. All changes of one user apply together, or none does.
 
 use super::{LIMIT, admit_changes, commit};

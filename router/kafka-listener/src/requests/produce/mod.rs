@@ -28,8 +28,9 @@ use verification::Verification;
 
 /// The most faulty records that one answer names. A small compressed batch can hold very many.
 const MAX_RECORD_ERRORS: usize = 10_000;
-/// A batch that times out gives up its room in the range, but stays in the queue to the primary.
-/// With a shorter timeout one client could overfill that queue, which breaks the stream for all.
+/// A batch that times out no longer counts toward the range's in-flight limit, but stays in the
+/// queue to the primary. With a shorter timeout one client could overfill that queue, which breaks
+/// the stream for all.
 const MIN_TIMEOUT_MS: u64 = 5_000;
 /// An estimate of the memory of a partition that a connection has written to.
 const PARTITION_BYTES: usize = 1 << 10;
@@ -68,7 +69,8 @@ impl SentBatch {
 }
 
 impl Producing {
-    /// Verifies and forwards every batch. Waits for room in the ranges, but for no ack.
+    /// Verifies and forwards every batch. Waits while a range is at its in-flight limit, but does
+    /// not wait for acks.
     pub async fn send(
         &mut self,
         cx: &Context,

@@ -1,5 +1,5 @@
-//! Answers `DescribeLogDirs`. A router stores nothing, so it shows one made-up directory. That has
-//! one copy of each partition among whose replicas Metadata lists this router.
+//! Answers `DescribeLogDirs`. A router stores nothing, so it shows one made-up directory. It holds
+//! each partition for which Metadata lists this router as a replica.
 
 use super::{DEFAULT_TIMEOUT_MS, Deadline, Refusal, TOPICS_AT_ONCE, require};
 use crate::requests::context::Context;

@@ -32,7 +32,7 @@ const MAX_TIMEOUT_MS: i32 = 60_000;
 const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
 
-/// The end of the time for all topics of a request.
+/// The deadline that all topics of a request share.
 #[derive(Clone, Copy)]
 struct Deadline(Instant);
 

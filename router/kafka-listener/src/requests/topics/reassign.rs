@@ -124,7 +124,8 @@ pub fn list(
         .with_topics(topics)
 }
 
-/// Lists the partitions that wait for new copies. Their last replicas stand for those.
+/// Lists the partitions that wait for new copies. The answer shows the last replicas of each as the
+/// ones being added.
 fn in_progress(
     session: &Session,
     topic: &TopicView,

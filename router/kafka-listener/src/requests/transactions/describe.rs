@@ -18,7 +18,7 @@ use seamlog_wire::txn::TransactionInfo;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::task::coop::consume_budget;
 
-/// Lists the ids that this router coordinates. A client asks each router.
+/// Lists the transactional ids that this router coordinates. A client asks each router.
 pub async fn list(cx: &Context, request: ListTransactionsRequest) -> ListTransactionsResponse {
     let response = ListTransactionsResponse::default();
     let mut found = match cx.transactions.list_led(&cx.session).await {

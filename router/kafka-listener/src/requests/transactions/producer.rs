@@ -1,4 +1,5 @@
-//! Answers a producer: gives it its id, adds to its transaction, and ends that.
+//! Answers a producer: gives it its id, adds partitions and groups to its transaction, and ends the
+//! transaction.
 
 use crate::config::default_topic;
 use crate::refusal::forbidden;
@@ -36,7 +37,7 @@ async fn admit(cx: &Context, id: &str) -> Result<(), ResponseError> {
     Ok(())
 }
 
-/// Like [`admit`], and returns the instance that the request names.
+/// Like [`admit`], and returns the producer id and epoch that the request names.
 async fn admit_instance(
     cx: &Context,
     id: &str,

@@ -1,4 +1,5 @@
-//! Answers DescribeProducers. A range knows neither timestamps nor epochs of coordinators.
+//! Answers DescribeProducers. A range keeps neither a producer's last timestamp nor its
+//! coordinator's epoch, so the answer has -1 for both.
 
 use crate::charges::each_item;
 use crate::refusal::Refusal;

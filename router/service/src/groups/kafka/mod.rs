@@ -164,8 +164,8 @@ impl Groups {
         }
     }
 
-    /// Opens each group that falls to this router, whenever the live routers change. Otherwise
-    /// members that died together with their coordinator would stay in their group.
+    /// Opens each group that this router must coordinate, whenever the live routers change.
+    /// Otherwise members that died together with their coordinator would stay in their group.
     async fn adopt(self: &Arc<Self>) {
         let mut brokers = self.session.watch_brokers();
         loop {

@@ -79,8 +79,8 @@ impl Request {
     }
 
     /// Returns the error after which all clients repeat this request. librdkafka gives up a
-    /// partition if OffsetFetch finds no coordinator, and Java stops if a heartbeat finds one that
-    /// loads.
+    /// partition if OffsetFetch finds no coordinator, and the Java client stops if a heartbeat
+    /// finds a coordinator that is still loading.
     pub(super) fn unavailable(&self) -> ResponseError {
         if matches!(self, Request::FetchCommits(_)) && !traps::active(Trap::ReaderGivesUp) {
             return ResponseError::CoordinatorLoadInProgress;

@@ -77,7 +77,8 @@ pub struct GroupTask<'a> {
 }
 
 impl<'a> GroupTask<'a> {
-    /// Serves the group until it is idle, falls to another router, or its payer is evicted.
+    /// Serves the group until it is idle or moves to another router, or until this router evicts
+    /// the principal in `payer` to free memory.
     pub async fn run(
         own: &'a Session,
         shared: &'a Shared,
@@ -130,7 +131,7 @@ impl<'a> GroupTask<'a> {
     }
 
     /// Returns when a log with members needs an entry, so that it does not expire. After a takeover
-    /// that is at once: the entry also fences the old coordinator, before that evicts anybody.
+    /// that is at once: the entry also fences the old coordinator, before it can evict a member.
     fn alive_at(&self) -> Option<Tick> {
         let log = self.log.as_ref()?;
         let interval_ms = log.alive_interval().as_millis() as u64;
@@ -328,7 +329,7 @@ impl<'a> GroupTask<'a> {
         Ok(())
     }
 
-    /// Writes the admitted commits and a new round, and then answers those who waited for them.
+    /// Writes the admitted commits and a rebalance's result, and then answers the waiting clients.
     async fn flush(&mut self) -> Result<(), TaskError> {
         let Output {
             round,
@@ -390,7 +391,8 @@ impl<'a> GroupTask<'a> {
         }
     }
 
-    /// Shows native members as consumers without assignments, so that Kafka's tools show their lag.
+    /// Shows the SDK's members as consumers without assignments, so that Kafka's tools show their
+    /// lag.
     fn with_native_members(&self, mut description: Description) -> Option<Description> {
         for (id, native) in self.state()?.members() {
             description.state = GroupState::Stable;

@@ -1,5 +1,5 @@
 //! Asks the nodes' time indexes which offsets a search must read, and remembers each segment's
-//! largest timestamp, so that later searches pass it without a question.
+//! largest timestamp, so that later searches can skip the segment without asking.
 
 use crate::cluster::replica::ReplicaAddress;
 use crate::cluster::state::Cluster;

@@ -42,7 +42,7 @@ pub struct Scanner<'a> {
     pub cold: Mutex<BTreeSet<SegmentId>>,
 }
 
-/// A search pays for the bucket at its end, so that it does not wait for its own debt.
+/// Charges the reads from the bucket to the quota only now, so that they do not delay this search.
 impl Drop for Scanner<'_> {
     fn drop(&mut self) {
         let segments = self.cold.get_mut().len();
@@ -69,7 +69,7 @@ impl Scanner<'_> {
         let mut scan = Scan::new(self, offsets);
         while let Some((header, batch)) = scan.next_batch().await? {
             if header.max_timestamp_ms >= target_ms {
-                // The turn may take long, and the feed would read ahead meanwhile.
+                // Decoding may wait long for a thread, and the feed would read ahead meanwhile.
                 scan.feed = None;
                 let mut times = decode(self, batch, from).await?;
                 if let Some(found) = times.find(|it| it.timestamp_ms >= target_ms) {
@@ -205,7 +205,7 @@ impl<'a> Scan<'a> {
         let search = self.search;
         let share = &self.search.client.shares().feeds;
         while self.unread.is_empty() {
-            // Even an empty slice may keep its message's part.
+            // Even an empty slice may keep its whole message counted against the memory pool.
             self.unread = Bytes::new();
             if self
                 .position

@@ -1,6 +1,7 @@
-//! The three searches by time: for an arrival, for a timestamp, and for the largest timestamp.
+//! The three searches by time: by a batch's arrival time, by a record's timestamp, and for the
+//! largest timestamp.
 //!
-//! An index only rules offsets out, and the records decide.
+//! A time index only narrows the offsets down. The search then reads the records there.
 
 use super::index::{Span, TimeIndexes, moved};
 use super::scan::{Scanner, TimedOffset};

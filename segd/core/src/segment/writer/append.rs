@@ -25,7 +25,8 @@ impl Writer {
     /// ceiling (the most it may hold without a successor), or holds earlier appends. Drops it
     /// unanswered once the primary has switched or closed.
     pub fn on_append(&mut self, append: PendingAppend, cx: &mut Context<'_>) {
-        // The node settles once for many appends. Switch now if an earlier one filled the segment.
+        // The node checks for a roll only once for many appends. Switch now if an earlier one
+        // filled the segment.
         if self.marks.urgency(cx.now) >= RollUrgency::Switch {
             self.advance_roll(cx);
         }

@@ -22,8 +22,9 @@ use seamlog_wire::report::Report;
 use seamlog_wire::table::TableSnapshot;
 use seamlog_wire::{Epoch, NodeId, Offset, SegmentId};
 
-/// After an accepted loss, the producer table may be lost too. The new primary asks this many times
-/// and then begins with an empty table, so retries of earlier batches are no longer recognized.
+/// After an operator has accepted a loss of records, the producer table may be lost too. The new
+/// primary asks this many times and then begins with an empty table, so retries of earlier batches
+/// are no longer recognized.
 const TABLE_ROUNDS_AFTER_LOSS: u32 = 8;
 
 /// What a candidate has collected in order to begin.
@@ -293,7 +294,7 @@ impl Writer {
 }
 
 /// Counts the accepted losses that a segment with this `spec` and `start` follows, directly or
-/// behind empty segments.
+/// after empty segments.
 fn losses_before(spec: &SegmentSpec, start: Offset, cx: &Context<'_>) -> u64 {
     let predecessors = cx.metadata.predecessors(cx.segment);
     let empty = predecessors.take_while(|view| view.state.start() == Some(start));

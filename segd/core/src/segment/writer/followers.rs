@@ -347,7 +347,7 @@ impl Replicator<'_> {
     }
 
     /// Handles the follower's request to send again, starting at `from`. The follower repeats that
-    /// request for each message behind a lost one, so the primary resends only for the first.
+    /// request for each message after a lost one, so the primary resends only for the first.
     pub fn on_resend(&mut self, from: Offset, cx: &mut Context<'_>) {
         if self.follower.resent_from.replace(from) != Some(from) {
             self.follower.has_start &= from > self.start;
@@ -373,7 +373,7 @@ impl Replicator<'_> {
         self.send_more(cx);
     }
 
-    /// Sends an empty message behind those in flight. A follower that has lost one of them answers
+    /// Sends an empty message after those in flight. A follower that has lost one of them answers
     /// `Resend`. A second copy of the records would slow a busy follower down further (ADR 105).
     fn probe(&mut self, cx: &mut Context<'_>) {
         self.follower.resent_from = None;

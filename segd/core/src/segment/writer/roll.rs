@@ -39,7 +39,8 @@ pub(crate) struct OutgoingRoll {
     pings_slowed: bool,
     /// The highest value of the view's `roll_requested` counter that was acted on.
     requests_seen: u32,
-    /// The beat at which the roll is announced, unless its soft mark comes first.
+    /// The *beat* at which the roll is announced, unless its soft mark comes first. A beat is a
+    /// periodic tick on which a node with many rolls does their steps together.
     beat_at: Option<Tick>,
     /// When the first `SoftMark` report was made.
     first_announced_at: Option<Tick>,
@@ -266,7 +267,7 @@ impl Writer {
         if let Some(next) = best.filter(|_| self.primary.may_switch()) {
             self.switch(next, cx);
         } else if !at_hard_cap {
-            // Whatever else lets the switch happen, settles this segment again.
+            // Any other event that allows the switch makes the node check this segment again.
             if patience_us > 0 {
                 cx.timer_within(Timer::Roll, patience_us);
             }

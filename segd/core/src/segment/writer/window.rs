@@ -18,7 +18,7 @@ pub(crate) struct PendingAppend {
     pub header: BatchHeader,
     /// The encoded batch, header included.
     pub batch: Bytes,
-    /// The router vouches that no earlier batch of the producer is still to be written.
+    /// The router guarantees that no earlier batch of the producer is still to be written.
     pub resumes: bool,
     /// Set if the append is sampled for tracing.
     pub trace: Option<TraceContext>,

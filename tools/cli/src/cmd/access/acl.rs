@@ -94,7 +94,8 @@ impl Acls {
         }
     }
 
-    /// Returns the ACLs that the flags name. Fails if one is invalid, or if a flag would be lost.
+    /// Returns the ACLs that the flags name. Fails if one is invalid, or if no operation applies to
+    /// a named resource.
     fn expand(&self) -> Result<Vec<Acl>> {
         let cluster = Vec::from_iter(self.cluster.then(String::new));
         let mut acls = BTreeSet::new();
@@ -130,7 +131,7 @@ impl Acls {
     }
 
     /// Returns the named ACLs, or `all` of the principal. Fails if one does not exist, because the
-    /// operator would take an access for revoked that another ACL gives.
+    /// operator would believe an access revoked while another ACL still grants it.
     async fn existing(&self, admin: &Admin, all: bool) -> Result<Vec<Acl>> {
         let principal = &self.principal;
         let filter = AclFilter {

@@ -1,5 +1,5 @@
-//! `seam user`: manages the users who log in with a password. The password is drawn here, and only
-//! its verifiers go to the cluster.
+//! `seam user`: manages the users who log in with a password. This command generates the password,
+//! and only its verifiers go to the cluster.
 
 use super::change;
 use crate::consent::Consent;

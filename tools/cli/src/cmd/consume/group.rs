@@ -40,7 +40,7 @@ pub async fn run(client: &Client, group: &str, asked: &Consume, out: &mut Out) -
     let mut consumer = builder.label(label).build().await?;
     let mut signals = Signals::watch()?;
     let (interrupt, interrupted) = tokio::sync::oneshot::channel();
-    // A full pipe blocks this task, so another one listens.
+    // A full pipe blocks this task, so another task listens for signals.
     tokio::spawn(async move {
         let signal = signals.next().await;
         let _ = interrupt.send(signal);

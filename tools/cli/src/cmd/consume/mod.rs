@@ -19,7 +19,8 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// For its hint the command asks this many ranges at once, and waits this long for each.
+/// To find open transactions, the command asks this many ranges at once, and waits this long for
+/// each.
 const HINT_QUERIES: usize = 32;
 const HINT_LIMIT: Duration = Duration::from_secs(1);
 
@@ -72,8 +73,8 @@ impl Consume {
         client.consumer(&self.topic).from(from).isolation(isolation)
     }
 
-    /// Says why the output ends early, and returns whether it does. The records are printed, so a
-    /// failure of this question only costs the hint.
+    /// Prints a hint if an open transaction ends the output early, and returns whether one does. It
+    /// ignores a failed query, because the records are already printed.
     async fn name_open_transactions(&self, client: &Client, ranges: u32) -> bool {
         let ranges =
             (0..ranges).filter(|it| !self.uncommitted && self.range.is_none_or(|only| only == *it));

@@ -136,7 +136,8 @@ impl CheckArgs {
     }
 }
 
-/// Ends the reservation of the node `name`, whoever made it. Succeeds if the node has none.
+/// Ends the reservation of the node `name`, whoever made it with `check --reserve`. Other checks
+/// then stop counting the node as absent. Succeeds if the node has none.
 pub async fn release(name: &str, global: &Global, out: &mut Out) -> Result<()> {
     let admin = session::admin(global).await?;
     let node = find(&admin, name).await?;

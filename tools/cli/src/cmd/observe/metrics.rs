@@ -1,5 +1,5 @@
-//! `seam metrics`: the metrics of findings, topics, groups and routers, with a bounded number of
-//! labels.
+//! `seam metrics`: the metrics of health findings, topics, groups and routers, with a bounded
+//! number of labels.
 
 use crate::{global::Global, output::Out, session, units};
 use anyhow::{Result, ensure};

@@ -8,7 +8,7 @@ const ENTER: &str = "\x1b[?1049h\x1b[?25l";
 const LEAVE: &str = "\x1b[?25h\x1b[?1049l";
 
 pub struct Screen {
-    /// The earlier modes of standard input. `None` if it is no terminal.
+    /// The earlier modes of standard input. `None` if it is not a terminal.
     modes: Option<Termios>,
     /// The last frame.
     shown: String,

@@ -8,7 +8,7 @@ use seam_ops::{activity, sample::Sampler};
 use std::io::{IsTerminal, stdout};
 use std::{cell::RefCell, time::Duration, time::Instant};
 
-/// How often the screen follows its size and the keys.
+/// How often the command checks the terminal's size and the keyboard.
 const REDRAW: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Debug, Args)]
@@ -55,8 +55,8 @@ impl Top {
         Ok(())
     }
 
-    /// Shows the latest sample until the user quits. While metad is away, the old one stays and is
-    /// marked as such.
+    /// Shows the latest sample until the user quits. While metad does not answer, the last sample
+    /// stays and is marked as out of date.
     async fn live(&self, mut sampler: Sampler) -> Result<()> {
         let latest = RefCell::new((sampler.take().await?, Instant::now(), None));
         let mut sampling = std::pin::pin!(async {

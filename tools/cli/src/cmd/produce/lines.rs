@@ -1,4 +1,4 @@
-//! Reads lines in bounded memory. What the producer has no room for waits in the pipe.
+//! Reads lines in bounded memory. While the producer's buffer is full, input waits in the pipe.
 
 use anyhow::{Context, Result, ensure};
 use bytes::{Buf, Bytes, BytesMut};

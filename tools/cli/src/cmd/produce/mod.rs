@@ -1,8 +1,8 @@
 //! `seam produce`: writes each line of standard input as one record.
 //!
-//! A thread reads the lines, the producer takes them as fast as it has room, and a task collects
-//! their outcomes in order. After the first failed record or the first Ctrl-C, the command stops
-//! reading and waits for the records in flight. A second Ctrl-C ends the wait.
+//! A thread reads the lines, the producer takes them as fast as its buffer allows, and a task
+//! collects their outcomes in order. After the first failed record or the first Ctrl-C, the command
+//! stops reading and waits for the records in flight. A second Ctrl-C ends the wait.
 
 mod args;
 mod lines;

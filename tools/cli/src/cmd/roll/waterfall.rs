@@ -7,7 +7,7 @@ use seam_ops::roll::why::as_millis;
 
 /// The width of the whole timeline, in characters.
 const WIDTH: u64 = 48;
-/// The width to which a long standby phase is shrunk, in characters.
+/// The width in characters of a long standby phase, in which a ready successor awaits the switch.
 const SHRUNK_WIDTH: u64 = 8;
 
 /// Prints the table of phases, and the length of the critical path without the time in which the
