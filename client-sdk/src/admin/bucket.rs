@@ -7,14 +7,14 @@ use seamlog_wire::admin::request;
 
 impl Admin {
     /// Lets a cluster that was restored or bootstrapped again write to its bucket and delete from
-    /// it. Never call it in a drill, a trial restore beside the running cluster: that cluster would
-    /// stop its uploads. It does not wait for the cluster's first backup, which
+    /// it. Never call it in a drill, a trial restore beside the real cluster: the real one would
+    /// stop uploading. It does not wait for the cluster's first backup, which
     /// [`BucketHealth::backups`](crate::BucketHealth) shows.
     ///
-    /// Fails with a retryable error until a node has just listed the bucket, and for good if no
-    /// node has a bucket. Without `force` it also fails if the old cluster has written a backup
-    /// since the restore, or if the bucket lacks the cluster's backups. It then also asks for a
-    /// retry until the old cluster's next backup is overdue, which takes about two minutes.
+    /// Fails for good if no node has a bucket. Without `force` it also does so if the old cluster
+    /// has written a backup since the restore, or if the bucket lacks the cluster's backups. The
+    /// error is retryable while the nodes list the bucket, and without `force` until the old
+    /// cluster's next backup is overdue, which takes about two minutes.
     ///
     /// ```
     /// # seamlog::example::run(async |client, topic| {

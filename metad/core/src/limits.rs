@@ -51,7 +51,8 @@ pub struct PlannerTiming {
     /// Time that a node has to replace a broken session before the leader declares it dead. A
     /// distant node gets more, but none gets more than `node_suspect_ms`.
     pub session_grace_ms: u64,
-    /// The interval at which the leader commits how far the nodes' journals reach.
+    /// The interval at which the leader commits the last synced entry of each node's journal, so
+    /// that it notices a disk that went back to an older copy.
     pub journal_commit_ms: u64,
     /// Time for a candidate to become ready before the leader prepares another. It doubles with
     /// each waiting candidate, up to a factor of 8.

@@ -1,8 +1,9 @@
-//! Overwrites released entries with zeroes, so that deleted records leave the disk (ADR 100).
+//! Overwrites old entries with zeroes, so that deleted records leave the disk (ADR 100).
 //!
-//! A file becomes due `wipe_after` after its first use since its last wipe, and is wiped once it is
-//! free. The writer moves on to another file after the same time, so that even a quiet journal
-//! frees its file. A wipe never takes the writer's last ready file.
+//! A file is *free* once the journal's owner has released all its entries, and *ready* once the
+//! writer may reuse it. It is wiped when it is free and has held entries for `wipe_after`. The
+//! writer moves on to another file after the same time, so that even a quiet journal frees its
+//! file. A wipe never takes the last ready file.
 
 use crate::JournalError;
 use crate::format::BLOCK_BYTES;

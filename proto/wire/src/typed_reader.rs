@@ -1,7 +1,7 @@
 //! Reads MessagePack in the one shape that [`crate::codec::store`] writes for each type.
 //!
 //! rmp-serde accepts every shape for every type, so the compiler builds its whole decoder for each
-//! struct, list and field name. That slows the first build. This reader only
+//! struct, list and field name. That slows the project's cold build. This reader only
 //! walks lists, structs and enums. rmp and rmp-serde still parse all bytes.
 
 use rmp::{Marker, decode};

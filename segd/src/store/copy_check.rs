@@ -1,6 +1,7 @@
 //! Reads one segment file in small steps, compares it with the digest that it should have, and
-//! records any corruption. For a replica without a footer, it reads what was written when it began.
-//! It also gives a time index to a copy whose footer has none.
+//! records any corruption. A file gets its footer once its segment is sealed. Of a file without
+//! one, the check reads only the bytes that were there at its start. It also gives a time index to
+//! a copy whose footer has none.
 
 use super::contents::STEP_BYTES;
 use super::file_reader::{FileReader, ReadError};
@@ -19,7 +20,8 @@ const KEPT_STRETCHES: usize = 256;
 
 pub struct CopyCheck {
     log: Arc<SegmentLog>,
-    /// The running scan, with the generation and the digest of its file.
+    /// The running scan, with its file's digest and generation, which rises when a repair replaces
+    /// the file.
     scan: Option<(Scan, u32, Digest)>,
     /// The scan has reached the end, or there is nothing to read.
     finished: bool,

@@ -1,4 +1,5 @@
-//! Puts one replica that is not closed together again, from its file and the journal.
+//! Rebuilds one replica at a start, from its file and the journal. It serves only files that have
+//! no footer yet.
 
 use super::clean_stop::LastStop;
 use super::contents::Contents;
@@ -48,7 +49,7 @@ pub struct RecoveredSegment {
     promised: Epoch,
     /// The final end and successor, if the replica had stored them.
     decision: Option<Decision>,
-    /// Neither the start nor a batch follows the last idle mark.
+    /// The replica has journaled that it is idle (ADR 90), and neither a start nor a batch since.
     is_idle: bool,
 
     /// The length of the file's prefix of valid envelopes.

@@ -1,5 +1,5 @@
 //! Keeps a command from waiting in silence. The command names what it is doing, and a thread prints
-//! that on standard error if it lasts. The thread also prints while the command blocks.
+//! that on standard error if the step takes long. The thread also prints while the command blocks.
 
 use std::io::{IsTerminal, Write, stderr};
 use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};

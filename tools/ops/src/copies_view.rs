@@ -1,5 +1,6 @@
 //! Puts the state of copies into words, for the `seam` command and for the console. A holder
-//! is a node that should have a copy of a segment. It repairs a lacking copy from other nodes.
+//! is a node that should have a copy of a segment. It is *away* while it does not work. Copies are
+//! *disputed* if they differ, and metad cannot tell which is right.
 
 use crate::health::{Finding, FindingCode};
 use seamlog::{CopyCondition, CopyHealth, HealthState, HolderInfo, NodeInfo, NodeStatus};

@@ -1,4 +1,6 @@
 //! A TLS stream that breaks when its peer's certificate is no longer valid, or its server stops.
+//!
+//! A *lease* checks that certificate for as long as the connection is open.
 
 use crate::tls::lease::{LEASE_LABEL, LeaseId};
 use futures::future::BoxFuture;
@@ -36,6 +38,7 @@ impl<S, P> Guarded<S, P> {
     }
 }
 
+/// Derives the id under which both ends know this connection's lease.
 pub(super) fn lease_id<D>(session: &rustls::ConnectionCommon<D>) -> io::Result<LeaseId> {
     session
         .export_keying_material(LeaseId::default(), LEASE_LABEL, None)

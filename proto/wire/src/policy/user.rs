@@ -29,7 +29,8 @@ impl ScramHash {
 /// What a server needs to check a password by SCRAM (RFC 5802). `Debug` shows none of it.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Verifier {
-    /// From 4,096 to 16,384, as in Kafka. A router runs them for each login by PLAIN.
+    /// The rounds of PBKDF2: 4,096 to 16,384, as in Kafka. Each login by PLAIN costs a router that
+    /// many.
     pub iterations: u32,
     /// It has 1 to 64 bytes.
     pub salt: Vec<u8>,

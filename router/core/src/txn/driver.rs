@@ -10,7 +10,8 @@ use super::state::{Decided, Transactions};
 use seamlog_wire::Tick;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A `Done` waits this long for another entry to share its append.
+/// The entry `Done`, which completes a transaction, waits this long to share an append with
+/// another.
 const DONE_WAIT_MS: u64 = 200;
 /// How long the router follows the range after its last request.
 const LINGER_MS: u64 = 60_000;
@@ -51,7 +52,7 @@ pub struct MarkerWork {
     pub stop: Vec<u64>,
 }
 
-/// One router's work on one range of the log. `Reply` is an answer with the way to its client.
+/// One router's work on one range of the log. `Reply` is an answer and the channel to its client.
 #[derive(Debug)]
 pub struct Driver<Reply> {
     schedule: Schedule,

@@ -25,8 +25,8 @@ use uuid::Uuid;
 
 /// The most bytes of records in one answer, unless its first batch is larger.
 const MAX_ANSWER_BYTES: usize = 16 << 20;
-/// The longest wait of a fetch. It needs a limit, because the shell cannot see a client disconnect
-/// that has pipelined more requests.
+/// The longest wait of a fetch. It needs a limit, because a client with pipelined requests can
+/// disconnect without the shell noticing.
 const MAX_WAIT_MS: i32 = 600_000;
 /// An estimate of the memory of one partition, with the longest name of a topic.
 const PARTITION_BYTES: usize = 512;

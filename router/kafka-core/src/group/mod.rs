@@ -25,13 +25,13 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Empty,
-    /// The group was empty, and waits for more members `until` then. Each new member extends the
+    /// The group was empty, and waits for more members until `until`. Each new member extends the
     /// wait, up to `limit`.
     Gathering {
         until: Tick,
         limit: Tick,
     },
-    /// The group waits for all members to join again, at most `until` then.
+    /// The group waits for all members to join again, but not beyond `until`.
     Joining {
         until: Tick,
     },

@@ -31,7 +31,8 @@ impl Session {
         }
     }
 
-    /// Waits until this router has withdrawn from `group`. Its task may hang in a write then.
+    /// Waits until this router stops coordinating `group`. The group's task may then be stuck in a
+    /// write, and cannot tell its clients.
     pub async fn until_group_withdrawn(&self, group: &str) {
         let mut live = self.watch_brokers();
         let _ = live

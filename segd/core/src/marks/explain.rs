@@ -37,7 +37,7 @@ impl Marks {
         fullest
     }
 
-    /// Returns why the switch is due: the first that applies of bytes, records, age and a request.
+    /// Returns why the switch is due: it tests bytes, records, age and a request in that order.
     /// `Age` if none applies.
     pub fn switch_cause(&self, now: Tick) -> RollCause {
         self.cause(now, |size| self.is_past_switch_mark(size))

@@ -2,8 +2,9 @@
 //! failure.
 //!
 //! A compaction is swapped in only if all its compactors (the nodes that run it) report the same
-//! result, and each lists a sound copy of each output. Faulty RAM on one node therefore fails a
-//! compaction, but loses no record. In a range with objects, the outputs must be uploaded too.
+//! result, and each one's inventory has an intact copy of each output. Faulty RAM on one node
+//! therefore fails a compaction, but loses no record. If the range has segments in the bucket, the
+//! outputs must be uploaded first.
 
 use super::Compaction;
 use crate::planner::{Bucket, Context, Copies, Nodes, Outbox};

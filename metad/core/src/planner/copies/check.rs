@@ -1,6 +1,6 @@
-//! Answers whether a node may be stopped or wiped, or a whole zone or host stopped. An operator can
-//! have a yes recorded, which reserves the node. Later checks count a reserved node as absent, so
-//! that yes stays true whatever other operators ask (invariant H10).
+//! Answers whether a node may be stopped or wiped, or a whole zone or host stopped. If it may, an
+//! operator can reserve the node. Later checks count a reserved node as absent, so
+//! the first answer stays true whatever other operators ask (invariant H10).
 
 use super::Copies;
 use super::ledger::Finding;
@@ -29,13 +29,13 @@ impl Survey<'_> {
                 .count()
         };
         let good = count(Confirmed) + count(CatchingUp);
-        // A recovery quorum of unfinished replicas has every acknowledged record.
+        // A recovery quorum of replicas that still catch up has every acknowledged record.
         let survives = count(Confirmed) > 0 || good >= self.segment.quorum().recovery();
         (good, survives)
     }
 
     /// Returns whether the segment would lack at most one copy if `node` were wiped. A replica that
-    /// was behind at the seal counts only once its copy is complete: the seal gave it no records.
+    /// was behind at the seal counts only once it has caught up.
     fn bears_wipe_of(&self, node: NodeId) -> bool {
         let is_behind = |copy: &NodeCopy<'_>| {
             copy.condition != Confirmed && self.known.behind_at_seal.contains(&(self.id, copy.node))
@@ -52,7 +52,7 @@ impl Survey<'_> {
     }
 
     /// Adds a finding for each node, host and zone that the segment cannot do without. A segment
-    /// without records forbids nothing, and one of a single-copy topic forbids no stop.
+    /// without records forbids nothing, and a topic with a single copy lets any node stop.
     pub(super) fn find_needed_nodes(&self, findings: &mut Vec<Finding>) {
         for copy in self.copies().filter(|_| self.has_records()) {
             let Location { zone, host } = copy.standing.location;

@@ -50,8 +50,9 @@ pub async fn offset_fetch(cx: &Context, request: OffsetFetchRequest) -> OffsetFe
     response
 }
 
-/// Answers for one group, and adds the memory to `held`. `None` asks for all its commits. If the
-/// answer must be stable, a partition gets an error while a transaction has an offset there.
+/// Answers for one group, and adds the answer's memory to `held`. Without `wanted` it lists all
+/// commits. If the answer must be stable, a partition gets an error while a transaction has an
+/// offset there.
 async fn fetch_group(
     cx: &Context,
     group: GroupId,
