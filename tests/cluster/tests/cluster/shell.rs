@@ -127,6 +127,8 @@ fn a_cluster_grows_and_shrinks_under_load() {
     });
     cluster.feed("produce events", &lines(2_000..6_000));
     until("a replica on a new node", || {
+        // On a busy machine the lines arrive in so few batches that they place no new segment.
+        cluster.seam("roll events");
         let used = replicas(&cluster, "events", &["ready", "open", "sealed"]);
         used.concat().iter().any(|id| *id > 3)
     });
@@ -232,7 +234,9 @@ fn a_roll_is_awaited_and_explained(cluster: &Cluster) {
 /// With both followers paused no ack comes. The first Ctrl-C reports that, and the second quits.
 fn a_producer_without_acks_ends_at_the_second_interrupt(cluster: &Cluster) {
     cluster.seam("topic create stuck");
-    for follower in &replicas(cluster, "stuck", &["open"])[0][1..] {
+    let heads = || replicas(cluster, "stuck", &["open"]);
+    until("an open head", || !heads().is_empty());
+    for follower in &heads()[0][1..] {
         cluster.seam(&format!("dev pause segd-{follower}"));
     }
     let (mut producer, _stdin) = start_piped(cluster, "produce stuck", b"one\ntwo\n");
