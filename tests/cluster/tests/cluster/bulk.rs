@@ -1,4 +1,4 @@
-//! Catch-up reads and fills use the nodes' TCP ports, and QUIC where those are closed.
+//! Catch-up reads and repairs use the nodes' TCP ports, and QUIC where those are closed.
 
 use crate::rig::{Background, Cluster, SMALL, array, until};
 use std::fs;
@@ -20,7 +20,7 @@ fn cluster_with_old_records() -> (Cluster, String) {
     (cluster, halves.concat())
 }
 
-/// Deletes the closed copy of `segd-1`, and waits until a fill has brought it back.
+/// Deletes the closed copy of `segd-1`, and waits until a repair has brought it back.
 fn repair_a_copy(cluster: &Cluster) {
     until("closed copies", || {
         cluster.metric("segd", "copies", "closed") >= 3.0
