@@ -26,7 +26,7 @@ pub(crate) struct LingerTimer {
 }
 
 impl LingerTimer {
-    /// Has the thread notify `wake` once at `at`, never earlier. Returns at once, and does not
+    /// Makes the thread notify `wake` once at `at`, never earlier. Returns at once, and does not
     /// replace earlier requests.
     pub fn wake_at(&self, at: Instant, wake: &Arc<Notify>) {
         self.thread_started.get_or_init(|| {

@@ -44,7 +44,7 @@ impl Admin {
             .await
     }
 
-    /// Has the nodes list the bucket and compare it with the metadata, and with `read` also read
+    /// Makes the nodes list the bucket and compare it with the metadata, and with `read` also read
     /// every byte. It returns at once: [`BucketHealth::verification`](crate::BucketHealth) shows
     /// the progress, until metad's leader changes. Fails if no node has a bucket.
     ///

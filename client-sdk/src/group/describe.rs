@@ -67,7 +67,7 @@ impl Groups {
         }
     }
 
-    /// Has a router read the topic `log`. Returns `None` if there is no such group.
+    /// Asks a router to read the topic `log`. Returns `None` if there is no such group.
     pub(super) async fn view(&self, log: &str) -> Result<Option<GroupView>, Error> {
         let what = format!("read group {:?}", group_of(log).unwrap_or(log));
         let Some(log) = self.find_log(log).await? else {

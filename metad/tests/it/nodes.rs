@@ -116,7 +116,7 @@ impl FakeNodes {
         assert_eq!(why.unwrap(), "", "{report:?}");
     }
 
-    /// Has the segment's primary ask for a successor. Waits for the leader's answer, but not until
+    /// Makes the primary ask for a successor. Waits for the leader's answer, but not until
     /// the successor is ready.
     pub async fn soft_mark(&self, segment: &SegmentView) {
         let report = Report::SoftMark {
@@ -139,7 +139,7 @@ impl FakeNodes {
         self.await_segment(is_ready).await
     }
 
-    /// Has the primary report that the open `segment` ends after this many records. `next` is its
+    /// Makes the primary report that the open `segment` ends after this many records. `next` is its
     /// successor. Waits until the roll is recorded.
     pub async fn seal(&self, segment: &SegmentView, next: SegmentId, records: u64) {
         let start = segment.start().expect("the segment is open");

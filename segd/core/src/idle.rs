@@ -15,7 +15,7 @@ pub(crate) struct IdleMark {
 }
 
 impl IdleMark {
-    /// The state of a replica after a restart: an earlier process may have marked it.
+    /// A restarted replica syncs its next write, because its journal may hold an idle mark.
     pub const RESTORED: IdleMark = IdleMark {
         checks: 0,
         owes_sync: true,

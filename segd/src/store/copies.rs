@@ -18,8 +18,8 @@ use segd_core::io::Input;
 use std::sync::Arc;
 
 impl Store {
-    /// Has `listener` called, on any thread, after a copy was closed, replaced or found corrupt.
-    /// Only the first listener counts.
+    /// Registers `listener`. The store calls it, on any thread, after a copy was closed, replaced
+    /// or found corrupt. Only the first listener counts.
     pub fn on_copy_changed(&self, listener: impl Fn(SegmentId) + Send + Sync + 'static) {
         let _ = self.folder.listener.set(Box::new(listener));
     }

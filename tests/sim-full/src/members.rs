@@ -108,7 +108,7 @@ pub async fn operate(config: ClientConfig, changes: Vec<MemberChange>) -> Result
     Ok(())
 }
 
-/// Has the simulator replace the calling member with a new process, as its `main` would. Panics
+/// Replaces the calling simulated member with a new process, as its `main` would. Panics
 /// unless its disk was rolled back.
 pub async fn start_again(member: u8) {
     assert_eq!(ROLLED_BACK.take(), Some(member), "a whole log was given up");

@@ -29,12 +29,12 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    /// Has the next `settle` reconcile the range.
+    /// Makes the next `settle` reconcile the range.
     pub fn mark(&mut self, range: RangeId) {
         self.dirty.insert(range);
     }
 
-    /// Has the next steps reconcile all ranges.
+    /// Makes the next steps reconcile all ranges.
     pub fn mark_all(&mut self) {
         self.pass_due = true;
     }

@@ -111,7 +111,7 @@ fn a_primary_that_stutters_is_left_and_later_trusted_again() {
     assert!(rig.planner.suspects().is_empty());
 }
 
-/// Has `node` report that it is fully busy.
+/// Makes `node` report that it is fully busy.
 fn report_overload(rig: &mut Rig, node: u32, number: u64) {
     let load = Some(LoadReport {
         over_ms: 1000,

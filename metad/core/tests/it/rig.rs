@@ -207,18 +207,18 @@ impl Rig {
         reply
     }
 
-    /// Has the segment's primary ask for a candidate of at least this attempt. Commits nothing.
+    /// Makes the segment's primary ask for a candidate of at least this attempt. Commits nothing.
     pub fn soft_mark(&mut self, segment: u64, attempt: u32) -> ReplyId {
         self.report(self.primary(segment), soft_mark_report(segment, attempt))
     }
 
-    /// Has the segment's primary ask for a candidate, and waits until `segment + 1` is ready.
+    /// Makes the primary ask for a candidate, and waits until `segment + 1` is ready.
     pub fn prepare_successor(&mut self, segment: u64) {
         self.soft_mark(segment, 1);
         self.run_until(1000, |rig| rig.is_ready(segment + 1));
     }
 
-    /// Has the segment's primary report its seal, and commits all proposals. Returns `false` if the
+    /// Makes the primary report its seal, and commits all proposals. Returns `false` if the
     /// report must be repeated.
     pub fn seal(&mut self, segment: u64, offsets: Range<u64>, next: u64) -> bool {
         self.is_handled(self.primary(segment), sealed_report(segment, offsets, next))

@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// The burst size: after a pause, this much time's worth of changes may pass at once.
+/// An idle tenant saves up its quota of changes for at most this many microseconds.
 pub const BURST_US: u64 = 10_000_000;
 /// A change that opens segments counts once for this many ranges.
 const RANGES_PER_CHANGE: u32 = 10;
@@ -25,7 +25,7 @@ const RANGES_PER_CHANGE: u32 = 10;
 const MAX_WAIT: Duration = Duration::from_secs(1);
 /// For how long in each second a tenant's queries may hold the lock, which rolls need too.
 const QUERY_US_PER_S: u64 = 250_000;
-/// The burst size: after a pause, a tenant may use this much time's worth of lock time at once.
+/// An idle tenant saves up its quota of lock time for at most this many microseconds.
 pub const QUERY_BURST_US: u64 = 1_000_000;
 
 /// A lock's guard. `payer` is charged the microseconds for which it lives.

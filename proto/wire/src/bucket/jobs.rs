@@ -68,7 +68,7 @@ pub enum JobResult {
     /// The bucket has given wrong bytes, or it lacks the object although it has the cluster's
     /// backups.
     Bad(String),
-    /// Has the name and the size; `None` if metad has no newer backup yet.
+    /// Holds the name and the size; `None` if metad has no newer backup yet.
     BackupPut(Option<(DatedName, u64)>),
     BackupSound,
     #[serde(rename = "Swept")]

@@ -169,7 +169,7 @@ impl TailRelay {
         WireError::retry(ErrorCode::Unavailable, detail)
     }
 
-    /// Has the shell open a stream from offset `from`, or from the segment's start with `None`.
+    /// Tells the shell to open a stream at offset `from`, or at the segment's start with `None`.
     /// Does not make it the current stream.
     pub(super) fn open(
         &mut self,

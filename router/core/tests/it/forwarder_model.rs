@@ -197,7 +197,7 @@ impl World {
         assert!(before.is_none(), "{client:?} {seq} was answered twice");
     }
 
-    /// Has `client` send its next batch, and returns the append's `seq`.
+    /// Makes `client` send its next batch, and returns the append's `seq`.
     pub fn append(&mut self, client: u64) -> u64 {
         let seq = self.appended.iter().filter(|e| e.client == client).count() as u64;
         let producer = self.sessions.get_mut(client as usize).map(|(id, next)| {
@@ -366,7 +366,7 @@ impl World {
         Some(*self.segments.iter().rfind(|(_, seg)| fits(seg))?.0)
     }
 
-    /// Has the primary switch to the newest candidate and queue `Moved` on its streams. Does
+    /// Makes the primary switch to the newest candidate and queue `Moved` on its streams. Does
     /// nothing without a candidate, or while the head's predecessor is undecided.
     pub fn switch(&mut self) {
         let head = &self.segments[&self.head];

@@ -261,7 +261,7 @@ impl World {
         }
     }
 
-    /// Has the replica on stream `id` queue its next message, if it has one, for `hear`. It sends
+    /// Makes stream `id`'s replica queue its next message, if it has one, for `hear`. It sends
     /// up to `1 + how % 3` batches. While `faulty`, it lies if `how % 16` is 0 or 1.
     pub fn serve(&mut self, id: TailStream, how: u8) {
         let faulty = self.faulty;
@@ -315,7 +315,7 @@ impl World {
             .push_back((FromSegd::Records { next: Offset(next) }, payload));
     }
 
-    /// Has the replica on stream `id` suggest `mode`, behind the messages that are on their way.
+    /// Makes stream `id`'s replica suggest `mode`, behind the messages that are on their way.
     pub fn suggest(&mut self, id: TailStream, mode: TailMode) {
         if let Some(stream) = self.streams.get_mut(&id).filter(|stream| !stream.ended) {
             stream

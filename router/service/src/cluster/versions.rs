@@ -82,7 +82,7 @@ impl Versions {
         }
     }
 
-    /// Has `apply` put `update` into the metadata. The version of a topic's change is stored first,
+    /// Applies `update` with `apply` to the metadata. The version of a topic's change comes first,
     /// so a task that sees the change waits for the right version. Heartbeats name the version only
     /// afterwards.
     pub(super) fn follow<T>(&self, update: MetaUpdate, apply: impl FnOnce(MetaUpdate) -> T) -> T {

@@ -388,7 +388,7 @@ impl Shared {
         std::future::pending().await
     }
 
-    /// Has a task ask the head for the end, unless a cursor of this range has just done so. If the
+    /// Asks the head for the end in a task, unless a cursor of this range has just done so. If the
     /// head does not answer, the known end stays until the next question.
     fn refresh_end(&self) {
         let Some(turn) = self.end.turn_to_ask() else {

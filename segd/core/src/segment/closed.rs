@@ -31,7 +31,7 @@ impl Segment {
         }
     }
 
-    /// Has the next inventory list what the node has of this segment.
+    /// Makes the next inventory list what the node has of this segment.
     pub fn list_copy(&self, cx: &mut Context<'_>) {
         let segment = cx.segment;
         let state = cx.copies.state(segment, self.replica_state());

@@ -36,7 +36,7 @@ pub fn fields<T: JsonSchema>() -> Vec<Field> {
 
 /// The two schemas of one type.
 struct Schemas {
-    /// Has the defaults, and says which fields a file must have. It sorts fields by name.
+    /// Holds the defaults, and says which fields a file must have. It sorts fields by name.
     read: Value,
     /// Requires all fields, and lists them in the order of their declaration.
     written: Value,

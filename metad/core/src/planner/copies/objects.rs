@@ -54,7 +54,7 @@ impl Survey<'_> {
         }
     }
 
-    /// Has a bad object read again now and then, and uploaded again if a good copy is left.
+    /// Schedules rereads of a bad object, and a new upload if a good copy is left.
     fn plan_replacement(&self, found: &mut Assessment, bad: Object) {
         let pause_ms = bad.bytes / RECHECK_BYTES_PER_MS + self.cx.timing.bucket.backup_ms;
         let next_reading = self.read_at(bad).map(|at| at.after_ms(pause_ms));
@@ -124,7 +124,7 @@ impl Survey<'_> {
 }
 
 impl Copies {
-    /// Has the segment assessed again with what is now known about its object.
+    /// Schedules another assessment of the segment, with what is now known about its object.
     pub fn note_object(&mut self, cx: Context<'_>, id: SegmentId, event: ObjectEvent) {
         match event {
             ObjectEvent::Read(object) => {

@@ -296,7 +296,7 @@ impl Outbox {
         Some(&self.proposals.by_token.get(token)?.command)
     }
 
-    /// Has the report `reply` answered when the proposal for `subject` is applied. Tells the node
+    /// Answers the report `reply` when the proposal for `subject` is applied. Tells the node
     /// to try again if none is in flight.
     pub fn join_report(&mut self, subject: &Subject, reply: ReplyId) {
         match self.proposals.get_mut(subject) {
@@ -305,7 +305,7 @@ impl Outbox {
         }
     }
 
-    /// Has the `RollTopic` request `reply` answered after the outcomes for this many `heads`.
+    /// Answers the `RollTopic` request `reply` after the outcomes for this many `heads`.
     pub fn expect_rolls(&mut self, reply: ReplyId, heads: usize) {
         self.roll_calls.entry(reply).or_default().outstanding = heads;
     }

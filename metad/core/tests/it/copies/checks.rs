@@ -184,7 +184,7 @@ fn a_lagging_replica_does_not_count() {
     );
 }
 
-/// Has the nodes list closed copies of the first segment.
+/// Makes the nodes list closed copies of the first segment.
 fn close_first(fleet: &mut Fleet, nodes: &[u32]) {
     for &node in nodes {
         fleet.disk(node).copies.insert(FIRST, GOOD);
