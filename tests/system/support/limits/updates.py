@@ -82,7 +82,7 @@ def until_disks_are_free():
     until("the disks to hold about the live data", lambda: segment_bytes() < 1.5 * LIVE_BYTES)
 
 
-def passes(cluster):
+def compactions(cluster):
     return total(cluster.processes("metad"), "seam_metad_compactions_total")
 
 
@@ -105,4 +105,4 @@ def compact_on_small_nodes(keys):
         read = f"kcat -C -b {cluster.bootstrap} -t {TOPIC} -o beginning -eq -K ="
         sums = [run("sh", "-c", f"{it} | cksum", timeout_s=3600) for it in (due, read)]
         assert sums[0] == sums[1], f"the records are not the last ones of each key: {sums}"
-        return took_s, passes(cluster), peak
+        return took_s, compactions(cluster), peak
