@@ -39,6 +39,8 @@ LIBRDKAFKA_TRANSACTION_TESTS = """
 # kafka-python's tests with these words need requests that routers do not offer.
 NOT_OFFERED = """replica_log_dirs elect_leaders metadata_quorum
     describe_topic_partitions list_config_resources""".split()
+# This test of franz-go asks for a `max.message.bytes` of 10 MiB, and routers allow 8 at most.
+NEEDS_LARGER_RECORDS = "TestIssueFetchLargerThanBrokerMaxReadBytes"
 
 
 def assert_none(failures):
@@ -101,15 +103,28 @@ def test_kafka_python_deletes_records_and_seeks_to_the_end(bootstrap):
 
 
 @pytest.mark.needs("kafka-python")
-@under_faults(transactional=True)
+@under_faults(*FAULTS, transactional=True)
 def test_kafka_python_passes_its_tests_of_transactions(bootstrap):
     assert_none(client_suites.kafka_python(bootstrap, "transactional"))
+
+
+@pytest.mark.needs("kafka-python")
+@under_faults("routers-killed", transactional=True)
+def test_kafka_python_passes_its_tests_of_transactions_over_broken_connections(bootstrap):
+    """Its admin client gives up at a refused connection, so a proxy lets connections wait."""
+    with proxied(bootstrap, patience_s=120) as proxies:
+        assert_none(client_suites.kafka_python(",".join(proxies), "transactional"))
 
 
 @pytest.mark.needs("franz-go")
 @under_faults()
 def test_franz_go_passes_its_suite(bootstrap):
-    assert_none(client_suites.franz_go(bootstrap, ONLY))
+    failures = client_suites.franz_go(bootstrap, ONLY)
+    refusal = rf"{NEEDS_LARGER_RECORDS}\n.*unable to create topic .*INVALID_CONFIG"
+    if re.search(refusal, Path("kgo.log").read_text()):
+        print(f"{NEEDS_LARGER_RECORDS} has not run, because the routers refuse its topic.")
+        del failures[NEEDS_LARGER_RECORDS]
+    assert_none(failures)
 
 
 @pytest.mark.needs("franz-go")
