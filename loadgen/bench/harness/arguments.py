@@ -2,6 +2,7 @@
 
 import argparse
 import inspect
+import re
 import sys
 from functools import partial
 
@@ -19,7 +20,8 @@ that clients feel, and for a regression: a median that is worse than the earlier
 than the spread and any price that an ADR records.
 
 PROGRAMS=DIR in the environment takes ready programs in place of a release build. `planner` and
-`acl-decision` time code without any program, and always compile this tree."""
+`acl-decision` time code without any program, and always compile this tree.
+The first call installs Python packages into ~/.cache/seamlog, or below XDG_CACHE_HOME."""
 
 
 def parse(benchmarks, words):
@@ -36,18 +38,21 @@ def parse(benchmarks, words):
     parser.add_argument("--runs", type=positive, metavar="COUNT",
                         help="how often each benchmark runs with each build; see --list")
     parser.add_argument("--set", action="append", default=[], metavar="ROLE.KEY=VALUE",
+                        type=setting,
                         help="change a setting of this build's clusters, as for `seam dev up`")
     for name, option in {name: it for one in chosen for name, it in one.options.items()}.items():
         add_option(parser, name, option)
     # A misspelled benchmark makes its flags unknown too, so its name is checked first.
-    arguments, _ = parser.parse_known_intermixed_args(words)
+    arguments, unknown_flags = parser.parse_known_intermixed_args(words)
     if chosen:
         arguments = parser.parse_intermixed_args(words)
-    if arguments.list:
-        print_list(benchmarks)
-        sys.exit()
     if unknown := [it for it in arguments.names if it not in {*benchmarks, "all"}]:
         parser.error(f"no benchmark has the name {unknown[0]}: see --list")
+    if unknown_flags:
+        parser.error(f"unrecognized arguments: {' '.join(unknown_flags)}")
+    if arguments.list:
+        print_list({it.name: it for it in chosen} or benchmarks)
+        sys.exit()
     if not arguments.names:
         parser.exit(2, parser.format_help())
     arguments.chosen = [
@@ -74,6 +79,12 @@ def positive(text):
     if not text.isdecimal() or int(text) == 0:
         raise argparse.ArgumentTypeError("give a whole number above 0")
     return int(text)
+
+
+def setting(text):
+    if not re.fullmatch(r"[\w-]+\.[^=]+=.*", text):
+        raise argparse.ArgumentTypeError("write it like segd.limits.memory_bytes=1GiB")
+    return text
 
 
 def word_list(choices, text):

@@ -56,6 +56,17 @@ def test_all_benchmarks_load_and_accept_their_defaults():
         benchmark.measure(**options).close()
 
 
+@pytest.mark.parametrize(("words", "says"), [
+    ("--lst", "unrecognized arguments: --lst"),
+    ("--list nope", "no benchmark has the name nope"),
+    ("rolls --set nonsense", "write it like"),
+])
+def test_a_mistake_is_named_before_any_build(capsys, words, says):
+    with pytest.raises(SystemExit, match="2"):
+        parse(discover(), words.split())
+    assert says in capsys.readouterr().err
+
+
 def test_one_sample_misses_a_goal_unless_the_goal_is_for_the_median():
     assert Series(Figure("", 0, at_most=2), [1, 1, 3]).missed
     assert not Series(Figure("", 0, at_most=2, by_median=True), [1, 1, 3]).missed

@@ -93,6 +93,17 @@ def test_the_sample_takes_quick_tests_that_short_omits(ran):
     assert ran("--short --sample 1 -n 2") == {"short", *sample}
 
 
+@pytest.mark.parametrize("name", [
+    "tests/system/harness/test_plugins.py::test_a_failed_test_runs_again",
+    "harness::test_plugins.py/test_a_failed_test_runs_again",
+], ids=["as-listed", "with-colons-for-slashes"])
+def test_a_printed_name_chooses_its_test(name):
+    """Regression: `-k` found no test by a line of `--list`, or by the path that cargo prints."""
+    listed = attempt(sys.executable, "-m", "pytest", "-pno:cacheprovider", "--collect-only", "-q",
+                     __file__, "-k", name, cwd=ROOT).stdout
+    assert re.findall("::(.*)", listed) == ["test_a_failed_test_runs_again"]
+
+
 def test_a_second_run_leaves_the_folder_of_a_running_one_alone(folder):
     Path("log").touch()
     with pytest.raises(RuntimeError, match="another run uses"), scratch(folder):

@@ -1,4 +1,4 @@
-"""Chooses the tests of `--short` and `--sample`, and counts the tests that a run leaves out."""
+"""Chooses the tests of a printed name, `--short` and `--sample`, and counts those left out."""
 
 import hashlib
 from collections import Counter
@@ -37,6 +37,15 @@ def pytest_itemcollected(item):
         item.add_marker(name)
 
 
+@pytest.hookimpl(tryfirst=True, specname="pytest_collection_modifyitems")
+def pytest_choose_by_printed_name(config, items):
+    """Lets `-k` take a line of `--list`, or a name that cargo prints. Neither is an expression."""
+    if "::" in config.option.keyword:
+        wanted = config.option.keyword.replace("::", "/")
+        config.option.keyword = ""
+        keep(config, items, lambda it: wanted in it.nodeid.replace("::", "/"))
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
     if not (config.option.short or config.option.sample):
@@ -50,7 +59,7 @@ def pytest_collection_modifyitems(config, items):
         chosen.update(candidates[:config.option.sample])
     for suite in sorted(set(map(suite_of, items)) - set(map(suite_of, chosen))):
         keep(config, items, lambda it, suite=suite: suite_of(it) != suite,
-             f"are the whole suite {suite}, which has no short form and did not run")
+             f"are the whole suite {suite}, from which this run takes none")
     keep(config, items, chosen.__contains__, "run only without --short and --sample")
 
 
@@ -58,12 +67,13 @@ def suite_of(item):
     return item.module.__name__.split(".")[2].removeprefix("test_").replace("_", "-")
 
 
-def keep(config, items, is_wanted, reason):
-    """Deselects the other items. `reason` ends the sentence that counts them."""
+def keep(config, items, is_wanted, reason=None):
+    """Deselects the other items. With `reason`, a sentence that ends in it counts them."""
     dropped = [it for it in items if not is_wanted(it)]
     items[:] = filter(is_wanted, items)
     config.hook.pytest_deselected(items=dropped)
-    config.stash[LEFT_OUT][reason] = len(dropped)
+    if reason:
+        config.stash[LEFT_OUT][reason] = len(dropped)
     # With several workers, only they collect tests, and only their controller prints.
     if hasattr(config, "workeroutput"):
         config.workeroutput["left_out"] = dict(config.stash[LEFT_OUT])
