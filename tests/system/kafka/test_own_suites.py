@@ -39,8 +39,6 @@ LIBRDKAFKA_TRANSACTION_TESTS = """
 # kafka-python's tests with these words need requests that routers do not offer.
 NOT_OFFERED = """replica_log_dirs elect_leaders metadata_quorum
     describe_topic_partitions list_config_resources""".split()
-# This test of franz-go asks for a `max.message.bytes` of 10 MiB, and routers allow 8 at most.
-NEEDS_LARGER_RECORDS = "TestIssueFetchLargerThanBrokerMaxReadBytes"
 
 
 def assert_none(failures):
@@ -119,12 +117,7 @@ def test_kafka_python_passes_its_tests_of_transactions_over_broken_connections(b
 @pytest.mark.needs("franz-go")
 @under_faults()
 def test_franz_go_passes_its_suite(bootstrap):
-    failures = client_suites.franz_go(bootstrap, ONLY)
-    refusal = rf"{NEEDS_LARGER_RECORDS}\n.*unable to create topic .*INVALID_CONFIG"
-    if re.search(refusal, Path("kgo.log").read_text()):
-        print(f"{NEEDS_LARGER_RECORDS} has not run, because the routers refuse its topic.")
-        del failures[NEEDS_LARGER_RECORDS]
-    assert_none(failures)
+    assert_none(client_suites.franz_go(bootstrap, ONLY))
 
 
 @pytest.mark.needs("franz-go")

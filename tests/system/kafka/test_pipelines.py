@@ -24,14 +24,11 @@ from .applications import connect_worker, put_connector
 from .variants import under_faults
 
 STEP = 1000
-# Without this flag kcat ends if it loses its last router before it has dialed another one again.
-OUTLAST_KILLS = "-E"
 
 
 def keys(bootstrap, topic, isolation="committed"):
     """Returns the key of each record by its partition and offset."""
-    text = kcat_read(bootstrap, topic, OUTLAST_KILLS, "-f", "%p:%o %k\n",
-                     f"-Xisolation.level=read_{isolation}")
+    text = kcat_read(bootstrap, topic, "-f", "%p:%o %k\n", f"-Xisolation.level=read_{isolation}")
     return dict(line.split() for line in text.splitlines())
 
 
@@ -54,7 +51,7 @@ class Feed:
 @under_faults(transactional=True)
 def test_flink_copies_each_record_once_despite_a_crash(bootstrap):
     source, target = new_topic(bootstrap, "source", 4), new_topic(bootstrap, "target", 4)
-    feed = Feed(lambda *bounds: kcat_write(bootstrap, source, numbers(*bounds), OUTLAST_KILLS))
+    feed = Feed(lambda *bounds: kcat_write(bootstrap, source, numbers(*bounds)))
     folder = Path(unique("checkpoints")).resolve()
     compile_java(CLIENTS / "Copy.java", jars="flink")
 

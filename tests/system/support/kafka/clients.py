@@ -33,13 +33,17 @@ def go_client(name):
     return program
 
 
+def kcat(bootstrap, topic, *flags, stdin=""):
+    # Without -E, kcat ends if it loses its last router before it has dialed another one again.
+    return run("kcat", "-E", "-b", bootstrap, "-t", topic, *flags, stdin=stdin)
+
+
 def kcat_write(bootstrap, topic, text, *flags):
-    run("kcat", "-P", "-b", bootstrap, "-t", topic, "-X", "enable.idempotence=true", *flags,
-        stdin=text)
+    kcat(bootstrap, topic, "-P", "-X", "enable.idempotence=true", *flags, stdin=text)
 
 
 def kcat_read(bootstrap, topic, *flags):
-    return run("kcat", "-C", "-b", bootstrap, "-t", topic, "-o", "beginning", "-eq", "-m60", *flags)
+    return kcat(bootstrap, topic, "-C", "-o", "beginning", "-eq", "-m60", *flags)
 
 
 def numbers(*bounds):
