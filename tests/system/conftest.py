@@ -8,7 +8,12 @@ import pytest
 from .support.cluster import Cluster
 from .support.needs import provide
 from .support.paths import TARGET
-from .support.scratch import scratch
+from .support.scratch import clean_up_after_killed_runs, scratch
+
+
+def pytest_collection_finish():
+    """Ends the clusters of a killed run, which would take the cores until their tests run again."""
+    clean_up_after_killed_runs(TARGET / "verify")
 
 
 @pytest.hookimpl(tryfirst=True)

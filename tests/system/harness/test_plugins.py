@@ -1,5 +1,6 @@
 """Runs pytest on sample_suite.py, to try `--resume`, `--short` and `--sample`."""
 
+import contextlib
 import os
 import re
 import subprocess
@@ -123,6 +124,25 @@ def test_a_test_ends_only_the_processes_of_its_killed_predecessor(folder):
         for process in [own, other]:
             process.kill()
             process.wait()
+
+
+def test_a_run_ends_what_a_killed_run_has_left_of_other_tests(folder, ran):
+    """Regression: the clusters of killed tests ran on until these tests started again."""
+    def sleeper(owner):
+        owner.mkdir(parents=True, exist_ok=True)
+        return subprocess.Popen(["sleep", "600"], env=os.environ | {OWNER: str(owner)})
+
+    with scratch(folder / "verify/running") as running:
+        left, *others = map(sleeper, [folder / "verify/killed", running, folder / "elsewhere"])
+        try:
+            with contextlib.chdir(folder):
+                ran("--short")
+            assert left.wait(60) == -9
+            assert [it.poll() for it in others] == [None, None]
+        finally:
+            for process in [left, *others]:
+                process.kill()
+                process.wait()
 
 
 @pytest.mark.reads("deploy/verify", ".github", "tests/system")
