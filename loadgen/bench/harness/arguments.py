@@ -68,6 +68,8 @@ def add_option(parser, name, option):
     elif isinstance(default, tuple):
         kind = {"type": partial(word_list, option.choices), "metavar": "WORD,..."}
         default = ",".join(map(str, default))
+    elif isinstance(default, int) and not option.zero:
+        kind = {"type": positive, "choices": option.choices or None}
     else:
         kind = {"type": type(default), "choices": option.choices or None}
     text = f"{option.help} (default: {default})" if default else option.help

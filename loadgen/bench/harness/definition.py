@@ -15,6 +15,8 @@ class Option:
     default: bool | int | float | str | tuple
     help: str
     choices: tuple = ()
+    # Whether a whole number may be 0.
+    zero: bool = False
 
 
 @dataclass(frozen=True)

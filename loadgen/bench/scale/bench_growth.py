@@ -15,7 +15,8 @@ from .timeline import AHEAD_S, BEFORE_S, SHARE_OF_FRESH, WARM_S, Timeline
 
 @benchmark(minutes=45, needs=NEEDS, clients=CLIENT_CHOICE,
            cases=Option(tuple(CASES), "what happens to the cluster", tuple(CASES)),
-           quiet_s=Option(60, "how long nothing should move afterwards; 0 leaves that out"))
+           quiet_s=Option(60, "how long nothing should move afterwards; 0 leaves that out",
+                          zero=True))
 def scale(cases, clients, quiet_s):
     """How soon new nodes and routers carry load.
 

@@ -60,6 +60,7 @@ def test_all_benchmarks_load_and_accept_their_defaults():
     ("--lst", "unrecognized arguments: --lst"),
     ("--list nope", "no benchmark has the name nope"),
     ("rolls --set nonsense", "write it like"),
+    ("rolls --count 0", "give a whole number above 0"),
 ])
 def test_a_mistake_is_named_before_any_build(capsys, words, says):
     with pytest.raises(SystemExit, match="2"):
