@@ -43,6 +43,9 @@ public class Load {
             var next = new ProducerRecord<String, String>(topic, n % partitions, null, value);
             sent.add(now());
             producer.send(next, (place, error) -> {
+                if (error == null && place.offset() != n / partitions) {
+                    error = new IllegalStateException("record " + n + " was acked at " + place);
+                }
                 if (error == null) {
                     acked.add(List.<Number>of(n, now()));
                 } else {

@@ -66,6 +66,10 @@ def loaded(cluster, client, partitions, rate=500):
         load.report = json.loads(program.finish()[-1])
     count = len(load.report["sent"])
     found = {side: [n for n, _ in load.report[side]] for side in SIDES}
+    if client == "java":
+        # Its callbacks can overtake those of a batch whose ack a dead router has lost. So this
+        # client checks the offset in each ack, which proves the order.
+        found["acked"].sort()
     found["stored"] = [int(line) for line in cluster.seam("consume", topic).splitlines()]
     expected = [n for first in range(partitions) for n in range(first, count, partitions)]
     for side, records in found.items():
