@@ -69,6 +69,7 @@ impl Bucket {
         name: &ObjectName,
         bytes: u64,
         end: Offset,
+        lane: Lane,
     ) -> Result<(Contents, Layout), ObjectError> {
         let _turn = self
             .transfer_turn(bytes.min(BLOCK_BYTES * GETS as u64))
@@ -95,7 +96,7 @@ impl Bucket {
             if envelopes.position() >= paced + STEP_BYTES {
                 let step =
                     envelopes.position() - std::mem::replace(&mut paced, envelopes.position());
-                self.background.wait(Lane::Transfers, step as usize).await;
+                self.pace(lane, step as usize).await;
                 tokio::task::yield_now().await;
             }
         }
@@ -121,8 +122,9 @@ impl Bucket {
         name: &ObjectName,
         bytes: u64,
         (end, digest): (Offset, Digest),
+        lane: Lane,
     ) -> Result<(u64, i64), ObjectError> {
-        let (contents, layout) = self.scan(name, bytes, end).await?;
+        let (contents, layout) = self.scan(name, bytes, end, lane).await?;
         if contents.digest != digest {
             return Err(ObjectError::corrupt("it has other records than metad's"));
         }

@@ -4,6 +4,7 @@
 use super::{Bucket, ObjectError};
 use seamlog_wire::bucket::{BucketJob, BucketReport, BucketTask, JobResult};
 use segd_core::object_error::Verdict;
+use segd_core::pace::Lane;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio::time::{Duration, Instant};
@@ -37,7 +38,12 @@ impl From<ObjectError> for JobError {
 
 impl Bucket {
     /// Starts a job. The leader orders it again if the node drops it with the session.
-    pub fn order(self: &Arc<Self>, BucketJob { id, task }: BucketJob) {
+    pub fn order(self: &Arc<Self>, job: BucketJob) {
+        let BucketJob { id, task, .. } = job;
+        let lane = match job.is_routine {
+            true => Lane::RoutineTransfers,
+            false => Lane::Transfers,
+        };
         let bucket = Arc::clone(self);
         let mut jobs = self.jobs.lock();
         let is_full = jobs.running.len() >= MAX_JOBS;
@@ -46,7 +52,7 @@ impl Bucket {
             let outcome = if is_full {
                 Err(JobError::Skipped("has too many jobs".to_owned()))
             } else {
-                bucket.run(task).await
+                bucket.run(task, lane).await
             };
             let result = outcome.unwrap_or_else(|error| match error {
                 JobError::Bucket(why) => JobResult::Failed(why.to_string()),
@@ -93,16 +99,16 @@ impl Bucket {
         }
     }
 
-    async fn run(&self, task: BucketTask) -> Result<JobResult, JobError> {
+    async fn run(&self, task: BucketTask, lane: Lane) -> Result<JobResult, JobError> {
         match task {
             BucketTask::Probe { expected } => self.probe(expected).await,
-            BucketTask::Put { name, digest } => self.upload(name, digest).await,
+            BucketTask::Put { name, digest } => self.upload(name, digest, lane).await,
             BucketTask::Check {
                 name,
                 bytes,
                 end,
                 digest,
-            } => match self.check(&name, bytes, (end, digest)).await {
+            } => match self.check(&name, bytes, (end, digest), lane).await {
                 Ok((footer_at, largest_ms)) => Ok(JobResult::Sound {
                     footer_at,
                     largest_ms,

@@ -35,6 +35,7 @@ use seamlog_wire::SegmentId;
 use seamlog_wire::bucket::MAX_SUSPECTS;
 use seamlog_wire::identity::HistoryPoint;
 use segd_bucket::ObjectStore;
+use segd_core::pace::Lane;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -138,6 +139,12 @@ impl Bucket {
     async fn transfer_turn(&self, bytes: u64) -> impl Send + use<'_> {
         let kib = bytes.div_ceil(1 << 10).min(self.transfer_kib.into());
         self.transfer_room.acquire_many(kib as u32).await
+    }
+
+    /// Counts `bytes` of a transfer, and sleeps until its `lane` may take the next step.
+    async fn pace(&self, lane: Lane, bytes: usize) {
+        self.background.wait(lane, bytes).await;
+        self.background.wait_for_ceiling(lane).await;
     }
 
     /// Notes for the next heartbeat that the segment's object may be bad. Logs `why` only if the

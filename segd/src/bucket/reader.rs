@@ -17,6 +17,7 @@ use seamlog_wire::meta::SegmentView;
 use seamlog_wire::msg::{Decision, TimeHint};
 use seamlog_wire::table::TableSnapshot;
 use seamlog_wire::{Offset, SegmentId};
+use segd_core::pace::Lane;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -388,7 +389,9 @@ impl ObjectReader {
         }
         indexes.insert(name, None);
         seamlog_work::spawn(async move {
-            let scanned = bucket.scan(&name, object.bytes, decision.end).await;
+            let scanned = bucket
+                .scan(&name, object.bytes, decision.end, Lane::Transfers)
+                .await;
             let mut indexes = bucket.old_indexes.lock();
             indexes.remove(&name);
             if let Ok((mut contents, _)) = scanned {

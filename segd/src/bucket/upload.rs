@@ -24,6 +24,7 @@ impl Bucket {
         &self,
         name: ObjectName,
         digest: Digest,
+        lane: Lane,
     ) -> Result<JobResult, JobError> {
         let store = Arc::clone(&self.store);
         let segment = name.segment;
@@ -43,7 +44,7 @@ impl Bucket {
             let read_error = &read_error;
             async move {
                 let len = (range.end - at) as usize;
-                self.background.wait(Lane::Transfers, len).await;
+                self.pace(lane, len).await;
                 let store = Arc::clone(&self.store);
                 let read = blocking(move || {
                     let mut piece = Vec::with_capacity(len);

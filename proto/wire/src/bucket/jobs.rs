@@ -18,6 +18,9 @@ pub struct BucketJob {
     /// Rises with each job of one leader.
     pub id: u64,
     pub task: BucketTask,
+    /// Nobody waits for this `Put` or `Check`, so the node spreads it over time (ADR 108).
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub is_routine: bool,
 }
 
 /// What a job does. Each task may also end as [`JobResult::Failed`] or [`JobResult::Skipped`].
@@ -68,7 +71,7 @@ pub enum JobResult {
     /// The bucket has given wrong bytes, or it lacks the object although it has the cluster's
     /// backups.
     Bad(String),
-    /// Holds the name and the size; `None` if metad has no newer backup yet.
+    /// The name and the size of the uploaded backup; `None` if metad has no newer one yet.
     BackupPut(Option<(DatedName, u64)>),
     BackupSound,
     #[serde(rename = "Swept")]

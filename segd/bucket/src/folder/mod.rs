@@ -20,6 +20,8 @@ use walk::Walk;
 
 /// The most blocking threads that a hanging mount can take from the node's own disk.
 const THREADS: usize = 8;
+/// A get reads this much at a time. A journal on the same disk waits behind all queued reads.
+const READ_BYTES: usize = 256 << 10;
 
 #[derive(Clone)]
 pub(crate) struct Folder {
@@ -94,7 +96,13 @@ fn read(root: &Path, name: &str, range: Range<u64>) -> io::Result<Option<Bytes>>
     }
     let length = range.end.min(metadata.len()).saturating_sub(range.start);
     let mut bytes = vec![0; length as usize];
-    file.read_exact_at(&mut bytes, range.start)?;
+    // The kernel's read-ahead would queue the large reads after all.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::Random);
+    let positions = (range.start..).step_by(READ_BYTES);
+    for (piece, position) in bytes.chunks_mut(READ_BYTES).zip(positions) {
+        file.read_exact_at(piece, position)?;
+    }
     drop_cache(&file, range.start + length);
     Ok(Some(bytes.into()))
 }

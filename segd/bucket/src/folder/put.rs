@@ -9,7 +9,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 
 /// A put syncs after so many bytes, since one large sync would hold up a journal on the same disk.
-const SYNC_BYTES: usize = 4 << 20;
+const SYNC_BYTES: usize = 1 << 20;
 /// The start of a partial file's name. No object's name has a dot.
 pub(super) const PARTIAL: &str = ".seam-partial-";
 /// Only the owner and the group get in, because backups hold the verifiers of passwords.

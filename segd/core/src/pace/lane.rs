@@ -1,5 +1,8 @@
 //! The *lanes*, or kinds of background work, and the table of their rates. A new kind adds a row.
 
+/// Routine transfers may go this fast without appends. A GiB then takes 16 seconds.
+const ROUTINE_BYTES_PER_S: u64 = 64 << 20;
+
 /// A kind of background work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
@@ -15,6 +18,9 @@ pub enum Lane {
     Scans,
     /// The node uploads copies to the bucket, or reads objects in full.
     Transfers,
+    /// Transfers for which nobody waits. A burst of them would follow each roll, so they have a
+    /// ceiling even where they slow down none of the node's own appends.
+    RoutineTransfers,
 }
 
 /// The operator's ceilings in bytes a second. `u64::MAX` sets none.
@@ -48,14 +54,18 @@ pub(super) struct Row {
 
 impl Lane {
     pub(super) fn row(self, ceilings: Ceilings, appended_bytes_per_s: u64) -> Row {
+        // Each byte goes up once and comes down twice, and uploads must outrun the writers.
+        let transfers = 3 * appended_bytes_per_s;
         let (class, ceiling, least) = match self {
             // Readers must be faster than the writers, or they never catch up.
             Lane::Reads => (Class::Clients, ceilings.reads, 2 * appended_bytes_per_s),
             Lane::Repairs | Lane::Serves => (Class::Upkeep, ceilings.repairs, 0),
             Lane::Verifications => (Class::Upkeep, ceilings.verifications, 0),
             Lane::Scans => (Class::Upkeep, u64::MAX, 0),
-            // Each byte goes up once and comes down twice, and uploads must outrun the writers.
-            Lane::Transfers => (Class::Upkeep, u64::MAX, 3 * appended_bytes_per_s),
+            Lane::Transfers => (Class::Upkeep, u64::MAX, transfers),
+            Lane::RoutineTransfers => {
+                (Class::Upkeep, transfers.max(ROUTINE_BYTES_PER_S), transfers)
+            }
         };
         Row {
             class,

@@ -74,7 +74,8 @@ impl Disk {
                 | Lane::Serves
                 | Lane::Verifications
                 | Lane::Scans
-                | Lane::Transfers => sum.copies += 100,
+                | Lane::Transfers
+                | Lane::RoutineTransfers => sum.copies += 100,
             }
         }
         sum.wait += wait;
@@ -205,6 +206,23 @@ fn a_ceiling_holds_reads_without_appends_and_spares_copies() {
     let outcome = disk.run(5);
     assert_within(outcome.reads, 9..11);
     assert_within(outcome.copies, 89..91);
+}
+
+/// Regression: a node without appends read a new object back at full speed, on the writers' disk.
+#[test]
+fn routine_transfers_are_spread_over_time_and_still_outrun_the_writers() {
+    let wait_s_after_a_gib = |lane, append_bytes| {
+        let mut disk = Disk::with_a_reader(0);
+        disk.append_bytes = append_bytes;
+        disk.run_appends(1);
+        let now = Tick(disk.now_ms * 1_000);
+        disk.pace.pause_us(now, lane, 1 << 30);
+        disk.pace.ceiling_wait_us(now, lane).div_ceil(1_000_000)
+    };
+    assert_eq!(wait_s_after_a_gib(Lane::Transfers, 0), 0);
+    assert_eq!(wait_s_after_a_gib(Lane::RoutineTransfers, 0), 16);
+    // These writers fill a GiB in ten seconds.
+    assert_eq!(wait_s_after_a_gib(Lane::RoutineTransfers, 107_374), 4);
 }
 
 /// Regression: the reader went at full speed just when the writers were stalled.

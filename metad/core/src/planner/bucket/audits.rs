@@ -106,6 +106,7 @@ impl Bucket {
         most: usize,
         to: &mut Vec<CopyOrder>,
     ) {
+        let has_backlog = self.audits.len() > self.workers.len();
         let mut from = SegmentId(0);
         for _ in 0..most {
             if !self.workers[&node].has_room(cx.now, JobKind::Read) {
@@ -125,7 +126,14 @@ impl Bucket {
                     end: segment.state.decision()?.end,
                     digest: segment.digest?,
                 };
-                Some((id, Work { task, bytes }))
+                Some((
+                    id,
+                    Work {
+                        task,
+                        bytes,
+                        is_routine: audit.is_routine && !has_backlog,
+                    },
+                ))
             };
             let Some((id, work)) = self.audits.range(from..).find_map(work_for) else {
                 return;

@@ -70,10 +70,14 @@ impl Bucket {
     fn order(&mut self, node: NodeId, work: Work, orders: &mut Vec<CopyOrder>) -> JobId {
         self.last_job += 1;
         let id = self.last_job;
-        let task = work.task.clone();
+        let job = BucketJob {
+            id,
+            task: work.task.clone(),
+            is_routine: work.is_routine && self.pressures.is_empty(),
+        };
         let worker = self.workers.get_mut(&node);
         worker.expect("only workers get jobs").jobs.insert(id, work);
-        orders.push(CopyOrder::Bucket(BucketJob { id, task }));
+        orders.push(CopyOrder::Bucket(job));
         (node, id)
     }
 
@@ -98,11 +102,17 @@ impl Bucket {
 struct Work {
     task: BucketTask,
     bytes: u64,
+    /// Nobody waits for the task, unless a disk is low.
+    is_routine: bool,
 }
 
 impl Work {
     fn small(task: BucketTask) -> Work {
-        Work { task, bytes: 0 }
+        Work {
+            task,
+            bytes: 0,
+            is_routine: false,
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use crate::planner::copies::MAX_CHANGES;
 use crate::{CopyChange, CopyStep};
 use seamlog_wire::bucket::{BucketTask, JobResult, Object, ObjectName};
 use seamlog_wire::copies::{CopyOrder, CopyState, Digest};
-use seamlog_wire::meta::SegmentState;
+use seamlog_wire::meta::{RollReason, SegmentState};
 use seamlog_wire::topic::is_internal;
 use seamlog_wire::traps::{self, Trap};
 use seamlog_wire::{NodeId, Offset, RangeId, SegmentId};
@@ -21,6 +21,8 @@ use std::collections::BTreeSet;
 const MAX_UPLOADS: usize = 4096;
 /// It looks this many segments beyond a range's last object.
 const MAX_UPLOADS_OF_RANGE: usize = 128;
+/// An upload that has not ended this long after the seal is part of a backlog.
+const BACKLOG_MS: u64 = 60_000;
 
 /// What an upload must store. The upload starts again if this changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +73,16 @@ fn target_of(cx: Context<'_>, id: SegmentId, digest: Option<Digest>) -> Option<T
     };
     let digest = digest.or(segment.digest)?;
     Some(Target { name, end, digest })
+}
+
+/// Returns whether the segment's upload may take its time. A backlog may not, and neither may the
+/// segments of a compaction or of an operator's flush.
+fn is_routine(cx: Context<'_>, id: SegmentId) -> bool {
+    cx.meta.segments.get(&id).is_some_and(|segment| {
+        !segment.is_output
+            && segment.roll_reason != Some(RollReason::Operator)
+            && cx.uptime_ms() < segment.sealed_uptime_ms + BACKLOG_MS
+    })
 }
 
 /// Iterates over the sealed segments of a range that have no object, oldest first.
@@ -175,6 +187,11 @@ impl Bucket {
         if cx.now < upload.failures.retry_at || self.is_running(upload.job) {
             return None;
         }
+        let work = |task, bytes| Work {
+            task,
+            bytes,
+            is_routine: is_routine(cx, name.segment),
+        };
         match upload.stage {
             Stage::ToPut if kind == JobKind::Write => {
                 let segment = cx.meta.segments.get(&name.segment)?;
@@ -195,7 +212,7 @@ impl Bucket {
                     segment.bytes
                 };
                 let task = BucketTask::Put { name, digest };
-                (has_copy(node) && !yields).then_some(Work { task, bytes })
+                (has_copy(node) && !yields).then(|| work(task, bytes))
             }
             Stage::ToCheck { tag, bytes, by } if kind == JobKind::Read => {
                 let name = ObjectName { tag, ..name };
@@ -205,7 +222,7 @@ impl Bucket {
                     end,
                     digest,
                 };
-                Bucket::may_read_back(cx, by, node).then_some(Work { task, bytes })
+                Bucket::may_read_back(cx, by, node).then(|| work(task, bytes))
             }
             Stage::ToPut | Stage::ToCheck { .. } | Stage::Checked(_) => None,
         }

@@ -10,8 +10,10 @@ use seamlog_wire::codec::LEVEL_OF_0_4;
 use seamlog_wire::health::HealthState;
 use seamlog_wire::identity::Lineage;
 use seamlog_wire::meta::SegmentState;
+use seamlog_wire::space::SpaceLevel;
 use seamlog_wire::topic::{AlterTopic, BucketMode, TopicConfig};
 use seamlog_wire::units::FOREVER_MS;
+use std::collections::BTreeSet;
 
 const LOCAL_AGE_MS: u64 = 30_000;
 /// A backup, a spare's wait and the readings all fit into this time.
@@ -161,6 +163,34 @@ fn old_segments_leave_the_disks_and_the_last_filled_one_stays() {
 
     fleet.write(1);
     fleet.until(FREED_MS, |it| it.copies(last.spec.id).is_empty());
+}
+
+/// Regression: each roll was followed by an upload and a read-back at full speed.
+#[test]
+fn a_transfer_is_routine_only_if_nobody_waits_for_it() {
+    let uploads = |fleet: &mut Fleet| {
+        fleet.run(10_000);
+        BTreeSet::from_iter(std::mem::take(&mut fleet.fake().transfers))
+    };
+    let mut fleet = Fleet::with_bucket();
+    fleet.run(60_000);
+    fleet.set_bucket(BucketMode::On, 3_600_000);
+    assert_eq!(uploads(&mut fleet), [false].into(), "a backlog");
+
+    fleet.write(1);
+    assert_eq!(uploads(&mut fleet), [true].into(), "a full segment");
+
+    let name = "t".into();
+    let range_index = None;
+    fleet
+        .rig
+        .admin(AdminChange::RollTopic { name, range_index });
+    fleet.write(1);
+    assert_eq!(uploads(&mut fleet), [false].into(), "a flush");
+
+    fleet.write(1);
+    fleet.rig.space.entry(1).or_default().disk.level = SpaceLevel::Low;
+    assert_eq!(uploads(&mut fleet), [false].into(), "a low disk");
 }
 
 /// Regression: the leader ordered no audit while read-backs waited, so the nodes deleted no copy.

@@ -3,7 +3,8 @@
 use metad_core::Meta;
 use seamlog_wire::SegmentId;
 use seamlog_wire::bucket::{
-    BackupListing, BucketReport, BucketTask, DatedName, GarbageQuestion, JobResult, ObjectName,
+    BackupListing, BucketJob, BucketReport, BucketTask, DatedName, GarbageQuestion, JobResult,
+    ObjectName,
 };
 use std::collections::BTreeMap;
 
@@ -23,6 +24,8 @@ pub struct FakeBucket {
     pub archived: Vec<SegmentId>,
     /// What the next heartbeat names as suspects.
     pub suspects: Vec<SegmentId>,
+    /// Whether each put or check so far was routine.
+    pub transfers: Vec<bool>,
     /// The version that the latest probe has expected.
     expected: Option<u64>,
     puts: u64,
@@ -48,7 +51,11 @@ impl FakeBucket {
         }
     }
 
-    pub fn run(&mut self, meta: &Meta, node: u32, task: BucketTask) -> JobResult {
+    pub fn run(&mut self, meta: &Meta, node: u32, job: BucketJob) -> JobResult {
+        let task = job.task;
+        if let BucketTask::Put { .. } | BucketTask::Check { .. } = task {
+            self.transfers.push(job.is_routine);
+        }
         let at = meta.history_point().unwrap();
         let backups = BackupListing::new(self.backups.iter().map(|it| it.0), at.lineage);
         self.puts += 1;

@@ -454,8 +454,9 @@ impl Fleet {
             CopyOrder::Compact(order) => self.disk(node).build = Some(order),
             CopyOrder::Bucket(job) => {
                 let bucket = self.bucket.as_mut().expect("only workers get jobs");
-                let result = bucket.run(&self.rig.meta, node, job.task);
-                self.disk(node).results.push((job.id, result));
+                let id = job.id;
+                let result = bucket.run(&self.rig.meta, node, job);
+                self.disk(node).results.push((id, result));
             }
             CopyOrder::Verify(ids) => {
                 let disk = self.disk(node);
