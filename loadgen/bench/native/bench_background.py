@@ -8,7 +8,6 @@ from pathlib import Path
 from loadgen.bench.compare.systems import ETHERNET
 from loadgen.bench.harness import HIGHER, LOWER, Figure, Option, benchmark
 from tests.system.support.cluster import Cluster
-from tests.system.support.counters import total
 from tests.system.support.limits import updates
 from tests.system.support.limits.updates import RECORDS_PER_MIB, TOPIC, VALUE
 from tests.system.support.paths import PROGRAMS
@@ -96,13 +95,11 @@ def read(command, mib, bytes_per_record):
 @contextlib.contextmanager
 def repair(cluster, _):
     """Moves one node's copies away. A deletion would make the disk free them meanwhile."""
-    node = cluster.processes("segd-3")
-    before = total(node, "segd_repair_bytes_total")
+    folder = Path(".seam/data/segd-3/segments")
     segments = cluster.json(f"topic describe {TOPIC}")["ranges"][0]["segments"]
-    files = [Path(f".seam/data/segd-3/segments/{it['id']}.log") for it in segments
-             if it["state"] == "sealed"]
+    files = [folder / f"{it['id']}.log" for it in segments if it["state"] == "sealed"]
     lost = [it.rename(f".seam/lost-{it.name}") for it in files]
-    until("the repair's start", lambda: total(node, "segd_repair_bytes_total") > before)
+    until("the repair's start", lambda: any(folder.glob("*.part")) or any(map(Path.exists, files)))
     yield lambda: until("the repair", lambda: all(map(Path.exists, files)), TIMEOUT_S)
     for file in lost:
         file.unlink()

@@ -19,17 +19,17 @@ use crate::whole;
 const STEP_BYTES: u64 = if cfg!(feature = "simulated") {
     4 << 10
 } else {
-    4 << 20
+    1 << 20
 };
 /// The shortest pause between two steps.
-const PAUSE: Duration = Duration::from_millis(30);
+const PAUSE: Duration = Duration::from_millis(8);
 /// A step frees at least the trash's size divided by this number, so the trash holds at most about
 /// ten minutes of what the writers discard, however fast they are.
-const STEPS_IN_TRASH: u64 = 16_384;
+const STEPS_IN_TRASH: u64 = 65_536;
 /// A file counts as at least this large, because each costs the disk a few writes.
-const MIN_FILE_BYTES: u64 = STEP_BYTES / 64;
+const MIN_FILE_BYTES: u64 = STEP_BYTES / 16;
 /// While the disk is low on space, a step frees at least this much, and no pause follows it.
-const URGENT_STEP_BYTES: u64 = 16 * STEP_BYTES;
+const URGENT_STEP_BYTES: u64 = 64 * STEP_BYTES;
 /// The trash waits this long for a file's readers, and then only unlinks it. A network file system
 /// may claim a reader for every file.
 const READER_WAIT: Duration = Duration::from_secs(60);

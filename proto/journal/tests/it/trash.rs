@@ -123,7 +123,7 @@ fn a_file_loses_its_name_at_once_and_its_bytes_in_steps() {
     let path = rig.create("a", 14);
     assert!(rig.trash.remove("a").unwrap() && !path.exists());
     assert!(!rig.trash.remove("a").unwrap());
-    assert_eq!(rig.steps(), [4, 4, 4, 2]);
+    assert_eq!(rig.steps(), [1; 14]);
     assert!(rig.disk.list().unwrap().is_empty());
 }
 
@@ -137,7 +137,7 @@ fn the_steps_grow_if_the_disk_is_low_or_the_trash_is_large() {
         assert_eq!(rig.steps(), [64, 64, 2]);
     }
     let rig = Rig::new();
-    rig.create("a", 160 << 10);
+    rig.create("a", 640 << 10);
     rig.trash.remove("a").unwrap();
     until(|| !rig.disk.freed_mib.lock().is_empty());
     assert_eq!(rig.disk.freed_mib.lock()[0], 10);
@@ -190,7 +190,7 @@ fn a_file_waits_for_its_reader_and_holds_up_no_other() {
     until(|| rig.trash.bytes() <= 9 * MIB);
     assert_eq!(reader.metadata().unwrap().len(), 9 * MIB);
     drop(reader);
-    assert_eq!(rig.steps(), [4, 2, 4, 4, 1]);
+    assert_eq!(rig.steps(), [1; 15]);
 }
 
 #[test]
@@ -211,13 +211,13 @@ fn a_replaced_file_is_freed_through_its_last_handle() {
     let replaced = rig.disk.open("a").unwrap();
     rig.disk.rename("a.new", "a").unwrap();
     rig.trash.free(replaced);
-    assert_eq!(rig.steps(), [4, 4, 4]);
+    assert_eq!(rig.steps(), [1; 13]);
     assert_eq!(mib_of(&path), 5);
 }
 
 #[test]
 fn a_power_cut_at_any_point_leaves_the_whole_file_or_none() {
-    let content = vec![7; 9 * MIB as usize];
+    let content = vec![7; 9 * MIB as usize / 4];
     let original = SimDisk::new(0);
     let file = original.create("a").unwrap();
     file.write_all_at(&mut [IoSlice::new(&content)], 0).unwrap();
