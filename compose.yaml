@@ -13,7 +13,12 @@ x-service: &service
   <<: *program
   depends_on:
     init: { condition: service_completed_successfully }
-  environment: [SEAM_CONFIG=/cluster/admin.toml, SEAM_LOG, OTEL_EXPORTER_OTLP_ENDPOINT]
+  environment:
+    - SEAM_CONFIG=/cluster/admin.toml
+    - SEAM_LOG
+    - OTEL_EXPORTER_OTLP_ENDPOINT
+    - OTEL_EXPORTER_OTLP_HEADERS
+    - OTEL_EXPORTER_OTLP_PROTOCOL
   volumes: ["cluster:/cluster:ro"]
   restart: unless-stopped
   stop_grace_period: 30s # A node hands its write heads over before it stops.
@@ -29,6 +34,8 @@ x-bucket-variables: &bucket-variables
   - SEAM_CONFIG=/cluster/admin.toml
   - SEAM_LOG
   - OTEL_EXPORTER_OTLP_ENDPOINT
+  - OTEL_EXPORTER_OTLP_HEADERS
+  - OTEL_EXPORTER_OTLP_PROTOCOL
   - AWS_ACCESS_KEY_ID
   - AWS_SECRET_ACCESS_KEY
   - AWS_SESSION_TOKEN

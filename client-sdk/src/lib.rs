@@ -32,8 +32,9 @@ mod stall;
 mod transaction;
 
 pub use admin::{
-    AcceptedLoss, Admin, AlterTopic, NodeInfo, NodeOrphans, NodeStatus, RangeInfo, RecoveryInfo,
-    RollAnnouncement, RollRecord, RollRecovery, SegmentInfo, SegmentStatus, Status, TopicInfo,
+    AcceptedLoss, Admin, AlterTopic, NodeInfo, NodeOrphans, NodeStatus, RangeInfo, RangeRoll,
+    RecoveryInfo, RollAnnouncement, RollPause, RollRecord, RollRecovery, SegmentInfo,
+    SegmentStatus, Status, TopicInfo,
 };
 pub use client::{Client, Offsets};
 pub use config::{ClientConfig, DevConfig, Peer};

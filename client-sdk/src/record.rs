@@ -1,6 +1,7 @@
 //! What an application gets back: the acknowledgement of a written record, and a consumed record.
 
 use bytes::Bytes;
+use seamlog_transport::telemetry::{self, TRACEPARENT};
 use seamlog_wire::Offset;
 use std::sync::Arc;
 
@@ -28,4 +29,38 @@ pub struct ConsumedRecord {
     pub value: Option<Bytes>,
     /// Pairs of name and content, in the order in which they were written.
     pub headers: Vec<(String, Bytes)>,
+}
+
+impl ConsumedRecord {
+    /// Returns a span for the work on this record, as OpenTelemetry's conventions for messaging
+    /// name it. If the record has the header `traceparent`, the span continues its writer's trace.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, topic| {
+    /// use tracing::Instrument;
+    /// let consumer = client.consumer(topic).from(seamlog::ReadFrom::Earliest);
+    /// let record = consumer.build().await?.next().await.unwrap()?;
+    /// let work = async { tracing::info!(offset = %record.offset, "billed") };
+    /// work.instrument(record.process_span()).await;
+    /// # Ok(()) });
+    /// ```
+    pub fn process_span(&self) -> tracing::Span {
+        let span = tracing::info_span!(
+            "process",
+            otel.name = %format_args!("process {}", self.topic),
+            otel.kind = "consumer",
+            messaging.system = "seamlog",
+            messaging.operation.name = "process",
+            "messaging.operation.type" = "process",
+            messaging.destination.name = &*self.topic,
+            messaging.destination.partition.id = %self.range,
+            seamlog.offset = self.offset.0 as i64,
+        );
+        let header = self.headers.iter().rfind(|(name, _)| name == TRACEPARENT);
+        let text = header.and_then(|(_, content)| str::from_utf8(content).ok());
+        if let Some(writer) = text.and_then(telemetry::from_traceparent) {
+            telemetry::set_parent(&span, &writer);
+        }
+        span
+    }
 }

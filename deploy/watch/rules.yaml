@@ -167,6 +167,19 @@ groups:
       summary: "The p99 of the acks of {{ $labels.topic }} is {{ $value | humanizeDuration }}."
       runbook_url: docs/operating/alerts.md#seamlogacksslow
 
+  # The window is shorter than the delay, so the recoveries after one lost node do not fire.
+  - alert: SeamlogRollsFelt
+    expr: |
+      sum by (namespace, topic) (rate(router_topic_roll_pause_seconds_sum[15m]))
+      / sum by (namespace, topic) (rate(router_topic_roll_pause_seconds_count[15m])) > 0.05
+      > 10 * sum by (namespace, topic) (rate(router_topic_ack_seconds_sum[15m]))
+      / sum by (namespace, topic) (rate(router_topic_ack_seconds_count[15m]))
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: "A roll of {{ $labels.topic }} holds appends for {{ $value | humanizeDuration }}."
+      runbook_url: docs/operating/alerts.md#seamlogrollsfelt
+
   # The lag rises between any two commits, so this compares its low points.
   - alert: SeamlogLagGrowing
     expr: |

@@ -143,6 +143,7 @@ impl Metad {
 
         scrape::register(&registry, engine.clone(), log.clone());
         registry.show_handshakes(failures);
+        registry.show_traces();
         registry.show_certificates(CertWatch::start(&tls, &config.tls));
         let metrics = match config.metrics_listen {
             Some(listen) => {

@@ -140,6 +140,7 @@ impl Server {
         let acceptor = Acceptor::guarded(endpoint.clone(), &tls, quic.handshake_timeout());
         registry.show_handshakes(acceptor.failures());
         registry.show_udp();
+        registry.show_traces();
         registry.show_certificates(CertWatch::start(&tls, &config.tls));
         let (shown, checked) = (router.clone(), router.clone());
         let health = || Ok("ok".to_owned());

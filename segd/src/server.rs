@@ -101,6 +101,7 @@ impl Server {
         let cluster = client.cluster().clone();
         let endpoint = quic::endpoint(config.listen, &tls.with_greetings(), &config.quic)?;
         let registry = Registry::new("segd");
+        registry.show_traces();
         registry.show_certificates(CertWatch::start(&tls, &config.tls));
         let counters = Arc::new(NodeMetrics::new(&registry));
         status::register(&registry, &store);

@@ -11,12 +11,13 @@ mod ranges;
 mod routers;
 
 pub use seamlog_grpc::StatusResponse as Status;
+pub use seamlog_wire::admin::RangeRoll;
 pub use seamlog_wire::admin::{
     AcceptedLoss, NodeInfo, NodeOrphans, NodeStatus, RangeInfo, RecoveryInfo, SegmentInfo,
     SegmentStatus, TopicInfo,
 };
 pub use seamlog_wire::roll::{
-    Announcement as RollAnnouncement, RecoveryStats as RollRecovery, RollRecord,
+    Announcement as RollAnnouncement, RecoveryStats as RollRecovery, RollPause, RollRecord,
 };
 pub use seamlog_wire::topic::AlterTopic;
 
@@ -31,6 +32,7 @@ use seamlog_wire::topic::{
     AlterDefaults, NewTopic, TopicConfig, TopicOptions, is_internal, validate_user_name,
 };
 use seamlog_wire::{Certainty, ErrorCode, NodeId, SegmentId, WireError};
+use std::time::Duration;
 
 /// A handle for administering a cluster. It is cheap to clone. Each call ends within the client's
 /// `request_timeout_ms`. Calls that name a missing topic fail with `UnknownTopic`.
@@ -402,6 +404,30 @@ impl Admin {
         let what = format!("roll history of {name:?}");
         let name = name.to_owned();
         self.read(&what, request::RollHistory { name, last }).await
+    }
+
+    /// Returns the rolls and recoveries of the last `period` with the longest
+    /// [pauses](RollPause), longest first, of all topics that this client may describe. It returns
+    /// at most `count`, and at most 1,000. Fails until the upgrade from 0.3.0 is finished.
+    ///
+    /// ```
+    /// # seamlog::example::run(async |client, _| {
+    /// use seamlog::{RangeRoll, RollPause};
+    /// let hour = std::time::Duration::from_secs(3600);
+    /// for RangeRoll { topic, roll, .. } in client.admin().worst_rolls(hour, 10).await? {
+    ///     let RollPause { took_us, .. } = roll.pause.unwrap();
+    ///     println!("a roll of {topic} held an append for {took_us} µs");
+    /// }
+    /// # Ok(()) });
+    /// ```
+    pub async fn worst_rolls(&self, period: Duration, count: u32) -> Result<Vec<RangeRoll>, Error> {
+        let period_ms = u64::try_from(period.as_millis()).unwrap_or(u64::MAX);
+        let since_unix_ms = seamlog_transport::clock::unix_ms().saturating_sub(period_ms);
+        let request = request::WorstRolls {
+            since_unix_ms,
+            count,
+        };
+        self.read("find the worst rolls", request).await
     }
 
     /// Returns the status of one metad member: the leader, if the client knows it.

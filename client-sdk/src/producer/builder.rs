@@ -22,7 +22,7 @@ const MAX_DEADLINE: Duration = Duration::from_secs(3_650 * 86_400);
 /// # seamlog::example::run(async |client, topic| {
 /// use seamlog::{Compression, MAX_IN_FLIGHT, Record};
 /// use std::time::Duration;
-/// let producer = client.producer(topic).range(0).trace_share(0.01)
+/// let producer = client.producer(topic).range(0).trace_share(0.01).propagate_trace(true)
 ///     .linger(Duration::from_millis(5)).deadline(Duration::from_secs(60))
 ///     .compression(Compression::Lz4).max_batch_bytes(256 << 10)
 ///     .max_in_flight(MAX_IN_FLIGHT).max_buffer_bytes(8 << 20).stop_on_failure(true)
@@ -48,6 +48,7 @@ pub struct ProducerBuilder {
     pub(super) disk_full_wait: Duration,
     pub(super) on_complete: Option<Arc<dyn Fn(Completion) + Send + Sync>>,
     pub(super) trace_share: f64,
+    pub(super) propagate_trace: bool,
     /// The transactional id and the instance whose transactions the records belong to.
     pub(super) transactional: Option<(String, Instance)>,
 }
@@ -74,6 +75,7 @@ impl ProducerBuilder {
             disk_full_wait: Duration::from_secs(5),
             on_complete: None,
             trace_share: 0.0,
+            propagate_trace: false,
             transactional: None,
         }
     }
@@ -149,6 +151,16 @@ impl ProducerBuilder {
     /// to its sampler. This setting does not affect the traces of rolls.
     pub fn trace_share(mut self, share: f64) -> Self {
         self.trace_share = share;
+        self
+    }
+
+    /// Gives each record a span, and writes that span's context into its header `traceparent`, as
+    /// Kafka's instrumentations do. Readers can then
+    /// [continue the trace](crate::ConsumedRecord::process_span). The header takes 68 bytes.
+    ///
+    /// The default is false. A record then has a span only if its sender has one, and no header.
+    pub fn propagate_trace(mut self, propagate: bool) -> Self {
+        self.propagate_trace = propagate;
         self
     }
 

@@ -2,7 +2,8 @@
 
 use crate::record::Ack;
 use seamlog_sdk_core::SendError;
-use seamlog_wire::ErrorCode;
+use seamlog_transport::telemetry::OpenSpan;
+use seamlog_wire::{ErrorCode, TraceContext};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Instant;
@@ -28,6 +29,18 @@ pub enum OutcomeReceiver {
     Handle(oneshot::Sender<Result<Ack, SendError>>),
     /// The `on_complete` callback, which gets these values in its [`Completion`].
     Callback { token: u64, due: Instant },
+    /// One of the others, with the record's span.
+    Traced(Box<(OutcomeReceiver, OpenSpan)>),
+}
+
+impl OutcomeReceiver {
+    /// Returns the context of the record's span, if it has one.
+    pub(super) fn trace(&self) -> Option<TraceContext> {
+        match self {
+            Self::Traced(traced) => Some(traced.1.context()),
+            Self::Handle(_) | Self::Callback { .. } => None,
+        }
+    }
 }
 
 /// A future for the outcome of one record. It completes within the producer's deadline, with an

@@ -320,7 +320,9 @@ impl Producer {
 
     /// Returns how many permits of the buffer `record` takes.
     fn permits(&self, record: &Record) -> u32 {
-        let bytes = cost_of(record).min(self.shared.settings.max_buffer_bytes);
+        let settings = &self.shared.settings;
+        let header_bytes = usize::from(settings.propagate_trace) * traces::HEADER_COST;
+        let bytes = (cost_of(record) + header_bytes).min(settings.max_buffer_bytes);
         u32::try_from(bytes).unwrap_or(u32::MAX)
     }
 
@@ -336,17 +338,25 @@ impl Producer {
         range: Option<usize>,
         room: Option<SemaphorePermit<'_>>,
         mut record: Record,
-        waiter: OutcomeReceiver,
+        mut waiter: OutcomeReceiver,
     ) -> Result<(), SendError> {
         let settings = &self.shared.settings;
         let client = &self.shared.settings.client.inner;
-        let Some(room) = room else {
+        let Some(mut room) = room else {
             let max = settings.max_buffer_bytes;
             let detail = format!("max_buffer_bytes ({max}) is used up; send slower or raise it");
             return Err(SendError::retry(ErrorCode::Overloaded, detail));
         };
         record.timestamp_ms.get_or_insert_with(timestamp_ms);
-        let inbox = &self.shared.inboxes[range.unwrap_or_else(|| self.choose_range(&record))];
+        let range = range.unwrap_or_else(|| self.choose_range(&record));
+        if let Some(span) = traces::begin_record(settings, range as u32, &mut record) {
+            waiter = OutcomeReceiver::Traced(Box::new((waiter, span)));
+        }
+        if settings.propagate_trace {
+            // The reservation assumed a new header. The record may have had one, or have got none.
+            drop(room.split(room.num_permits().saturating_sub(cost_of(&record))));
+        }
+        let inbox = &self.shared.inboxes[range];
         let mut queue = inbox.queue.lock();
         if queue.closed {
             let detail = "the producer is closed";

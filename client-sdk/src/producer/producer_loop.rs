@@ -3,7 +3,7 @@
 use super::ProducerShared;
 use super::completion::{Completion, OutcomeReceiver, task_died};
 use super::diagnosis::Diagnosis;
-use super::traces::ProduceSpans;
+use super::traces::{self, ProduceSpans};
 use crate::clock::micros;
 use crate::connection::{DialNumber, Handover, RouterConnection, RouterConnector, RouterStream};
 use crate::record::Ack;
@@ -70,6 +70,8 @@ pub(super) struct ProducerLoop {
     successor: Option<(FromRouter, RouterStream)>,
     /// The connection of the last stream, which the loop avoids after a failure.
     last_connection: Option<DialNumber>,
+    /// The trace of a roll, while the loop handles an answer that names one.
+    met_roll: Option<seamlog_wire::TraceContext>,
 }
 
 impl ProducerLoop {
@@ -89,6 +91,7 @@ impl ProducerLoop {
             handover: None,
             successor: None,
             last_connection: None,
+            met_roll: None,
         }
     }
 
@@ -275,7 +278,10 @@ impl ProducerLoop {
         let Some(open) = &mut self.stream else { return };
         self.shared.counters().batches_sent.add(1);
         self.shared.counters().bytes_sent.add(payload.len() as u64);
-        let trace = open.spans.on_send(seq, self.shared.settings.trace_share);
+        let records = self.runner.machine.waiters_of(seq);
+        let trace = open
+            .spans
+            .on_send(seq, &self.shared.settings, self.range, records);
         let frame = Frame::new(ToRouter::Append { seq }).range(open.range);
         if let Err(error) = open.sender.try_send(frame.payload(payload).trace(trace)) {
             self.on_broken(&error.to_string());
@@ -302,10 +308,16 @@ impl ProducerLoop {
                 .add(waiters.len() as u64),
             Err(error) => self.shared.count_failed(waiters.len(), error),
         }
-        for (waiter, index) in waiters.into_iter().zip(0..) {
+        for (mut waiter, index) in waiters.into_iter().zip(0..) {
             let offset = result.clone().map(|base| base.plus(index));
             let result = offset.map(|offset| Ack { range, offset });
+            if let OutcomeReceiver::Traced(traced) = waiter {
+                let span;
+                (waiter, span) = *traced;
+                traces::end_record(span, &result, self.met_roll);
+            }
             match (waiter, &settings.on_complete) {
+                (OutcomeReceiver::Traced(_), _) => unreachable!("a record has one span"),
                 // The application may have dropped its handle.
                 (OutcomeReceiver::Handle(handle), _) => drop(handle.send(result)),
                 (OutcomeReceiver::Callback { token, due }, Some(callback)) => {
@@ -342,6 +354,7 @@ impl ProducerLoop {
         };
         let open = self.stream.as_mut().expect("the frame came from it");
         let stream = open.id;
+        self.met_roll = frame.trace;
         match frame.msg {
             FromRouter::AppendAck { seq, base_offset } => {
                 open.unavailable_since = None;
@@ -373,6 +386,7 @@ impl ProducerLoop {
             }
             other => self.on_broken(&format!("unexpected message {other:?}")),
         }
+        self.met_roll = None;
     }
 
     /// Treats lasting refusals like silence: asks metad for the reason, and leaves the router,

@@ -260,6 +260,9 @@ pub enum Command {
     RecordTimings {
         gates: Vec<(SegmentId, GateStats)>,
         commits_us: Vec<(SegmentId, u64)>,
+        /// Each roll keeps its longest pause. Empty below format level 5.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pauses: Vec<(SegmentId, seamlog_wire::roll::RollPause)>,
     },
     /// Makes all of these changes, or none if they exceed a limit.
     ChangePolicy(Vec<seamlog_wire::policy::PolicyChange>),

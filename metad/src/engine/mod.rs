@@ -264,10 +264,10 @@ impl Engine {
         while let Some(effect) = runner.next_effect() {
             match effect {
                 Effect::Propose { token, mut command } => {
-                    core.traces.begin(&mut command);
+                    core.traces.begin(&mut command, &core.meta);
                     self.runtime.spawn(self.clone().propose(token, command));
                 }
-                Effect::Step(step) => traces::record(&step, self.clock),
+                Effect::Step(step) => traces::record(&step, self.clock, &core.meta),
                 Effect::Reply { id, answer } => {
                     if let Some(caller) = core.callers.remove(&id) {
                         // Sending fails only if the caller has disconnected.
@@ -331,6 +331,7 @@ impl StateMachine for Applier {
         engine.hub.publish(core.meta.version(), applied.items);
         if core.runner.machine.leads() {
             log_event(&entry.command, &applied.outcome, &engine.metrics);
+            traces::record_pauses(&entry.command, &core.meta);
         }
         if let (Command::CommitRoll(roll), Outcome::Done) = (&entry.command, &applied.outcome) {
             core.traces.end(roll.segment);

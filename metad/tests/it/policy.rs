@@ -57,6 +57,7 @@ async fn a_client_has_its_acls_and_no_more() {
                 request,
                 AdminRequest::ListTopics
                     | AdminRequest::SummarizeTopics
+                    | AdminRequest::WorstRolls { .. }
                     | AdminRequest::ClusterTime
                     | AdminRequest::TopicDefaults
             ) {

@@ -39,9 +39,43 @@ pub struct RollRecord {
     pub gate: GateStats,
     /// How the recovery went. Absent for a planned roll.
     pub recovery: Option<RecoveryStats>,
+    /// What the roll cost clients. Absent until an append has met the roll, and for about a second
+    /// more. metad records it from format level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(!skip_serializing_if))]
+    pub pause: Option<RollPause>,
+}
+
+/// The longest time that a router took to answer an append that met a roll or a recovery.
+///
+/// An append *meets* it if the router has the append when the head moves, or gets it before the new
+/// segment's first ack. So a roll that nobody feels has the pause of an ordinary ack.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RollPause {
+    /// Time from that append's arrival at the router until its answer.
+    pub took_us: u64,
+    /// When the router answered, in Unix milliseconds on its clock.
+    pub ended_unix_ms: u64,
+}
+
+impl RollPause {
+    /// Returns the longer of two routers' pauses.
+    pub fn longer(self, other: Option<RollPause>) -> RollPause {
+        other.filter(|it| it.took_us > self.took_us).unwrap_or(self)
+    }
 }
 
 impl RollRecord {
+    /// Returns `recovery`, or the [name](RollCause::name) of what made the switch due.
+    pub fn reason(&self) -> &'static str {
+        match self.stats.switched_by {
+            _ if self.by_recovery => "recovery",
+            Some(cause) => cause.name(),
+            None => "unknown",
+        }
+    }
+
     /// Returns the network's part of `announce_to_ready_us`, both ways together: what remains after
     /// the leader's `commit_us`, `open_us` and `ready_us`, or 0 if nothing does.
     pub fn announce_us(&self) -> u64 {

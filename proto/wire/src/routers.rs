@@ -5,6 +5,7 @@
 //! without a Kafka listener check in too, so that clients learn all loads (ADR 94).
 
 use crate::frame::{Family, Message};
+use crate::roll::RollPause;
 use crate::{NodeId, RangeId, SegmentId};
 use serde::{Deserialize, Serialize};
 
@@ -167,6 +168,14 @@ pub struct CheckIn {
     /// The nodes whose TCP port this router does not reach, although they answer on QUIC.
     #[serde(default)]
     pub bulk_cuts: Vec<RouterCut>,
+    /// The pauses that the router has measured since its last check-in, each with the roll's new
+    /// segment. metad takes at most [`CheckIn::MAX_PAUSES`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pauses: Vec<(SegmentId, RollPause)>,
+}
+
+impl CheckIn {
+    pub const MAX_PAUSES: usize = 1024;
 }
 
 /// The answer to a [`CheckIn`].

@@ -90,6 +90,7 @@ impl Router {
             metadata: MetadataCache::new(process.zone.clone()),
             ends: Default::default(),
             open_ranges: Default::default(),
+            pauses: Default::default(),
             loads: Loads::new(setup.addr),
             awaited: Default::default(),
             metad: Default::default(),

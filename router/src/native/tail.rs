@@ -82,9 +82,7 @@ pub async fn serve(
 
 /// Returns false if the client has left.
 async fn write(range: RangeId, records: &Records, client: &mut FrameWriter) -> bool {
-    let now = || tokio::time::Instant::now().into_std();
-    let begin_span = |trace| OpenSpan::child("router.first_delivery", &trace, now());
-    let span = records.roll_trace.and_then(begin_span);
+    let span = records.first_delivery_span("seamlog");
     let frame = Frame::new(FromRouter::Records { next: records.next })
         .range(range)
         .payload(records.payload.clone())

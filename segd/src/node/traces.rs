@@ -9,7 +9,7 @@ use seamlog_transport::telemetry::{self, OpenSpan};
 use seamlog_wire::meta::{MetaItem, SegmentState, SegmentView};
 use seamlog_wire::msg::{FromSegd, Peer};
 use seamlog_wire::report::Report;
-use seamlog_wire::{Offset, SegmentId, Tick, TraceContext};
+use seamlog_wire::{Offset, RangeId, SegmentId, Tick, TopicId, TraceContext};
 use segd_core::io::{Effect, Input, Step, StreamId};
 use std::collections::BTreeMap;
 
@@ -22,6 +22,9 @@ pub struct NodeTraces {
     clock: Clock,
     /// The root spans of the rolls that this node announced, by old segment.
     rolls: BTreeMap<SegmentId, OpenSpan>,
+    /// The topics that the root spans name. It stays empty without a collector.
+    topics: BTreeMap<TopicId, (String, Vec<RangeId>)>,
+    has_collector: bool,
     /// Sampled appends that await their reply, by stream and sequence number on the stream.
     appends: BTreeMap<(StreamId, u64), OpenSpan>,
     /// Sampled records that this node is storing as a follower, by segment and end offset.
@@ -33,6 +36,8 @@ impl NodeTraces {
         NodeTraces {
             clock,
             rolls: BTreeMap::new(),
+            topics: BTreeMap::new(),
+            has_collector: telemetry::has_collector(),
             appends: BTreeMap::new(),
             copies: BTreeMap::new(),
         }
@@ -67,11 +72,25 @@ impl NodeTraces {
     }
 
     fn on_item(&mut self, item: &MetaItem) {
-        let MetaItem::Segment(SegmentView { spec, state, .. }) = item else {
-            return;
-        };
+        match item {
+            MetaItem::Topic(topic) if topic.deleted => drop(self.topics.remove(&topic.id)),
+            MetaItem::Topic(topic) if self.has_collector => {
+                let named = (topic.name.clone(), topic.ranges.clone());
+                self.topics.insert(topic.id, named);
+            }
+            MetaItem::Segment(view) => self.end_roll_if_recorded(view),
+            _ => {}
+        }
+    }
+
+    fn end_roll_if_recorded(&mut self, SegmentView { spec, state, .. }: &SegmentView) {
         let ended = matches!(state, SegmentState::Sealed { .. }) || state.is_abandoned();
-        if ended && let Some(span) = self.rolls.remove(&spec.id) {
+        if ended && let Some(mut span) = self.rolls.remove(&spec.id) {
+            if let Some((topic, ranges)) = self.topics.get(&spec.topic)
+                && let Some(index) = ranges.iter().position(|it| *it == spec.range)
+            {
+                span.name_range(topic, index as u32);
+            }
             span.end();
         }
     }
@@ -124,13 +143,10 @@ impl NodeTraces {
 
     fn record(&self, step: &Step) {
         let at = |tick: Tick| self.clock.instant(tick).into_std();
-        let span = telemetry::StepSpan {
-            name: step.name,
-            parent: &step.trace,
-            from: at(step.from),
-            to: at(step.to),
-        };
-        span.record(&[("segment", &step.segment)]);
+        if let Some(mut span) = OpenSpan::child(step.name, &step.trace, at(step.from)) {
+            span.attribute("segment", step.segment);
+            span.end_at(at(step.to));
+        }
     }
 }
 

@@ -101,6 +101,11 @@ def test_a_group_names_the_transaction_that_its_readers_wait_for(tab, cluster):
     tab.open("group?group=payers")
     tab.sees(".notice", "open transactions of biller")
     tab.shoot("blocked-group")
+    for place in ["records?topic=bills&from=earliest", "records?topic=bills"]:
+        tab.open(place)
+        tab.sees(".notice", "goes on behind an open transaction")
+    tab.open("group?group=payers")
+    tab.sees(".notice", "biller")
     producer.abort_transaction(120)
     tab.sees_no(".notice")
 

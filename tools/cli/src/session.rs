@@ -44,9 +44,14 @@ pub async fn connect(global: &Global) -> Result<Client> {
 }
 
 /// Like [`open`], and waits until a member of metad answers.
-pub async fn admin(global: &Global) -> Result<Admin> {
+pub async fn open_metad(global: &Global) -> Result<Client> {
     let client = open(global)?;
     Tier::Metad.reach(&client, global.wait).await?;
     activity::set("waiting for metad's leader");
-    Ok(client.admin())
+    Ok(client)
+}
+
+/// Like [`open_metad`], for a command that needs no router.
+pub async fn admin(global: &Global) -> Result<Admin> {
+    Ok(open_metad(global).await?.admin())
 }

@@ -80,7 +80,8 @@ export function Records({ place, cluster }) {
   const paused = pausedAt === key;
   const found = useRecords(search, ranges, paused);
   const doubt = useDoubt(topic, range, cluster);
-  const [state, tone] = paused ? ['paused', 'none'] : doubt ? ['stale', 'warn'] : ['live', 'good'];
+  const running = found.held ? ['held back', 'warn'] : ['live', 'good'];
+  const [state, tone] = paused ? ['paused', 'none'] : doubt ? ['stale', 'warn'] : running;
   const change = (fields) => go('records', { ...place, ...fields });
   const [openRange, openOffset] = open?.split('-').map(Number) ?? [];
   const onView = (view) => change({ view });
@@ -106,7 +107,7 @@ export function Records({ place, cluster }) {
         placeholder="Text in the key, the value or a header" />
       <button>Read</button>
     </form>
-    <${Notice} text=${found.error ?? doubt ?? found.note} />
+    <${Notice} text=${found.error ?? doubt ?? found.held ?? found.note} />
     <${Card} title=${isLive ? 'Latest arrivals' : count(found.rows.length, 'record')}
       aside=${isLive && !found.error && html`
         <${State} tone=${tone}>${state}<//>

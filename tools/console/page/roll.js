@@ -1,5 +1,5 @@
-// The page Roll: why a roll began, and its phases as a waterfall. Without a segment in its link,
-// the page follows the newest roll of the range.
+// The page Roll: what a roll cost clients, why it began, and its phases as a waterfall. Without a
+// segment in its link, the page follows the newest roll of the range.
 
 import { session, useReading } from './api.js';
 import { capital, duration, go, link, moment, number, percent } from './format.js';
@@ -9,6 +9,8 @@ import { TopicHeading } from './topics.js';
 
 /** The phase in which a ready successor stands by. */
 const STANDBY = 'slack';
+
+const pause = (roll) => (roll.pause_us === null ? '–' : duration(roll.pause_us));
 
 export function Roll({ place: { topic, range = 0, segment } }) {
   const reading = useReading('rolls', { topic, first: range, count: 1 });
@@ -26,10 +28,10 @@ export function Roll({ place: { topic, range = 0, segment } }) {
       ${it.segment} → ${it.next}${it.by_recovery && ' (recovery)'}</a>`,
     it.unix_ms ? moment(it.unix_ms) : '–',
     number(it.end),
-    duration(it.worked_us),
+    pause(it),
     number(it.appends_waited),
   ]);
-  const heads = ['Segments', 'Time', 'At offset', 'Work', 'Appends that waited'];
+  const heads = ['Segments', 'Time', 'At offset', 'Pause', 'Appends that waited'];
   return html`
     <${TopicHeading} topic=${topic} ranges=${ranges} page="roll">
       ${ranges > 1 && html`<${Choice} label="Range" options=${rangeOptions(ranges)} value=${range}
@@ -53,13 +55,14 @@ const absent = (topic, segment) => (segment
 
 function Story({ roll }) {
   const { segment, next, trace_id } = roll;
+  const nodes = roll.old_primary ? `${roll.old_primary} → ${roll.new_primary ?? '?'}, ` : '';
   const trace = html`<code>${trace_id}</code>`;
   const viewer = session.trace_url?.replaceAll('{trace_id}', trace_id);
   return html`
     <${Card} title="${roll.by_recovery ? 'Recovery' : 'Roll'} from segment ${segment} to ${next}"
-      aside="${roll.old_primary} → ${roll.new_primary}, at offset ${number(roll.end)}">
+      aside="${nodes}at offset ${number(roll.end)}">
       <${Figures} of=${[
-        ['Work on the critical path', duration(roll.worked_us)],
+        ['Pause: the slowest append', pause(roll)],
         ...(roll.by_recovery ? [] : [
           ['The successor stood by', duration(roll.standby_us)],
           ['Appends that waited', number(roll.appends_waited)],
@@ -86,8 +89,7 @@ function Waterfall({ phases, workedUs }) {
     left: percent(shortened(start_us) / total),
     width: percent((shortened(end_us) - shortened(start_us)) / total),
   });
-  const kind = (it) => ({ [STANDBY]: 'standby', due: 'due' })[it.phase]
-    ?? (it.critical ? 'critical' : '');
+  const kind = (it) => (it.holds_appends ? 'holds' : (it.phase === STANDBY && 'standby') || '');
   return html`
     <ol class="waterfall">
       ${phases.map((it) => html`
@@ -99,8 +101,8 @@ function Waterfall({ phases, workedUs }) {
         </li>`)}
     </ol>
     <p class="legend">
-      <span><i class="bar critical" />critical path</span>
-      <span><i class="bar" />beside it</span>
+      <span><i class="bar holds" />appends wait</span>
+      <span><i class="bar" />nobody waits</span>
       ${standby && html`<span><i class="bar standby" />standby${cutUs > 0 && ', shortened'}</span>`}
     </p>`;
 }

@@ -1,8 +1,8 @@
 //! Streams a topic's records to the page, as lines of JSON. It joins no group.
 //!
-//! A line holds a `record`, a `note` about missed records, or how the stream ends: `error`, `done`,
-//! or `resume` when it has used up its allowance of records or bytes. Bytes travel as hex, and the
-//! page decodes them.
+//! A line holds a `record`, a `note` about missed records, whether readers are `held` by a
+//! transaction, or how the stream ends: `error`, `done`, or `resume` when it has used up its
+//! allowance of records or bytes. Bytes travel as hex, and the page decodes them.
 
 use crate::console::Shared;
 use crate::failure::Failure;
@@ -17,6 +17,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::ops::Range;
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::{StreamExt, wrappers::ReceiverStream};
@@ -24,6 +26,8 @@ use tokio_stream::{StreamExt, wrappers::ReceiverStream};
 const MIB: u64 = 1 << 20;
 /// What a record counts against the allowance, apart from its bytes.
 const RECORD_COST_BYTES: u64 = 64;
+/// A live stream looks for open transactions at this interval.
+const HELD_PAUSE: Duration = Duration::from_secs(5);
 
 /// A kind of position in a range. All but `Earliest` and `Latest` go with a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -122,11 +126,26 @@ pub async fn read(console: Shared, Query(search): Query<Search>) -> Result<Respo
             .map_err(Failure::invalid)?;
     }
     let note = skip_short_ranges(&console.queries, &search, &mut consumer).await?;
+    let ranges = search.range.map_or(0..consumer.ranges(), |it| it..it + 1);
     let (lines, queue) = mpsc::channel::<Value>(16);
     tokio::spawn(async move {
+        let held = || held_back(&console.queries, &search.topic, ranges.clone());
+        let page = async {
+            let last = send_records(consumer, &search, resume, &lines).await?;
+            if search.mode == Mode::Page && last["done"] == true {
+                lines.send(held().await).await.ok()?;
+            }
+            lines.send(last).await.ok()
+        };
+        let watch = async {
+            while lines.send(held().await).await.is_ok() {
+                tokio::time::sleep(HELD_PAUSE).await;
+            }
+        };
         tokio::select! {
             () = lines.closed() => {}
-            _ = send_lines(consumer, &search, resume, &lines) => {}
+            _ = page => {}
+            () = watch, if search.mode == Mode::Live => {}
         }
         drop(permit);
     });
@@ -165,13 +184,25 @@ async fn skip_short_ranges(
     Ok((short > 0).then(|| json!({ "note": note })))
 }
 
-/// Sends the matching records to `lines`. Returns `None` if the page has closed the stream.
-async fn send_lines(
+/// Returns the line that says whether an open transaction holds the readers of `ranges` back.
+async fn held_back(client: &Client, topic: &str, ranges: Range<u32>) -> Value {
+    let text = |(range, offset)| {
+        format!(
+            "Range {range} goes on behind an open transaction at offset {offset}. Readers get \
+             those records when it ends; `seam txn list` names it."
+        )
+    };
+    json!({ "held": seam_ops::ends::held_back(client, topic, ranges).await.map(text) })
+}
+
+/// Sends the matching records to `lines`, and returns the stream's last line. Returns `None` if the
+/// page has closed the stream.
+async fn send_records(
     mut consumer: Consumer,
     search: &Search,
     mut resume: Resume,
     lines: &mpsc::Sender<Value>,
-) -> Option<()> {
+) -> Option<Value> {
     let filter = Finder::new(search.filter.as_bytes());
     let began = Instant::now();
     let (mut sent, mut bytes) = (0, 0);
@@ -198,7 +229,7 @@ async fn send_lines(
             break json!({ "resume": resume });
         }
     };
-    lines.send(last).await.ok()
+    Some(last)
 }
 
 /// Iterates over the key, the value, and the names and contents of the headers. A missing key or

@@ -145,6 +145,7 @@ fn outline(roll: &RollRecord, topic: &TopicInfo) -> Value {
         "next": roll.next,
         "unix_ms": old.map(|old| old.sealed_at_ms.saturating_sub(delay_ms)),
         "by_recovery": roll.by_recovery,
+        "pause_us": roll.pause.map(|it| it.took_us),
         "appends_waited": roll.stats.appends_waited,
     })
 }

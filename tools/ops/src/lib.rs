@@ -19,6 +19,7 @@ pub mod activity;
 pub mod bucket;
 pub mod copies_view;
 pub mod drain;
+pub mod ends;
 mod error;
 pub mod health;
 pub mod nodes;

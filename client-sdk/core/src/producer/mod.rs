@@ -226,6 +226,12 @@ impl<T> RangeProducer<T> {
         }
     }
 
+    /// Returns the waiters of the batch that travels as `seq`, one for each record.
+    pub fn waiters_of(&self, seq: u64) -> &[T] {
+        let batch = self.queue.iter().find(|it| it.in_flight_seq == Some(seq));
+        batch.map_or(&[], |it| &it.waiters)
+    }
+
     /// Sends the waiting batches in order. Fails a batch that cannot be encoded.
     fn send_waiting(&mut self, out: &mut Vec<Effect<T>>) {
         let mut index = 0;

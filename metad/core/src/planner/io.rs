@@ -76,6 +76,8 @@ pub enum Input {
     Unreachable { nodes: Vec<NodeId> },
     /// Clients of a router wait for these ranges, which are the logs of consumer groups.
     Awaited { ranges: Vec<RangeId> },
+    /// A router has measured the pauses of the rolls into these segments.
+    Pauses(Vec<(SegmentId, seamlog_wire::roll::RollPause)>),
     /// This incarnation of `node` reports on one segment.
     Report {
         node: NodeId,

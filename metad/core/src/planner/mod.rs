@@ -123,6 +123,7 @@ impl Machine for Planner {
             _ if !self.leads => {}
             Input::Unreachable { nodes } => self.nodes.on_unreachable(cx, &mut self.out, &nodes),
             Input::Awaited { ranges } => self.recoveries.on_awaited(cx, &ranges),
+            Input::Pauses(pauses) => self.rolls.on_pauses(cx, pauses),
             Input::Host(node, process, name) => self.nodes.on_host(cx, node, process, name),
             Input::Refused(node, why) => self.nodes.on_refused(cx, node, why),
             Input::SessionBroken { session } => self.nodes.on_session_broken(cx, session),

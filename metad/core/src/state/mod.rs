@@ -329,7 +329,11 @@ impl Meta {
             } => self.request_roll(*segment, *expected, *reason, *trace),
             GateOpened { segment, gate } => self.gate_opened(*segment, *gate),
             RollRecorded { segment, record_us } => self.roll_recorded(*segment, *record_us),
-            RecordTimings { gates, commits_us } => self.record_timings(gates, commits_us),
+            RecordTimings {
+                gates,
+                commits_us,
+                pauses,
+            } => self.record_timings(gates, commits_us, pauses),
         }
     }
 

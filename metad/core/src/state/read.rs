@@ -3,6 +3,7 @@
 use super::records::SegmentRecord;
 use super::{CandidateCounts, Meta};
 use crate::RollRecord;
+use seamlog_wire::admin::RangeRoll;
 use seamlog_wire::meta::{BeginRight, MetaItem, NodeView, SegmentSpec, SegmentView, TopicView};
 use seamlog_wire::{NodeId, Offset, RangeId, SegmentId, TopicId};
 
@@ -256,6 +257,49 @@ impl Meta {
             let older = range.history.len().saturating_sub(last);
             range.history.iter().skip(if last == 0 { 0 } else { older })
         })
+    }
+
+    /// Returns the topic's name and the index of the range that has `segment`.
+    pub fn place_of(&self, segment: SegmentId) -> Option<(&str, u32)> {
+        let range = self.ranges.get(&self.segments.get(&segment)?.range)?;
+        Some((&self.topics.get(&range.topic)?.name, range.index))
+    }
+
+    /// Returns the newest roll record of the range of `segment` for which `is_wanted` holds.
+    pub fn find_roll(
+        &self,
+        segment: SegmentId,
+        is_wanted: impl Fn(&RollRecord) -> bool,
+    ) -> Option<&RollRecord> {
+        let history = self.history(self.segments.get(&segment)?.range, 0);
+        history.filter(|roll| is_wanted(roll)).last()
+    }
+
+    /// Returns the `count` rolls with the longest pauses since a Unix time, longest first, of the
+    /// topics whose names pass `is_seen`. It reads all roll records.
+    pub fn worst_rolls(
+        &self,
+        since_unix_ms: u64,
+        count: usize,
+        is_seen: impl Fn(&str) -> bool,
+    ) -> Vec<RangeRoll> {
+        let mut found = Vec::new();
+        for (_, topic) in self.live_topics().filter(|(_, it)| is_seen(&it.name)) {
+            for (index, range) in (0..).zip(&topic.ranges) {
+                for roll in self.history(*range, 0) {
+                    let pause = roll.pause.filter(|it| it.ended_unix_ms >= since_unix_ms);
+                    found.extend(pause.map(|it| (it.took_us, &topic.name, index, roll)));
+                }
+            }
+        }
+        found.sort_by_key(|(took_us, ..)| std::cmp::Reverse(*took_us));
+        let worst = found.into_iter().take(count);
+        Vec::from_iter(worst.map(|(_, topic, range, roll)| RangeRoll {
+            topic: topic.clone(),
+            range,
+            roll: *roll,
+            trace: self.segments.get(&roll.segment).and_then(|it| it.trace),
+        }))
     }
 
     /// Returns everything that a new watcher needs: all nodes, topics (deleted ones too) and

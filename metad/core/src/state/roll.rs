@@ -6,6 +6,7 @@ use super::{CommandResult, Meta};
 use crate::{Outcome, Refusal, RollBy, RollDecision, RollRecord};
 use seamlog_wire::meta::{BeginRight, RollReason};
 use seamlog_wire::report::GateStats;
+use seamlog_wire::roll::RollPause;
 use seamlog_wire::{Epoch, Offset, SegmentId, TraceContext};
 
 /// All ranges together keep about this many roll records, and each at least [`MIN_ROLL_RECORDS`].
@@ -65,6 +66,7 @@ impl Meta {
             record_us: 0,
             gate: new.gate,
             recovery: roll.recovery.as_deref().copied(),
+            pause: None,
         };
         self.seal(roll);
         self.make_head(next, end);
@@ -125,6 +127,7 @@ impl Meta {
         &mut self,
         gates: &[(SegmentId, GateStats)],
         commits_us: &[(SegmentId, u64)],
+        pauses: &[(SegmentId, RollPause)],
     ) -> CommandResult {
         for &(id, gate) in gates {
             if self.segments.contains_key(&id) {
@@ -134,6 +137,11 @@ impl Meta {
         for &(id, record_us) in commits_us {
             if self.segments.contains_key(&id) {
                 self.roll_recorded(id, record_us)?;
+            }
+        }
+        for &(id, pause) in pauses {
+            if let Ok(Some(roll)) = self.roll_into(id) {
+                roll.pause = Some(pause.longer(roll.pause));
             }
         }
         Ok(Outcome::Done)

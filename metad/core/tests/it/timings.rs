@@ -2,9 +2,11 @@
 
 use crate::common::RANGE;
 use crate::rig::Rig;
-use metad_core::Command;
+use metad_core::{Command, FormatLevel, Input};
 use seamlog_wire::SegmentId;
+use seamlog_wire::codec::LEVEL_OF_0_4;
 use seamlog_wire::report::{GateStats, Report};
+use seamlog_wire::roll::RollPause;
 
 fn gate(gate_us: u64) -> GateStats {
     GateStats {
@@ -66,6 +68,64 @@ fn an_unknown_segment_costs_the_others_nothing() {
     let ids = [99, 2].map(SegmentId);
     let gates = ids.map(|id| (id, gate(7))).to_vec();
     let commits_us = ids.map(|id| (id, 5)).to_vec();
-    rig.commit(None, Command::RecordTimings { gates, commits_us });
+    let pauses = ids.map(|id| (id, pause(9))).to_vec();
+    rig.commit(
+        None,
+        Command::RecordTimings {
+            gates,
+            commits_us,
+            pauses,
+        },
+    );
+    assert_eq!(pauses_us(&rig), [Some(9)]);
     assert!(all_have(&rig, 7));
+}
+
+fn pause(took_us: u64) -> RollPause {
+    RollPause {
+        took_us,
+        ended_unix_ms: 1_000 + took_us,
+    }
+}
+
+fn pauses_us(rig: &Rig) -> Vec<Option<u64>> {
+    Vec::from_iter(rig.meta.history(RANGE, 0).map(|it| Some(it.pause?.took_us)))
+}
+
+fn report_pause(rig: &mut Rig, id: u64, took_us: u64) {
+    rig.input(Input::Pauses(vec![(SegmentId(id), pause(took_us))]));
+    rig.advance(3_000);
+}
+
+#[test]
+fn a_roll_keeps_the_longest_pause_of_all_routers_from_level_5_on() {
+    let mut rig = rolled(3);
+    report_pause(&mut rig, 2, 900);
+    assert_eq!(
+        pauses_us(&rig),
+        [None, None],
+        "a member of 0.3.0 would drop it"
+    );
+
+    let number = LEVEL_OF_0_4;
+    let release = "0.4.0".to_owned();
+    rig.commit(None, Command::RaiseLevel(FormatLevel { number, release }));
+    for took_us in [50, 70, 60] {
+        report_pause(&mut rig, 2, took_us);
+    }
+    // A router sees the switch before metad hears of it.
+    rig.prepare_successor(3);
+    report_pause(&mut rig, 4, 80);
+    assert!(rig.seal(3, 2..3, 4));
+    rig.advance(3_000);
+    assert_eq!(pauses_us(&rig), [Some(70), None, Some(80)]);
+
+    let worst = |since_unix_ms, count, seen: &str| {
+        let rolls = rig.meta.worst_rolls(since_unix_ms, count, |it| it == seen);
+        Vec::from_iter(rolls.iter().map(|it| it.roll.next.0))
+    };
+    assert_eq!(worst(0, 9, "t"), [4, 2]);
+    assert_eq!(worst(0, 1, "t"), [4]);
+    assert_eq!(worst(1_075, 9, "t"), [4]);
+    assert!(worst(0, 9, "another").is_empty());
 }

@@ -56,7 +56,9 @@ pub fn needed_for(request: &AdminRequest, role: Role) -> Need<'_> {
         AdminRequest::Members(MembersRequest::Add(_) | MembersRequest::Remove(_))
         | AdminRequest::FinishUpgrade => Need::Operate,
         // The answer lists only what the caller may describe.
-        AdminRequest::ListTopics | AdminRequest::SummarizeTopics => Need::Acls(Vec::new()),
+        AdminRequest::ListTopics
+        | AdminRequest::SummarizeTopics
+        | AdminRequest::WorstRolls { .. } => Need::Acls(Vec::new()),
         AdminRequest::ClusterTime | AdminRequest::TopicDefaults => Need::Acls(Vec::new()),
         AdminRequest::Members(MembersRequest::List)
         | AdminRequest::ListNodes

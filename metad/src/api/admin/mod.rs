@@ -26,11 +26,12 @@ use seamlog_grpc::{AdminMessage, StatusRequest, StatusResponse};
 use seamlog_service::memory_limit::MemoryLimit;
 use seamlog_service::throttle::Throttles;
 use seamlog_wire::access::{Action, Resource};
-use seamlog_wire::admin::{AcceptedLoss, AdminChange, AdminRequest, TopicInfo, request};
+use seamlog_wire::admin::{AcceptedLoss, AdminChange, AdminRequest, RangeRoll, TopicInfo, request};
 use seamlog_wire::bucket::MAX_QUESTION_NAMES;
+use seamlog_wire::codec::LEVEL_OF_0_4;
 use seamlog_wire::members::MemberAddr;
 use seamlog_wire::meta::TopicView;
-use seamlog_wire::routers::CheckedIn;
+use seamlog_wire::routers::{CheckIn, CheckedIn};
 use seamlog_wire::{ErrorCode, TopicId, WireError};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -177,6 +178,27 @@ impl AdminService {
         })
     }
 
+    /// Searches a copy of the state in a blocking task, because that reads all roll records.
+    async fn worst_rolls(
+        &self,
+        caller: &Caller,
+        since_unix_ms: u64,
+        count: u32,
+    ) -> Result<Vec<RangeRoll>, Status> {
+        let meta = self.lock_for(caller).await?.meta().clone();
+        if meta.format_level().number < LEVEL_OF_0_4 {
+            let why = "metad records the pauses of rolls only after `seam cluster finish-upgrade`";
+            let error = WireError::refused(ErrorCode::InvalidArgument, why);
+            return Err(rejection(&self.engine, Answer::Failed(error)));
+        }
+        let count = count.min(RangeRoll::MAX_LISTED) as usize;
+        let caller = caller.clone();
+        let found = seamlog_work::blocking(move || {
+            meta.worst_rolls(since_unix_ms, count, |it| caller.sees(meta.policy(), it))
+        });
+        found.await.map_err(|why| Status::internal(why.to_string()))
+    }
+
     /// Describes a topic that the planner has just created or altered.
     fn describe(&self, id: TopicId) -> Result<TopicInfo, Status> {
         let guard = self.engine.lock();
@@ -237,7 +259,12 @@ impl AdminService {
                 let guard = self.lock_for(caller).await?;
                 answer_to::<request::ListRouters>(&guard.meta().routers().to_vec())
             }
-            AdminRequest::CheckIn(check_in) => {
+            AdminRequest::CheckIn(mut check_in) => {
+                let mut pauses = std::mem::take(&mut check_in.pauses);
+                if !pauses.is_empty() {
+                    pauses.truncate(CheckIn::MAX_PAUSES);
+                    self.engine.handle(Input::Pauses(pauses));
+                }
                 let (from, wants_loads) = (check_in.ranges_from, check_in.wants_loads);
                 let routers = self.check_ins.exchange(Instant::now(), check_in);
                 // A leader that is cut off together with the router must not answer.
@@ -319,6 +346,13 @@ impl AdminService {
                 let guard = self.lock_for(caller).await?;
                 let rolls = traced_rolls(&guard, &find_topic(&guard, &name)?, last as usize);
                 answer_to::<request::RollHistory>(&rolls)
+            }
+            AdminRequest::WorstRolls {
+                since_unix_ms,
+                count,
+            } => {
+                let rolls = self.worst_rolls(caller, since_unix_ms, count).await?;
+                answer_to::<request::WorstRolls>(&rolls)
             }
             AdminRequest::SummarizeTopics => {
                 let guard = self.lock_for(caller).await?;

@@ -9,6 +9,7 @@ mod registry;
 mod renamed;
 mod server;
 mod tls;
+mod traces;
 mod udp;
 
 pub use histogram::Histogram;

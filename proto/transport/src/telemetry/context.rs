@@ -1,6 +1,7 @@
 //! Converts trace contexts between `tracing` spans, frames and gRPC metadata.
 
 use super::spans::{remote, sampled};
+use opentelemetry::Context;
 use opentelemetry::trace::TraceContextExt;
 use seamlog_wire::TraceContext;
 use tonic::metadata::{MetadataMap, MetadataValue};
@@ -14,6 +15,15 @@ pub const TRACEPARENT: &str = "traceparent";
 pub fn current() -> Option<TraceContext> {
     let context = Span::current().context();
     sampled(context.span().span_context())
+}
+
+/// Returns the context of the calling code's span, even if that is not sampled. The caller may use
+/// `tracing` or OpenTelemetry's own API.
+pub fn caller() -> Option<Context> {
+    let has_span = |context: &Context| context.span().span_context().is_valid();
+    let span = Span::current();
+    let of_tracing = (!span.is_none()).then(|| span.context()).filter(has_span);
+    of_tracing.or_else(|| Context::map_current(|it| has_span(it).then(|| it.clone())))
 }
 
 /// Makes `span` a child of a context that came from another process. Call it before the span is

@@ -14,11 +14,6 @@ use tracing_subscriber::{Layer, Registry};
 const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
 /// Takes precedence over `ENDPOINT`.
 const TRACES_ENDPOINT: &str = "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT";
-/// The variables that may name an export protocol.
-const PROTOCOLS: [&str; 2] = [
-    "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL",
-    "OTEL_EXPORTER_OTLP_PROTOCOL",
-];
 /// The values of `SEAM_LOG_FORMAT` that this build knows.
 const FORMATS: &str = if cfg!(feature = "json-logs") {
     "text or json"
@@ -30,23 +25,13 @@ const FORMATS: &str = if cfg!(feature = "json-logs") {
 const QUIET: &str = "h2=warn,hyper=warn,quinn=warn,quinn_proto=error,quinn_udp=error,tonic=warn,\
                      tower=warn,rustls=error,openraft=error,opentelemetry=warn,object_store=warn";
 
-/// Why logs and traces could not be set up.
+/// Why logs could not be set up. Wrong settings for traces only cause a warning.
 #[derive(Debug, Error)]
 pub enum TelemetryError {
     #[error("{0}={1:?} is not a log filter: {2}; write it like info,segd=debug")]
     Filter(&'static str, String, #[source] ParseError),
     #[error("this program lacks the log format {0:?}; set SEAM_LOG_FORMAT to {FORMATS}")]
     Format(String),
-    #[error("cannot export traces to {0:?}: {1}; set {ENDPOINT} like http://host:4317")]
-    Exporter(String, #[source] Box<dyn std::error::Error + Send + Sync>),
-    /// The environment names this collector, but the build lacks the feature `otlp`.
-    #[error(
-        "this program cannot export traces to {0:?}; build it with the feature `otlp` of the \
-         crate seamlog, or set OTEL_TRACES_EXPORTER=none"
-    )]
-    NoExporter(String),
-    #[error("{0}={1:?} is not supported; set it to grpc, or unset it")]
-    Protocol(&'static str, String),
     #[error("logs are set up already: {0}; call init once, first in main")]
     AlreadySet(#[from] TryInitError),
 }
@@ -74,8 +59,9 @@ enum Export {}
 
 #[cfg(not(feature = "otlp"))]
 impl Export {
-    fn start(_: &str, _: &str, endpoint: String) -> Result<Export, TelemetryError> {
-        Err(TelemetryError::NoExporter(endpoint))
+    fn start(_: &str, _: &str, _: &str) -> (Option<Export>, Option<String>) {
+        let why = "build this program with the feature `otlp` of the crate seamlog";
+        (None, Some(why.to_owned()))
     }
 
     fn layer(&self, _: &str) -> tracing_subscriber::layer::Identity {
@@ -85,10 +71,10 @@ impl Export {
 
 /// Starts logging, and the export of traces if the environment names a collector and does not
 /// switch it off. `service` is the program (`segd`), and `instance` its name in the cluster
-/// (`segd-3`). Needs a tokio runtime. A second call fails. So does a call that should export
-/// traces, if the build lacks the feature `otlp`.
+/// (`segd-3`). Needs a tokio runtime. A second call fails. It warns if it cannot export, as in a
+/// build without the feature `otlp`.
 pub fn init(service: &'static str, instance: &str) -> Result<TelemetryGuard, TelemetryError> {
-    init_with(service, instance, collector()?)
+    init_with(service, instance, collector())
 }
 
 /// Returns true if the environment names a collector, even if it also switches the export off.
@@ -102,21 +88,12 @@ pub(super) fn set(variable: &str) -> Option<String> {
 }
 
 /// Returns the collector's address from the environment, or `None` if the export is off.
-fn collector() -> Result<Option<String>, TelemetryError> {
+fn collector() -> Option<String> {
     let off = set("OTEL_SDK_DISABLED").is_some_and(|value| value.eq_ignore_ascii_case("true"))
         || set("OTEL_TRACES_EXPORTER").is_some_and(|value| value == "none");
-    let Some(endpoint) = set(TRACES_ENDPOINT)
+    set(TRACES_ENDPOINT)
         .or_else(|| set(ENDPOINT))
         .filter(|_| !off)
-    else {
-        return Ok(None);
-    };
-    for variable in PROTOCOLS {
-        if let Some(value) = set(variable).filter(|value| value != "grpc") {
-            return Err(TelemetryError::Protocol(variable, value));
-        }
-    }
-    Ok(Some(endpoint))
 }
 
 /// Like `init`, with the collector's address from the caller. `None` exports no traces.
@@ -125,12 +102,14 @@ pub fn init_with(
     instance: &str,
     collector: Option<String>,
 ) -> Result<TelemetryGuard, TelemetryError> {
-    let export = collector
-        .map(|endpoint| Export::start(service, instance, endpoint))
-        .transpose()?;
+    let start = |endpoint: String| Export::start(service, instance, &endpoint);
+    let (export, fault) = collector.map(start).unwrap_or_default();
     let traces = export.as_ref().map(|export| export.layer(service));
     let layers = logs()?.and_then(traces).with_filter(filter()?);
     tracing_subscriber::registry().with(layers).try_init()?;
+    if let Some(why) = fault {
+        tracing::warn!("this process cannot export its traces: {why}");
+    }
     Ok(TelemetryGuard { export })
 }
 

@@ -3,12 +3,14 @@
 
 use opentelemetry::global::{self, BoxedSpan};
 use opentelemetry::trace::{
-    Span, SpanContext, SpanId, TraceContextExt, TraceFlags, TraceId, TraceState, Tracer,
+    Span, SpanContext, SpanId, SpanKind, Status, TraceContextExt, TraceFlags, TraceId, TraceState,
+    Tracer,
 };
 use opentelemetry::{Context, KeyValue};
 use seamlog_wire::TraceContext;
+use std::fmt;
 use std::sync::OnceLock;
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 /// The instrumentation scope of every span.
 const SCOPE: &str = "seamlog";
@@ -17,6 +19,12 @@ const SCOPE: &str = "seamlog";
 pub struct OpenSpan {
     span: BoxedSpan,
     context: TraceContext,
+}
+
+impl fmt::Debug for OpenSpan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("OpenSpan").field(&self.context).finish()
+    }
 }
 
 impl OpenSpan {
@@ -38,6 +46,32 @@ impl OpenSpan {
         Some(OpenSpan { span, context })
     }
 
+    /// Starts the span of a write to a range, as OpenTelemetry's conventions for messaging name it.
+    /// Returns the span if it is sampled, and its context even if it is not.
+    pub fn send(
+        topic: &str,
+        range: u32,
+        parent: &Context,
+    ) -> (Option<OpenSpan>, Option<TraceContext>) {
+        let tracer = global::tracer(SCOPE);
+        let builder = tracer
+            .span_builder(format!("send {topic}"))
+            .with_kind(SpanKind::Producer)
+            .with_start_time(wall(Instant::now()));
+        let span = tracer.build_with_context(builder, parent);
+        let context = valid(span.span_context());
+        // Without a tracer provider, a span only repeats its parent's context.
+        let recorded = sampled(span.span_context()).filter(|_| span.is_recording());
+        let span = recorded.map(|context| {
+            let mut span = OpenSpan { span, context };
+            span.name_range(topic, range);
+            span.attribute("messaging.operation.name", "send");
+            span.attribute("messaging.operation.type", "send");
+            span
+        });
+        (span, context)
+    }
+
     /// Returns the context with which other processes attach child spans.
     pub fn context(&self) -> TraceContext {
         self.context
@@ -46,6 +80,30 @@ impl OpenSpan {
     pub fn attribute(&mut self, key: &'static str, value: impl ToString) {
         self.span
             .set_attribute(KeyValue::new(key, value.to_string()));
+    }
+
+    /// Sets an attribute that is a number.
+    pub fn figure(&mut self, key: &'static str, value: impl Into<opentelemetry::Value>) {
+        self.span.set_attribute(KeyValue::new(key, value));
+    }
+
+    /// Sets the attributes with which OpenTelemetry names a topic and a partition.
+    pub fn name_range(&mut self, topic: &str, range: u32) {
+        self.attribute("messaging.system", "seamlog");
+        self.attribute("messaging.destination.name", topic);
+        self.attribute("messaging.destination.partition.id", range);
+    }
+
+    /// Links the span to one of another trace.
+    pub fn link(&mut self, other: &TraceContext) {
+        let other = remote(other).span().span_context().clone();
+        self.span.add_link(other, Vec::new());
+    }
+
+    /// Marks the span as failed. `kind` must be one of few words.
+    pub fn fail(&mut self, kind: impl ToString, why: impl ToString) {
+        self.attribute("error.type", kind);
+        self.span.set_status(Status::error(why.to_string()));
     }
 
     pub fn end_at(mut self, at: Instant) {
@@ -57,24 +115,13 @@ impl OpenSpan {
     }
 }
 
-/// A finished step that ran from `from` to `to`, to be recorded as a child span of `parent`.
-pub struct StepSpan<'a> {
-    pub name: &'static str,
-    pub parent: &'a TraceContext,
-    pub from: Instant,
-    pub to: Instant,
-}
-
-impl StepSpan<'_> {
-    /// Records the span with the given attributes. Returns its context if it is sampled.
-    pub fn record(&self, attributes: &[(&'static str, &dyn ToString)]) -> Option<TraceContext> {
-        let mut span = OpenSpan::child(self.name, self.parent, self.from)?;
-        let context = span.context();
-        attributes
-            .iter()
-            .for_each(|(key, value)| span.attribute(key, value.to_string()));
-        span.end_at(self.to);
-        Some(context)
+/// Converts a time of another process to an instant. Returns `None` if no instant is that far away.
+pub fn instant_of_unix_ms(unix_ms: u64) -> Option<Instant> {
+    let at = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(unix_ms))?;
+    let now = Instant::now();
+    match wall(now).duration_since(at) {
+        Ok(ago) => now.checked_sub(ago),
+        Err(ahead) => now.checked_add(ahead.duration()),
     }
 }
 
@@ -91,7 +138,11 @@ fn wall(at: Instant) -> SystemTime {
 
 /// Converts a span's context to its wire form. Returns `None` unless the span is sampled.
 pub(super) fn sampled(span: &SpanContext) -> Option<TraceContext> {
-    (span.is_valid() && span.is_sampled()).then(|| TraceContext {
+    valid(span).filter(|_| span.is_sampled())
+}
+
+fn valid(span: &SpanContext) -> Option<TraceContext> {
+    span.is_valid().then(|| TraceContext {
         trace_id: u128::from_be_bytes(span.trace_id().to_bytes()),
         span_id: u64::from_be_bytes(span.span_id().to_bytes()),
         flags: span.trace_flags().to_u8(),
@@ -113,7 +164,6 @@ pub(super) fn remote(parent: &TraceContext) -> Context {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     /// Reading both clocks for each instant once made an empty span end before its start.
     #[test]

@@ -64,6 +64,9 @@ pub enum AdminRequest {
     FindGarbage(crate::bucket::GarbageQuestion),
     /// Asks for the cluster's defaults for new topics. It needs no ACL.
     TopicDefaults,
+    /// Asks for the `count` rolls with the longest pauses since a time in Unix milliseconds, of all
+    /// topics that the caller may describe. It needs format level 5.
+    WorstRolls { since_unix_ms: u64, count: u32 },
 }
 
 /// An operator's request that changes the cluster's state. `name` is the name of a topic.
@@ -203,6 +206,22 @@ pub struct NodeOrphans {
 
 /// A roll and its trace. The trace is `None` if there was none or the old segment is deleted.
 pub type TracedRoll = (RollRecord, Option<TraceContext>);
+
+/// A roll or recovery with the range whose head it has moved.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RangeRoll {
+    pub topic: String,
+    /// The index of the range in its topic, from 0.
+    pub range: u32,
+    pub roll: RollRecord,
+    /// `None` if the roll had no trace, or the old segment is deleted.
+    pub trace: Option<TraceContext>,
+}
+
+impl RangeRoll {
+    /// The most rolls of one answer.
+    pub const MAX_LISTED: u32 = 1000;
+}
 
 /// The size of a topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

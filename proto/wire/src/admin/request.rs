@@ -80,6 +80,8 @@ requests! {
         = Self::Change(AdminChange::RollTopic { name, range_index });
     CompactTopic { name: String } -> () = Self::Change(AdminChange::CompactTopic { name });
     RollHistory { name: String, last: u32 } -> Vec<TracedRoll> = Self::RollHistory { name, last };
+    WorstRolls { since_unix_ms: u64, count: u32 } -> Vec<super::RangeRoll>
+        = Self::WorstRolls { since_unix_ms, count };
     EnsureGroup { needs: GroupNeeds } -> () = Self::EnsureGroup(needs);
 
     ListNodes -> Vec<NodeInfo> = Self::ListNodes;

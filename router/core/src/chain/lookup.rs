@@ -93,6 +93,11 @@ impl Chains {
         old.trace.filter(|_| old.state.decision().is_none())
     }
 
+    /// Returns the trace of the roll or recovery into `segment`, also after metad has recorded it.
+    pub fn trace_into(&self, segment: SegmentId) -> Option<TraceContext> {
+        self.segment(self.segment(segment)?.spec.prior?)?.trace
+    }
+
     /// Returns the node of the segment's primary, or `None` for an unknown segment.
     pub fn primary(&self, segment: SegmentId) -> Option<NodeId> {
         self.segment(segment).map(|view| view.spec.primary())

@@ -18,6 +18,7 @@ impl RangeForwarder {
             FromSegd::AppendOpened if opening => stream.state = UpstreamState::Open,
             FromSegd::AppendAck { seq, base_offset } => {
                 if let Some(id) = stream.answered(seq) {
+                    self.measure_ack(cx.now, segment, id);
                     let append = self.inflight.remove(id).append;
                     self.counters.acks += 1;
                     self.numbering.backoffs = 0;

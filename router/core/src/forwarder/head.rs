@@ -25,7 +25,8 @@ impl RangeForwarder {
         let chains = cx.chains;
         self.prune_moves(chains);
         self.reopen_at = None;
-        self.head = self.find_head(chains);
+        let head = self.find_head(chains);
+        self.set_head(cx, head);
         let candidates = chains.candidates(self.range, self.head);
         let needed: Vec<SegmentId> = self.head.into_iter().chain(candidates).collect();
         self.review_streams(cx, &needed);

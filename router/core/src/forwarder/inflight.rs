@@ -55,6 +55,11 @@ impl Inflight {
         self.batches.len() - self.queued.len()
     }
 
+    /// Returns the id that the next batch gets.
+    pub fn next_id(&self) -> BatchId {
+        self.next_id
+    }
+
     pub fn dropped(&self) -> u64 {
         self.dropped
     }

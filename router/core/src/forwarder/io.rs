@@ -140,6 +140,13 @@ pub enum Effect {
     },
     /// Close an upstream. The forwarder has answered or requeued all its batches.
     CloseUpstream { up: UpstreamId, segment: SegmentId },
+    /// Report the [pause](seamlog_wire::roll::RollPause) of the roll or recovery into `next`.
+    Paused {
+        next: SegmentId,
+        took_us: u64,
+        /// When the append that took this long got its answer.
+        ended: Tick,
+    },
 }
 
 /// Totals since the forwarder was created.

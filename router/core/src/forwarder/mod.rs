@@ -16,6 +16,7 @@ mod inflight;
 mod io;
 mod no_quorum;
 mod numbering;
+mod pause;
 mod stream;
 
 pub use io::*;
@@ -24,6 +25,7 @@ use crate::Chains;
 use admit::RefusedBatch;
 use inflight::{BatchId, Inflight};
 use numbering::Numbering;
+use pause::PauseMeter;
 use seamlog_wire::traps::{self, Trap};
 use seamlog_wire::{Certainty, ErrorCode, Machine, NodeId, RangeId, SegmentId, Tick, WireError};
 use std::collections::BTreeMap;
@@ -60,6 +62,7 @@ pub struct RangeForwarder {
     head: Option<SegmentId>,
     lacks_quorum: bool,
     numbering: Numbering,
+    pause: PauseMeter,
     counters: ForwarderCounters,
 }
 
@@ -100,6 +103,7 @@ impl Machine for RangeForwarder {
         if self.numbering.advance(now, &mut self.inflight) && !self.lacks_quorum {
             self.send_queued(out);
         }
+        self.report_pause(out);
         #[cfg(debug_assertions)]
         self.assert_invariants();
     }
@@ -132,6 +136,7 @@ impl RangeForwarder {
             head: None,
             lacks_quorum: false,
             numbering: Numbering::new(random),
+            pause: PauseMeter::default(),
             counters: ForwarderCounters::default(),
         }
     }
@@ -218,6 +223,7 @@ impl RangeForwarder {
     /// copy of the batch may be in the log.
     fn fail_batch(&mut self, cx: &mut Context<'_>, id: BatchId, mut error: WireError) {
         let batch = self.inflight.remove(id);
+        self.pause.on_failure(cx.now, id, batch.append.received);
         if batch.may_exist {
             error.certainty = Certainty::Indeterminate;
         }

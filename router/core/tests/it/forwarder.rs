@@ -106,6 +106,47 @@ fn a_planned_move_goes_on_at_once() {
     assert_eq!((count.resends, count.failed), (0, 0));
 }
 
+#[test]
+fn a_pause_is_the_longest_wait_among_the_appends_that_met_the_roll() {
+    let mut world = World::with_appends(&[0]);
+    world.tick(900_000);
+    world.ack(1);
+    world.append(0);
+    world.tick(7_000);
+    world.prepare();
+    world.publish();
+    world.switch();
+    while world.hear(OLD).is_some() {}
+    world.tick(2_000);
+    world.append(0);
+    world.tick(1_000);
+    world.serve(NEW);
+    world.serve(NEW);
+    world.commit(2);
+    world.commit(2);
+    assert_eq!(world.pauses, []);
+    while world.hear(NEW).is_some() {}
+    assert_eq!(world.pauses, [(2, 10_000)]);
+
+    world.append(0);
+    world.tick(500_000);
+    world.finish();
+    assert_eq!(world.pauses, [(2, 10_000)], "a later append has not met it");
+}
+
+#[test]
+fn a_recovery_that_outlasts_its_appends_has_their_wait_as_its_pause() {
+    let mut world = World::new(3_000_000);
+    world.append(0);
+    world.tick(3_000_000);
+    assert!(world.answers[&(0, 0)].is_err());
+    world.recover(0, false, 0);
+    world.publish();
+    world.append(0);
+    world.finish();
+    assert_eq!(world.pauses, [(world.head, 3_000_000)]);
+}
+
 /// Appends waited until the router's watch had reconnected to metad.
 #[test]
 fn appends_follow_a_roll_that_metad_has_not_told_the_router_about() {

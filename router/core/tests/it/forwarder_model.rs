@@ -85,6 +85,8 @@ pub struct World {
     appended: Vec<Entry>,
     /// The acked offset or the error of each answered append, by client and `seq`.
     pub answers: BTreeMap<(u64, u64), Result<u64, WireError>>,
+    /// The reported pauses in microseconds, each with the roll's new segment.
+    pub pauses: Vec<(u64, u64)>,
     /// The producer id and the next sequence of clients 0 and 1.
     pub sessions: [(u64, i32); 2],
     /// The id for the next producer that restarts after a failure.
@@ -117,6 +119,7 @@ impl World {
             core: RangeForwarder::new(RANGE, settings, 0),
             appended: Vec::new(),
             answers: BTreeMap::new(),
+            pauses: Vec::new(),
             sessions: [(100, 0), (101, 0)],
             next_producer: 102,
             deadline_us,
@@ -185,6 +188,7 @@ impl World {
                 }
                 self.answer(client, seq, Err(error));
             }
+            Effect::Paused { next, took_us, .. } => self.pauses.push((next.0, took_us)),
             Effect::CloseUpstream { up, segment } => {
                 let stream = self.ups.remove(&up).expect("closed once");
                 assert_eq!(stream.segment, segment.0);

@@ -25,6 +25,7 @@ use seamlog_wire::batch::{BatchHeader, has_transactions};
 use seamlog_wire::frame::Frame;
 use seamlog_wire::gauges::AckSecond;
 use seamlog_wire::msg::ToSegd;
+use seamlog_wire::roll::RollPause;
 use seamlog_wire::topic::Timestamps;
 use seamlog_wire::traps::{self, Trap};
 use seamlog_wire::{Offset, RangeId, SegmentId, TraceContext, WireError};
@@ -196,6 +197,8 @@ impl ActiveRange {
         let inflight = core.inflight_batches();
         let before = core.counters();
         let had_quorum = !core.lacks_quorum();
+        let roll = core.roll_under_way();
+        state.spans.roll = roll.and_then(|next| self.cluster.metadata.read().trace_into(next));
         state.runner.step(input, &self.cluster.metadata.read());
         while let Some(effect) = state.runner.next_effect() {
             self.carry_out(state, effect, trace);
@@ -260,6 +263,19 @@ impl ActiveRange {
                 return;
             }
             Effect::CloseUpstream { up, .. } => return drop(state.upstreams.remove(&up)),
+            Effect::Paused {
+                next,
+                took_us,
+                ended,
+            } => {
+                self.metrics.topic_roll_pause_seconds.observe_us(took_us);
+                let ago_ms = self.cluster.process.clock.now().since(ended) / 1000;
+                let pause = RollPause {
+                    took_us,
+                    ended_unix_ms: unix_ms().saturating_sub(ago_ms),
+                };
+                return self.cluster.pauses.add([(next, pause)]);
+            }
             Effect::AckClient {
                 client,
                 seq,
@@ -285,7 +301,7 @@ impl ActiveRange {
                 (client, seq, Err(error))
             }
         };
-        state.spans.end(client, seq);
+        let trace = trace.or(state.spans.end(client, seq));
         let answer = Answer {
             range,
             seq,

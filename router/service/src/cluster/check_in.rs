@@ -3,6 +3,7 @@
 //! router serves better: it sends their clients there (ADR 86).
 //!
 //! A check-in also carries the router's load, and the answer has the other routers' loads (ADR 94).
+//! It brings metad the pauses of rolls too (ADR 117).
 
 use super::brokers::BrokerList;
 use super::nodes::NodeConnections;
@@ -79,7 +80,9 @@ fn ping_quiet_nodes(cluster: &Arc<Cluster>, pings: &mut JoinSet<()>) {
 }
 
 /// Returns whether metad's leader has answered.
-async fn send(cluster: Arc<Cluster>, metad: MetaClient, check_in: CheckIn) -> bool {
+async fn send(cluster: Arc<Cluster>, metad: MetaClient, mut check_in: CheckIn) -> bool {
+    let pauses = cluster.pauses.take();
+    check_in.pauses.clone_from(&pauses);
     let asked_at = Instant::now();
     match metad.admin(CheckInRouter { check_in }).await {
         Ok(answer) => {
@@ -94,6 +97,7 @@ async fn send(cluster: Arc<Cluster>, metad: MetaClient, check_in: CheckIn) -> bo
         }
         Err(error) => {
             tracing::debug!(%error, "this router cannot check in with metad");
+            cluster.pauses.add(pauses);
             false
         }
     }

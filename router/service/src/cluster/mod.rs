@@ -11,6 +11,7 @@ pub mod metadata;
 pub mod nodes;
 pub mod offsets;
 pub mod open_ranges;
+pub mod pauses;
 pub mod peers;
 pub mod pings;
 pub mod range_name;

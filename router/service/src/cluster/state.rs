@@ -7,6 +7,7 @@ use super::loads::Loads;
 use super::metadata::MetadataCache;
 use super::nodes::NodeConnections;
 use super::open_ranges::OpenRanges;
+use super::pauses::Pauses;
 use crate::process::state::Process;
 use seamlog_transport::cluster::KnownCluster;
 use seamlog_transport::meta_client::MetaClient;
@@ -23,6 +24,7 @@ pub struct Cluster {
     pub ends: KnownEnds,
     pub open_ranges: OpenRanges,
     pub loads: Loads,
+    pub pauses: Pauses,
     pub awaited: Arc<AwaitedLogs>,
     /// Empty if the updates do not come from metad.
     pub metad: OnceLock<MetaClient>,

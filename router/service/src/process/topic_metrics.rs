@@ -16,6 +16,9 @@ seamlog_service::metric_struct! {
         pub topic_append_bytes: Counter,
         /// Appends answered with an error.
         pub topic_append_failures: Counter,
+        /// The longest time that this router took to answer an append that met a roll or a
+        /// recovery. Each roll counts once at each router that has such an append.
+        pub topic_roll_pause_seconds: Histogram,
         /// Bytes of batches sent to tails.
         pub topic_tail_bytes: Counter,
     }

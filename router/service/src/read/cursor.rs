@@ -357,7 +357,9 @@ impl Shared {
             };
             self.end.note_transactions(records.has_transactions);
             self.end.raise(records.next);
+            let delivery = records.first_delivery_span("kafka");
             self.publish(move |buffer| buffer.push(&records.payload, records.next));
+            drop(delivery);
             self.refresh_end();
             tokio::select! {
                 biased;

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use seamlog_transport::pool::{Held, Share};
+use seamlog_transport::telemetry::OpenSpan;
 use seamlog_wire::{Offset, RangeId, TraceContext, WireError};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -44,6 +45,17 @@ pub struct Records {
     pub has_transactions: bool,
     /// The trace of a roll, if these are the first records of its new segment.
     pub roll_trace: Option<TraceContext>,
+}
+
+impl Records {
+    /// Starts a span in the trace of a roll, if these are the first records of its new segment.
+    /// `protocol` is that of the reader.
+    pub fn first_delivery_span(&self, protocol: &'static str) -> Option<OpenSpan> {
+        let now = || tokio::time::Instant::now().into_std();
+        let mut span = OpenSpan::child("router.first_delivery", &self.roll_trace?, now())?;
+        span.attribute("network.protocol.name", protocol);
+        Some(span)
+    }
 }
 
 /// What a feed sends to its readers.

@@ -92,7 +92,7 @@ fn the_messages_of_a_switch_carry_the_rolls_trace() {
         Effect::Step(step) => Some(step.name),
         _ => None,
     });
-    assert_eq!(spans, ["roll.slack", "roll.switch"]);
+    assert_eq!(spans, ["roll.switch"]);
 }
 
 /// The followers of an idle segment lost their disks. No append waited, so the primary reported no

@@ -1,7 +1,8 @@
 //! `seam roll explain` shows every phase of rolls and recoveries on one timeline, without a trace
 //! collector, and the critical path adds up.
 
-use crate::rig::{Cluster, RECORD_BYTES, array, assert_contains, find, number, text};
+use crate::rig::{Cluster, RECORD_BYTES, array, assert_contains, find, number, send, text, until};
+use seamlog::Record;
 use serde_json::Value;
 
 const RATE_PER_S: u64 = 400;
@@ -45,7 +46,7 @@ async fn rolls_and_recoveries_are_explained() {
     cluster.roll_until(manual).await;
     let shown = cluster.seam("roll explain events --range 0 --last 0");
     assert_contains(&shown, &Vec::from_iter(ROLL_PHASES.split(' ')));
-    assert_contains(&shown, &["first_commit", "critical path"]);
+    assert_contains(&shown, &["first_commit", "pause ", "# APPENDS WAIT"]);
     assert_contains(&shown, &["no roll was measured yet", " waited"]);
 
     // A recovery has phases of its own.
@@ -54,6 +55,7 @@ async fn rolls_and_recoveries_are_explained() {
         roll["segment"] == killed.id
             && roll["by_recovery"] == true
             && phase(roll, "first_commit").is_some()
+            && roll["pause_us"].is_u64()
     };
     let recovery = async || cluster.explained().into_iter().find(is_recovery);
     let roll = &find("a recovery", recovery).await;
@@ -68,6 +70,63 @@ async fn rolls_and_recoveries_are_explained() {
     let shown = cluster.seam("roll explain events --last 0");
     assert_contains(&shown, &["recovered: its primary's node "]);
     load.finish().await;
+}
+
+/// A reactive roll takes two round trips to metad, so its pause has a lower bound on any machine.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_roll_that_writers_felt_is_found_by_its_pause() {
+    let cluster = Cluster::up("--metad 1 --segd 3 --router 1 --metad-rtt 150ms");
+    assert_contains(&cluster.seam("roll worst"), &["no append has met a roll"]);
+    cluster.seam("topic create felt --segment-records 10 --anticipation off");
+    let producer = cluster
+        .client()
+        .producer("felt")
+        .build()
+        .await
+        .expect("a topic");
+    let worst = async || {
+        for _ in 0..8 {
+            send(&producer, Record::new("a line")).await;
+        }
+        let rolls = cluster.json("roll worst --count 1");
+        array(&rolls)
+            .first()
+            .filter(|it| number(&it["pause_us"]) > 200_000)
+            .cloned()
+    };
+    let worst = find("a roll with a long pause", worst).await;
+    assert!(
+        worst["topic"] == "felt" && worst["reason"] == "records",
+        "{worst:#}"
+    );
+    let explained = cluster.json(&format!("roll explain felt --segment {}", worst["segment"]));
+    assert_eq!(explained[0]["pause_us"], worst["pause_us"]);
+    assert_eq!(
+        phase(&explained[0], "open").expect("a phase")["holds_appends"],
+        true
+    );
+    assert_contains(
+        &cluster.seam("roll worst"),
+        &["seam roll explain felt --segment "],
+    );
+    cluster.refuses(
+        "roll explain felt --segment 999",
+        &["no roll out of segment 999"],
+    );
+    let seconds = cluster.metric("router", "topic_roll_pause_seconds_sum", "felt");
+    assert!(seconds > 0.2, "{seconds}");
+}
+
+/// Regression: `describe` showed dashes until the first segment was full.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topics_description_shows_the_end_of_its_head_if_a_router_runs() {
+    let cluster = Cluster::up("--metad 1 --segd 3 --router 1");
+    cluster.seam("topic create events");
+    cluster.feed("produce events", &"a line\n".repeat(777));
+    let shows = |text| cluster.seam("topic describe events").contains(text);
+    until("the end", || shows("from offset 0 to 777,"));
+    cluster.kill("router");
+    assert!(shows("from offset 0 to an unknown end"));
 }
 
 /// Returns the rolls with this cause for which all measures have arrived. Some never arrive if

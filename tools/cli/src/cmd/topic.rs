@@ -146,7 +146,11 @@ impl TopicCommand {
                 topic_view::list(&topics, out)
             }
             TopicCommand::Describe { topic } => {
-                topic_view::describe(&admin().await?.describe_topic(&topic).await?, out)
+                let client = session::open_metad(global).await?;
+                let info = client.admin().describe_topic(&topic).await?;
+                let ranges = (0..info.config.ranges).filter(|_| !out.is_json());
+                let ends = seam_ops::ends::of(&client, &topic, ranges).await;
+                topic_view::describe(&info, &ends, out)
             }
             TopicCommand::Alter {
                 topic,

@@ -4,8 +4,11 @@ use crate::output::{Out, or_dash};
 use crate::units;
 use anyhow::Result;
 use seam_ops::{bucket, copies_view};
-use seamlog::{CompactionInfo, HealthState, RangeInfo, SegmentInfo, TopicConfig, TopicInfo};
+use seamlog::{
+    CompactionInfo, HealthState, Offsets, RangeInfo, SegmentInfo, TopicConfig, TopicInfo,
+};
 use seamlog_wire::topic::{BUCKET_ROLL_AGE_MS, SettingUnit, kafka};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Prints a table with one row for each topic.
@@ -24,6 +27,8 @@ pub fn list(topics: &[TopicInfo], out: &mut Out) -> Result<()> {
             units::bytes_rough(config.segment_bytes),
             config.anticipation.to_string(),
             config.placement.to_string(),
+            config.cleanup.to_string(),
+            config.bucket.to_string(),
             (topic.copies.sealed + heads.count() as u64).to_string(),
             copies_cell(topic).to_owned(),
         ]
@@ -36,6 +41,8 @@ pub fn list(topics: &[TopicInfo], out: &mut Out) -> Result<()> {
         "SEGMENT",
         "ANTICIPATION",
         "PLACEMENT",
+        "CLEANUP",
+        "BUCKET",
         "SEGMENTS",
         "COPIES",
     ];
@@ -54,8 +61,9 @@ fn copies_cell(topic: &TopicInfo) -> &'static str {
     }
 }
 
-/// Prints a topic's settings, the state of its copies, and the segments of each range.
-pub fn describe(topic: &TopicInfo, out: &mut Out) -> Result<()> {
+/// Prints a topic's settings, the state of its copies, and the segments of each range. `ends` has
+/// those ranges whose heads have answered.
+pub fn describe(topic: &TopicInfo, ends: &BTreeMap<u32, Offsets>, out: &mut Out) -> Result<()> {
     settings(topic, out)?;
     if out.is_json() {
         return Ok(());
@@ -63,7 +71,17 @@ pub fn describe(topic: &TopicInfo, out: &mut Out) -> Result<()> {
     for range in &topic.ranges {
         let RangeInfo { index, start, .. } = range;
         let sealed = units::bytes_rough(range.sealed_bytes) + " in sealed segments";
-        out.line(format!("\nrange {index}, from offset {start}, {sealed}"))?;
+        let ends = ends.get(index);
+        let end = ends.map_or("an unknown end".to_owned(), |it| it.latest.to_string());
+        out.line(format!(
+            "\nrange {index}, from offset {start} to {end}, {sealed}"
+        ))?;
+        if let Some(ends) = ends.filter(|it| it.stable < it.latest) {
+            let offset = ends.stable;
+            out.line(format!(
+                "  an open transaction holds readers at offset {offset}"
+            ))?;
+        }
         if range.truncated {
             out.line("the topic has too many segments to list; these are the newest")?;
         }
@@ -86,7 +104,10 @@ pub fn describe(topic: &TopicInfo, out: &mut Out) -> Result<()> {
             "BYTES",
             "NODES, PRIMARY FIRST WHILE OPEN",
         ];
-        out.table(&headings, range.segments.iter().map(segment_row))?;
+        out.table(
+            &headings,
+            range.segments.iter().map(|it| segment_row(it, ends)),
+        )?;
     }
     out.line(format!("\n{}", copies_view::summary(&topic.copies)))?;
     if let Some(totals) = &topic.bucket {
@@ -178,8 +199,14 @@ fn compaction_lines(state: &CompactionInfo, is_compacted: bool) -> impl Iterator
     lines.into_iter().flatten()
 }
 
-fn segment_row(segment: &SegmentInfo) -> [String; 7] {
-    let offsets = segment.start.zip(segment.end);
+/// The open segment gets its end from `ends`, which may be a little newer than the segments.
+fn segment_row(segment: &SegmentInfo, ends: Option<&Offsets>) -> [String; 7] {
+    let so_far = segment
+        .start
+        .zip(ends)
+        .map(|(start, it)| it.latest.max(start));
+    let end = segment.end.or(so_far);
+    let offsets = segment.start.zip(end);
     let warning = match &segment.copies {
         copies if copies.unreadable => ", UNREADABLE",
         copies if copies.under_replicated => ", under-replicated",
@@ -189,7 +216,7 @@ fn segment_row(segment: &SegmentInfo) -> [String; 7] {
         format!("  {}", segment.id),
         format!("{}{warning}", segment.state),
         or_dash(segment.start),
-        or_dash(segment.end),
+        or_dash(end),
         or_dash(offsets.map(|(start, end)| start.until(end))),
         or_dash(segment.end.map(|_| units::bytes_rough(segment.bytes))),
         bucket::view::place(segment),

@@ -26,6 +26,8 @@ pub struct TimelinePhase {
     pub took_us: u64,
     /// Whether the phase is on the critical path, whose phases follow each other without gaps.
     pub critical: bool,
+    /// Whether an append that comes during the phase waits for it.
+    pub holds_appends: bool,
     /// What happens in the phase, in one sentence.
     pub about: &'static str,
 }
@@ -74,9 +76,19 @@ impl Timeline {
     /// Builds the timeline of `roll`. `topic` supplies the names of the primaries.
     pub fn of(roll: &RollRecord, topic: &TopicInfo) -> Timeline {
         let mut timeline = Timeline::default();
-        match &roll.recovery {
-            Some(recovery) => timeline.add_recovery(roll, recovery, topic),
+        let held_from_us = match &roll.recovery {
+            Some(recovery) => {
+                timeline.add_recovery(roll, recovery, topic);
+                0
+            }
             None => timeline.add_planned_roll(roll, topic),
+        };
+        for it in &mut timeline.phases {
+            it.holds_appends = match it.phase {
+                "begin" | "seal" | "gate" => true,
+                "begun" => false,
+                name => (it.critical || name == "due") && it.end_us > held_from_us,
+            };
         }
         timeline.phases.sort_by_key(|it| (it.start_us, it.end_us));
         timeline
@@ -102,6 +114,7 @@ impl Timeline {
             end_us: start_us + took_us,
             took_us,
             critical: false,
+            holds_appends: false,
             about: about(phase),
         });
         start_us + took_us
@@ -124,9 +137,11 @@ impl Timeline {
         self.total_us
     }
 
-    fn add_planned_roll(&mut self, roll: &RollRecord, topic: &TopicInfo) {
-        let old = &primary(topic, roll.segment);
-        let new = &primary(topic, roll.next);
+    /// Returns the time from which appends wait. A head takes them until the switch, unless the
+    /// topic lets it grow no further.
+    fn add_planned_roll(&mut self, roll: &RollRecord, topic: &TopicInfo) -> u64 {
+        let old = &primary(topic, roll.segment).unwrap_or("old primary".into());
+        let new = &primary(topic, roll.next).unwrap_or("new primary".into());
         let (stats, opening) = (&roll.stats, &roll.opening);
         self.then("announce", old, roll.announce_us() / 2);
         self.then("placement", "metad", opening.placement_us);
@@ -139,8 +154,8 @@ impl Timeline {
         self.then(STANDBY, old, stats.ready_to_switch_us - switch_us);
         let switched = self.then("switch", old, switch_us);
         // If the roll was due before the successor was ready, the wait overlaps the phases above.
+        let due = switched.saturating_sub(stats.switch_wait_us);
         if stats.switch_wait_us > switch_us {
-            let due = switched.saturating_sub(stats.switch_wait_us);
             self.add("due", old, due, switched - due);
         }
 
@@ -159,11 +174,16 @@ impl Timeline {
         self.add_first_delivery(&roll.gate, new, begun);
         let reported = sealed + stats.record_after_us;
         self.add("record", "metad", reported, roll.record_us);
+        if stats.appends_waited > 0 {
+            due
+        } else {
+            switched
+        }
     }
 
     fn add_recovery(&mut self, roll: &RollRecord, recovery: &RollRecovery, topic: &TopicInfo) {
         let agent = &recovery.agent.to_string();
-        let new = &primary(topic, roll.next);
+        let new = &primary(topic, roll.next).unwrap_or("new primary".into());
         let stats = &recovery.stats;
         self.then("detect", "metad", recovery.detect_us);
         self.then("wait", "metad", recovery.wait_us);
@@ -206,11 +226,10 @@ impl Timeline {
     }
 }
 
-/// Returns the name of a segment's primary, or a placeholder if `topic` does not list the segment.
-pub fn primary(topic: &TopicInfo, SegmentId(id): SegmentId) -> String {
-    let segment = topic.segments().find(|segment| segment.id == id);
-    let node = segment.and_then(|segment| segment.replicas.first());
-    node.map_or(format!("primary of {id}"), |node| NodeId(*node).to_string())
+/// Returns the name of a segment's primary, unless retention or compaction has removed the segment.
+pub fn primary(topic: &TopicInfo, SegmentId(id): SegmentId) -> Option<String> {
+    let segment = topic.segments().find(|segment| segment.id == id)?;
+    Some(NodeId(*segment.replicas.first()?).to_string())
 }
 
 /// Returns the index of the range that rolled, or `None` if `topic` does not have that range.
@@ -296,6 +315,22 @@ mod tests {
         assert_eq!(find(&line, "due"), (805..2_805, false));
         assert_eq!(find(&line, "switch"), (2_800..2_805, true));
         assert_eq!(line.standby_us(), 0);
+    }
+
+    #[test]
+    fn only_the_phases_for_which_appends_wait_say_so() {
+        let holding = |roll| {
+            let phases = check(roll).phases.into_iter();
+            Vec::from_iter(phases.filter(|it| it.holds_appends).map(|it| it.phase))
+        };
+        let hand_over = ["begin", "seal", "gate", "first_commit"];
+        assert_eq!(holding(planned()), hand_over);
+        let mut late = planned();
+        late.stats.ready_to_switch_us = 0;
+        late.stats.switch_wait_us = 900;
+        assert_eq!(holding(late), hand_over, "the head has grown meanwhile");
+        late.stats.appends_waited = 1;
+        assert_eq!(holding(late)[..3], ["ready", "due", "deliver"]);
     }
 
     #[test]

@@ -89,6 +89,17 @@ pub fn switched(stats: &RollStats) -> String {
     format!("switched {when}; {ready}{waited} waited")
 }
 
+/// Says what the roll cost clients.
+pub fn pause(roll: &RollRecord) -> String {
+    match roll.pause {
+        Some(it) => format!(
+            "pause {}: the longest that an append took",
+            as_millis(it.took_us)
+        ),
+        None => "no pause: no router has reported an append that met this roll".to_owned(),
+    }
+}
+
 fn recovered(recovery: &RecoveryStats) -> String {
     let cause = match recovery.cause {
         Some(RecoveryCause::Suspect) => "its primary's disk hung, or others could not reach it",

@@ -307,7 +307,6 @@ impl Writer {
         roll.stats.bytes = self.marks.bytes();
         roll.stats.rate_bytes_per_s = self.marks.pace(now).rate_bytes_per_s;
         cx.count(Counter::Switched);
-        cx.span_as_old("roll.slack", roll.ready_at);
         cx.span_as_old("roll.switch", roll.due_at);
     }
 

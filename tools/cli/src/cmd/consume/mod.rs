@@ -13,16 +13,9 @@ use crate::narrator::{Awaited, Flow, narrate};
 use crate::output::Out;
 use crate::session;
 use anyhow::{Result, ensure};
-use futures::{FutureExt, StreamExt};
+use futures::FutureExt;
 use seamlog::{Client, ConsumerBuilder, Isolation};
-use std::time::Duration;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
-
-/// To find open transactions, the command asks this many ranges at once, and waits this long for
-/// each.
-const HINT_QUERIES: usize = 32;
-const HINT_LIMIT: Duration = Duration::from_secs(1);
 
 impl Consume {
     /// Prints records until `--count`, an error or, without `--follow`, the end of the topic. Fails
@@ -78,21 +71,14 @@ impl Consume {
     async fn name_open_transactions(&self, client: &Client, ranges: u32) -> bool {
         let ranges =
             (0..ranges).filter(|it| !self.uncommitted && self.range.is_none_or(|only| only == *it));
-        let ask = async |range| (range, client.offsets(&self.topic, range).await);
-        let mut answers = futures::stream::iter(ranges)
-            .map(ask)
-            .buffered(HINT_QUERIES);
-        while let Ok(Some((range, Ok(ends)))) = timeout(HINT_LIMIT, answers.next()).await {
-            if ends.stable < ends.latest {
-                eprintln!(
-                    "seam: range {range} goes on behind an open transaction at offset {}; \
-                     see `seam txn list`, or add --uncommitted",
-                    ends.stable
-                );
-                return true;
-            }
+        let held = seam_ops::ends::held_back(client, &self.topic, ranges).await;
+        if let Some((range, offset)) = held {
+            eprintln!(
+                "seam: range {range} goes on behind an open transaction at offset {offset}; \
+                 see `seam txn list`, or add --uncommitted"
+            );
         }
-        false
+        held.is_some()
     }
 
     async fn read(&self, client: &Client, out: &mut Out) -> Result<()> {

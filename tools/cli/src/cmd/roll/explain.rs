@@ -5,7 +5,7 @@ use crate::cmd::range::find_range;
 use crate::global::Global;
 use crate::output::{Out, or_dash};
 use crate::session;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
 use seam_ops::roll::timeline::{Timeline, primary, range_index};
 use seam_ops::roll::why;
@@ -14,7 +14,7 @@ use seamlog_wire::admin::TracedRoll;
 use seamlog_wire::roll::RollCause;
 use serde_json::{Value, json};
 
-/// Show why the last rolls started, their phases on a timeline, and the critical path.
+/// Show what the last rolls cost clients, why they started, and their phases on a timeline.
 ///
 /// Each duration is measured on one machine's clock, and the phases are chained by their messages.
 /// A round trip is split evenly between its two directions. No trace collector is needed.
@@ -23,7 +23,8 @@ use serde_json::{Value, json};
 Examples:
   seam roll explain events
   seam roll explain events --range 0 --last 5
-  seam roll explain events --json | jq '.[].phases[] | select(.critical)'")]
+  seam roll explain events --segment 152      a roll that `seam roll worst` has named
+  seam roll explain events --json | jq '.[].pause_us'")]
 pub struct Explain {
     topic: String,
     /// Show only this range.
@@ -32,13 +33,26 @@ pub struct Explain {
     /// How many of the newest rolls of each range to show; 0 shows all that metad keeps.
     #[arg(long, value_name = "COUNT", default_value_t = 1)]
     last: u32,
+    /// Show only the roll out of the segment with this id.
+    #[arg(long, value_name = "ID", conflicts_with = "last")]
+    segment: Option<u64>,
 }
 
 impl Explain {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         let admin = session::admin(global).await?;
         let topic = admin.describe_topic(&self.topic).await?;
-        let mut rolls = admin.traced_rolls(&self.topic, self.last).await?;
+        let last = self.segment.map_or(self.last, |_| 0);
+        let mut rolls = admin.traced_rolls(&self.topic, last).await?;
+        if let Some(id) = self.segment {
+            rolls.retain(|(roll, _)| roll.segment.0 == id);
+            let topic = &self.topic;
+            let remedy = format!("`seam roll explain {topic} --last 0` shows all");
+            ensure!(
+                !rolls.is_empty(),
+                "metad keeps no roll out of segment {id} of {topic}; {remedy}"
+            );
+        }
         if let Some(index) = self.range {
             let range = find_range(&topic, index)?;
             rolls.retain(|(roll, _)| roll.range.0 == range.id);
@@ -65,10 +79,13 @@ impl Explain {
 
 fn show((roll, trace): &TracedRoll, topic: &TopicInfo, out: &mut Out) -> Result<()> {
     let range = format!("{} range {}", topic.name, or_dash(range_index(topic, roll)));
-    let [old, new] =
-        [roll.segment, roll.next].map(|id| format!("{} ({})", id.0, primary(topic, id)));
+    let [old, new] = [roll.segment, roll.next].map(|id| match primary(topic, id) {
+        Some(node) => format!("{} ({node})", id.0),
+        None => id.0.to_string(),
+    });
     let end = roll.end;
     out.line(format!("{range}: segment {old} to {new} at offset {end}"))?;
+    out.line(format!("  {}", why::pause(roll)))?;
     out.line(format!("  {}", why::started(roll)))?;
     if roll.recovery.is_none() {
         out.line(format!("  {}", why::switched(&roll.stats)))?;
@@ -89,6 +106,7 @@ fn to_json((roll, trace): &TracedRoll, topic: &TopicInfo) -> Value {
         "start": roll.start,
         "end": roll.end,
         "by_recovery": roll.by_recovery,
+        "pause_us": roll.pause.map(|it| it.took_us),
         "why": why::started(roll),
         "switched_by": roll.stats.switched_by.map_or("", RollCause::name),
         "not_ready": roll.stats.not_ready,

@@ -3,6 +3,7 @@
 mod explain;
 mod now;
 mod waterfall;
+mod worst;
 
 use crate::global::Global;
 use crate::output::Out;
@@ -17,6 +18,7 @@ Examples:
   seam roll events
   seam roll events --range 0 --no-wait
   seam roll explain events
+  seam roll worst                      list the rolls that clients have felt most
   seam roll -- explain                 roll a topic that is named `explain`")]
 pub struct RollCommandArgs {
     /// `None` rolls `topic` now.
@@ -36,12 +38,14 @@ pub struct RollCommandArgs {
 #[derive(Clone, Debug, Subcommand)]
 pub enum RollCommand {
     Explain(explain::Explain),
+    Worst(worst::Worst),
 }
 
 impl RollCommandArgs {
     pub async fn run(self, global: &Global, out: &mut Out) -> Result<()> {
         match self.command {
             Some(RollCommand::Explain(explain)) => explain.run(global, out).await,
+            Some(RollCommand::Worst(worst)) => worst.run(global, out).await,
             None => {
                 let topic = self.topic.context("name a topic")?;
                 now::run(&topic, self.range, self.no_wait, global, out).await

@@ -10,36 +10,34 @@ const WIDTH: u64 = 48;
 /// The width in characters of a long standby phase, in which a ready successor awaits the switch.
 const SHRUNK_WIDTH: u64 = 8;
 
-/// Prints the table of phases, and the length of the critical path without the time in which the
-/// successor stood by. That time follows separately unless it is 0.
+/// Prints the table of phases.
 pub fn draw(line: &Timeline, out: &mut Out) -> Result<()> {
     let rows = line.phases.iter().map(|phase| {
-        let mark = if phase.critical { symbol(phase) } else { " " };
-        let name = format!("  {mark} {}", phase.phase);
+        let name = format!("  {}", phase.phase);
         let process = phase.process.clone();
         let [start, end, took] = [phase.start_us, phase.end_us, phase.took_us].map(as_millis);
         [name, process, start, end, took, bar(line, phase)]
     });
-    let legend = "* CRITICAL PATH, = IN PARALLEL, ~ SUCCESSOR STANDS BY";
-    let headings = ["    PHASE", "WHERE", "START", "END", "TOOK", legend];
-    out.table(&headings, rows)?;
-    let mut summary = format!("  critical path {}", as_millis(line.worked_us()));
-    if line.standby_us() > 0 {
-        summary += "; before the switch the ready successor stood by for ";
-        summary += &as_millis(line.standby_us());
-    }
-    out.line(summary)
+    let legend = "# APPENDS WAIT, . NOBODY WAITS";
+    out.table(&["  PHASE", "WHERE", "START", "END", "TOOK", legend], rows)
 }
 
 /// Explains the columns, the marks, and each phase that occurs in `lines`.
 pub fn legend(lines: impl Iterator<Item = Timeline>, out: &mut Out) -> Result<()> {
     let mut rows = vec![
         [
-            "*",
-            "the critical path: these phases follow each other, and add up to the roll",
+            "pause",
+            "the longest time from an append's arrival at a router to its answer",
         ],
-        ["=", "runs beside the critical path, and adds nothing to it"],
-        ["~", "nobody waits; a long bar is drawn shorter"],
+        [
+            "",
+            "among the appends that met the roll; it includes an ordinary ack's time",
+        ],
+        ["#", "an append that comes during this phase waits for it"],
+        [
+            ".",
+            "nobody waits for this phase; a long standby is drawn shorter",
+        ],
         ["WHERE", "the process whose clock measured the phase"],
         [
             "START, END",
@@ -62,11 +60,7 @@ pub fn legend(lines: impl Iterator<Item = Timeline>, out: &mut Out) -> Result<()
 }
 
 fn symbol(phase: &TimelinePhase) -> &'static str {
-    match (phase.critical, phase.phase) {
-        (true, STANDBY) => "~",
-        (true, _) => "*",
-        (false, _) => "=",
-    }
+    if phase.holds_appends { "#" } else { "." }
 }
 
 /// Returns the column of the time `at_us`. A standby that fills more than half of the timeline is
@@ -103,6 +97,7 @@ mod tests {
                 end_us: line.total_us + took_us,
                 took_us,
                 critical: true,
+                holds_appends: phase == "gate",
                 about: "",
             });
             line.total_us += took_us;
@@ -113,14 +108,14 @@ mod tests {
     #[test]
     fn a_long_standby_is_shrunk() {
         let bars = bars(&[("open", 100), (STANDBY, 1_000_000), ("gate", 100)]);
-        assert_eq!(bars[0], "*".repeat(20));
-        assert_eq!(bars[1], " ".repeat(20) + &"~".repeat(8));
-        assert_eq!(bars[2], " ".repeat(28) + &"*".repeat(20));
+        assert_eq!(bars[0], ".".repeat(20));
+        assert_eq!(bars[1], " ".repeat(20) + &".".repeat(8));
+        assert_eq!(bars[2], " ".repeat(28) + &"#".repeat(20));
     }
 
     #[test]
     fn an_empty_phase_is_visible() {
         let bars = bars(&[("open", 100), ("gate", 0)]);
-        assert_eq!((bars[0].len(), bars[1].trim()), (WIDTH as usize, "*"));
+        assert_eq!((bars[0].len(), bars[1].trim()), (WIDTH as usize, "#"));
     }
 }
