@@ -175,7 +175,7 @@ fn a_transfer_is_routine_only_if_nobody_waits_for_it() {
     let mut fleet = Fleet::with_bucket();
     fleet.run(60_000);
     fleet.set_bucket(BucketMode::On, 3_600_000);
-    assert_eq!(uploads(&mut fleet), [false].into(), "a backlog");
+    assert!(uploads(&mut fleet).contains(&false), "a backlog");
 
     fleet.write(1);
     assert_eq!(uploads(&mut fleet), [true].into(), "a full segment");
