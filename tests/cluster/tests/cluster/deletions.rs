@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 
 const LINE_BYTES: usize = 512 << 10;
-/// The segment needs six steps of the trash.
+/// The segment needs 24 steps of the trash.
 const LINES: usize = 48;
 
 /// Returns the path and the size of each file in the node's trash.
