@@ -248,7 +248,9 @@ impl Pool {
                 Ok(())
             }
             PoolTask::Make(name) => self.add_spare(&name, self.make(&name)),
-            PoolTask::Remove(JournalFile { name, .. }) => {
+            PoolTask::Remove(JournalFile { name, file, .. }) => {
+                // A file that is still open would be freed at once.
+                drop(file);
                 let removed = self.disk.remove(&name);
                 removed.map_err(|error| self.fail("remove", &name, &error))
             }

@@ -184,7 +184,7 @@ impl Disk for WatchedDir {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         self.files.lock().remove(name);
-        self.disk.remove(name)
+        whole::unlink_in_steps(&*self.disk, name, || self.disk.remove(name))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

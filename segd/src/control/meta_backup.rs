@@ -92,7 +92,7 @@ impl MetaBackup {
         self.version.fetch_min(stored, Ordering::Relaxed);
         let outcome = self.store(self.client.backup(stored).await?).await;
         if outcome.is_err() {
-            self.on_disk(|home| whole::remove(home, NEW_NAME)).await?;
+            self.on_disk(remove_unfinished).await?;
         } else {
             let version = self.stored_version(false).await.unwrap_or(0);
             self.version.store(version, Ordering::Relaxed);
@@ -112,7 +112,7 @@ impl MetaBackup {
             "it has {total} bytes; the limit is {MAX_BYTES}"
         );
         let file = self
-            .on_disk(|home| whole::remove(home, NEW_NAME).and_then(|_| home.create(NEW_NAME)))
+            .on_disk(|home| remove_unfinished(home).and_then(|()| home.create(NEW_NAME)))
             .await?;
         loop {
             let file = file.clone();
@@ -209,4 +209,8 @@ impl MetaBackup {
         let home = self.store.home();
         Ok(seamlog_work::blocking(move || work(&*home)).await??)
     }
+}
+
+fn remove_unfinished(home: &dyn Disk) -> io::Result<()> {
+    whole::unlink_in_steps(home, NEW_NAME, || whole::remove(home, NEW_NAME).map(drop))
 }

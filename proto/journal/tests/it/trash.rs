@@ -3,7 +3,7 @@
 use crate::until;
 use parking_lot::Mutex;
 use seamlog_journal::sim::{Fault, SimDisk};
-use seamlog_journal::{Disk, DiskFile, FileStamp, RealDisk, Trash};
+use seamlog_journal::{Disk, DiskFile, FileStamp, RealDisk, Trash, whole};
 use std::fs::{self, File};
 use std::io::{self, IoSlice};
 use std::path::PathBuf;
@@ -164,6 +164,28 @@ fn a_file_with_another_name_is_only_unlinked() {
     until(|| restarted.bytes() == 0);
     assert_eq!(rig.disk.list().unwrap(), ["backup"]);
     assert_eq!(mib_of(&backup), 14);
+}
+
+/// Regression: metad freed its old snapshot at once.
+#[test]
+fn a_replaced_file_is_freed_in_steps_unless_somebody_still_has_it() {
+    let rig = Rig::new();
+    let content = Vec::from_iter((0..10 * MIB).map(|it| (it % 251) as u8));
+    let (head, rest) = content.split_at(20);
+    let replace = || whole::replace(&rig.disk, "a", &[head, rest]).unwrap();
+    let path = rig.create("a", 14);
+    replace();
+    assert_eq!(rig.steps(), [2, 4, 4, 4]);
+    assert!(fs::read(&path).unwrap() == content);
+
+    let backup = rig.dir.path().join("backup");
+    fs::hard_link(&path, &backup).unwrap();
+    replace();
+    let reader = File::open(&path).unwrap();
+    replace();
+    assert!(rig.steps().is_empty());
+    assert_eq!(mib_of(&backup), 10);
+    assert_eq!(reader.metadata().unwrap().len(), 10 * MIB);
 }
 
 #[test]
