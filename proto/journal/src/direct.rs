@@ -9,6 +9,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::sync::Once;
 
 use crate::format::BLOCK_BYTES;
+use crate::real::write_pieces;
 
 const ALIGNMENT: usize = BLOCK_BYTES as usize;
 
@@ -31,7 +32,22 @@ impl DirectFile {
     /// Writes `pieces` back to back at the byte position `offset`. Returns false if the file system
     /// refuses their alignment; the caller must then write them through the page cache.
     pub fn write(&self, pieces: &[IoSlice<'_>], offset: u64) -> io::Result<bool> {
-        let written = BUFFER.with_borrow_mut(|buffer| {
+        let is_aligned = |it: &IoSlice<'_>| (it.as_ptr().addr() | it.len()) % ALIGNMENT == 0;
+        let written = match pieces.iter().all(is_aligned) {
+            true => write_pieces(&self.0, &mut pieces.to_vec(), offset),
+            false => self.write_copy(pieces, offset),
+        };
+        match written {
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+                log_refusal(&error);
+                Ok(false)
+            }
+            written => written.map(|()| true),
+        }
+    }
+
+    fn write_copy(&self, pieces: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
+        BUFFER.with_borrow_mut(|buffer| {
             buffer.clear();
             buffer.reserve(pieces.iter().map(|piece| piece.len()).sum::<usize>() + ALIGNMENT);
             let start = buffer.as_ptr().addr().wrapping_neg() % ALIGNMENT;
@@ -41,14 +57,7 @@ impl DirectFile {
                 buffer.extend_from_slice(piece);
             }
             self.0.write_all_at(&buffer[start..], offset)
-        });
-        match written {
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-                log_refusal(&error);
-                Ok(false)
-            }
-            written => written.map(|()| true),
-        }
+        })
     }
 }
 

@@ -44,6 +44,7 @@ mod watched;
 mod wipe;
 mod write_loop;
 mod writer;
+mod zeroes;
 
 #[cfg(test)]
 mod tests;

@@ -20,9 +20,8 @@ use crate::health::FailureFlag;
 use crate::stats::JournalCounters;
 use crate::watched::WatchedDir;
 use crate::wipe::Wipe;
-use crate::{JournalError, Lsn, OpenError, whole};
+use crate::{JournalError, Lsn, OpenError, whole, zeroes};
 
-pub(crate) const FILL_STEP_BYTES: usize = 1 << 20;
 /// While a spare is ready, the background loop pauses after each write of zeroes, for this many
 /// times the duration of that write.
 const PAUSE_PER_STEP: u32 = 9;
@@ -324,10 +323,7 @@ impl Pool {
     fn fill(&self, filling: &mut Filling) -> io::Result<Option<JournalFile>> {
         let file = &filling.file;
         let file_bytes = self.config.file_bytes;
-        let step = vec![0; FILL_STEP_BYTES.min((file_bytes - filling.filled_bytes) as usize)];
-        file.write_blocks_at(&mut [IoSlice::new(&step)], filling.filled_bytes)?;
-        file.sync_data()?;
-        filling.filled_bytes += step.len() as u64;
+        filling.filled_bytes = zeroes::write_step(&**file, filling.filled_bytes..file_bytes)?;
         if filling.filled_bytes < file_bytes {
             return Ok(None);
         }

@@ -151,6 +151,28 @@ struct RealFile {
     direct: OnceLock<Option<DirectFile>>,
 }
 
+pub(crate) fn write_pieces(
+    file: &File,
+    mut pieces: &mut [IoSlice<'_>],
+    mut offset: u64,
+) -> io::Result<()> {
+    // Leading empty pieces would make a write of nothing look like a full disk.
+    IoSlice::advance_slices(&mut pieces, 0);
+    while !pieces.is_empty() {
+        let most = pieces.len().min(MAX_PIECES_PER_WRITE);
+        match rustix::io::pwritev(file, &pieces[..most], offset) {
+            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+            Ok(written) => {
+                IoSlice::advance_slices(&mut pieces, written);
+                offset += written as u64;
+            }
+            Err(rustix::io::Errno::INTR) => {}
+            Err(errno) => return Err(errno.into()),
+        }
+    }
+    Ok(())
+}
+
 impl DiskFile for RealFile {
     fn bytes(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
@@ -160,22 +182,8 @@ impl DiskFile for RealFile {
         Ok(stamp_of(&self.file.metadata()?))
     }
 
-    fn write_all_at(&self, mut pieces: &mut [IoSlice<'_>], mut offset: u64) -> io::Result<()> {
-        // Leading empty pieces would make a write of nothing look like a full disk.
-        IoSlice::advance_slices(&mut pieces, 0);
-        while !pieces.is_empty() {
-            let most = pieces.len().min(MAX_PIECES_PER_WRITE);
-            match rustix::io::pwritev(&self.file, &pieces[..most], offset) {
-                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(written) => {
-                    IoSlice::advance_slices(&mut pieces, written);
-                    offset += written as u64;
-                }
-                Err(rustix::io::Errno::INTR) => {}
-                Err(errno) => return Err(errno.into()),
-            }
-        }
-        Ok(())
+    fn write_all_at(&self, pieces: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
+        write_pieces(&self.file, pieces, offset)
     }
 
     fn write_blocks_at(&self, pieces: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {

@@ -7,8 +7,9 @@
 
 use crate::JournalError;
 use crate::format::BLOCK_BYTES;
-use crate::pool::{FILL_STEP_BYTES, JournalFile, Pool};
-use std::io::{self, IoSlice};
+use crate::pool::{JournalFile, Pool};
+use crate::zeroes;
+use std::io;
 use std::time::Instant;
 
 /// The wipe that a file needs, because it may have entries.
@@ -72,11 +73,7 @@ impl JournalFile {
 
     fn zero_step(&mut self) -> io::Result<()> {
         let wipe = self.wipe.take().expect("the file is due");
-        let step = vec![0; FILL_STEP_BYTES.min((self.file_bytes - wipe.position) as usize)];
-        self.file
-            .write_blocks_at(&mut [IoSlice::new(&step)], wipe.position)?;
-        self.file.sync_data()?;
-        let position = wipe.position + step.len() as u64;
+        let position = zeroes::write_step(&*self.file, wipe.position..self.file_bytes)?;
         self.wipe = (position < self.file_bytes).then_some(Wipe { position, ..wipe });
         Ok(())
     }
