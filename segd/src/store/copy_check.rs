@@ -5,10 +5,11 @@
 
 use super::contents::STEP_BYTES;
 use super::file_reader::{FileReader, ReadError};
-use super::folder::file_name;
+use super::folder::{evict_background, file_name};
 use super::scan::Scan;
 use super::{SegmentLog, footer};
 use crate::process::background::{Background, sleep};
+use seamlog_journal::DiskFile;
 use seamlog_wire::copies::Digest;
 use segd_core::pace::Lane;
 use std::sync::Arc;
@@ -26,6 +27,8 @@ pub struct CopyCheck {
     /// The scan has reached the end, or there is nothing to read.
     finished: bool,
     drops_cache: bool,
+    /// The file whose page cache the check has dropped, and does not fill again.
+    uncached: Option<Arc<dyn DiskFile>>,
 }
 
 impl CopyCheck {
@@ -35,6 +38,7 @@ impl CopyCheck {
             scan: None,
             finished: false,
             drops_cache: false,
+            uncached: None,
         }
     }
 
@@ -91,12 +95,15 @@ impl CopyCheck {
             scan.contents.times.shrink_to(KEPT_STRETCHES);
             log.state.lock().contents.times = scan.contents.times.clone();
         }
+        if let Some(file) = &self.uncached {
+            evict_background(&**file, before..scan.position);
+        }
         Ok(scan.position - before)
     }
 
     /// Checks the footer, if there is one, and starts the scan. `None` if the file is lost or
     /// nothing was written to it.
-    fn begin(&self) -> Result<Option<(Scan, u32, Digest)>, ReadError> {
+    fn begin(&mut self) -> Result<Option<(Scan, u32, Digest)>, ReadError> {
         let log = &self.log;
         log.summary()?;
         let state = log.state.lock();
@@ -120,6 +127,7 @@ impl CopyCheck {
         if let Some((_, layout)) = closed {
             if self.drops_cache {
                 file.drop_cache(0..file.bytes().unwrap_or(data_end));
+                self.uncached = Some(Arc::clone(&file));
             }
             log.unless_corrupt(generation, footer::check_pieces(log.id, &file, layout))?;
         }

@@ -17,6 +17,21 @@ use tokio::sync::watch;
 /// The unit of page cache eviction. The kernel keeps a folio, of up to 2 MiB, that a range covers
 /// in part.
 const EVICTION_BYTES: u64 = 2 << 20;
+/// Background work keeps this much of a file in the page cache, which cannot drop dirty pages.
+const BACKGROUND_CACHE_BYTES: u64 = 8 << 20;
+
+/// Works like [`Folder::evict_behind`], for a file that only background work has in the cache.
+pub fn evict_background(file: &dyn DiskFile, latest: Range<u64>) {
+    evict(file, latest, BACKGROUND_CACHE_BYTES);
+}
+
+fn evict(file: &dyn DiskFile, latest: Range<u64>, kept_bytes: u64) {
+    let border = |position: u64| {
+        let oldest_kept = position.saturating_sub(kept_bytes);
+        oldest_kept - oldest_kept % EVICTION_BYTES
+    };
+    file.drop_cache(border(latest.start)..border(latest.end));
+}
 
 /// The files that one segment can have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,11 +137,7 @@ impl Folder {
     /// Limits the page cache of a file that the node writes or reads from front to back, and whose
     /// `latest` bytes it has just handled. The kernel then reuses the same pages (ADR 108).
     pub fn evict_behind(&self, file: &dyn DiskFile, latest: Range<u64>) {
-        let border = |position: u64| {
-            let oldest_kept = position.saturating_sub(self.page_cache_bytes);
-            oldest_kept - oldest_kept % EVICTION_BYTES
-        };
-        file.drop_cache(border(latest.start)..border(latest.end));
+        evict(file, latest, self.page_cache_bytes);
     }
 
     pub fn set_out_of_space(&self, is_out: bool) {

@@ -9,7 +9,7 @@
 use super::contents::{Contents, write_envelopes};
 use super::file_reader::FileReader;
 use super::file_writer::FileTask;
-use super::folder::FileKind;
+use super::folder::{FileKind, evict_background};
 use super::footer::{self, SealedSegment, Summary};
 use super::parts::PartClaim;
 use super::scan::Scan;
@@ -170,7 +170,7 @@ impl Part {
             .map_err(|error| self.claim.fail(error))?;
         let written = self.position..self.contents.add_all(&envelopes, self.position);
         self.position = written.end;
-        self.claim.store.folder.evict_behind(&*self.file, written);
+        evict_background(&*self.file, written);
         Ok(())
     }
 
@@ -205,6 +205,7 @@ impl Part {
         });
         let claim = self.claim;
         let summary = closed.map_err(|error| claim.fail(error))?;
+        self.file.drop_cache(0..self.position);
         Ok(ClosedPart { claim, summary })
     }
 
