@@ -35,8 +35,8 @@ COMMANDS = {
     "valgrind": "need valgrind valgrind",
 }
 # The script `install` puts each of these into a folder of its own.
-PACKAGES = {"connect", "debezium", "flink", "franz-go", "kafka", "kafka-go", "kafka-python",
-            "kafkajs", "librdkafka", "librdkafka-json", "sarama"}
+PACKAGES = {"connect", "debezium", "flink", "franz-go", "jaeger", "kafka", "kafka-go",
+            "kafka-python", "kafkajs", "librdkafka", "librdkafka-json", "sarama"}
 NEEDS = {*COMMANDS, *PACKAGES, "last-release", "optimized"}
 
 
